@@ -190,6 +190,9 @@ features! {
     AttachedRuns = "attached-runs", V0_4, ManagersAndItsNodes,
         "exact input and output of one-off tasks",
         harmless: "such a task ends with its connection";
+    /// Records of who set a dump command, and orders that name the tasks in which it may run.
+    DumpAuthors = "dump-authors", V0_4, ManagersAndItsNodes,
+        "dumps that run with the rights of their author";
 }
 
 impl Feature {

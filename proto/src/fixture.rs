@@ -218,6 +218,7 @@ pub fn service(n: u8, replicas: u32) -> Service {
         run: None,
         routes: None,
         followed: None,
+        dump_authors: [].into(),
         spec_version: None,
         stopped: false,
     }

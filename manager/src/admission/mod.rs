@@ -7,6 +7,7 @@
 //! A change is judged by what it adds to the current spec. So a user can scale and restart a service
 //! to which an admin gave more, but cannot change what runs with it.
 
+mod access;
 mod hosts;
 mod images;
 mod names;
@@ -22,6 +23,7 @@ mod weft_files;
 #[cfg(test)]
 mod tests;
 
+pub use access::{check_access, check_task_access, check_volume_access};
 pub use images::may_use_shared_logins;
 pub use names::check_name;
 pub use networks::{check_network, check_subnet};
@@ -129,21 +131,8 @@ pub fn may_fall_back(state: &State, service: &Service, previous: &ServiceSpec) -
 /// # Errors
 /// As for [`check_access`], since a file can be a program.
 pub fn new_version(state: &State, scope: &Scope, spec: ServiceSpec) -> Result<Admitted, Refusal> {
-    check_access(state, scope, &spec.task)?;
+    check_access(state, scope, &spec)?;
     Ok(Admitted(spec))
-}
-
-/// Checks that the caller may run commands in a task, and read and write its files.
-///
-/// # Errors
-/// Access is strict, and the task reaches more of its node than the caller could let it.
-pub fn check_access(state: &State, scope: &Scope, task: &TaskSpec) -> Result<(), Refusal> {
-    let reach = match Team::of(state, scope) {
-        Some(team) if team.strict => privileges::on_node(&team, task),
-        Some(_) => BTreeSet::new(),
-        None => weft_files::in_task(state, scope, task),
-    };
-    reach.into_iter().next().map_or(Ok(()), |reach| Err(Refusal::NoAccess(reach.what)))
 }
 
 /// `known` is the image that the spec takes over if it names the same one.

@@ -82,6 +82,12 @@ pub enum Refusal {
          change its files: ask an admin"
     )]
     NoAccess(String),
+    /// It would act inside a task, for a user who may only read.
+    #[error("viewers cannot run commands in tasks")]
+    Viewer,
+    /// It would act inside a task that is not of the user's stack.
+    #[error("the task is not of stack {0}")]
+    ForeignTask(Name),
     /// Another stack has the host name.
     #[error(
         "the host {0} belongs to another service, outside of your stack, or overlaps one that \
@@ -123,6 +129,8 @@ impl Refusal {
             | Self::PushedByStack { what, .. }
             | Self::NoAccess(what)
             | Self::AdminOnly(what) => what.clone(),
+            Self::Viewer => "a command of a viewer".to_owned(),
+            Self::ForeignTask(_) => "a task of another stack".to_owned(),
             Self::AnyHost(route) => format!("the route {route}"),
             Self::ForeignHost(host) => format!("the host {host}"),
             Self::VolumeTaken { volume, .. } => format!("volume {volume}"),

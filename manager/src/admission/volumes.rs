@@ -52,7 +52,17 @@ pub(super) fn foreign(team: &Team<'_>, id: ServiceId, spec: &ServiceSpec) -> Vec
         })
     });
     let names = mounted(team.state, id, spec);
-    computed.chain(names.keys().filter_map(|name| owners.foreign(team, name))).collect()
+    let named =
+        names.keys().filter_map(|it| owners.foreign(team, it).or_else(|| on_node(team, it)));
+    computed.chain(named).collect()
+}
+
+/// Describes a volume whose options name a directory or a disk of the node, which strict access treats
+/// like a bind mount. A mount gets the options of an existing volume without naming them.
+pub(super) fn on_node(team: &Team<'_>, name: &str) -> Option<Reach> {
+    let volume = team.state.volume_named(name).filter(|it| team.strict && it.is_kept_by_node())?;
+    let path = volume.spec.options.get("device")?;
+    Some(Reach::of(format!("{path} of the node, as volume {name},")))
 }
 
 /// Keeps any caller from storing a stack's data under a name that the users of another stack took
@@ -75,7 +85,7 @@ pub(super) fn check_not_taken_first(
 
 /// Maps the named volumes of a spec, with placeholders filled in for each slot and node, to whether
 /// the mount gives the volume a stack's label.
-fn mounted(state: &State, id: ServiceId, spec: &ServiceSpec) -> BTreeMap<String, bool> {
+pub(super) fn mounted(state: &State, id: ServiceId, spec: &ServiceSpec) -> BTreeMap<String, bool> {
     let mut names = BTreeMap::new();
     for mount in &spec.task.mounts {
         let MountSource::Volume(volume) = &mount.source else { continue };

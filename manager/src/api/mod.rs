@@ -10,8 +10,8 @@
 //! taken.
 
 mod access;
-mod attached_run;
 mod applied_endpoints;
+mod attached_run;
 mod audit;
 mod autolock;
 mod backup;
@@ -27,6 +27,7 @@ mod data_choice;
 mod data_copies;
 mod dns_conflicts;
 mod dry_run;
+mod dump_author;
 mod error;
 mod explain;
 mod feature_gate;

@@ -259,7 +259,7 @@ pub(super) fn replace_data(
         if scope.has(&service.spec.labels) {
             if deferred.iter().any(|name| name == service.spec.name.as_str()) {
                 // Whoever updates it later gives it this version.
-                admission::check_access(state, scope, &service.spec.task)?;
+                admission::check_access(state, scope, &service.spec)?;
                 // The store of every release demands that all users move to a new version, and
                 // replicas must agree. So it moves there and back within the transaction.
                 let spec = with_current(&service.spec, &secret_or_config);

@@ -3,8 +3,8 @@
 use crate::allocator::{GivenPorts, Growth, Vips, check_host_ports, choose_ports, choose_vips};
 use crate::api::error::ApiError;
 use crate::api::{
-    feature_gate, file_refs, follow_tag, http_routes, image_digest, lookup, mode_validation,
-    port_validation, registry_login, size_limit, unrunnable_specs,
+    dump_author, feature_gate, file_refs, follow_tag, http_routes, image_digest, lookup,
+    mode_validation, port_validation, registry_login, size_limit, unrunnable_specs,
 };
 use crate::orchestrator::Count;
 use crate::propose::chunk::chunks;
@@ -73,6 +73,7 @@ fn create_as(
     changes.extend(growth.changes());
     service.ports = choose_ports(state, id, &spec.ports, &[], &GivenPorts::new())?;
     service.routes = http_routes::check(state, scope, id, None, spec)?;
+    service.dump_authors = dump_author::of_service(state, scope, None, spec);
     changes.push(Change::create(service.clone()));
     Ok(Decision { changes, outcome: service })
 }
@@ -209,6 +210,7 @@ fn write(
     let (requested, given) = (&service.spec.ports, GivenPorts::new());
     service.ports = choose_ports(state, old.id, requested, &old.ports, &given)?;
     service.routes = http_routes::check(state, scope, old.id, Some(old), &service.spec)?;
+    service.dump_authors = dump_author::of_service(state, scope, Some(old), &service.spec);
     if service == *old {
         changes.clear();
     } else {

@@ -2,7 +2,7 @@
 
 use crate::api::data_copies::Copies;
 use crate::api::error::ApiError;
-use crate::api::{data_copies, feature_gate, lookup};
+use crate::api::{data_copies, dump_author, feature_gate, lookup};
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
@@ -44,6 +44,12 @@ pub(super) fn create(
                 id,
                 spec: spec.clone(),
                 slot: None,
+                dump_author: dump_author::of_volume(
+                    state,
+                    scope,
+                    (&spec.labels, &spec.labels),
+                    None,
+                ),
                 copies: volumes::existing(state, &spec.name),
             };
             Ok(Decision { changes: vec![Change::create(volume.clone())], outcome: volume })
@@ -87,11 +93,13 @@ pub(super) fn relabel(
     volume.spec.labels.retain(|key, _| !removed.contains(key));
     volume.spec.labels.extend(added.clone());
     let labels = &volume.spec.labels;
+    volume.dump_author = dump_author::of_volume(state, scope, (labels, added), old.dump_author);
     if stack_of(labels) != stack_of(&old.spec.labels) || !scope.has(labels) {
         return Err(JobError::Invalid("the stack of a volume cannot be changed".to_owned()).into());
     }
     if added.keys().chain(removed).any(|key| is_protection_label(key)) {
         feature_gate::check_volume_jobs(state)?;
+        admission::check_volume_access(state, scope, &volume.spec.name)?;
         volume_jobs::check_labels(state, labels, |key| added.contains_key(key))?;
     }
     let size: usize = labels.iter().map(|(key, value)| key.len() + value.len()).sum();
@@ -234,6 +242,8 @@ pub(super) fn remove(
     let volume = lookup::volume(state, scope, target)
         .map_err(|error| foreign(state, scope, target).unwrap_or(error.into()))?;
     let name = &volume.spec.name;
+    // Without the record, nothing would keep its backups from the caller.
+    admission::check_volume_access(state, scope, name)?;
     volume_jobs::check_not_switching(state, name)?;
     let users: BTreeSet<String> =
         volumes::users(state, |labels| scope.has(labels)).remove(name).unwrap_or_default();

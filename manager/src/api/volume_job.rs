@@ -53,6 +53,9 @@ pub(super) fn start(
         }
         job.stack = Some(stack.to_string());
     }
+    for volume in &job.volumes {
+        admission::check_volume_access(state, scope, &volume.origin)?;
+    }
     let is_new = |name: &&str| job.kind.switches() && state.volume_named(name).is_none();
     for name in job.names().filter(is_new) {
         let labels =

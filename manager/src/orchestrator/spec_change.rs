@@ -27,6 +27,7 @@ pub fn created(id: ServiceId, spec: Admitted) -> Service {
         routes: None,
         spec_version: None,
         followed: None,
+        dump_authors: BTreeMap::new(),
         spec,
         previous: None,
         update: None,

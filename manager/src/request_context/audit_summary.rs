@@ -4,7 +4,8 @@ use crate::store::{Item, State};
 use std::fmt::Write;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
-use weft_proto::object::{Node, Object, ObjectKey, Service, User};
+use weft_proto::object::{Node, Object, ObjectKey, Service, User, Volume};
+use weft_proto::spec::DUMP_LABEL;
 
 /// Maximum number of objects to name; the others are counted.
 const MAX_LISTED: usize = 4;
@@ -45,8 +46,13 @@ fn step(state: &State, change: &Change) -> Option<String> {
             }
             let kind = kind(key);
             match state.item(key) {
-                None => Some(format!("created {kind} {}", name(&Item::from(object.clone())))),
-                Some(old) => Some(format!("changed {kind} {}{}", name(&old), detail(&old, object))),
+                None => {
+                    let new = Item::from(object.clone());
+                    Some(format!("created {kind} {}{}", name(&new), detail(None, object)))
+                }
+                Some(old) => {
+                    Some(format!("changed {kind} {}{}", name(&old), detail(Some(&old), object)))
+                }
             }
         }
     }
@@ -67,12 +73,17 @@ fn name(item: &Item) -> String {
 }
 
 /// Names the changed fields where that is short, else nothing.
-fn detail(old: &Item, new: &Object) -> String {
+fn detail(old: Option<&Item>, new: &Object) -> String {
     let summary_parts = match (old, new) {
-        (Item::Node(old), Object::Node(new)) => of_node(old, new),
-        (Item::Service(old), Object::Service(new)) => of_service(old, new),
-        (Item::User(old), Object::User(new)) => of_user(old, new),
-        (Item::Network(old), Object::Network(new)) => {
+        (Some(Item::Node(old)), Object::Node(new)) => of_node(old, new),
+        (Some(Item::Service(old)), Object::Service(new)) => {
+            [of_service(old, new), new_dumps(Some(old), new)].concat()
+        }
+        (None, Object::Service(new)) => new_dumps(None, new),
+        (Some(Item::Volume(old)), Object::Volume(new)) => of_volume(Some(old), new),
+        (None, Object::Volume(new)) => of_volume(None, new),
+        (Some(Item::User(old)), Object::User(new)) => of_user(old, new),
+        (Some(Item::Network(old)), Object::Network(new)) => {
             let added = new.added_subnets.iter().skip(old.added_subnets.len());
             added.map(|subnet| format!("subnet {subnet}")).collect()
         }
@@ -124,6 +135,21 @@ fn of_service(old: &Service, new: &Service) -> Vec<String> {
         summary_parts.push("labels".to_owned());
     }
     summary_parts
+}
+
+/// Names the dump commands that the mounts of a service get.
+fn new_dumps(old: Option<&Service>, new: &Service) -> Vec<String> {
+    let known: Vec<String> = old.iter().flat_map(|old| old.spec.task.dump_keys()).collect();
+    let added = new.spec.task.dump_keys().filter(|key| !known.contains(key));
+    added.map(|key| format!("dump of {key}")).collect()
+}
+
+/// Names a dump command that is new, or has a new author.
+fn of_volume(old: Option<&Volume>, new: &Volume) -> Vec<String> {
+    let command = new.spec.labels.get(DUMP_LABEL);
+    let before = old.map(|old| (old.spec.labels.get(DUMP_LABEL), old.dump_author));
+    let set = command.filter(|_| before != Some((command, new.dump_author)));
+    set.map(|command| format!("dump {command:?}")).into_iter().collect()
 }
 
 fn of_user(old: &User, new: &User) -> Vec<String> {

@@ -1,7 +1,7 @@
 //! Limits a request to the objects of one stack.
 
 use crate::request_context;
-use weft_proto::object::{User, UserRole};
+use weft_proto::object::{Author, User, UserRole};
 use weft_proto::spec::{Labels, is_only_of_stack};
 use weft_proto::{Name, UserId};
 
@@ -43,18 +43,39 @@ pub struct Scope {
     stack: Option<Name>,
     /// `None` for root on a manager.
     role: Option<UserRole>,
+    /// `None` for root, and for a scope that stands for several users.
+    user: Option<UserId>,
 }
 
 impl Scope {
     /// Returns the scope of the current request; outside of requests it is everything.
     pub fn current() -> Self {
-        let grant = request_context::grant();
-        grant.map(|grant| Scope { stack: grant.stack, role: Some(grant.role) }).unwrap_or_default()
+        request_context::grant().map(Scope::of).unwrap_or_default()
     }
 
-    /// Creates a scope of one stack.
+    /// Returns the scope of a user.
+    pub fn of(grant: Grant) -> Self {
+        Scope { stack: grant.stack, role: Some(grant.role), user: Some(grant.user) }
+    }
+
+    /// Creates the scope of the operators of one stack.
     pub fn stack(name: Name) -> Self {
-        Scope { stack: Some(name), role: Some(UserRole::Operator) }
+        Scope { stack: Some(name), ..Scope::operator() }
+    }
+
+    /// Creates the scope of the operators without a stack.
+    pub fn operator() -> Self {
+        Scope { stack: None, role: Some(UserRole::Operator), user: None }
+    }
+
+    /// Returns who the caller is, unless the scope stands for several users.
+    pub fn author(&self) -> Option<Author> {
+        if self.role.is_none() { Some(Author::Root) } else { self.user.map(Author::User) }
+    }
+
+    /// Checks whether the caller may only read.
+    pub fn is_viewer(&self) -> bool {
+        self.role == Some(UserRole::Viewer)
     }
 
     /// Checks whether the caller has an admin's permissions.

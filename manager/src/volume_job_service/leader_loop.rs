@@ -1,6 +1,7 @@
 //! Starts the jobs that are due and advances all jobs, while this manager is the leader.
 
 use crate::propose::ProposeError;
+use crate::request_context::{self, Origin, RequestContext};
 use crate::store::{State, View};
 use crate::volume_job_service::VolumeJobService;
 use crate::volume_jobs::{self, History};
@@ -10,7 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use weft_proto::command::Change;
-use weft_proto::object::{Feature, JobPhase, Object};
+use weft_proto::object::{Feature, JobPhase, Object, VolumeJob};
 use weft_proto::{VolumeId, VolumeJobId};
 
 /// Interval at which schedules and timeouts are checked.
@@ -71,16 +72,27 @@ impl VolumeJobService {
                 .push(volume_jobs::expired(&history, now).into_iter().take(MAX_DELETED).collect());
         }
         for changes in transactions.into_iter().filter(|changes| !changes.is_empty()) {
+            let mut context = None;
             for change in &changes {
                 if let Change::Put { object: Object::VolumeJob(job), .. } = change {
                     let (phase, error) = (job.phase, &job.error);
                     tracing::debug!(id = %job.id, %phase, error, "{}", job.describe());
+                    context = context.or_else(|| audited(state, job));
                 }
             }
-            match self.proposer.propose(changes).await {
+            match request_context::serve(context, self.proposer.propose(changes)).await {
                 Ok(_) | Err(ProposeError::Conflict(_)) => {}
                 Err(error) => return tracing::debug!(%error, "a volume job has to wait"),
             }
         }
     }
+}
+
+/// Returns the actor of a new job that runs commands, which puts them into the audit log.
+fn audited(state: &State, job: &VolumeJob) -> Option<RequestContext> {
+    let dumps = volume_jobs::audited_dumps(state, job);
+    (state.volume_job(job.id).is_none() && !dumps.is_empty()).then(|| {
+        RequestContext::new("schedule".to_owned(), Origin::Manager, "Control/StartVolumeJob")
+            .summarized(format!("started the {}{dumps}", job.describe()))
+    })
 }

@@ -77,6 +77,9 @@ fn obstacle(state: &State, job: &VolumeJob, now: Timestamp) -> Option<String> {
     if job.target.is_some_and(|id| state.backup_target(id).is_none()) {
         return Some("its backup target was removed".to_owned());
     }
+    if let Err(why) = super::dump::check_job(state, job) {
+        return Some(why.to_string());
+    }
     let limit = job.limit.filter(|limit| job.holds_tasks() && now.since(job.since) > *limit)?;
     let remedy = if job.kind == JobKind::Move { "; --max-downtime allows more" } else { "" };
     Some(format!("its tasks were stopped for over {limit:?}, and start again{remedy}"))
@@ -210,7 +213,14 @@ fn complete(
                 labels: labels.collect(),
                 ..VolumeSpec::default()
             };
-            Volume { meta: Meta::default(), id: new_id(), spec, slot: None, copies: [].into() }
+            Volume {
+                meta: Meta::default(),
+                id: new_id(),
+                spec,
+                slot: None,
+                dump_author: None,
+                copies: [].into(),
+            }
         });
         let slots = left.and_then(|node| volume.copies.remove(&node)).unwrap_or_default().slots;
         if let Some(to) = job.to {

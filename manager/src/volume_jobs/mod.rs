@@ -13,6 +13,7 @@
 
 mod advance;
 mod cluster_restore;
+mod dump;
 mod error;
 mod group;
 mod orders;
@@ -27,6 +28,7 @@ mod tests;
 
 pub use advance::{advance, cancel};
 pub use cluster_restore::{RestoreSource, restore_everything};
+pub use dump::audited_dumps;
 pub use error::{JobError, check_not_switching};
 pub use orders::{digest, orders, participants, peer};
 pub use report::{Report, record};

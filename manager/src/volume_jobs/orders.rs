@@ -1,8 +1,8 @@
 //! Tells each node its part in the jobs.
 
 use crate::store::State;
-use crate::volume_jobs::Settings;
 use crate::volume_jobs::group::responds;
+use crate::volume_jobs::{Settings, dump};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use weft_proto::convert::wire_credentials;
@@ -86,7 +86,7 @@ pub fn orders(state: &State, node: NodeId) -> Vec<wire::JobOrder> {
         }
         order
     };
-    jobs_of(state, node).map(order).collect()
+    jobs_of(state, node).filter(|job| dump::check_job(state, job).is_ok()).map(order).collect()
 }
 
 fn repositories(
@@ -106,6 +106,7 @@ fn repositories(
                 || state.backup_repository(target.id, None).is_none(),
             keep: keep.to_string(),
             dump: settings.and_then(|settings| settings.dump).unwrap_or_default(),
+            dump_permit: volume.map(|name| dump::permit(state, job, name)),
         }
     };
     if job.kind == JobKind::ClusterBackup {

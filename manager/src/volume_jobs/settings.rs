@@ -10,7 +10,7 @@ use weft_proto::spec::{Labels, Retention, Schedule, is_protection_label};
 const TARGET: &str = "weft.backup.to";
 const SCHEDULE: &str = "weft.backup.schedule";
 const KEEP: &str = "weft.backup.keep";
-const DUMP: &str = "weft.backup.dump";
+const DUMP: &str = weft_proto::spec::DUMP_LABEL;
 const MODE: &str = "weft.copy";
 const MAX_PAUSE: &str = "weft.copy.max-pause";
 const STANDBY: &str = "weft.standby";

@@ -217,6 +217,7 @@ pub fn backup(
         other == name || own.is_some_and(|own| own == target.name.as_str()) && copy == Ok(from)
     });
     names.iter().try_for_each(|name| check_owner(state, target, name))?;
+    names.iter().try_for_each(|name| super::dump::permitted_tasks(state, name).map(drop))?;
     let job = planner.with_mode(planner.job(JobKind::Backup, &names))?;
     planner.finish(VolumeJob { from: Some(from), target: Some(target.id), ..job })
 }

@@ -79,6 +79,7 @@ fn new_volume(state: &State, name: &str, slot: &str, short: &str) -> Volume {
     let bits = hash.as_ref().first_chunk::<16>();
     Volume {
         meta: Meta::default(),
+        dump_author: None,
         id: VolumeId::from_entropy(bits.map_or(0, |bits| u128::from_be_bytes(*bits))),
         spec: VolumeSpec {
             name: name.to_owned(),

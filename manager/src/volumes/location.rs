@@ -9,7 +9,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use weft_proto::object::{
-    DataEpoch, Feature, Meta, Node, NodeState, Replica, Task, Volume, VolumeCopy,
+    Author, DataEpoch, Feature, Meta, Node, NodeState, Replica, Task, Volume, VolumeCopy,
 };
 use weft_proto::spec::{
     DataSource, Labels, STACK_LABEL, VolumeSource, VolumeSpec, is_volume_name, stack_of,
@@ -247,8 +247,17 @@ impl<'a> VolumeTable<'a> {
                 labels: self.with_stack(expand(&source.labels), task),
             },
             slot: source.name.is_none().then(|| task.name()),
+            dump_author: self.dump_author(source, task),
             copies: there.map(|node| (*node, VolumeCopy::default())).collect(),
         }
+    }
+
+    /// Returns who gave a mount its dump command. One that is filled in from the service's labels has
+    /// no single author.
+    fn dump_author(&self, source: &VolumeSource, task: &Task) -> Option<Author> {
+        let is_plain = |key: &String| task.spec.template_labels.is_empty() || !key.contains("{{");
+        let key = source.dump_key().filter(is_plain)?;
+        self.state.service(task.service)?.dump_authors.get(&key).copied()
     }
 
     /// Adds the label of the service's stack, which decides who may see the volume.

@@ -472,6 +472,7 @@ pub(super) fn volume() -> impl Strategy<Value = Volume> {
         meta,
         id,
         spec,
+        dump_author: slot.as_ref().map(|_| crate::object::Author::User(crate::UserId::FIRST)),
         slot,
         copies,
     })

@@ -313,6 +313,10 @@ pub(super) fn service() -> impl Strategy<Value = Service> {
                 routes,
                 stopped,
                 spec_version,
+                dump_authors: stopped
+                    .then(|| ("key".to_owned(), crate::object::Author::Root))
+                    .into_iter()
+                    .collect(),
                 followed: stopped.then(|| {
                     Box::new(crate::object::FollowedTag {
                         digest: Some(crate::spec::Digest::of(b"tried")),

@@ -49,6 +49,11 @@ pub(super) fn without_specs(service: &Service) -> wire::Service {
             Some(RoutesChange::Checked(_)) | None => 0,
         },
         stopped: service.stopped,
+        dump_authors: service
+            .dump_authors
+            .iter()
+            .map(|(key, author)| wire::Label { key: key.clone(), value: author.to_string() })
+            .collect(),
         spec_version: service.spec_version.unwrap_or_default(),
         followed: service.followed.as_deref().map(|followed| wire::FollowedTag {
             digest: field::shown_or_empty(followed.digest.as_ref()),
@@ -88,6 +93,11 @@ pub(super) fn read_with(
             (revision, _) => Some(RoutesChange::Checked(revision)),
         },
         stopped: wire.stopped,
+        dump_authors: wire
+            .dump_authors
+            .into_iter()
+            .map(|one| Ok((one.key, field::parse("dump_authors", &one.value)?)))
+            .collect::<Result<_, ConvertError>>()?,
         followed: wire.followed.map(read_followed).transpose()?,
     })
 }

@@ -15,6 +15,7 @@ impl From<&Volume> for wire::Volume {
             id: volume.id.to_string(),
             spec: Some((&volume.spec).into()),
             slot: volume.slot.clone().unwrap_or_default(),
+            dump_author: field::shown_or_empty(volume.dump_author.as_ref()),
             copies: volume
                 .copies
                 .iter()
@@ -58,6 +59,7 @@ pub(super) fn read(wire: wire::Volume) -> Result<Volume, ConvertError> {
         spec: read_spec(spec).map_err(|e| e.within("spec"))?,
         slot: Some(wire.slot).filter(|slot| !slot.is_empty()),
         copies: copies.into_iter().collect(),
+        dump_author: field::optional("dump_author", &wire.dump_author, field::parse)?,
     })
 }
 

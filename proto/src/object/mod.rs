@@ -3,6 +3,7 @@
 
 mod acme;
 mod allowance;
+mod author;
 mod backup_target;
 mod certificate;
 mod certificate_settings;
@@ -31,6 +32,7 @@ mod volume_job;
 pub use crate::feature::Feature;
 pub use acme::{AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeDnsRecord, AcmeOrder, AcmeRecord};
 pub use allowance::{Allowance, ParseAllowanceError};
+pub use author::Author;
 pub use backup_target::{
     BackupLocation, BackupRecord, BackupRepository, BackupTarget, Credentials, repository_password,
     repository_path,

@@ -2,7 +2,7 @@
 //! rolling update.
 
 use crate::id::{NetworkId, ServiceId};
-use crate::object::{Meta, Task};
+use crate::object::{Author, Meta, Task};
 use crate::spec::{Digest, Port, RestartCondition, ServiceSpec};
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
@@ -52,6 +52,10 @@ pub struct Service {
     /// The last check of its tag; see [`FOLLOW_TAG_LABEL`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub followed: Option<Box<FollowedTag>>,
+    /// Who gave its mounts their dump commands, by [`crate::spec::VolumeSource::dump_key`]. The
+    /// volumes that its tasks create take that over.
+    #[serde(skip)]
+    pub dump_authors: BTreeMap<String, Author>,
 }
 
 /// The last check of the tag that a service follows.

@@ -22,6 +22,9 @@ pub struct Volume {
     /// The nodes that have it. As in Docker, tasks on different nodes have different data under one
     /// name.
     pub copies: BTreeMap<NodeId, VolumeCopy>,
+    /// Who set its dump command; `None` without one, or if an older release stored it.
+    #[serde(skip)]
+    pub dump_author: Option<super::Author>,
 }
 
 /// The data of a volume on one node.

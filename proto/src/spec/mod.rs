@@ -67,7 +67,8 @@ pub use task::{
 };
 pub use update::{FailureAction, ParseRatioError, Ratio, UpdateConfig, UpdateOrder};
 pub use volume::{
-    VolumeSpec, is_kept_by_node, is_plugin_volume_name, is_protection_label, is_volume_name,
+    DUMP_LABEL, VolumeSpec, is_kept_by_node, is_plugin_volume_name, is_protection_label,
+    is_volume_name,
 };
 
 use std::collections::BTreeMap;

@@ -26,6 +26,27 @@ impl VolumeSpec {
     }
 }
 
+/// Label of a volume with a command whose output is backed up instead of the files.
+pub const DUMP_LABEL: &str = "weft.backup.dump";
+
+impl super::VolumeSource {
+    /// Identifies the dump command that a mount gives its volume, if it gives one.
+    pub fn dump_key(&self) -> Option<String> {
+        let command = self.labels.get(DUMP_LABEL)?;
+        Some(format!("{:?} {command:?}", self.name.as_deref().unwrap_or_default()))
+    }
+}
+
+impl super::TaskSpec {
+    /// Lists the [keys](super::VolumeSource::dump_key) of the dump commands in its mounts.
+    pub fn dump_keys(&self) -> impl Iterator<Item = String> {
+        self.mounts.iter().filter_map(|mount| match &mount.source {
+            super::MountSource::Volume(volume) => volume.dump_key(),
+            super::MountSource::Bind(_) | super::MountSource::Tmpfs(_) => None,
+        })
+    }
+}
+
 /// Driver of volumes on the disks of a node.
 const LOCAL: &str = "local";
 

@@ -175,7 +175,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     // Where tasks have their data.
     layer("volumes", &["store"], PURE),
     // Decides about moves, standbys, backups and restores.
-    layer("volume_jobs", &["store", "volumes"], PURE),
+    layer("volume_jobs", &["store", "volumes", "admission", "request_context"], PURE),
     // Serves the nodes of those jobs, and advances them on the leader.
     layer(
         "volume_job_service",

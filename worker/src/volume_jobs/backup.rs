@@ -5,9 +5,10 @@
 //! restic is done, the snapshot is void, and the file is copied for the next one.
 
 use crate::volume_jobs::capture::{Copying, Fill, capture, is_trusted, live_pass, measure};
+use crate::volume_jobs::dump::dump;
 use crate::volume_jobs::job::Job;
 use crate::volume_jobs::remove_dir;
-use crate::volume_jobs::repository::{DUMP_TAG, Open, PROCESS_TAG, open_all, store};
+use crate::volume_jobs::repository::{Open, PROCESS_TAG, open_all, store};
 use crate::volume_jobs::verify::{Stored, accept};
 use crate::volumes::Located;
 use std::io::{self, BufReader, BufWriter, Write};
@@ -15,26 +16,16 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{fs, thread};
-use weft_proto::access::ExecSpec;
 use weft_proto::object::{CopyMode, JobEvent};
 use weft_proto::time::Timestamp;
 use weft_restic::ResticError;
-use weft_runtime::access::access_of;
-use weft_runtime::{ProgramEvent, TaskObservation};
+use weft_runtime::TaskObservation;
 use weft_snapshot::{Source, apply};
 
 /// Files that tasks have written within this time are copied.
 const QUIET_TIME: Duration = Duration::from_secs(10 * 60);
 /// Number of attempts. The last one copies every file.
 const ATTEMPTS: usize = 5;
-/// Bytes that are kept from the end of a dump's standard error.
-const TAIL_BYTES: usize = 500;
-/// Runs a dump so that a failure in a pipe, as in `pg_dumpall | gzip`, fails it. Older versions of dash
-/// cannot do that.
-const WITH_PIPEFAIL: &str = r#"for shell in sh bash; do
-    "$shell" -o pipefail -c : 2>/dev/null && exec "$shell" -o pipefail -c "$1"
-done
-exec sh -c "$1""#;
 /// Runs a command in the overlay, in a mount namespace of its own.
 const IN_OVERLAY: [&str; 8] = [
     "unshare",
@@ -53,7 +44,11 @@ pub(super) fn run(job: &Job) -> io::Result<()> {
     let volumes = order.job.names().map(|name| job.locate(name)).collect::<io::Result<Vec<_>>>()?;
     let (mut stored, mut files) = (Vec::new(), Vec::new());
     for (volume, repository) in volumes.iter().zip(&repositories) {
-        let dumped = repository.order.dump.as_ref().map(|it| dump(job, volume, repository, it));
+        let dumped = repository
+            .order
+            .dump
+            .as_ref()
+            .map(|it| dump(job, volume, tags(volume), repository, it));
         stored.push(dumped.transpose()?);
         files.extend(repository.order.dump.is_none().then_some((volume.clone(), repository)));
     }
@@ -185,71 +180,4 @@ fn fill_layer(dir: &Path, fill: Fill<'_>) -> io::Result<()> {
             Ok(()) | Err(_) => applied,
         }
     })
-}
-
-/// Stores the output of a command that runs in one of the volume's tasks.
-fn dump(job: &Job, volume: &Located, repository: &Open<'_>, command: &str) -> io::Result<Stored> {
-    job.step("dumping");
-    let writers = job.setting.data.writers(&[&volume.name]);
-    let owner = job.setting.data.owner_of(&volume.name, writers.into_keys());
-    let task = owner.ok_or_else(|| {
-        io::Error::other(format!(
-            "no task runs with volume {}, so it cannot be dumped",
-            volume.name
-        ))
-    })?;
-    let spec = ExecSpec {
-        command: ["sh", "-c", WITH_PIPEFAIL, "sh", command].map(str::to_owned).into(),
-        environment: Vec::new(),
-        user: None,
-        working_dir: None,
-        input: false,
-        terminal: None,
-    };
-    let failed = |why: String| {
-        io::Error::other(format!("the dump of volume {} has failed: {why}", volume.name))
-    };
-    let mut bytes = 0;
-    let mut feed = |out: &mut dyn Write| {
-        let access =
-            access_of(&*job.setting.runtime, task).map_err(|why| failed(why.to_string()))?;
-        let mut open =
-            job.wait(access.exec(task, &spec))?.map_err(|why| failed(why.to_string()))?;
-        let (_entered, mut errors) = (job.handle.enter(), Vec::new());
-        bytes = 0;
-        let ending = loop {
-            let sent = job.wait(open.program.next()).and_then(|event| match event {
-                ProgramEvent::Output(data) => {
-                    out.write_all(&data).map(|()| bytes += data.len() as u64).map(|()| None)
-                }
-                ProgramEvent::Errors(data) => {
-                    errors.extend(data);
-                    errors.drain(..errors.len().saturating_sub(TAIL_BYTES));
-                    Ok(None)
-                }
-                ProgramEvent::OutputEnd => Ok(None),
-                ProgramEvent::Ended(ending) => Ok(Some(ending)),
-            });
-            if let Some(ending) = sent.transpose() {
-                break ending;
-            }
-        };
-        // Ending the program needs the runtime.
-        drop(open);
-        let (ending, errors) = (ending?, String::from_utf8_lossy(&errors));
-        match (ending.code, bytes) {
-            (0, 0) => Err(failed("it has printed nothing".to_owned())),
-            (0, _) => Ok(()),
-            (code, _) => {
-                let said = format!("exit code {code}: {}{}", ending.message, errors.trim());
-                Err(failed(said.trim_end_matches([':', ' ']).to_owned()))
-            }
-        }
-    };
-    let args = [&["--stdin", "--stdin-filename", "dump", "--tag", DUMP_TAG], tags(volume)].concat();
-    let snapshot = repository
-        .locking(|| store(job, repository.backup(job.now(), None, &args).feed(&mut feed)));
-    let snapshot = snapshot.map_err(io::Error::other)?;
-    job.progress(|progress| progress.total_bytes += bytes);
-    Ok(Stored { snapshot, entries: 1, bytes })
 }

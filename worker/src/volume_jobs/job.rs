@@ -53,7 +53,7 @@ pub(super) struct RepositoryOrder {
     pub(super) password: SecretText,
     pub(super) create: bool,
     pub(super) keep: Retention,
-    pub(super) dump: Option<String>,
+    pub(super) dump: Option<super::dump::DumpOrder>,
 }
 
 impl TryFrom<wire::JobOrder> for Order {
@@ -65,7 +65,7 @@ impl TryFrom<wire::JobOrder> for Order {
             password: one.password.into(),
             create: one.create,
             keep: one.keep.parse().unwrap_or_default(),
-            dump: Some(one.dump).filter(|dump| !dump.is_empty()),
+            dump: super::dump::DumpOrder::read(one.dump, one.dump_permit),
         };
         let target = match wire.location.as_str() {
             "" => None,

@@ -6,6 +6,7 @@
 
 mod backup;
 mod capture;
+mod dump;
 mod duty;
 mod job;
 mod link;

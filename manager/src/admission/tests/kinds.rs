@@ -176,9 +176,9 @@ fn what_runs_with_the_privileges_that_an_admin_gave_cannot_be_changed() {
     spec.task.env.push("LD_PRELOAD=/data/mine.so".to_owned());
     let changed = admission::update(&state, &bob(), &old, spec.clone());
     assert!(matches!(changed, Err(Refusal::Frozen { .. })), "{changed:?}");
-    assert!(admission::check_access(&state, &bob(), &old.spec.task).is_err());
+    assert!(admission::check_access(&state, &bob(), &old.spec).is_err());
     assert!(admission::new_version(&state, &bob(), old.spec.clone()).is_err());
-    assert!(admission::check_access(&world(UPGRADED, &[], vec![]), &bob(), &old.spec.task).is_ok());
+    assert!(admission::check_access(&world(UPGRADED, &[], vec![]), &bob(), &old.spec).is_ok());
     spec.task.mounts.clear();
     assert!(admission::update(&state, &bob(), &old, spec.clone()).is_ok());
     assert!(!admission::may_fall_back(&state, &Service { spec, ..old.clone() }, &old.spec));

@@ -39,7 +39,15 @@ fn service(n: u8, stack: &str, change: impl FnOnce(&mut ServiceSpec)) -> Service
 fn volume(n: u128, name: &str, labels: Labels) -> Object {
     let spec = VolumeSpec { name: name.to_owned(), labels, ..VolumeSpec::default() };
     let id = VolumeId::from_entropy(n);
-    Volume { meta: Meta::default(), id, spec, slot: None, copies: Default::default() }.into()
+    Volume {
+        meta: Meta::default(),
+        id,
+        spec,
+        slot: None,
+        dump_author: None,
+        copies: Default::default(),
+    }
+    .into()
 }
 
 fn mount(spec: &mut ServiceSpec, source: MountSource) {

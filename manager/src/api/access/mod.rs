@@ -6,14 +6,13 @@ mod revocation;
 mod target;
 
 use crate::access::{AgentLink, Frames, NoAccess, relay};
-use crate::admission;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::request_context::Scope;
 use crate::store::State;
 use audit::AccessRecord;
 use futures::StreamExt;
-use revocation::CallerPermissions;
+use revocation::{CallerPermissions, check_permitted};
 use std::sync::Arc;
 use std::time::Duration;
 use target::{check_node, running_task, waiting_task};
@@ -78,8 +77,7 @@ impl ControlService {
                     true => waiting_task(&view, &Scope::current(), &target)?,
                     false => find(&view, &target)?,
                 };
-                admission::check_access(&view, &Scope::current(), &task.spec)
-                    .map_err(ApiError::Refused)?;
+                check_permitted(&view, &Scope::current(), &task, &order)?;
                 let link = self.link(&view, &task, node).await?;
                 let record = AccessRecord::begin(self, &task, &order).await?;
                 let unlimited = CancellationToken::new();
@@ -98,6 +96,7 @@ impl ControlService {
         let view = self.view().await?;
         let (task, _) = find(&view, target)?;
         let order = AccessOperation::Forward(ports.to_vec());
+        check_permitted(&view, &Scope::current(), &task, &order)?;
         let record = AccessRecord::begin(self, &task, &order).await?;
         let (number, ports) = (self.bits(), ports.to_vec());
         let ticket = self.tickets.issue(number, target, ports, task.id);
@@ -108,7 +107,7 @@ impl ControlService {
             source: None,
         });
         let (to_client, response) = mpsc::channel(FRAMES);
-        let permissions = CallerPermissions::current(client.proof.as_deref(), task.id);
+        let permissions = CallerPermissions::current(client.proof.as_deref(), task.id, &order);
         let (store, stop) = (self.replica.store.clone(), self.replica.stop.clone());
         tokio::spawn(async move {
             let began = Instant::now();
@@ -142,6 +141,7 @@ impl ControlService {
         let (target, ended) = self.tickets.check(ticket, port).map_err(refused)?;
         let view = self.replica.store.view();
         let (task, node) = find(&view, &target)?;
+        check_permitted(&view, &Scope::current(), &task, order)?;
         if !self.tickets.is_recorded(ticket, task.id) {
             AccessRecord::begin(self, &task, &AccessOperation::Forward(vec![port])).await?;
             self.tickets.recorded(ticket, task.id);
@@ -191,7 +191,7 @@ impl ControlService {
         // If the agent is gone, the relay reports it.
         let _ = link.to_agent.send(start.into()).await;
         let (to_client, response) = mpsc::channel(FRAMES);
-        let permissions = CallerPermissions::current(client.proof.as_deref(), task.id);
+        let permissions = CallerPermissions::current(client.proof.as_deref(), task.id, order);
         let (store, stop) = (self.replica.store.clone(), self.replica.stop.clone());
         tokio::spawn(async move {
             let started = Instant::now();

@@ -28,7 +28,9 @@ pub(in crate::api) async fn start(
         let planner = Planner { state, id, now: api.now() };
         let decision = volume_job::start(planner, &scope, api.members.this_node(), &request)?;
         let trial = if request.dry_run { "dry run of the " } else { "" };
-        request_context::set_summary(format!("started the {trial}{}", decision.outcome.describe()));
+        let (job, dumps) =
+            (&decision.outcome, volume_jobs::audited_dumps(state, &decision.outcome));
+        request_context::set_summary(format!("started the {trial}{}{dumps}", job.describe()));
         let outcome = volume_job::listing(state, &scope, &decision.outcome);
         Ok(Decision { changes: decision.changes, outcome })
     };

@@ -240,6 +240,7 @@ fn recorded(on: &[u128]) -> Volume {
         id: VolumeId::from_entropy(5),
         spec: VolumeSpec { name: "db".to_owned(), ..VolumeSpec::default() },
         slot: None,
+        dump_author: None,
         copies: on.iter().map(|n| (node_id(*n), VolumeCopy::default())).collect(),
     }
 }

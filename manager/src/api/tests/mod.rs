@@ -6,6 +6,7 @@ mod certificates;
 mod cluster;
 mod data_choice;
 mod dry_run;
+mod dumps;
 mod equivalent_specs;
 mod http_routes;
 mod idempotency;

@@ -32,6 +32,7 @@ fn volume(name: &str) -> Volume {
         id: VolumeId::from_entropy(5),
         spec: VolumeSpec { name: name.to_owned(), ..VolumeSpec::default() },
         slot: None,
+        dump_author: None,
         copies: BTreeMap::from([(node_id(2), VolumeCopy { slots })]),
     }
 }

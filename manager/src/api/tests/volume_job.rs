@@ -16,7 +16,7 @@ use weft_proto::wire::control_server::Control;
 use weft_proto::{BackupRepositoryId, Role, VolumeId, wire};
 
 /// The manager n1 with the volumes `shop_db` and `blog_db`, the worker n2, and user 1 of stack `shop`.
-fn cluster() -> Harness {
+pub(super) fn cluster() -> Harness {
     let mut first = node(1);
     first.spec.role = Role::Manager;
     first.manager = Some(ManagerStatus { raft_id: 1, addr: "192.0.2.1:2377".parse().unwrap() });
@@ -29,19 +29,31 @@ fn cluster() -> Harness {
         let labels = [(STACK_LABEL.to_owned(), stack.to_owned())].into();
         let spec = VolumeSpec { name, labels, ..VolumeSpec::default() };
         let id = VolumeId::from_entropy(n);
-        objects
-            .push(Volume { meta: Meta::default(), id, spec, slot: None, copies: [].into() }.into());
+        objects.push(
+            Volume {
+                meta: Meta::default(),
+                id,
+                spec,
+                slot: None,
+                dump_author: None,
+                copies: [].into(),
+            }
+            .into(),
+        );
     }
     objects.push(first.into());
     harness(objects)
 }
 
-fn request(action: &str, volume: &str) -> wire::StartVolumeJobRequest {
+pub(super) fn request(action: &str, volume: &str) -> wire::StartVolumeJobRequest {
     let (action, volumes) = (action.to_owned(), vec![volume.to_owned()]);
     wire::StartVolumeJobRequest { action, volumes, ..Default::default() }
 }
 
-async fn start(harness: &Harness, request: wire::StartVolumeJobRequest) -> Result<(), Status> {
+pub(super) async fn start(
+    harness: &Harness,
+    request: wire::StartVolumeJobRequest,
+) -> Result<(), Status> {
     harness.control.start_volume_job(Request::new(request)).await.map(drop)
 }
 
@@ -50,13 +62,13 @@ async fn cancel(harness: &Harness, volume: &str) -> Result<(), Status> {
     harness.control.cancel_volume_job(Request::new(request)).await.map(drop)
 }
 
-async fn add_target(harness: &Harness) -> Result<(), Status> {
+pub(super) async fn add_target(harness: &Harness) -> Result<(), Status> {
     let (name, location) = ("offsite".to_owned(), "dir:///mnt/nas".to_owned());
     let request = wire::AddBackupTargetRequest { name, location, ..Default::default() };
     harness.control.add_backup_target(Request::new(request)).await.map(drop)
 }
 
-async fn label(harness: &Harness, key: &str, value: &str) -> Result<(), Status> {
+pub(super) async fn label(harness: &Harness, key: &str, value: &str) -> Result<(), Status> {
     let request = wire::UpdateVolumeRequest {
         target: "shop_db".to_owned(),
         add_labels: vec![wire::Label { key: key.to_owned(), value: value.to_owned() }],
@@ -80,7 +92,10 @@ fn add_backup(harness: &Harness, n: u128, volume: &str, stack: &str) {
 }
 
 /// Makes a call, and returns what the audit log says about it.
-async fn audited<T>(harness: &Harness, call: impl Future<Output = Result<T, Status>>) -> String {
+pub(super) async fn audited<T>(
+    harness: &Harness,
+    call: impl Future<Output = Result<T, Status>>,
+) -> String {
     let context = RequestContext::new("local".to_owned(), Origin::Socket, "/weft.v1.Control/Any");
     request_context::serve(Some(context), call).await.unwrap();
     let view = harness.fake.view();

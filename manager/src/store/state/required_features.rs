@@ -128,8 +128,14 @@ impl State {
                 self.volumes().next().is_some()
                     || nodes.any(|node| !node.volume_removals.is_empty())
             }
+            Feature::DumpAuthors => {
+                self.volumes().any(|volume| volume.dump_author.is_some())
+                    || self.services().any(|service| !service.dump_authors.is_empty())
+            }
             // Nothing is stored, or nothing that an older manager must keep.
-            Feature::Access | Feature::AttachedRuns | Feature::SpecVersions | Feature::Stats => false,
+            Feature::Access | Feature::AttachedRuns | Feature::SpecVersions | Feature::Stats => {
+                false
+            }
             Feature::RouteGuards => {
                 self.cluster().is_some_and(|cluster| !cluster.settings.routes.is_empty())
                     || self.uses_new_guards()

@@ -163,6 +163,37 @@ fn flip_a_bit(repository: &Path) -> anyhow::Result<()> {
 }
 
 #[test]
+fn a_dump_does_not_run_where_its_author_may_not_exec() -> anyhow::Result<()> {
+    let cluster = Cluster::start("vdump", 1, 0)?;
+    add_directory_target(&cluster)?;
+    let workstation = Workstation::new(&cluster.client)?;
+    let rights = ["--role", "operator", "--stack", "shop", "--allow", "no-image"];
+    workstation.add_user(&cluster, "bob", &rights)?;
+    let create =
+        "service create --label weft.stack=shop --mount source=shop_db,target=/data --name";
+    run(&cluster, &format!("{create} shop_agent --cap-add NET_ADMIN -- sleep infinity"))?;
+    cluster.in_task_ok("shop_agent.1", &["sh", "-c", "echo data > /data/file"])?;
+    let dump = "weft.backup.dump=echo ran in $WEFT_SERVICE_NAME >&2; exit 1";
+    let set = workstation.weft("bob", &["volume", "update", "shop_db", "--label-add", dump])?;
+    ensure!(set.0 == 0, "{set:?}");
+    let backup = ["volume", "backup", "shop_db"];
+    workstation.fails("bob", &backup, 1, "user bob, who set it, may not run commands")?;
+    // The node would prefer the older task.
+    run(&cluster, &format!("{create} shop_db -- sleep infinity"))?;
+    workstation.fails("bob", &backup, 1, "ran in shop_db")?;
+    // A target that has no backup of the volume gets one at once.
+    let second = cluster.first_manager().dir().join("second");
+    fs::create_dir(&second)?;
+    run(&cluster, &format!("backup target add second dir://{}", second.display()))?;
+    run(&cluster, "volume update shop_db --label-add weft.backup.to=second")?;
+    cluster.wait("a scheduled dump in the audit log", || {
+        let audit = run(&cluster, "audit --actor schedule").ok()?;
+        audit.contains("dump of shop_db by user/bob: \"echo ran in").then_some(())
+    })?;
+    cluster.down()
+}
+
+#[test]
 fn a_backup_that_could_not_be_restored_fails_and_the_service_runs_on() -> anyhow::Result<()> {
     let cluster = Cluster::start("vbad", 1, 0)?;
     let node = cluster.first_manager();
