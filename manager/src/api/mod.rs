@@ -11,6 +11,7 @@
 
 mod access;
 mod applied_endpoints;
+mod attached_run;
 mod audit;
 mod autolock;
 mod backup;
@@ -26,6 +27,7 @@ mod data_choice;
 mod data_copies;
 mod dns_conflicts;
 mod dry_run;
+mod dump_author;
 mod error;
 mod explain;
 mod feature_gate;

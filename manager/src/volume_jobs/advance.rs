@@ -81,6 +81,9 @@ fn obstacle(state: &State, job: &VolumeJob, now: Timestamp) -> Option<String> {
         }
         Some(Some(_)) | None => {}
     }
+    if let Err(why) = super::dump::check_job(state, job) {
+        return Some(why.to_string());
+    }
     let limit = job.limit.filter(|limit| job.holds_tasks() && now.since(job.since) > *limit)?;
     let remedy = if job.kind == JobKind::Move { "; --max-downtime allows more" } else { "" };
     Some(format!("its tasks were stopped for over {limit:?}, and start again{remedy}"))
@@ -243,7 +246,14 @@ fn complete(
             let mut labels = repository.map(|it| it.labels.clone()).unwrap_or_default();
             labels.extend(job.stack.iter().map(|stack| (STACK_LABEL.to_owned(), stack.clone())));
             let spec = VolumeSpec { name: name.to_owned(), labels, ..VolumeSpec::default() };
-            Volume { meta: Meta::default(), id: new_id(), spec, slot: None, copies: [].into() }
+            Volume {
+                meta: Meta::default(),
+                id: new_id(),
+                spec,
+                slot: None,
+                dump_author: None,
+                copies: [].into(),
+            }
         });
         let slots = left.and_then(|node| volume.copies.remove(&node)).unwrap_or_default().slots;
         if let Some(to) = job.to {

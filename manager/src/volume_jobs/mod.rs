@@ -14,6 +14,7 @@
 mod advance;
 mod catalog;
 mod cluster_restore;
+mod dump;
 mod error;
 mod group;
 mod history;
@@ -35,6 +36,7 @@ mod tests;
 
 pub use advance::{advance, cancel, release};
 pub use cluster_restore::{RestoreSource, from_backup, restore_everything};
+pub use dump::audited_dumps;
 pub use error::{JobError, check_not_switching};
 pub use group::has_ready_manager;
 pub use history::History;

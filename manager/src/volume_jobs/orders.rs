@@ -3,7 +3,7 @@
 use crate::store::State;
 use crate::volume_jobs::group::{asks_managers, responds};
 use crate::volume_jobs::present::Lineage;
-use crate::volume_jobs::{Present, Settings};
+use crate::volume_jobs::{Present, Settings, dump};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use weft_proto::convert::wire_credentials;
@@ -91,7 +91,7 @@ pub fn orders(state: &State, node: NodeId) -> Vec<wire::JobOrder> {
         }
         order
     };
-    jobs_of(state, node).map(order).collect()
+    jobs_of(state, node).filter(|job| dump::check_job(state, job).is_ok()).map(order).collect()
 }
 
 fn repositories(
@@ -121,6 +121,7 @@ fn repositories(
             keep: if may_prune { keep } else { Retention::MOST }.to_string(),
             data_id: DataId::number(present.id),
             dump: settings.and_then(|settings| settings.dump).unwrap_or_default(),
+            dump_permit: volume.map(|name| dump::permit(state, job, name)),
         }
     };
     if job.kind == JobKind::ClusterBackup {

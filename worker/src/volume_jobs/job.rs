@@ -60,7 +60,7 @@ pub(super) struct RepositoryOrder {
     pub(super) optional: bool,
     /// For a volume whose directory has no ID.
     pub(super) data: Option<DataId>,
-    pub(super) dump: Option<String>,
+    pub(super) dump: Option<super::dump::DumpOrder>,
 }
 
 impl TryFrom<wire::JobOrder> for Order {
@@ -73,7 +73,7 @@ impl TryFrom<wire::JobOrder> for Order {
             create: one.create,
             optional: one.optional,
             data: DataId::known(one.data_id),
-            dump: Some(one.dump).filter(|dump| !dump.is_empty()),
+            dump: super::dump::DumpOrder::read(one.dump, one.dump_permit),
         };
         let target = match wire.location.as_str() {
             "" => None,

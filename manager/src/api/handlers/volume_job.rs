@@ -7,7 +7,7 @@ use crate::api::volume_job;
 use crate::propose::retry::{Consistency, Decision};
 use crate::request_context::{self, Scope};
 use crate::store::State;
-use crate::volume_jobs::Planner;
+use crate::volume_jobs::{self, Planner};
 use crate::volumes::{current_copies, mounts_volume};
 use std::time::Duration;
 use tonic::{Request, Response};
@@ -28,7 +28,9 @@ pub(in crate::api) async fn start(
         let planner = Planner { state, id, now: api.now() };
         let decision = volume_job::start(planner, &scope, api.members.this_node(), &request)?;
         let trial = if request.dry_run { "dry run of the " } else { "" };
-        request_context::set_summary(format!("started the {trial}{}", decision.outcome.describe()));
+        let (job, dumps) =
+            (&decision.outcome, volume_jobs::audited_dumps(state, &decision.outcome));
+        request_context::set_summary(format!("started the {trial}{}{dumps}", job.describe()));
         let outcome = volume_job::listing(state, &scope, &decision.outcome, planner.now);
         Ok(Decision { changes: decision.changes, outcome })
     };

@@ -7,6 +7,7 @@ mod cluster;
 mod data_choice;
 mod data_life;
 mod dry_run;
+mod dumps;
 mod equivalent_specs;
 mod http_routes;
 mod idempotency;

@@ -35,7 +35,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[command(
     after_help = "Upgrades the followers, then the leader, then the workers, and stops at the first \
          failure. A second run skips the nodes that have the version.\nExample: weft node upgrade \
-         --from ./weft-0.3.0"
+         --from ./weft-0.4.0"
 )]
 pub(crate) struct UpgradeArgs {
     /// Machines, as [USER@]HOST[:PORT] [default: those of the current context]
