@@ -12,7 +12,7 @@ use weft_proto::object::{
     BackupRepository, Content, DataChoice, DataCopy, JobKind, JobPhase, JobProgress, JobVolume,
     Meta, Node, Task, Volume, VolumeJob,
 };
-use weft_proto::spec::{DataSource, Mode, STACK_LABEL, VolumeSpec};
+use weft_proto::spec::{DUMP_LABEL, DataSource, Mode, STACK_LABEL, VolumeSpec};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, VolumeId};
@@ -244,6 +244,8 @@ fn complete(
                 .filter(|_| is_own)
                 .and_then(|id| state.backup_repository(id, Some(name)));
             let mut labels = repository.map(|it| it.labels.clone()).unwrap_or_default();
+            // Its author went with the volume, and it must not run with another's rights.
+            labels.remove(DUMP_LABEL);
             labels.extend(job.stack.iter().map(|stack| (STACK_LABEL.to_owned(), stack.clone())));
             let spec = VolumeSpec { name: name.to_owned(), labels, ..VolumeSpec::default() };
             Volume {
