@@ -73,7 +73,19 @@ pub fn warnings(state: &State, job: &VolumeJob) -> Vec<String> {
                  restore {name} --at {at}\" brings that back"
             )
         });
-        Some(former.into_iter().chain(catalog::describe_missing(target, repository)))
+        let newest = repository.backups.last().map(|backup| backup.at);
+        let is_rollback =
+            job.kind == JobKind::Restore && volume.name == volume.origin && volume.at < newest;
+        let rollback = is_rollback.then(|| {
+            format!(
+                "volume {0} has newer backups, which a restore takes until it is backed up again: \
+                 \"weft volume backup {0}\" does that now",
+                volume.name
+            )
+        });
+        Some(
+            former.into_iter().chain(rollback).chain(catalog::describe_missing(target, repository)),
+        )
     };
     job.volumes.iter().filter_map(of_volume).flatten().collect()
 }

@@ -24,7 +24,8 @@ pub struct Replacement<'a> {
     pub node: Option<NodeId>,
     /// A node with the current data that is down counts as switched off.
     pub force: bool,
-    /// Each volume gets its newest backup, even if those are from different instants.
+    /// Each volume gets its newest backup, even if those are from different instants, or a standby is
+    /// newer.
     pub newest: bool,
 }
 
@@ -60,6 +61,9 @@ pub fn restore(
         }
         repositories.extend(history.repository((name, Some(found.id))).cloned());
     }
+    if wanted.at.is_none() && wanted.new_name.is_none() && !wanted.newest {
+        repositories.iter().try_for_each(|it| check_no_newer_standby(&history, it))?;
+    }
     let volumes = wanted.names.iter().map(|name| wanted.volume(name, wanted.at)).collect();
     let mut job = replacing(planner, JobKind::Restore, volumes, wanted)?;
     job.target = repositories.first().map(|repository| repository.target);
@@ -74,6 +78,36 @@ pub fn restore(
         job.stack = repositories.pop().and_then(|repository| repository.stack);
     }
     planner.finish(job)
+}
+
+/// Asks before a backup replaces data that is out of reach, of which a standby has more. While the data
+/// is there, whoever restores it wants to go back.
+fn check_no_newer_standby(
+    history: &History<'_>,
+    repository: &BackupRepository,
+) -> Result<(), JobError> {
+    let (Some(name), Some(backup)) = (&repository.volume, repository.backups.last()) else {
+        return Ok(());
+    };
+    let state = history.state;
+    if group::only_copy(state, name)?.is_some_and(|copy| !group::is_down(state, copy.node)) {
+        return Ok(());
+    }
+    let newer = history.spares(name).iter().filter(|(node, spare)| {
+        history.role(spare) == SpareRole::Standby
+            && spare.at > backup.at
+            && !group::is_down(state, *node)
+    });
+    if let Some((node, spare)) = newer.max_by_key(|(_, spare)| spare.at) {
+        refuse!(
+            "the standby of volume {name} on node {}, from {}, is newer than its newest backup, from \
+             {}: `weft volume promote {name}` takes the standby, and --newest takes the backup",
+            hostname(state, *node),
+            spare.at.rfc3339(),
+            backup.at.rfc3339()
+        );
+    }
+    Ok(())
 }
 
 /// Rejects a restore that would take a volume to another node than the others of its tasks, if those

@@ -122,12 +122,18 @@ fn next_backup(history: &History<'_>, name: &str, settings: &Settings) -> Option
             starting.map(|task| task.status.at.after(SETUP_TIME)).max().unwrap_or_default(),
         );
     };
+    let newest = history.repository(subject).and_then(|it| Some(it.backups.last()?.at));
     let early = match (job, backups.as_slice()) {
         (Some(job), _) if history.failed(subject, JobKind::Backup).is_some() => {
             Some(job.since.after(RETRY_DELAY))
         }
-        // The volume has got other data since.
-        (Some(job), []) if job.phase == JobPhase::Done => Some(job.since.after(RETRY_DELAY)),
+        // The volume has got other data since, or has gone back to an earlier backup. A restore of the
+        // newest would undo that.
+        (Some(job), own)
+            if job.phase == JobPhase::Done && own.last().is_none_or(|at| Some(*at) < newest) =>
+        {
+            Some(job.since.after(RETRY_DELAY))
+        }
         // Without a health check, nothing tells whether its program was still setting it up.
         (Some(job), [first])
             if job.since < volume.updated_at.after(SETUP_TIME) && *first >= volume.updated_at =>

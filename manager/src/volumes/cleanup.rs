@@ -25,6 +25,8 @@ pub struct Loss {
     pub awaited: Vec<LostCopy>,
     /// The commands that do that.
     pub ways_back: Vec<String>,
+    /// Describes the spare copies on it.
+    pub spares: Vec<String>,
 }
 
 impl Loss {
@@ -65,8 +67,11 @@ pub fn without_node(state: &State, node: NodeId) -> Loss {
     }
     if let Some(node) = state.node(node) {
         without_current_copies(state, node, &mut loss);
+        let spares = node.description.data.spares.iter();
+        loss.spares =
+            spares.map(|it| format!("{} copy of volume {}", it.role, it.volume)).collect();
     }
-    for names in [&mut loss.lost, &mut loss.missed] {
+    for names in [&mut loss.lost, &mut loss.missed, &mut loss.spares] {
         names.sort();
         names.dedup();
     }

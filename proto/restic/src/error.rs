@@ -54,7 +54,8 @@ pub enum ResticError {
     },
     /// Another restic works on the repository, or was killed.
     #[error(
-        "the backups are locked, for at most 30 minutes if that restic was killed: restic: {0}"
+        "the backups are locked by another restic; if that was killed, its lock ends after 30 minutes, or \
+         with \"restic unlock --remove-all\": restic: {0}"
     )]
     Locked(String),
     /// A backup lacks some files.

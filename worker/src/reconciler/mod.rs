@@ -402,12 +402,7 @@ impl<N: Network> Reconciler<N> {
                 slow_reported: record.slow_reported,
                 busy: self.controller.is_busy(task.id),
                 pulls: self.config.runtime.progress(task.id).is_some(),
-                abandoned: task.spec.options.attached.is_some()
-                    && self
-                        .config
-                        .runtime
-                        .access(task.id)
-                        .is_some_and(|it| it.is_abandoned(task.id)),
+                abandoned: is_abandoned(&*self.config.runtime, task),
                 failure: self.controller.start_failure(task.id),
                 now: self.config.clock.timestamp(),
             });
@@ -503,6 +498,12 @@ impl<N: Network> Reconciler<N> {
             changed
         });
     }
+}
+
+/// Checks whether the task of a `weft run` has no client.
+fn is_abandoned(runtime: &dyn Runtime, task: &Task) -> bool {
+    task.spec.options.attached.is_some()
+        && runtime.access(task.id).is_some_and(|access| access.is_abandoned(task.id))
 }
 
 fn has_passed(since: Option<Instant>, timeout: Duration) -> bool {

@@ -106,10 +106,20 @@ fn tag(
     if snapshots.iter().any(|it| it.is_verified() && it.at == stored.at) {
         return Ok(snapshots);
     }
-    let said = tagged.err().map(|error| format!(": {error}")).unwrap_or_default();
+    let said = match tagged {
+        Ok(()) => String::new(),
+        // A node that died in a backup is likelier than a target that keeps locks.
+        Err(locked @ ResticError::Locked(_)) => {
+            return Err(io::Error::other(format!(
+                "this backup does not count, because {locked}; if every backup fails so, let restic \
+                 delete the files in the target's locks/"
+            )));
+        }
+        Err(error) => format!(": {error}"),
+    };
     Err(io::Error::other(format!(
         "the target has not stored the tag {VERIFIED}, so this backup does not count, and no older one \
-         was removed; check that the target takes new files, and lets restic delete those in locks/{said}"
+         was removed; check that the target takes new files{said}"
     )))
 }
 

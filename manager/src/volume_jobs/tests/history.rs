@@ -10,7 +10,7 @@ use weft_proto::VolumeJobId;
 use weft_proto::command::Change;
 use weft_proto::object::{
     BackupRecord, BackupRepository, BackupTarget, Content, DataCopy, DataId, Feature, JobEvent,
-    JobPhase, Service, TargetAccess, Task, Volume,
+    JobPhase, NodeState, Service, SpareCopy, SpareRole, TargetAccess, Task, Volume,
 };
 use weft_proto::spec::{DataSource, Mount, MountSource, VolumeSource};
 use weft_proto::task_state::TaskState;
@@ -230,6 +230,28 @@ fn a_restore_of_several_volumes_asks_before_it_passes_a_newer_backup_or_a_common
 }
 
 #[test]
+fn a_restore_of_data_that_is_out_of_reach_asks_before_it_passes_a_newer_standby_over() {
+    let mut rig = backed_up(&[("weft.standby", "6h")]);
+    back_up(&mut rig, &mut Vec::new(), 1);
+    rig.wait(1);
+    let (volume, at) = ("db".to_owned(), rig.now);
+    let spare = SpareCopy { volume, role: SpareRole::Standby, at, bytes: 1, data: None };
+    rig.change_node(2, |node| node.description.data.spares.push(spare));
+    let names = ["db".to_owned()];
+    let wanted = Replacement { names: &names, force: true, ..Replacement::default() };
+    let id = rig.start(|planner| restore(planner, wanted, None)).unwrap();
+    rig.cancel(id);
+
+    rig.power(1, NodeState::Down);
+    let error = rig.start(|planner| restore(planner, wanted, None)).unwrap_err();
+    assert!(error.to_string().contains("`weft volume promote db`"), "{error}");
+    rig.start(|planner| restore(planner, Replacement { newest: true, ..wanted }, None)).unwrap();
+
+    let loss = crate::volumes::without_node(&rig.view(), node_id(2));
+    assert_eq!(loss.spares, ["standby copy of volume db"]);
+}
+
+#[test]
 fn a_scheduled_backup_takes_along_only_the_volumes_whose_own_schedule_asks_for_it() {
     for (labels, together) in [
         (&[("weft.backup.schedule", "@hourly")][..], true),
@@ -270,6 +292,26 @@ fn the_first_backup_of_a_new_volume_is_repeated_once_its_program_has_set_it_up()
         assert_eq!(due.is_some(), is_due, "after {minutes} more minutes");
         due.into_iter().for_each(|id| _ = rig.report(id, node_id(1), JobEvent::Done));
     }
+}
+
+#[test]
+fn a_volume_that_has_gone_back_to_an_earlier_backup_is_backed_up_again_soon() {
+    let mut rig = backed_up(&[]);
+    let mut stored = Vec::new();
+    change_copy(&mut rig, "db", |copy| copy.data = DataId::known(1));
+    back_up(&mut rig, &mut stored, 1);
+    rig.wait(60);
+    back_up(&mut rig, &mut stored, 1);
+    rig.wait(11);
+    assert_eq!(due_backup(&mut rig), None);
+
+    change_copy(&mut rig, "db", |copy| copy.data = DataId::known(2));
+    let view = rig.view();
+    let mut repository =
+        BackupRepository::clone(view.backup_repository(target().id, Some("db")).unwrap());
+    repository.backups[0].restored_as = DataId::known(2);
+    rig.apply(vec![Change::update(repository)]);
+    assert!(due_backup(&mut rig).is_some());
 }
 
 #[test]
