@@ -29,3 +29,7 @@ weft service create --name compare --mode replicated-job --restart-condition non
 # The standby takes over from the worker, which does not come back.
 eventually weft volume promote journal --force
 eventually test "$(weft exec journal -- cat /data/note)" = 'data of a standby'
+
+# So does the standby of the manager that the recovery has removed.
+eventually weft volume promote orders --force
+eventually test "$(weft exec orders -- cat /data/note)" = 'data of a lost manager'

@@ -1,6 +1,11 @@
 # Checks on a manager that was started from the backup or from the stored state directory.
 # Each line runs in its own shell and must succeed; "eventually" repeats a line until it does.
 
+# A backup has no volume data, so after a restore the tasks wait until somebody accepts that.
+eventually for volume in notes uploads shop_data $(weft volume ls -q | grep '^site\.\|^wiki_dir'); do \
+    if weft volume inspect $volume | grep -q '"state": "missing"'; then \
+    weft volume use --empty $volume n1 || exit; fi; done
+
 # Docker starts without the image, and the registry requires a password. So these tasks only run if the
 # stored login works.
 eventually test "$(weft exec site -- cat /www/index.html)" = 'released image'
