@@ -118,7 +118,7 @@ fn recover(site: &mut Site, section: &Section) -> anyhow::Result<()> {
 fn rehearse(site: &mut Site) -> anyhow::Result<()> {
     let section = Section::read("restore-rehearsal.md", "The whole cluster")?;
     let [restore] = section.blocks()?;
-    // The state that is restored has an active target, but the real cluster writes nothing meanwhile.
+    // The restored state has an active target, but the real cluster writes nothing meanwhile.
     site.run("weft cluster backup --to offsite; weft backup target update offsite --pause")?;
     site.cluster.wait("the real cluster's jobs to end", || {
         let jobs = site.cluster.query_json(&["volume", "jobs", "--format", "json"]).ok()?;

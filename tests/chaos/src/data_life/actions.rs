@@ -81,7 +81,7 @@ impl Session {
             let records = [task.volumes[volume].clone(), vec![record]].concat();
             self.model.choose(volume, Choice::of([records]));
         }
-        if volumes.is_empty() { Ok(()) } else { self.settle() }
+        self.check()
     }
 
     pub(super) fn back_up(&mut self, volume: Name) -> anyhow::Result<()> {
@@ -177,7 +177,7 @@ impl Session {
         let Choice { any_of, promise } = choice::restored(&self.model, volume, &arguments);
         self.create_service(&copy, &format!("--mount source={copy},target=/data"))?;
         let task = self.machines.rig.wait_for("a task with the copy", TIMEOUT, || {
-            self.machines.tasks().ok()?.into_iter().find(|task| task.service == copy)
+            self.machines.tasks().into_iter().find(|task| task.service == copy)
         })?;
         let records = [read(&task.data.join(FILE)), read(&task.data.join("dump"))].concat();
         if !any_of.contains(&records) {

@@ -1,6 +1,6 @@
 //! Carries out the steps in which machines or backups are lost, and those that bring them back.
 
-use crate::data_life::machines::{power_on, tasks_on};
+use crate::data_life::machines::power_on;
 use crate::data_life::model::Promise;
 use crate::data_life::observation::{
     Backup, Name, Records, SERVICES, TARGETS, VOLUMES, service_of, volume_named,
@@ -244,7 +244,7 @@ impl Session {
             list(&spare, "node ls").ok().filter(|rows| rows.iter().any(is_ready))?;
             check_jobs_rest(&spare).ok()
         })?;
-        for task in tasks_on(&spare)? {
+        for task in self.machines.tasks_on(std::slice::from_ref(&spare)) {
             task.volumes.keys().for_each(|volume| drop(self.append(&task, volume)));
         }
         let volume = VOLUMES[self.rng.index(VOLUMES.len())];

@@ -68,9 +68,28 @@ impl Machines {
         fs::remove_dir_all(host.state_dir()).with_context(|| format!("erase {}", host.name()))
     }
 
-    pub(super) fn tasks(&self) -> anyhow::Result<Vec<Task>> {
-        let tasks = self.up().iter().map(tasks_on).collect::<anyhow::Result<Vec<_>>>()?;
-        Ok(tasks.concat())
+    pub(super) fn tasks(&self) -> Vec<Task> {
+        self.tasks_on(&self.nodes)
+    }
+
+    /// Finds the tasks of machines by their processes, and reads the files as they see them.
+    pub(super) fn tasks_on(&self, hosts: &[Host]) -> Vec<Task> {
+        let layout = self.rig.layout();
+        let task = |process: PathBuf| {
+            fs::read(process.join("comm")).ok().filter(|name| name == b"sleep\n")?;
+            let cgroup = fs::read_to_string(process.join("cgroup")).ok()?;
+            let host = hosts.iter().find(|host| cgroup.contains(&layout.cgroup(host.name())))?;
+            let environment = fs::read_to_string(process.join("environ")).ok()?;
+            let variable = |name| environment.split('\0').find_map(|it| it.strip_prefix(name));
+            let service = variable("WEFT_SERVICE_NAME=")?.to_owned();
+            let data = process.join("root/data");
+            let mounts = SERVICES.iter().filter(|(name, _)| *name == service).flat_map(|it| it.1);
+            let volumes = mounts.map(|name| (*name, read(&data.join(name).join(FILE)))).collect();
+            let (id, machine) = (variable("WEFT_TASK_ID=")?.to_owned(), host.name().to_owned());
+            // A task that has ended meanwhile would seem to have had empty volumes.
+            data.exists().then_some(Task { id, service, machine, data, volumes })
+        };
+        entries(Path::new("/proc")).filter_map(task).collect()
     }
 
     /// Reads the disks of all nodes, also of the one that is off.
@@ -105,24 +124,6 @@ pub(super) fn power_on(host: &Host) -> anyhow::Result<()> {
     host.heal()?;
     host.start_daemon()?;
     Ok(host.wait_ready(TIMEOUT)?)
-}
-
-/// Finds the tasks of a machine by their processes, and reads the files as they see them.
-pub(super) fn tasks_on(host: &Host) -> anyhow::Result<Vec<Task>> {
-    let task = |process: PathBuf| {
-        fs::read(process.join("cmdline")).ok().filter(|line| line.starts_with(b"sleep\0"))?;
-        let environment = fs::read_to_string(process.join("environ")).ok()?;
-        let variable = |name| environment.split('\0').find_map(|entry| entry.strip_prefix(name));
-        let service = variable("WEFT_SERVICE_NAME=")?.to_owned();
-        let data = process.join("root/data");
-        let mounts = SERVICES.iter().filter(|(name, _)| *name == service).flat_map(|it| it.1);
-        let volumes = mounts.map(|name| (*name, read(&data.join(name).join(FILE)))).collect();
-        let (id, machine) = (variable("WEFT_TASK_ID=")?.to_owned(), host.name().to_owned());
-        // A task that has ended meanwhile would seem to have had empty volumes.
-        data.exists().then_some(Task { id, service, machine, data, volumes })
-    };
-    let processes = host.processes()?.into_iter();
-    Ok(processes.filter_map(|process| task(format!("/proc/{}", process.pid).into())).collect())
 }
 
 pub(super) fn read(file: &Path) -> Records {

@@ -123,7 +123,7 @@ impl Session {
         // A job that starts just now may remove a snapshot while it is read.
         let backups = poll::until(GRACE, || self.targets.backups().ok());
         let backups = backups.map_or_else(|| self.targets.backups(), Ok)?;
-        Ok(Observation { tasks: self.machines.tasks()?, copies: self.machines.copies(), backups })
+        Ok(Observation { tasks: self.machines.tasks(), copies: self.machines.copies(), backups })
     }
 
     /// Accepts a loss that has just happened to a disk or a target.
@@ -135,9 +135,16 @@ impl Session {
 
     /// Waits until every service runs or says what it waits for, and checks all promises.
     pub(super) fn settle(&mut self) -> anyhow::Result<()> {
+        self.wait_for_rest()?;
+        self.check()
+    }
+
+    /// Checks all promises, in a cluster that has settled.
+    pub(super) fn check(&mut self) -> anyhow::Result<()> {
         let mut last = None;
         poll::until(GRACE, || {
-            let now = self.wait_for_rest().and_then(|()| self.observe());
+            let rest = if last.is_some() { self.wait_for_rest() } else { Ok(()) };
+            let now = rest.and_then(|()| self.observe());
             let is_over = now.as_ref().map_or(true, |now| self.model.check(now).is_empty());
             last = Some(now);
             is_over.then_some(())
@@ -168,7 +175,7 @@ impl Session {
 
     fn check_rest(&self) -> anyhow::Result<()> {
         check_jobs_rest(&self.machines.manager)?;
-        let (rows, tasks) = (self.wanted_tasks()?, self.machines.tasks()?);
+        let (rows, tasks) = (self.wanted_tasks()?, self.machines.tasks());
         for (service, _) in SERVICES {
             let row = rows.iter().find(|row| row["service"] == service);
             let row = row.with_context(|| format!("{service} has no task"))?;
