@@ -7,6 +7,8 @@
 //! body       weft.v1.StoreSnapshot: the cluster with its root key and join tokens, and all objects
 //! 32 bytes   SHA-256 of everything before
 //! ```
+//!
+//! Version 2 has the same layout. It only keeps releases before 0.4.0 from restoring the state.
 
 use crate::command::StoreSnapshot;
 use crate::convert::ConvertError;
@@ -19,6 +21,7 @@ use prost::Message;
 /// Common magic number of all versions; the byte after it is the version.
 const MAGIC: &[u8] = b"weftbak";
 const VERSION: u8 = b'1';
+const GUARDED_VERSION: u8 = b'2';
 
 /// A backup of the cluster's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,9 +44,9 @@ pub enum BackupError {
     Foreign,
     /// The format version is not supported.
     #[error(
-        "unsupported backup version {:?}, this release reads {:?}: restore it with the release \
+        "unsupported backup version {:?}, this release reads up to {:?}: restore it with the release \
          that wrote it",
-        char::from(*.found), char::from(VERSION)
+        char::from(*.found), char::from(GUARDED_VERSION)
     )]
     Version {
         /// Version of the file.
@@ -71,6 +74,15 @@ pub enum BackupError {
 impl Backup {
     /// Encodes the file. It contains the cluster's keys.
     pub fn encode(&self) -> Vec<u8> {
+        self.encode_as(VERSION)
+    }
+
+    /// Encodes a file that releases before 0.4.0 refuse. Their clients could not even save it.
+    pub fn encode_guarded(&self) -> Vec<u8> {
+        self.encode_as(GUARDED_VERSION)
+    }
+
+    fn encode_as(&self, version: u8) -> Vec<u8> {
         let body = self.snapshot.encode();
         let head = wire::BackupHead {
             cluster: self.cluster.to_string(),
@@ -80,7 +92,7 @@ impl Backup {
             size: u64::try_from(body.len()).unwrap_or(u64::MAX),
         }
         .encode_to_vec();
-        let mut bytes = [MAGIC, &[VERSION]].concat();
+        let mut bytes = [MAGIC, &[version]].concat();
         let len = u32::try_from(head.len()).unwrap_or(u32::MAX);
         bytes.extend_from_slice(&len.to_le_bytes());
         bytes.extend_from_slice(&head);
@@ -106,7 +118,7 @@ impl Backup {
             })?
             .split_first()
             .ok_or_else(|| short(bytes, MAGIC.len() + 1))?;
-        if *version != VERSION {
+        if ![VERSION, GUARDED_VERSION].contains(version) {
             return Err(BackupError::Version { found: *version });
         }
         let begin = MAGIC.len() + 1 + 4;

@@ -100,10 +100,17 @@ impl Fake {
         let fake = &self.cluster;
         fake.set_response("StartVolumeJob", &wire::StartVolumeJobResponse { job: Some(job()) });
         fake.set_response("ListVolumeJobs", &wire::ListVolumeJobsResponse { jobs: vec![job()] });
-        fake.set_response("CancelVolumeJob", &wire::CancelVolumeJobResponse { job_id: text() });
+        fake.set_response(
+            "CancelVolumeJob",
+            &wire::CancelVolumeJobResponse { job_id: text(), warnings: vec![text()] },
+        );
         let backup = Some(wire::BackupRecord { snapshot: text(), ..Default::default() });
-        let backups = vec![wire::BackupListing { backup, volume: text(), target: text() }];
-        fake.set_response("ListBackups", &wire::ListBackupsResponse { backups });
+        let backups =
+            vec![wire::BackupListing { backup, volume: text(), target: text(), former: true }];
+        fake.set_response(
+            "ListBackups",
+            &wire::ListBackupsResponse { missing: backups.clone(), backups },
+        );
         let targets = vec![wire::BackupTargetListing {
             name: text(),
             location: text(),
@@ -213,7 +220,13 @@ fn job() -> wire::JobListing {
     let (id, now) = (VolumeJobId::from_entropy(1), Timestamp::from_millis(NOW));
     let mut job = VolumeJob::new(id, JobKind::Move, vec![JobVolume::named("web")], now);
     (job.phase, job.error, job.progress.step) = (JobPhase::Done, text(), text());
-    wire::JobListing { job: Some((&job).into()), from_hostname: text(), to_hostname: text() }
+    wire::JobListing {
+        job: Some((&job).into()),
+        from_hostname: text(),
+        to_hostname: text(),
+        warnings: vec![text()],
+        ..Default::default()
+    }
 }
 
 fn volumes() -> wire::ListVolumesResponse {
@@ -234,6 +247,7 @@ fn volumes() -> wire::ListVolumesResponse {
             spares: vec![wire::SpareListing { spare: None, hostname: text() }],
             job: Some(job()),
             problems: vec![text()],
+            ..Default::default()
         }),
         ..wire::VolumeListing::default()
     };

@@ -2,6 +2,7 @@
 
 use crate::store::State;
 use weft_proto::backup::Backup;
+use weft_proto::feature::Release;
 use weft_proto::time::Timestamp;
 
 /// Creates a backup of a state; `None` if it has no cluster.
@@ -10,6 +11,14 @@ pub fn create_backup(state: &State, taken_at: Timestamp, release: &str) -> Optio
     // Only needed for retries of commands in flight, which a restored cluster never sees.
     snapshot.recent = Vec::new();
     Some(Backup { cluster: state.cluster()?.id, taken_at, release: release.to_owned(), snapshot })
+}
+
+/// Encodes a state for a backup target. Restored by an older release, the cluster would delete the last
+/// backups of former data there, so that release must refuse a state of which it would drop a part.
+pub fn encode_for_target(state: &State, taken_at: Timestamp, release: &str) -> Option<Vec<u8>> {
+    let backup = create_backup(state, taken_at, release)?;
+    let is_newer = state.newest_stored_feature(Some(Release::V0_3)).is_some();
+    Some(if is_newer { backup.encode_guarded() } else { backup.encode() })
 }
 
 #[cfg(test)]
@@ -32,6 +41,18 @@ mod tests {
     }
 
     #[test]
+    fn a_target_gets_a_version_that_older_releases_refuse_once_they_would_drop_something() {
+        let mut service = crate::fixture::service(1, 1);
+        for version in [b"weftbak1", b"weftbak2"] {
+            let state = state(vec![cluster().into(), service.clone().into()]);
+            let bytes = encode_for_target(&state, Timestamp::from_millis(7), "0.4.0").unwrap();
+            assert!(bytes.starts_with(version));
+            assert_eq!(Backup::decode(&bytes).unwrap().snapshot.objects.len(), 2);
+            service.dump_authors.insert("db".to_owned(), weft_proto::object::Author::Root);
+        }
+    }
+
+    #[test]
     fn truncated_or_modified_backup_is_rejected_and_truncation_is_named() {
         let whole = backup().encode();
         for at in 0..whole.len() {
@@ -50,8 +71,8 @@ mod tests {
         let foreign = Backup::decode(b"#!/bin/sh and so on").unwrap_err();
         assert!(matches!(foreign, BackupError::Foreign));
         let mut newer = backup().encode();
-        newer["weftbak".len()] = b'2';
+        newer["weftbak".len()] = b'3';
         let newer = Backup::decode(&newer).unwrap_err().to_string();
-        assert!(newer.contains("'2'") && newer.contains("'1'"), "{newer}");
+        assert!(newer.contains("'3'") && newer.contains("'2'"), "{newer}");
     }
 }

@@ -7,7 +7,7 @@ mod relay;
 use crate::entropy::Entropy;
 use crate::propose::retry::{Decision, transact};
 use crate::propose::{ProposeError, Proposer};
-use crate::recovery::create_backup;
+use crate::recovery::encode_for_target;
 use crate::store::State;
 use crate::volume_jobs::{self, Answer, Report};
 use futures::StreamExt;
@@ -154,7 +154,7 @@ impl wire::volume_jobs_server::VolumeJobs for VolumeJobService {
             .map(|blob| blob.digest.hex().to_owned())
             .collect();
         let now = self.clock.timestamp();
-        let encode = move || Some(create_backup(&view, now, env!("CARGO_PKG_VERSION"))?.encode());
+        let encode = move || encode_for_target(&view, now, env!("CARGO_PKG_VERSION"));
         let bytes = tokio::task::spawn_blocking(encode).await.ok().flatten();
         let bytes = bytes.ok_or_else(|| Status::internal("cannot encode the state"))?;
         let data = |data: &[u8]| wire::StatePart { data: data.to_vec(), blobs: Vec::new() };

@@ -5,7 +5,7 @@ use crate::volume_jobs::history::Subject;
 use crate::volume_jobs::settings::{check_schedule, names_target};
 use crate::volume_jobs::start::{check_writable, standby};
 use crate::volume_jobs::{History, JobError, Planner, Settings, backup, group};
-use crate::volumes::{advice, awaited, current_copies, describe_lost};
+use crate::volumes::{advice, awaited, current_copies, fate};
 use std::time::Duration;
 use weft_proto::object::{BackupTarget, JobKind, JobPhase, TargetAccess, Volume, VolumeJob};
 use weft_proto::spec::DataSource;
@@ -73,7 +73,7 @@ impl<'a> History<'a> {
             .pop()
             .filter(|it| !it.was_empty && state.active_job(name).is_none());
         let lost =
-            lost.map(|lost| format!("{}; {}", describe_lost(&lost), advice(state, &source, "")));
+            lost.map(|lost| format!("its data {}; {}", fate(&lost), advice(state, &source, "")));
         let failure = state.backup_targets().find_map(|target| {
             let subject = (name, Some(target.id));
             let failure = self.failure(subject, JobKind::Backup).filter(|_| still_counts(subject));

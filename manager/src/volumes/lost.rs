@@ -124,10 +124,13 @@ pub fn advice(state: &State, source: &DataSource, replica: &str) -> String {
 
 /// Describes a lost copy, as in `volume db was on node n1, which was removed`.
 pub fn describe_lost(lost: &LostCopy) -> String {
-    match (lost.source.describe(), lost.hostname.as_str()) {
-        (data, "") => {
-            format!("{data} may have had data that the cluster's restored state does not know of")
-        }
-        (data, host) => format!("{data} was on node {host}, which was removed"),
+    format!("{} {}", lost.source.describe(), fate(lost))
+}
+
+/// Says what has become of a lost copy, as in `was on node n1, which was removed`.
+pub fn fate(lost: &LostCopy) -> String {
+    match lost.hostname.as_str() {
+        "" => "may have had data that the cluster's restored state does not know of".to_owned(),
+        host => format!("was on node {host}, which was removed"),
     }
 }

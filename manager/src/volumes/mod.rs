@@ -25,7 +25,9 @@ pub use current::{CurrentCopy, current_copies, highest_epoch};
 pub use home::{Home, WAITING_FOR_DATA, Wait};
 pub use jobs::{holding_job, mounts_volume, moving_job, switching_job};
 pub use location::VolumeTable;
-pub use lost::{advice, awaited, describe_lost, end_wait, possibly_lost, set_lost, ways_back};
+pub use lost::{
+    advice, awaited, describe_lost, end_wait, fate, possibly_lost, set_lost, ways_back,
+};
 pub use start_check::{may_start, misplaced};
 pub use usage::users;
 

@@ -1,5 +1,6 @@
 //! Defines the spec of a volume, and distinguishes node-local drivers from shared ones.
 
+use crate::label::KnownLabel;
 use crate::spec::{Labels, STACK_LABEL};
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +28,7 @@ impl VolumeSpec {
 }
 
 /// Label of a volume with a command whose output is backed up instead of the files.
-pub const DUMP_LABEL: &str = "weft.backup.dump";
+pub const DUMP_LABEL: &str = KnownLabel::BackupDump.key();
 
 impl super::VolumeSource {
     /// Identifies the dump command that a mount gives its volume, if it gives one.
