@@ -11,7 +11,7 @@ use tower::ServiceExt;
 use weft_client::fake::{FakeCluster, FixedClock};
 use weft_docker::{Cluster, Engine};
 use weft_proto::{
-    BackupRepositoryId, BackupTargetId, SecretText, VolumeJobId, addr, defaults, key, name, object,
+    BackupRepositoryId, BackupTargetId, SecretText, UserId, VolumeJobId, access, addr, defaults, key, name, object,
     spec, time, wire,
 };
 
