@@ -88,10 +88,14 @@ pub fn ways_back(state: &State, source: &DataSource, gone: &[NodeId]) -> Vec<Str
                 !gone.contains(&node.id) && (it.role == SpareRole::Standby) == is_standby
             })
             .max_by_key(|(node, spare)| (node.status.state != NodeState::Down, spare.at))
-            .map(|(node, spare)| (spare.at, spare.role, &node.description.hostname))
+            .map(|(node, spare)| {
+                let when =
+                    if node.status.state == NodeState::Down { " once that is up" } else { "" };
+                (spare.at, spare.role, &node.description.hostname, when)
+            })
     };
-    let standby = newest(true).map(|(at, _, host)| {
-        (at, format!("`weft volume promote {name}` fails over to its standby on {host}"))
+    let standby = newest(true).map(|(at, _, host, when)| {
+        (at, format!("`weft volume promote {name}` fails over to its standby on {host}{when}"))
     });
     let backups = state.backup_repositories().filter(|one| one.volume.as_ref() == Some(name));
     let backup = backups.filter_map(|one| Some(one.backups.last()?.at)).max();
@@ -99,8 +103,8 @@ pub fn ways_back(state: &State, source: &DataSource, gone: &[NodeId]) -> Vec<Str
     let mut ways: Vec<_> = standby.into_iter().chain(backup).collect();
     ways.sort_by_key(|(at, _)| Reverse(*at));
     // Last, because its time is when it was put aside, and its data may have been replaced for a reason.
-    let other = newest(false).map(|(_, role, host)| {
-        format!("`weft volume restore {name} --from-node {host}` takes its {role} copy")
+    let other = newest(false).map(|(_, role, host, when)| {
+        format!("`weft volume restore {name} --from-node {host}` takes its {role} copy{when}")
     });
     ways.into_iter().map(|(_, way)| way).chain(other).collect()
 }

@@ -58,7 +58,12 @@ pub(super) fn run(job: &Job) -> io::Result<()> {
     // Files first, because a dump may hang.
     if let Some(first) = files.first() {
         match with_layers(job, &files) {
-            Ok(stored) => files.iter().zip(stored).for_each(|(one, it)| finish(one, Ok(it))),
+            Ok(stored) => {
+                files
+                    .iter()
+                    .zip(stored)
+                    .for_each(|(one, it)| finish(one, unless_empty(&one.0, it)));
+            }
             Err(error) => finish(first, Err(error)),
         }
     }
@@ -69,6 +74,17 @@ pub(super) fn run(job: &Job) -> io::Result<()> {
     }
     outcome?;
     job.report(JobEvent::Done)
+}
+
+/// Keeps a backup of nothing from pushing a real one out. The managers start none, but they hear that a
+/// task has emptied its volume only seconds later.
+fn unless_empty(volume: &Located, stored: Stored) -> io::Result<Stored> {
+    let has_only_root = stored.entries <= 1;
+    if volume.is_empty || has_only_root {
+        let name = &volume.name;
+        return Err(io::Error::other(format!("volume {name} is empty, so it is not backed up")));
+    }
+    Ok(stored)
 }
 
 /// Stores the files of volumes, and gives the room of their copies back, however that ends.

@@ -147,8 +147,13 @@ fn check_mounted(dir: &Path, is_first: bool) -> io::Result<()> {
     }
     Err(io::Error::other(format!(
         "the directory of the target {}: a dir:// target must be mounted on every node, while \
-         node://NODE uses the disk of one",
-        if is_first { "does not exist here" } else { "does not have the cluster's backups here" }
+         node://NODE uses the disk of one{}",
+        if is_first { "does not exist here" } else { "does not have the cluster's backups here" },
+        if is_first {
+            ""
+        } else {
+            "; if they are gone for good, remove the target and add it again"
+        }
     )))
 }
 

@@ -91,6 +91,8 @@ pub(crate) struct Located {
     pub(crate) of_process: bool,
     /// The ID of its data; 0 if it has none.
     pub(crate) lineage: u64,
+    /// It had no data when it was located.
+    pub(crate) is_empty: bool,
 }
 
 impl NodeData {
@@ -132,7 +134,8 @@ impl NodeData {
             Some(VolumeStorage::Shared | VolumeStorage::Opaque) | None => None,
         };
         let lineage = files.id.map_or(0, |id| id.0);
-        Ok((path.map(|path| Located { name: name.to_owned(), path, of_process, lineage }), content))
+        let (name, is_empty) = (name.to_owned(), content == Content::Empty);
+        Ok((path.map(|path| Located { name, path, of_process, lineage, is_empty }), content))
     }
 
     /// Returns all spares.

@@ -269,6 +269,7 @@ pub(super) fn add_storage(fake: &FakeCluster) {
         role: "standby".to_owned(),
         at_ms: 5,
         bytes: 50,
+        data_id: 0,
     };
     let volume = wire::VolumeListing {
         volume: Some(wire::Volume { id: "v1".to_owned(), spec: Some(spec), ..Default::default() }),

@@ -90,12 +90,19 @@ async fn a_volume_has_the_size_of_its_newest_copy_and_its_last_job() {
     assert_eq!(browser.json("/api/volumes").await, without_history);
 
     let backup = |at_ms, bytes, dump| wire::BackupListing {
-        backup: Some(wire::BackupRecord { snapshot: "abc".to_owned(), at_ms, bytes, dump }),
+        backup: Some(wire::BackupRecord {
+            snapshot: "abc".to_owned(),
+            at_ms,
+            bytes,
+            dump,
+            ..Default::default()
+        }),
         volume: "db".to_owned(),
         target: "offsite".to_owned(),
+        former: false,
     };
     let backups = vec![backup(6, 60, false), backup(7, 1, true)];
-    fake.set_response("ListBackups", &wire::ListBackupsResponse { backups });
+    fake.set_response("ListBackups", &wire::ListBackupsResponse { backups, missing: Vec::new() });
     let job = wire::VolumeJob {
         volumes: vec![wire::JobVolume { name: "db".to_owned(), ..wire::JobVolume::default() }],
         error: "no space".to_owned(),

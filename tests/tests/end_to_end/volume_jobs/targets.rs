@@ -78,6 +78,20 @@ fn what_a_server_has_done_is_read_back_and_one_that_deletes_nothing_works() -> a
     cluster.down()
 }
 
+#[test]
+fn a_volume_that_was_just_emptied_keeps_its_last_backup() -> anyhow::Result<()> {
+    let (cluster, _restic) = start("vempty")?;
+    add_directory_target(&cluster)?;
+    shell(&cluster, "mkdir /data/lost+found; printf one > /data/file")?;
+    run(&cluster, "volume backup db")?;
+    // The managers have not heard of this yet.
+    shell(&cluster, "rm /data/file")?;
+    let (is_ok, said) = attempt(&cluster, "volume backup db")?;
+    assert!(!is_ok && said.contains("is empty"), "{said}");
+    assert_eq!(restored(&cluster, "copy")?, "one");
+    cluster.down()
+}
+
 /// Returns the kilobytes that the node keeps beside its volumes.
 fn hidden_kilobytes(cluster: &Cluster) -> anyhow::Result<u64> {
     let spares = cluster.first_manager().state_dir().join("volumes/.spares");
