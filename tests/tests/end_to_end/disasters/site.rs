@@ -4,8 +4,12 @@ use anyhow::{Context, ensure};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 use weft_rig::{Host, Rig, contract};
 use weft_tests::{Cluster, Machines, QuickRestic, TIMEOUT, weft_binary};
+
+/// Timeout of a block. On a busy machine restic is slow, because it yields to other programs.
+const BLOCK_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Runs the statement `$2` on the SQLite database `$1`, and prints the first column.
 const SQL: &str = "python3 -c 'import sqlite3, sys; \
@@ -55,7 +59,7 @@ impl Site {
             .env("PATH", format!("{}:/usr/bin:/bin", self.restic.dir().display()))
             .env("HOME", self.home())
             .env(contract::SOCKET_ENV, host.socket());
-        let output = host.run_within(TIMEOUT, shell)?;
+        let output = host.run_within(BLOCK_TIMEOUT, shell)?;
         let shown = format!("{}# {}\n{}", host.name(), lines.trim(), output.combined());
         ensure!(output.success(), "{shown}");
         println!("{shown}");
