@@ -40,6 +40,7 @@ fn the_guides_bring_every_row_back_to_a_cluster_with_one_manager() -> anyhow::Re
     insert_and_back_up(&mut site)?;
     let old = site.wait_for_database(site.manager())?;
     ensure!(old.name() == site.manager().name(), "the database is not on the manager");
+    wait_for_jobs(&site)?;
     site.destroy(&old)?;
     let new = site.new_machine(old.name())?;
     site.cluster.managers.push(new);
@@ -67,12 +68,22 @@ fn the_guides_bring_every_row_back_to_a_cluster_with_three_managers() -> anyhow:
     rehearse(&mut site)?;
     let holder = site.wait_for_database(site.manager())?;
     let other = site.cluster.nodes().find(|host| host.name() != holder.name()).cloned();
+    wait_for_jobs(&site)?;
     // The manager that is left may lag, and must know of the last backup.
     site.cluster.nodes().try_for_each(|host| site.run_on(host, "weft backup ls").map(drop))?;
     site.destroy(&holder)?;
     site.destroy(&other.context("too few managers")?)?;
     recover(&mut site, &disaster("Most managers")?)?;
     lose_all_machines(site)
+}
+
+/// A machine that is lost in a backup leaves restic's lock behind, which is another disaster.
+fn wait_for_jobs(site: &Site) -> anyhow::Result<()> {
+    site.cluster.wait("the jobs to end", || {
+        let jobs = site.cluster.query_json(&["volume", "jobs", "--format", "json"]).ok()?;
+        let has_ended = |job: &Value| job["phase"] == "done" || job["phase"] == "failed";
+        contract::rows(&jobs).iter().all(has_ended).then_some(())
+    })
 }
 
 fn insert_and_back_up(site: &mut Site) -> anyhow::Result<()> {
@@ -82,6 +93,7 @@ fn insert_and_back_up(site: &mut Site) -> anyhow::Result<()> {
 
 fn lose_a_node(site: &mut Site, remove: &str, remedy: &str) -> anyhow::Result<()> {
     let node = site.cluster.node("n2")?.clone();
+    wait_for_jobs(site)?;
     site.destroy(&node)?;
     site.cluster.wait_for_nodes(site.cluster.nodes().count())?;
     site.run(remove)?;
@@ -120,11 +132,7 @@ fn rehearse(site: &mut Site) -> anyhow::Result<()> {
     let [restore] = section.blocks()?;
     // The restored state has an active target, but the real cluster writes nothing meanwhile.
     site.run("weft cluster backup --to offsite; weft backup target update offsite --pause")?;
-    site.cluster.wait("the real cluster's jobs to end", || {
-        let jobs = site.cluster.query_json(&["volume", "jobs", "--format", "json"]).ok()?;
-        let has_ended = |job: &Value| job["phase"] == "done" || job["phase"] == "failed";
-        contract::rows(&jobs).iter().all(has_ended).then_some(())
-    })?;
+    wait_for_jobs(site)?;
     let files = site.restic.files_in_buckets()?;
     let spare = site.new_machine("spare")?;
     spare.cut()?;
@@ -154,6 +162,7 @@ fn wait_for_restores(site: &Site, manager: &Host, command: &str) -> anyhow::Resu
 fn lose_all_machines(mut site: Site) -> anyhow::Result<()> {
     let section = disaster("All machines")?;
     let [restore, resume] = section.blocks()?;
+    wait_for_jobs(&site)?;
     for host in site.cluster.nodes().cloned().collect::<Vec<_>>() {
         site.destroy(&host)?;
     }
