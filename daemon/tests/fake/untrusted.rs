@@ -109,7 +109,7 @@ impl Fake {
             vec![wire::BackupListing { backup, volume: text(), target: text(), former: true }];
         fake.set_response(
             "ListBackups",
-            &wire::ListBackupsResponse { missing: backups.clone(), backups },
+            &wire::ListBackupsResponse { backups, missing: Vec::new() },
         );
         let targets = vec![wire::BackupTargetListing {
             name: text(),

@@ -34,7 +34,8 @@ pub(super) fn warnings(before: &State, after: &State, removed: &[Node]) -> Vec<S
         }
         let is_named = after.volume_named(lost.source.as_str()).is_some_and(|it| it.slot.is_none());
         let effect = if lost.was_empty {
-            "it was empty then, and its tasks wait only if it has a backup or a spare copy"
+            "it was empty then, and its tasks wait only if it has a backup or a spare copy, or \
+             while a node does not respond"
                 .to_owned()
         } else if lost.replicas.is_empty() || !is_strict && !is_named {
             format!("tasks may start without it; {}", advice(after, &lost.source, ""))

@@ -1,5 +1,6 @@
 //! Starts the jobs that are due, and deletes the records of old ones.
 
+use crate::store::State;
 use crate::volume_jobs::last_copy::needless_spares;
 use crate::volume_jobs::settings::names_target;
 use crate::volume_jobs::start::{backup_with, standby};
@@ -24,6 +25,8 @@ const STALLED_TURN: Duration = Duration::from_secs(60);
 const LONGEST_TURN: Duration = Duration::from_secs(15 * 60);
 /// Shortest pause between backups of the state, which follow changes to it.
 const STATE_DELAY: Duration = Duration::from_secs(5 * 60);
+/// Time after a recovery within which each node has reported or counts as unresponsive.
+const REPORT_TIME: Duration = Duration::from_secs(20);
 /// How long the record of every job is kept, for the command that waits for it.
 const KEEP_ANY: Duration = Duration::from_secs(60);
 /// How long the newest record of its kind is kept, unless schedules and warnings depend on it.
@@ -172,13 +175,15 @@ fn is_state_due(history: &History<'_>, target: &BackupTarget, now: Timestamp) ->
 }
 
 /// Returns the change that forgets the lost copies which no task has to wait for any more: those that
-/// were replaced, and those that were empty and turn out to have no backup.
+/// were replaced, and those that were empty and turn out to have no backup and no
+/// copy on another node.
 pub(super) fn settled_losses(history: &History<'_>, now: Timestamp) -> Option<Change> {
     let state = history.state;
     let planner = Planner { state, id: VolumeJobId::FIRST, now };
     let may_have_data = |lost: &LostCopy| {
         let name = lost.source.as_str();
         !lost.was_empty
+            || may_be_unreported(state, now)
             || !ways_back(state, &lost.source, &[]).is_empty()
             || state
                 .backup_targets()
@@ -190,6 +195,16 @@ pub(super) fn settled_losses(history: &History<'_>, now: Timestamp) -> Option<Ch
         state,
         sources.flat_map(|source| awaited(state, source)).filter(may_have_data).collect(),
     )
+}
+
+/// Checks whether a node may have got data that the state does not know of. A restored state shows its
+/// nodes as they were, until the new manager has heard from them or given up.
+fn may_be_unreported(state: &State, now: Timestamp) -> bool {
+    let Some(recovered) = state.managers().map(|node| node.meta.created_at).min() else {
+        return false;
+    };
+    let mut former = state.nodes().filter(|node| node.meta.created_at < recovered);
+    former.any(|node| now.since(recovered) < REPORT_TIME || !group::responds(node))
 }
 
 /// Returns the changes that delete the records of jobs that nothing needs any more.

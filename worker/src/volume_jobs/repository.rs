@@ -39,6 +39,8 @@ pub(super) struct Open<'a> {
     pub(super) snapshots: Vec<Snapshot>,
     /// Has what this node remembers about it.
     pub(super) dir: PathBuf,
+    /// Since when this cluster is the one that writes to it.
+    writer: Option<Timestamp>,
     _forwarder: Option<Forwarder>,
 }
 
@@ -122,6 +124,7 @@ fn open<'a>(
         index,
         snapshots: snapshots.map_err(io::Error::other)?,
         dir,
+        writer: target.writer,
         _forwarder: forwarder,
     })
 }
@@ -198,10 +201,30 @@ impl Open<'_> {
     ) -> Result<T, ResticError> {
         match call() {
             Err(ResticError::Locked(_)) => {
-                self.restic.call(&["unlock"]).run().and_then(|()| call())
+                // By itself, restic knows a dead one only on this machine, or after 30 minutes.
+                let all = self.has_only_former_locks().unwrap_or(false).then_some("--remove-all");
+                let args: Vec<&str> = ["unlock"].into_iter().chain(all).collect();
+                self.restic.call(&args).run().and_then(|()| call())
             }
             done => done,
         }
+    }
+
+    /// Checks whether all locks are from before a user said that the former cluster is gone.
+    fn has_only_former_locks(&self) -> io::Result<bool> {
+        #[derive(Deserialize)]
+        struct Lock {
+            time: String,
+        }
+        let read = |args: &[&str]| self.restic.read(args).output().map_err(io::Error::other);
+        for id in String::from_utf8_lossy(&read(&["list", "locks"])?).lines() {
+            let Lock { time } = serde_json::from_slice(&read(&["cat", "lock", id])?)?;
+            let at = DateTime::parse_from_rfc3339(&time).map_err(io::Error::other)?;
+            if self.writer.is_none_or(|since| at.timestamp_millis() >= since.as_millis()) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }
 

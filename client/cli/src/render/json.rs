@@ -10,7 +10,7 @@ use std::io::Write;
 use weft_proto::time::Timestamp;
 
 /// Names of the fields that are times.
-const TIMES: [&str; 29] = [
+const TIMES: [&str; 30] = [
     "asked",
     "at",
     "born",
@@ -40,6 +40,7 @@ const TIMES: [&str; 29] = [
     "tried_at",
     "updated_at",
     "waits_until",
+    "writer",
 ];
 
 /// Smaller numbers are not treated as times: zero means unset, and a user-named quantity may share

@@ -113,8 +113,9 @@ async fn an_order_names_the_permitted_tasks_and_an_older_node_gets_none_beside_o
     older.description.features.remove(&Feature::DumpAuthors);
     harness.fake.write(vec![Change::update(older)]);
     let view = harness.fake.view();
-    assert_eq!(orders(&view, node_id(1)), []);
     let job = view.active_job("shop_db").unwrap();
+    let mut ordered = orders(&view, node_id(1)).into_iter().filter_map(|order| order.job);
+    assert!(ordered.all(|other| other.id != job.id.as_str()));
     let changes = advance(&view, job, Timestamp::default(), &mut || VolumeId::FIRST);
     let Some(Change::Put { object: Object::VolumeJob(job), .. }) = changes.first() else {
         panic!("{changes:?}");

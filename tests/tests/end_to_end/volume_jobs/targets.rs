@@ -1,14 +1,15 @@
 //! Backups to targets that lose, refuse or damage files, and what they leave on the node.
 
 use super::commands::{
-    JOB_TIMEOUT, add_directory_target, backups, files, list, run, volume, words,
+    JOB_TIMEOUT, TARGET, add_directory_target, backups, files, list, run, volume, words,
 };
 use super::rest_server::{CREDENTIALS, RestServer};
 use anyhow::{Context, ensure};
 use serde_json::json;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
+use weft_proto::object::{repository_password, repository_path};
 use weft_rig::{Rig, contract};
 use weft_tests::{Cluster, Machines, QuickRestic, weft_binary};
 
@@ -127,6 +128,36 @@ fn a_backup_gives_its_room_back_and_leaves_no_lock_however_it_ends() -> anyhow::
     cluster.wait("restic's lock", || locks().filter(|locks| !locks.is_empty()))?;
     run(&cluster, "volume cancel db")?;
     cluster.wait("the lock to be removed", || locks().filter(Vec::is_empty))?;
+    cluster.down()
+}
+
+#[test]
+fn the_lock_of_a_machine_that_is_gone_ends_when_the_target_is_resumed() -> anyhow::Result<()> {
+    let (cluster, _restic) = start("vlock")?;
+    let (location, key) = add_directory_target(&cluster)?;
+    run(&cluster, &format!("backup target update {TARGET} --pause"))?;
+    let path = repository_path(None);
+    // Outside the node, so that its restic cannot tell that this one is dead.
+    let mut other = Command::new("restic")
+        .args(["--no-cache", "--quiet", "backup", "--stdin"])
+        .env("RESTIC_REPOSITORY", location.join(&path))
+        .env("RESTIC_PASSWORD", repository_password(&key.into(), &path).expose())
+        .stdin(Stdio::piped())
+        .spawn()?;
+    let has_lock = || {
+        let files = QuickRestic::files_in(&location.join(&path).join("locks")).unwrap_or_default();
+        files.iter().any(|file| !file.contains("-tmp-"))
+    };
+    cluster.wait("restic's lock", || has_lock().then_some(()))?;
+    other.kill()?;
+    other.wait()?;
+    let (is_ok, said) = attempt(&cluster, &format!("cluster backup --to {TARGET}"))?;
+    assert!(!is_ok && said.contains("locked by another restic"), "{said}");
+
+    run(&cluster, &format!("backup target update {TARGET} --read-only"))?;
+    let (is_ok, said) = attempt(&cluster, &format!("backup target update {TARGET} --resume"))?;
+    assert!(is_ok && !said.contains("Warning"), "{said}");
+    cluster.wait("the lock to be removed", || (!has_lock()).then_some(()))?;
     cluster.down()
 }
 
