@@ -82,6 +82,11 @@ impl<'a> Copies<'a> {
             }
         }
         let unreplaced = |lost: &LostCopy| {
+            // An old choice of an empty copy says nothing of what was written since, on a node that has
+            // yet to report to a restored cluster. A new choice removes the record.
+            if lost.was_empty && !all.iter().any(Copy::had_data) {
+                return Some(lost.clone());
+            }
             let mut open = lost.clone();
             // The machine may have joined again, with the same epoch.
             open.replicas.retain(|one, epoch| newest.get(one).is_none_or(|newest| newest < epoch));

@@ -39,6 +39,12 @@ fn run(seeds: Range<u64>) {
         let mut user = User::new(seed);
         if let Err(violation) = (0..STEPS).try_for_each(|_| user.step()) {
             println!("{}\nseed {seed}: {violation}", user.world.outside.log.join("\n"));
+            let view = user.world.view();
+            for node in view.nodes() {
+                let (it, state) = (&node.description, node.status.state);
+                println!("{} is {state}, with {:?}", it.hostname, it.data.copies);
+            }
+            println!("lost: {:?}", view.lost_copies());
             violations.push((seed, violation));
         }
         for (what, count) in user.world.outside.counts {
@@ -53,6 +59,13 @@ fn run(seeds: Range<u64>) {
 #[test]
 fn no_record_is_lost_unless_a_user_gives_it_up() {
     run(0..10);
+}
+
+/// This seed restores an old state while the worker with a volume's data is off.
+#[test]
+fn no_task_starts_empty_before_every_worker_has_reported() {
+    let mut user = User::new(528);
+    assert_eq!((0..STEPS).try_for_each(|_| user.step()), Ok(()));
 }
 
 #[test]
