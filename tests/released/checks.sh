@@ -2,7 +2,7 @@
 # Each line runs in its own shell and must succeed; "eventually" repeats a line until it does.
 
 # A backup has no volume data, so after a restore the tasks wait until somebody accepts that.
-eventually for volume in notes uploads shop_data $(weft volume ls -q | grep '^site\.\|^wiki_dir'); do \
+eventually for volume in notes uploads shop_data ledger orders $(weft volume ls -q | grep '^site\.\|^wiki_dir'); do \
     if weft volume inspect $volume | grep -q '"state": "missing"'; then \
     weft volume use --empty $volume n1 || exit; fi; done
 

@@ -27,7 +27,15 @@ const SYSTEM_CALLS: [(&str, &[&str]); 3] = [
     ),
     (
         "rustix",
-        &["net::AddressFamily", "net::SocketType", "net::ipproto", "net::socket", "termios"],
+        &[
+            "fs::FileType",
+            "fs::fstat",
+            "net::AddressFamily",
+            "net::SocketType",
+            "net::ipproto",
+            "net::socket",
+            "termios",
+        ],
     ),
     ("libc", &[]),
 ];

@@ -18,6 +18,11 @@ impl Promises {
         self.at_least.remove(volume);
     }
 
+    /// Lets a volume's tasks also go on with these records.
+    pub(super) fn accept(&mut self, volume: &str, records: Records) {
+        self.at_least.entry(volume.to_owned()).and_modify(|sets| sets.push(records));
+    }
+
     /// Expects no more of a volume than the records that `is_known`.
     pub(super) fn expect_only(&mut self, volume: &str, is_known: impl Fn(&u64) -> bool) {
         self.at_least.get_mut(volume).into_iter().flatten().for_each(|set| set.retain(&is_known));

@@ -86,7 +86,18 @@ impl User {
                 way == "--force-new-cluster" || *record < saved && !given_up.contains(&name)
             };
             self.promises.expect_only(name, |record| left.contains(record) || is_saved(record));
-            // Nor for those of a volume that the state lacks, or takes for removed.
+            // The data goes back with the state, if only nodes that are gone knew of its replacement.
+            let mut left = self.world.machines.iter().filter_map(|(node, machine)| {
+                let records = &machine.volumes.get(name)?.files.records;
+                (!records.is_empty()).then_some((*node, records))
+            });
+            if let (Some((node, records)), None) = (left.next(), left.next())
+                && way == "--state-only"
+                && current_copies(&before, name).iter().any(|copy| copy.node == node)
+            {
+                self.promises.accept(name, records.clone());
+            }
+            // Nor can they wait for those of a volume that the state lacks, or takes for removed.
             if view.volume_named(name).is_none() {
                 self.promises.accept_any(name);
             }
