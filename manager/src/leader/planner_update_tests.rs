@@ -169,6 +169,7 @@ fn an_update_to_volumes_on_different_nodes_stops_nothing() {
     let mut rig = UpdateRig::new([nodes, services].concat());
     let message = pauses(&mut rig, |spec| spec.task.mounts.push(volume("db")));
     assert!(message.contains("volume files is on n1, volume db is on n2"), "{message}");
+    assert!(message.contains("`weft volume move db n1` brings them together"), "{message}");
 }
 
 /// Returns a cluster whose network has five addresses.

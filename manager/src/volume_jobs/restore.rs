@@ -212,8 +212,7 @@ fn replacing(
         from = from.or(copy);
     }
     let mut running = group::live_tasks(state, names.iter().map(String::as_str));
-    let home =
-        from.or_else(|| running.find_map(|task| task.node)).or_else(|| siblings(state, &names));
+    let home = from.or_else(|| running.find_map(|task| task.node));
     if let Some(down) = from.filter(|node| group::is_down(state, *node) && !wanted.force) {
         refuse!(
             "node {} has the current data and is down, but its tasks may still be writing: once \
@@ -221,7 +220,8 @@ fn replacing(
             hostname(state, down)
         );
     }
-    let home = home.filter(|node| !group::is_down(state, *node));
+    let home =
+        home.filter(|node| !group::is_down(state, *node)).or_else(|| siblings(state, &names));
     let chosen = wanted.node.or(home).or_else(|| group::choose_node(state, &names, |_| true));
     let Some(to) = chosen.and_then(|id| state.node(id)) else {
         refuse!(

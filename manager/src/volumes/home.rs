@@ -305,5 +305,19 @@ fn apart(state: &State, sources: [(&DataSource, &BTreeSet<NodeId>); 2]) -> Wait 
         let names: Vec<&str> = nodes.map(|node| node.description.hostname.as_str()).collect();
         format!("{} is on {}", source.describe(), names.join(" and "))
     });
-    Wait { reason: format!("no suitable node: {first}, {second}"), until: None }
+    let up = |nodes: &BTreeSet<NodeId>| {
+        let mut nodes = nodes.iter().filter_map(|node| state.node(*node));
+        nodes.find(|node| node.status.state != NodeState::Down).map(|it| &it.description.hostname)
+    };
+    let remedy = match sources.map(|(source, nodes)| (source, up(nodes))) {
+        [(source, None), _] | [_, (source, None)] => {
+            format!("; the node of {} is down; {}", source.describe(), advice(state, source, ""))
+        }
+        [(_, Some(host)), (DataSource::Volume(name), _)]
+        | [(DataSource::Volume(name), _), (_, Some(host))] => {
+            format!("; `weft volume move {name} {host}` brings them together")
+        }
+        _ => String::new(),
+    };
+    Wait { reason: format!("no suitable node: {first}, {second}{remedy}"), until: None }
 }

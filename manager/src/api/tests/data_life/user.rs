@@ -423,6 +423,9 @@ impl User {
                     }),
                 );
             }
+            ["move", name, node] => {
+                drop(self.start("move", &[name], |it| node.clone_into(&mut it.node)));
+            }
             ["cancel", name] => {
                 self.say(format!("cancel {name}"));
                 let Some(job) = view.active_job(name) else { return };
