@@ -182,8 +182,10 @@ pub(super) fn settled_losses(history: &History<'_>, now: Timestamp) -> Option<Ch
     let planner = Planner { state, id: VolumeJobId::FIRST, now };
     let may_have_data = |lost: &LostCopy| {
         let name = lost.source.as_str();
+        // Many images declare a volume that stays empty, and one dead worker would hold them all.
+        let is_named = state.volume_named(name).is_some_and(|volume| volume.slot.is_none());
         !lost.was_empty
-            || may_be_unreported(state, now)
+            || is_named && may_be_unreported(state, now)
             || !ways_back(state, &lost.source, &[]).is_empty()
             || state
                 .backup_targets()
