@@ -158,6 +158,17 @@ fn a_removed_node_is_waited_for_no_more() {
 }
 
 #[test]
+fn the_record_of_a_volume_outlives_its_last_node() {
+    let mut rig = cluster_of(2, &[with_volume(1, 1, Some("db"))]);
+    let (home, before) = (rig.wanted(1).node.unwrap(), rig.volume("db"));
+    let (_, changes) = crate::volumes::lost_with(&rig.store.view(), &[home]);
+    rig.write(changes);
+    let after = rig.volume("db");
+    assert_eq!((after.id, &after.spec), (before.id, &before.spec));
+    assert!(!after.copies.contains_key(&home));
+}
+
+#[test]
 fn services_started_together_with_one_volume_share_its_data() {
     let services = [1, 2].map(|n| with_volume(n, 1, Some("shared")));
     let rig = cluster_of(4, &services);

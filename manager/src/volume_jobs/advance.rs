@@ -4,7 +4,7 @@ use crate::store::State;
 use crate::volume_jobs::error::refuse;
 use crate::volume_jobs::group::{self, Names, hostname, is_down};
 use crate::volume_jobs::{History, JobError, Planner, has_history, orders, restore, source, start};
-use crate::volumes::{self, WAITING_FOR_DATA, current_copies, highest_epoch, mounts_volume};
+use crate::volumes::{self, WAITING_FOR_DATA, chosen_epoch, current_copies, mounts_volume};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::command::Change;
@@ -44,7 +44,7 @@ pub fn advance(
         JobPhase::Stopping if job.kind.switches() && job.kind != JobKind::Move => {
             let is_off = |task: &Task| job.force && task.node.is_some_and(|id| is_down(state, id));
             if group::live_tasks(state, job.names()).all(|task| is_off(task)) {
-                switch(state, &mut next);
+                switch(state, &mut next, now);
             }
         }
         JobPhase::Switching if is_installed(state, job) => {
@@ -186,7 +186,7 @@ fn copy_on<'a>(state: &'a State, node: Option<NodeId>, name: &str) -> Option<&'a
 }
 
 /// Gives the new copies epochs above all others. Their node records these as it installs them.
-pub(super) fn switch(state: &State, job: &mut VolumeJob) {
+pub(super) fn switch(state: &State, job: &mut VolumeJob, now: Timestamp) {
     let (kind, from) = (job.kind, job.from);
     let applied = job.names().filter_map(|name| Some(copy_on(state, job.to, name)?.choice));
     job.choice = applied.fold(state.revision(), u64::max).saturating_add(1);
@@ -203,7 +203,7 @@ pub(super) fn switch(state: &State, job: &mut VolumeJob) {
         let newcomers = replicated.map(Task::replica).filter(|_| others.is_empty());
         let replicas = replaced.into_iter().flat_map(|copy| copy.replicas).chain(newcomers);
         volume.replicas =
-            replicas.map(|one| (one.clone(), highest_epoch(state, &one).next())).collect();
+            replicas.map(|one| (one.clone(), chosen_epoch(state, &one, now))).collect();
     }
 }
 

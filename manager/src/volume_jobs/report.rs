@@ -127,7 +127,7 @@ fn advanced(
         }
         (JobEvent::Captured, JobKind::Move, JobPhase::Stopping) => {
             next.token = report.token;
-            switch(state, &mut next);
+            switch(state, &mut next, now);
         }
         (JobEvent::Captured, JobKind::Backup | JobKind::Standby, JobPhase::Stopping) => {
             (next.phase, next.since) = (JobPhase::Finishing, now);

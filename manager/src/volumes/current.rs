@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use weft_proto::NodeId;
 use weft_proto::object::{Content, DataEpoch, Replica};
 use weft_proto::spec::DataSource;
+use weft_proto::time::Timestamp;
 
 /// A copy that tasks would use, or would wait for because it is lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,9 +43,18 @@ pub fn current_copies(state: &State, name: &str) -> Vec<CurrentCopy> {
     found
 }
 
+/// Returns the epoch for a copy that a user makes a replica's current one.
+///
+/// It is at least the time, because a state from a backup does not know the epochs that nodes have got
+/// since, and one of those nodes may come back later.
+pub fn chosen_epoch(state: &State, replica: &Replica, now: Timestamp) -> DataEpoch {
+    let seconds = u64::try_from(now.as_millis() / 1_000).unwrap_or_default();
+    highest_epoch(state, replica).next().max(DataEpoch(seconds))
+}
+
 /// Returns the highest epoch that a replica has anywhere, including that of a task or a job whose node
 /// has not reported it yet.
-pub fn highest_epoch(state: &State, replica: &Replica) -> DataEpoch {
+fn highest_epoch(state: &State, replica: &Replica) -> DataEpoch {
     let on_nodes = state.nodes().flat_map(|node| {
         let reported = node.description.data.copies.values().map(|copy| &copy.replicas);
         let chosen = node.data_choices.values().map(|choice| &choice.replicas);

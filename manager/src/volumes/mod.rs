@@ -21,7 +21,7 @@ mod usage;
 
 pub use cleanup::{Loss, lost_with, tidy, without_node};
 pub use copies::SUPERSEDED;
-pub use current::{CurrentCopy, current_copies, highest_epoch};
+pub use current::{CurrentCopy, chosen_epoch, current_copies};
 pub use home::{Home, WAITING_FOR_DATA, Wait};
 pub use jobs::{holding_job, mounts_volume, moving_job, switching_job};
 pub use location::VolumeTable;

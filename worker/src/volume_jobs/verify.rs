@@ -146,7 +146,8 @@ fn compare_tree(repository: &Open<'_>, stored: &Stored) -> io::Result<()> {
         return Ok(());
     }
     Err(io::Error::other(format!(
-        "the backup has {entries} files with {bytes} bytes, instead of {} with {}",
+        "the target has {entries} files with {bytes} bytes instead of {} with {}, so this backup does \
+         not count, and no older one was removed; check that the target keeps new files",
         stored.entries, stored.bytes
     )))
 }

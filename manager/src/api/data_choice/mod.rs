@@ -15,12 +15,13 @@ use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
 use crate::volume_jobs;
-use crate::volumes::{end_wait, highest_epoch};
+use crate::volumes::{chosen_epoch, end_wait};
 use std::collections::BTreeSet;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::{Content, DataChoice, Feature, Node, ObjectKey, Replica, Task};
 use weft_proto::spec::DataSource;
 use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
 /// Makes the copy on `node` the one that tasks use.
@@ -29,6 +30,7 @@ pub(super) fn choose(
     scope: &Scope,
     node: &Node,
     request: &wire::UseVolumeRequest,
+    now: Timestamp,
 ) -> Result<Decision<wire::UseVolumeResponse>, ApiError> {
     let source: DataSource = request.source.parse().map_err(ChoiceError::Source)?;
     check_scope(state, scope, &source)?;
@@ -47,7 +49,7 @@ pub(super) fn choose(
     notes.extend(waiting_services(chosen, &replicas));
 
     let mut changed = node.clone();
-    changed.data_choices.insert(source.clone(), choice(chosen, &replicas));
+    changed.data_choices.insert(source.clone(), choice(chosen, &replicas, now));
     // Two concurrent choices of different copies would get the same epoch.
     let others = copies.iter().filter(|copy| copy.node.id != node.id).map(|copy| Change::Guard {
         key: ObjectKey::Node(copy.node.id),
@@ -159,7 +161,7 @@ fn waiting_services(chosen: Chosen<'_>, replicas: &BTreeSet<Replica>) -> Vec<Str
 }
 
 /// Builds the choice, which includes the replicas of one that the node has not applied yet.
-fn choice(chosen: Chosen<'_>, replicas: &BTreeSet<Replica>) -> DataChoice {
+fn choice(chosen: Chosen<'_>, replicas: &BTreeSet<Replica>, now: Timestamp) -> DataChoice {
     let Chosen { state, source, node, .. } = chosen;
     let pending = node.data_choices.get(source);
     let applied = node.description.data.copies.get(source).map_or(0, |copy| copy.choice);
@@ -167,7 +169,7 @@ fn choice(chosen: Chosen<'_>, replicas: &BTreeSet<Replica>) -> DataChoice {
     let last = state.revision().max(applied).max(pending.map_or(0, |choice| choice.id));
     let mut epochs = pending.map(|choice| choice.replicas.clone()).unwrap_or_default();
     for replica in replicas {
-        epochs.insert(replica.clone(), highest_epoch(state, replica).next());
+        epochs.insert(replica.clone(), chosen_epoch(state, replica, now));
     }
     DataChoice { id: last.saturating_add(1), replicas: epochs }
 }

@@ -105,7 +105,7 @@ pub(in crate::api) async fn choose(
     let (scope, this) = (Scope::current(), api.members.this_node());
     let choose = |state: &State| {
         let node = node::find(state, &request.node, this)?;
-        let decision = data_choice::choose(state, &scope, &node, &request)?;
+        let decision = data_choice::choose(state, &scope, &node, &request, api.now())?;
         request_context::set_summary(data_choice::summary(&request, &decision.outcome));
         Ok(decision)
     };

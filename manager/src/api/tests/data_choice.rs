@@ -223,8 +223,10 @@ fn users_of_a_stack_see_and_choose_only_their_own_data() {
         own(mounting(4, 1, "db")),
     ]);
     let shop = Scope::stack(name("shop"));
-    let choose =
-        |line| data_choice::choose(&state, &shop, &node, &request(line)).map_err(Status::from);
+    let choose = |line| {
+        data_choice::choose(&state, &shop, &node, &request(line), Timestamp::default())
+            .map_err(Status::from)
+    };
     assert_eq!(choose("shop_db n1").unwrap().outcome.replicas, ["svc1.1"]);
     refused(choose("shop_db n1 svc3.1"), Code::NotFound, &["there is no service"]);
     for line in ["/srv/db n1", "db n1", "shop_other n1"] {

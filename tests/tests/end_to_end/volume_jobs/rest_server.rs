@@ -17,7 +17,8 @@ pub(super) struct Storage {
     pub(super) files: BTreeMap<String, Vec<u8>>,
     /// Nothing but locks can be deleted.
     pub(super) is_append_only: bool,
-    /// Number of snapshots that it still stores; it accepts later ones, and drops them.
+    /// Number of snapshots of volumes that it still stores; it accepts later ones, and drops them. Those
+    /// of the cluster's state do not count, since they come at any time.
     pub(super) snapshots_left: Option<usize>,
     pub(super) refused_deletions: usize,
 }
@@ -100,7 +101,8 @@ impl Storage {
             }
             "DELETE" => self.files.remove(path).map_or(404, |_| 200),
             _ => {
-                let left = self.snapshots_left.as_mut().filter(|_| path.contains("/snapshots/"));
+                let counts = path.contains("/volumes/") && path.contains("/snapshots/");
+                let left = self.snapshots_left.as_mut().filter(|_| counts);
                 let is_dropped =
                     left.is_some_and(|left| std::mem::replace(left, left.saturating_sub(1)) == 0);
                 if !is_dropped && !path.contains('?') {

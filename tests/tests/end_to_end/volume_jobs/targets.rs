@@ -53,12 +53,14 @@ fn what_a_server_has_done_is_read_back_and_one_that_deletes_nothing_works() -> a
     run(&cluster, "volume backup db")?;
     let first = backups(&cluster, "db")?;
 
-    // The server takes the snapshot, but loses its copy with the tag.
-    server.storage().snapshots_left = Some(1);
+    // The server loses the snapshot, or only its copy with the tag.
     shell(&cluster, "printf two > /data/file")?;
-    let (is_ok, said) = attempt(&cluster, "volume backup db")?;
-    assert!(!is_ok && said.contains("this backup does not count"), "{said}");
-    assert_eq!(backups(&cluster, "db")?, first);
+    for (kept, advice) in [(0, "the backup of volume db failed"), (1, "has not stored the tag")] {
+        server.storage().snapshots_left = Some(kept);
+        let (is_ok, said) = attempt(&cluster, "volume backup db")?;
+        assert!(!is_ok && said.contains(advice), "{said}");
+        assert_eq!(backups(&cluster, "db")?, first);
+    }
 
     server.storage().snapshots_left = None;
     server.storage().is_append_only = true;

@@ -61,11 +61,22 @@ fn no_record_is_lost_unless_a_user_gives_it_up() {
     run(0..10);
 }
 
+#[track_caller]
+fn replay(seed: u64) {
+    let mut user = User::new(seed);
+    assert_eq!((0..STEPS).try_for_each(|_| user.step()), Ok(()));
+}
+
 /// This seed restores an old state while the worker with a volume's data is off.
 #[test]
 fn no_task_starts_empty_before_every_worker_has_reported() {
-    let mut user = User::new(528);
-    assert_eq!((0..STEPS).try_for_each(|_| user.step()), Ok(()));
+    replay(528);
+}
+
+/// Here the user chooses an empty copy meanwhile.
+#[test]
+fn a_choice_after_a_restore_outranks_the_copy_of_a_worker_that_returns_later() {
+    replay(862);
 }
 
 #[test]

@@ -442,7 +442,15 @@ impl User {
                     empty: true,
                     ..Default::default()
                 };
-                if self.apply(data_choice::choose(&view, &Scope::default(), node, &request)).is_ok()
+                if self
+                    .apply(data_choice::choose(
+                        &view,
+                        &Scope::default(),
+                        node,
+                        &request,
+                        self.world.outside.now,
+                    ))
+                    .is_ok()
                 {
                     self.promises.accept_any(name);
                 }
