@@ -175,7 +175,7 @@ impl RaftConfig {
             // the pauses would fall at different times and leave a new leader almost no time to
             // send.
             quorum_loss_probe_interval: None,
-            // On by default: a restarted leader would resume its leadership without an election.
+            // On by default: a restarted leader would start an election at once, without a pre-vote.
             enable_leader_restore: Some(false),
             heartbeat_min_interval: Some(0),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
@@ -189,7 +189,7 @@ impl RaftConfig {
             // The default of 200 ms is too short for a snapshot; `network` monitors progress
             // instead.
             install_snapshot_timeout: 60_000,
-            backoff: "20ms 40ms 80ms 160ms 320ms 500ms".to_owned(),
+            backoff: Some("20ms 40ms 80ms 160ms 320ms 500ms".to_owned()),
             api_channel_size: Some(8192),
             state_machine_channel_size: Some(1024),
             removed_leader_step_down: StepDownPolicy::After(150),

@@ -262,7 +262,9 @@ impl RaftNode {
         let members = BTreeMap::from([(inner.me.raft_id, Peer::from(inner.me))]);
         inner.raft.initialize(members).await.map_err(|error| match error {
             RaftError::APIError(
-                InitializeError::NotAllowed(_) | InitializeError::NotInMembers(_),
+                InitializeError::NotAllowed(_)
+                | InitializeError::NotInMembers(_)
+                | InitializeError::InvalidMembership(_),
             ) => BootstrapError::AlreadyInitialised,
             RaftError::Fatal(fatal) => {
                 BootstrapError::Stopped { reason: inner.stop_reason(&fatal) }

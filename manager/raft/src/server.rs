@@ -18,8 +18,8 @@ use crate::snapshot::SnapshotStore;
 use crate::types::{LogId, Raft, Snapshot, TypeConfig};
 use futures::{StreamExt, TryStreamExt, stream};
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
-    TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
 };
 use openraft_rt::BoxStream;
 use std::io::Write;
@@ -169,10 +169,13 @@ impl Serving {
     ) -> Result<VoteRequest<TypeConfig>, Status> {
         self.check(request.header)?;
         let vote = required("vote", request.vote).map_err(invalid)?;
+        // The request does not say which leader has handed over, so it ends the lease of any. That affects
+        // only the timing of elections, since no read relies on a lease.
+        let (followed, _) = self.disk.log.vote_and_last();
         Ok(VoteRequest {
             vote: vote_from_wire(vote),
             last_log_id: request.last_log_id.map(log_id_from_wire),
-            leadership_transfer: request.leadership_transfer,
+            leadership_transfer_from: followed.filter(|_| request.leadership_transfer),
         })
     }
 
@@ -343,13 +346,15 @@ pub(crate) fn append_request(
     })
 }
 
-fn append_reply(result: StreamAppendResult<TypeConfig>) -> wire::RaftAppendReply {
+fn append_reply(result: AppendResult<TypeConfig>) -> wire::RaftAppendReply {
     let outcome = match result {
         Ok(matched) => {
             Outcome::Matched(wire::RaftMatched { log_id: matched.as_ref().map(log_id_to_wire) })
         }
-        Err(StreamAppendError::Conflict(log_id)) => Outcome::Conflict(log_id_to_wire(&log_id)),
-        Err(StreamAppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(&vote)),
+        Err(AppendError::Conflict { log_id, hint: _ }) => {
+            Outcome::Conflict(log_id_to_wire(&log_id))
+        }
+        Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(&vote)),
     };
     wire::RaftAppendReply { outcome: Some(outcome) }
 }

@@ -129,7 +129,7 @@ impl RaftStatus {
             snapshot: index(&metrics.snapshot),
             purged: index(&metrics.purged),
             voters: membership.voter_ids().collect(),
-            learners: membership.learner_ids().collect(),
+            learners: membership.non_write_voter_ids().collect(),
             joint: membership.get_joint_config().len() > 1,
             quorum_acked: metrics.last_quorum_acked.map(|at| clock.instant(at.into_inner())),
             followers: followers(metrics, clock),

@@ -24,7 +24,7 @@ pub(crate) async fn run(
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         if leads_alone(&status.borrow()) {
-            // There is nobody to send to and no election to start, so the engine needs no timer.
+            // There is nobody to send to, so the engine needs no timer.
             set_engine_timer(&inner, false);
             if status.wait_for(|status| !leads_alone(status)).await.is_err() {
                 return;

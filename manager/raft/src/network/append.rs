@@ -7,7 +7,7 @@ use crate::peers::{Peers, Purpose};
 use crate::types::{RpcError, TypeConfig, Vote};
 use futures::{Stream, StreamExt, stream};
 use openraft::network::RPCOption;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use openraft_rt::BoxStream;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use weft_proto::wire;
 use wire::raft_append_reply::Outcome;
 
 pub(super) type Input = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
-pub(super) type Reply = Result<StreamAppendResult<TypeConfig>, RpcError>;
+pub(super) type Reply = Result<AppendResult<TypeConfig>, RpcError>;
 
 /// Backoff after a stream could not be opened. openraft's own backoff delays a stream's requests,
 /// which are only polled once it is open. Without this delay it would retry in a busy loop for as
@@ -31,8 +31,7 @@ pub(super) async fn run(
     option: RPCOption,
 ) -> Result<BoxStream<'_, Reply>, RpcError> {
     match client.purpose {
-        // openraft drops a heartbeat after its time to live; ours must time out first, or a dead
-        // connection would go unnoticed.
+        // openraft sends no further heartbeat until this one has ended.
         Purpose::Control => {
             ensure_quorum_active(client)?;
             heartbeat::run(client, input, option.soft_ttl()).await
@@ -181,7 +180,7 @@ impl Client {
             Ok(Ok(Some(matched))) if self.purpose == Purpose::Entries => {
                 known.record(target, leader_vote, matched.index);
             }
-            Ok(Err(StreamAppendError::Conflict(at)))
+            Ok(Err(AppendError::Conflict { log_id: at, .. }))
                 if known.get(target, leader_vote).is_some_and(|last| at.index <= last) =>
             {
                 tracing::error!(
@@ -201,11 +200,9 @@ pub(super) fn decode(reply: wire::RaftAppendReply) -> Reply {
     match reply.outcome {
         Some(Outcome::Matched(matched)) => Ok(Ok(matched.log_id.map(log_id_from_wire))),
         Some(Outcome::Conflict(log_id)) => {
-            Ok(Err(StreamAppendError::Conflict(log_id_from_wire(log_id))))
+            Ok(Err(AppendError::Conflict { log_id: log_id_from_wire(log_id), hint: None }))
         }
-        Some(Outcome::HigherVote(vote)) => {
-            Ok(Err(StreamAppendError::HigherVote(vote_from_wire(vote))))
-        }
+        Some(Outcome::HigherVote(vote)) => Ok(Err(AppendError::HigherVote(vote_from_wire(vote)))),
         None => Err(broken("a reply without outcome")),
     }
 }

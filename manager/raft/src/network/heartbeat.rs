@@ -11,7 +11,7 @@ use crate::peers::Purpose;
 use crate::types::{RpcError, Vote};
 use futures::channel::mpsc::{UnboundedSender, unbounded};
 use futures::{StreamExt, stream};
-use openraft::raft::StreamAppendError;
+use openraft::raft::AppendError;
 use openraft_rt::BoxStream;
 use std::fmt;
 use std::time::Duration;
@@ -56,7 +56,7 @@ pub(super) async fn run(
     let (reply, stream) = exchanged?;
     let reply = client.track_match_index(rpc.vote, decode(reply));
     // A follower that lacks an entry still recognizes the leader.
-    if let Ok(Ok(_) | Err(StreamAppendError::Conflict(_))) = &reply {
+    if let Ok(Ok(_) | Err(AppendError::Conflict { .. })) = &reply {
         let term = rpc.vote.leader_id.term;
         client.peers.heartbeat_acks.record(client.target, term, sent);
     }

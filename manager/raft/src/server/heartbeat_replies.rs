@@ -10,7 +10,7 @@
 use crate::log_store::LogReader;
 use crate::types::{Raft, TypeConfig};
 use openraft::errors::RaftError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -24,14 +24,13 @@ pub(crate) async fn respond(
     raft: &Raft,
     log: &LogReader,
     heartbeat: AppendEntriesRequest<TypeConfig>,
-) -> Result<StreamAppendResult<TypeConfig>, RaftError<TypeConfig>> {
-    let (leader, matching) = (heartbeat.vote, heartbeat.prev_log_id);
+) -> Result<AppendResult<TypeConfig>, RaftError<TypeConfig>> {
+    let leader = heartbeat.vote;
     let mut reply = pin!(raft.append_entries(heartbeat));
-    let response = match timeout(ENGINE_REPLY_WAIT, reply.as_mut()).await {
-        Ok(response) => response?,
+    match timeout(ENGINE_REPLY_WAIT, reply.as_mut()).await {
+        Ok(response) => response,
         // This reply claims nothing about the log, part of which may not be on disk yet.
-        Err(_) if log.vote_and_last().0 == Some(leader) => return Ok(Ok(None)),
-        Err(_) => reply.await?,
-    };
-    Ok(response.into_stream_result(matching, matching))
+        Err(_) if log.vote_and_last().0 == Some(leader) => Ok(Ok(None)),
+        Err(_) => reply.await,
+    }
 }
