@@ -25,6 +25,14 @@ pub(super) struct Api {
     zone_token: HeaderValue,
 }
 
+async fn client(clients: &Arc<dyn AuthorityClients>) -> Result<Box<dyn HttpClient>, DnsError> {
+    let clients = Arc::clone(clients);
+    spawn_blocking(move || clients.api_client())
+        .await
+        .map_err(|error| DnsError(error.to_string()))?
+        .map_err(|error| DnsError(error.to_string()))
+}
+
 impl Api {
     pub(super) fn new(url: Option<&str>, credentials: &Credentials) -> Result<Self, DnsError> {
         let bearer = |token: &str| {
@@ -50,11 +58,7 @@ impl Api {
         record: &AcmeDnsRecord,
         clients: &Arc<dyn AuthorityClients>,
     ) -> Result<(), DnsError> {
-        let clients = Arc::clone(clients);
-        let client = spawn_blocking(move || clients.api_client())
-            .await
-            .map_err(|error| DnsError(error.to_string()))?
-            .map_err(|error| DnsError(error.to_string()))?;
+        let client = client(clients).await?;
         let name = record.name.trim_end_matches('.');
         let records = format!("zones/{}/dns_records", self.zone(&*client, name).await?);
         let call = async |method, path: &str, body| {
@@ -76,6 +80,11 @@ impl Api {
             }
             (Operation::Present, Some(_)) | (Operation::Cleanup, None) => Ok(()),
         }
+    }
+
+    pub(super) async fn has_zone(&self, name: &str, clients: &Arc<dyn AuthorityClients>) -> bool {
+        let Ok(client) = client(clients).await else { return false };
+        self.zone(&*client, name.trim_end_matches('.')).await.is_ok()
     }
 
     /// Returns the ID of the longest zone that contains a name.

@@ -107,12 +107,34 @@ impl Dns {
     /// # Errors
     /// No resolver responds, or the CNAMEs lead nowhere.
     pub async fn record(&self, challenge: &AcmeChallenge) -> Result<AcmeDnsRecord, DnsError> {
-        let name = format!("_acme-challenge.{}.", challenge.host.trim_start_matches("*."));
         Ok(AcmeDnsRecord {
-            name: self.resolver.canonical(&name).await?,
+            name: self.record_name(challenge.host.trim_start_matches("*.")).await?,
             value: BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA256, challenge.answer.as_bytes())),
             created_at: self.clock.timestamp(),
         })
+    }
+
+    /// A wildcard CNAME also answers for the challenge's name, without delegating it. A record at that
+    /// name overrides the wildcard.
+    async fn record_name(&self, host: &str) -> Result<String, DnsError> {
+        let own = format!("_acme-challenge.{host}.");
+        let target = self.resolver.canonical(&own).await?;
+        let is_wildcard = target != own
+            && self
+                .resolver
+                .canonical(&format!("_weft-unused.{host}."))
+                .await
+                .is_ok_and(|it| it == target);
+        Ok(if is_wildcard && !self.may_change(&target).await { own } else { target })
+    }
+
+    /// Returns false if the provider is known to lack the zone of a name.
+    async fn may_change(&self, name: &str) -> bool {
+        match &self.provider {
+            Provider::Rfc2136(server) => server.zone(name).await.is_ok(),
+            Provider::Cloudflare(api) => api.has_zone(name, &self.clients).await,
+            Provider::Exec(_) => true,
+        }
     }
 
     /// Creates a record, next to any others of its name.

@@ -56,6 +56,19 @@ impl Server {
         Ok(Self { host: host.to_owned(), port, key_name, algorithm, key })
     }
 
+    /// Returns the server's zone that contains a name, and the server's addresses.
+    pub(super) async fn zone(&self, inside: &str) -> Result<(Name, Vec<SocketAddr>), DnsError> {
+        let addresses: Vec<SocketAddr> = lookup_host((self.host.as_str(), self.port))
+            .await
+            .map_err(|error| self.failed(format!("has no address: {error}")))?
+            .collect();
+        Ok((Resolver::of(addresses.clone()).zone(&name(inside)?).await?, addresses))
+    }
+
+    fn failed(&self, what: String) -> DnsError {
+        DnsError(format!("the name server {} {what}", self.host))
+    }
+
     /// The signature of the response is not checked: whether the record exists is asked of the
     /// zone's servers afterward.
     pub(super) async fn change(
@@ -64,13 +77,8 @@ impl Server {
         record: &AcmeDnsRecord,
         clock: &dyn Clock,
     ) -> Result<(), DnsError> {
-        let failed = |what: String| DnsError(format!("the name server {} {what}", self.host));
-        let addresses: Vec<SocketAddr> = lookup_host((self.host.as_str(), self.port))
-            .await
-            .map_err(|error| failed(format!("has no address: {error}")))?
-            .collect();
-        let owner = name(&record.name)?;
-        let zone = Resolver::of(addresses.clone()).zone(&owner).await?;
+        let failed = |what| self.failed(what);
+        let (owner, (zone, addresses)) = (name(&record.name)?, self.zone(&record.name).await?);
         let mut change =
             Record::from_rdata(owner, TTL, RData::TXT(TXT::new(vec![record.value.clone()])));
         if operation == Operation::Cleanup {

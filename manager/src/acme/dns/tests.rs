@@ -46,10 +46,10 @@ fn challenge(host: &str, answer: &str) -> AcmeChallenge {
     AcmeChallenge { host: host.to_owned(), token: String::new(), answer: answer.to_owned() }
 }
 
-/// Serves the zones `a.test` and `acme.test` on port 53, at an address of this process's own.
-fn knot(dir: &Path) -> (Child, SocketAddr) {
+/// Serves one or two zones on port 53, at an address of this process's own.
+fn knot(dir: &Path, zones: &[&str]) -> (Child, SocketAddr) {
     let [_, b, c, d] = std::process::id().to_be_bytes();
-    let addr = Ipv4Addr::new(127, b | 0x80, c, d);
+    let addr = Ipv4Addr::new(127, b | if zones.len() == 1 { 0x40 } else { 0x80 }, c, d);
     let shown = dir.display();
     let config = format!(
         "server:\n  listen: {addr}@53\n  rundir: {shown}\n  udp-workers: 1\n  tcp-workers: 1\n\
@@ -58,12 +58,14 @@ fn knot(dir: &Path) -> (Child, SocketAddr) {
          acl:\n  - id: update\n    key: weft\n    action: update\n\
          template:\n  - id: default\n    storage: {shown}\n    file: zone\n    acl: update\n    \
          zonefile-sync: -1\n\
-         zone:\n  - domain: a.test\n  - domain: acme.test\n"
+         zone:\n  - domain: {}\n",
+        zones.join("\n  - domain: ")
     );
     let zone = format!(
         "@ 60 SOA ns admin 1 60 60 600 60\n@ 60 NS ns\nns 60 A {addr}\n\
          _acme-challenge.alias 60 CNAME hop\nhop 60 CNAME proof.acme.test.\n\
-         _acme-challenge.loop 60 CNAME _acme-challenge.loop\n"
+         _acme-challenge.loop 60 CNAME _acme-challenge.loop\n\
+         *.any 60 CNAME proof.acme.test.\n"
     );
     fs::write(dir.join("knot.conf"), config).unwrap();
     fs::write(dir.join("zone"), zone).unwrap();
@@ -75,7 +77,7 @@ fn knot(dir: &Path) -> (Child, SocketAddr) {
 #[tokio::test]
 async fn a_name_server_takes_signed_updates_at_the_end_of_cnames() {
     let dir = tempfile::tempdir().unwrap();
-    let (_knot, addr) = knot(dir.path());
+    let (_knot, addr) = knot(dir.path(), &["a.test", "acme.test"]);
     let with_key = async |key: &str| {
         let credentials = format!("RFC2136_TSIG_KEY=weft\nRFC2136_TSIG_SECRET=\"{key}\"");
         dns(&format!("rfc2136:{addr}"), &credentials, addr).await
@@ -109,6 +111,29 @@ async fn a_name_server_takes_signed_updates_at_the_end_of_cnames() {
     }
     assert!(dns.wait_for(&apex, Instant::now()).await.is_err());
     dns.wait_for(&wildcard, Instant::now()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_wildcard_cname_is_followed_only_into_a_zone_of_the_provider() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (_both, resolver) = knot(dirs[0].path(), &["a.test", "acme.test"]);
+    let (_one, provider) = knot(dirs[1].path(), &["a.test"]);
+    let deadline = Instant::now() + TIMEOUT;
+    for (server, zone) in [(resolver, "a.test."), (resolver, "acme.test."), (provider, "a.test.")] {
+        while let Err(error) = Resolver::of(vec![server]).name_servers(zone).await {
+            assert!(Instant::now() < deadline, "{error}");
+            sleep(Duration::from_millis(50)).await;
+        }
+    }
+    let credentials = format!("RFC2136_TSIG_KEY=weft\nRFC2136_TSIG_SECRET=\"{KEY}\"");
+    for (provider, host, expected) in [
+        (provider, "*.any.a.test", "_acme-challenge.any.a.test."),
+        (provider, "alias.a.test", "proof.acme.test."),
+        (resolver, "*.any.a.test", "proof.acme.test."),
+    ] {
+        let dns = dns(&format!("rfc2136:{provider}"), &credentials, resolver).await;
+        assert_eq!(dns.record(&challenge(host, "")).await.unwrap().name, expected);
+    }
 }
 
 /// Responds as Cloudflare's API does for the zone `a.test`.
