@@ -15,7 +15,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use weft_proto::object::Blob;
-use weft_proto::oci::{Compression, Config};
+use weft_proto::oci::{Compression, Config, Descriptor, Manifest};
 use weft_proto::spec::{Digest, Digester, ImageRef};
 
 /// Maximum size of a config, or of the archive's list of images, in bytes.
@@ -105,7 +105,7 @@ pub(super) fn no_space() -> String {
 
 impl SavedImage {
     /// Reads an archive from a stream, which may be compressed with gzip.
-    pub(super) fn from_stream(stream: impl Read, name: &ImageRef) -> anyhow::Result<Self> {
+    pub(super) fn from_stream(stream: impl Read, name: &ImageRef) -> anyhow::Result<Vec<Self>> {
         use std::io::BufRead;
         let mut stream = BufReader::with_capacity(BUFFER_BYTES, stream);
         let mut file = temporary_file()?;
@@ -117,8 +117,9 @@ impl SavedImage {
         Self::read(file, name)
     }
 
-    /// Reads the only image of an archive, or else the one with this name.
-    pub(super) fn read(file: File, name: &ImageRef) -> anyhow::Result<Self> {
+    /// Reads the only image of an archive, or else the one with this name: first for the platform that
+    /// the engine prefers, then for all others that the archive has.
+    pub(super) fn read(file: File, name: &ImageRef) -> anyhow::Result<Vec<Self>> {
         let invalid = "it is not an archive of \"docker save\" or \"podman save\"";
         let files = index(file).context(invalid)?;
         let find = |path: &Path| {
@@ -141,18 +142,46 @@ impl SavedImage {
         let [image] = images.as_slice() else {
             bail!("the archive must have one image, or one named {name}");
         };
-        let config = find(&image.config)?.document()?;
+        let layers = image.layers.iter().flatten().map(|path| find(path));
+        let first = Self::of(find(&image.config)?, layers.collect::<anyhow::Result<_>>()?)?;
+        let others = other_platforms(&files, &Digest::of(&first.config))?;
+        Ok([first].into_iter().chain(others).collect())
+    }
+
+    fn of(config: Section, layers: Vec<Section>) -> anyhow::Result<Self> {
+        let config = config.document()?;
         let parsed: Config = serde_json::from_slice(&config).context("its config is invalid")?;
-        let paths = image.layers.as_deref().unwrap_or_default();
         ensure!(
-            paths.len() == parsed.diff_ids().len(),
+            layers.len() == parsed.diff_ids().len(),
             "its config lists other layers than it has"
         );
-        let layers =
-            parsed.diff_ids().iter().zip(paths).map(|(id, path)| Ok((id.clone(), find(path)?)));
-        let layers = layers.collect::<anyhow::Result<_>>()?;
+        let layers = parsed.diff_ids().iter().cloned().zip(layers).collect();
         Ok(SavedImage { config, architecture: parsed.platform.architecture, layers })
     }
+}
+
+/// Finds the other platforms of the image with this config. Only `index.json` leads to them, and it also
+/// lists attestations, and platforms that were never pulled.
+fn other_platforms(
+    files: &BTreeMap<PathBuf, Section>,
+    config: &Digest,
+) -> anyhow::Result<Vec<SavedImage>> {
+    let blob = |of: &Descriptor| {
+        files.get(&Path::new("blobs/sha256").join(of.blob().digest.hex())).cloned()
+    };
+    let parse = |file: Section| serde_json::from_slice::<Manifest>(&file.document().ok()?).ok();
+    let is_linux = |it: &&Descriptor| it.platform.as_ref().is_some_and(|it| it.os == "linux");
+    let is_first = |it: &Manifest| it.config.as_ref().is_some_and(|it| it.blob().digest == *config);
+    let top = files.get(Path::new("index.json")).cloned().and_then(parse).unwrap_or_default();
+    let mut images = top.manifests.iter().filter_map(|it| parse(blob(it)?)).map(|index| {
+        Vec::from_iter(index.manifests.iter().filter(is_linux).filter_map(|it| parse(blob(it)?)))
+    });
+    let platforms = images.find(|platforms| platforms.iter().any(is_first)).unwrap_or_default();
+    let others = platforms.iter().filter(|it| !is_first(it)).filter_map(|manifest| {
+        let layers = manifest.layers.iter().flatten().map(blob).collect::<Option<_>>()?;
+        Some(SavedImage::of(blob(manifest.config.as_ref()?)?, layers))
+    });
+    others.collect()
 }
 
 /// Finds the files of an archive, also under the names of their links.
@@ -265,7 +294,46 @@ mod tests {
     }
 
     fn read(bytes: &[u8]) -> anyhow::Result<SavedImage> {
-        SavedImage::from_stream(bytes, &"app:1".parse().unwrap())
+        Ok(SavedImage::from_stream(bytes, &"app:1".parse().unwrap())?.remove(0))
+    }
+
+    /// The archive is one of Docker's containerd store, which lacks the layer for s390x.
+    #[test]
+    fn every_platform_that_an_archive_has_is_read() {
+        use serde_json::json;
+        let path = |data: &str| format!("blobs/sha256/{}", Digest::of(data.as_bytes()).hex());
+        let link = |data: &str| json!({"digest": Digest::of(data.as_bytes()), "size": data.len()});
+        let (mut files, mut manifests) = (BTreeMap::new(), Vec::new());
+        for name in ["linux/amd64", "linux/arm64", "linux/s390x", "unknown/unknown"] {
+            let (os, architecture) = name.split_once('/').unwrap();
+            let rootfs = json!({"diff_ids": [Digest::of(name.as_bytes())]});
+            let config =
+                json!({"architecture": architecture, "os": os, "rootfs": rootfs}).to_string();
+            let manifest = json!({"config": link(&config), "layers": [link(name)]}).to_string();
+            let mut entry = link(&manifest);
+            entry["platform"] = json!({"architecture": architecture, "os": os});
+            manifests.push(entry);
+            if architecture == "arm64" {
+                let listed = json!([{"Config": path(&config), "Layers": [path(name)]}]);
+                files.insert("manifest.json".to_owned(), listed.to_string());
+            }
+            files.extend([config, manifest, name.to_owned()].map(|data| (path(&data), data)));
+        }
+        files.remove(&path("linux/s390x"));
+        let index = json!({"manifests": manifests}).to_string();
+        files.insert("index.json".to_owned(), json!({"manifests": [link(&index)]}).to_string());
+        files.insert(path(&index), index);
+        let mut tar = tar::Builder::new(Vec::new());
+        for (path, data) in files {
+            let mut header = tar::Header::new_gnu();
+            header.set_size(data.len() as u64);
+            tar.append_data(&mut header, path, data.as_bytes()).unwrap();
+        }
+        let images =
+            SavedImage::from_stream(&*tar.into_inner().unwrap(), &"app:1".parse().unwrap());
+        let images = images.unwrap();
+        assert_eq!(Vec::from_iter(images.iter().map(|it| &it.architecture)), ["arm64", "amd64"]);
+        assert!(images.iter().all(|image| packed(image).is_ok()));
     }
 
     fn packed(image: &SavedImage) -> anyhow::Result<Vec<PackedLayer>> {

@@ -57,7 +57,11 @@ impl Engine {
 
     /// Exports an image. Unlike a push to a tunnel, that also works if the engine is in a virtual
     /// machine or on another host.
-    pub(crate) async fn save(&self, image: &str, name: &ImageRef) -> anyhow::Result<SavedImage> {
+    pub(crate) async fn save(
+        &self,
+        image: &str,
+        name: &ImageRef,
+    ) -> anyhow::Result<Vec<SavedImage>> {
         let file = archive::temporary_file()?;
         let mut command = self.command("save");
         command.arg(image).stdout(file.try_clone()?).stderr(Stdio::piped());

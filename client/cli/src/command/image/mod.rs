@@ -131,11 +131,11 @@ async fn push(context: &CliContext, args: PushArgs) -> anyhow::Result<()> {
         }
         None => engine.find()?.save(image.as_str(), &image).await?,
     };
-    let stored = Push::new(context, &name, stack.as_ref(), vec![saved]).run(&mut client).await?;
+    let stored = Push::new(context, &name, stack.as_ref(), saved).run(&mut client).await?;
     output::text(&format!("{}@{}", stored.name, stored.digest))
 }
 
-async fn read_archive(path: PathBuf, image: ImageRef) -> anyhow::Result<SavedImage> {
+async fn read_archive(path: PathBuf, image: ImageRef) -> anyhow::Result<Vec<SavedImage>> {
     let read = move || {
         if path.as_os_str() != "-" {
             let file = File::open(&path).map_err(anyhow::Error::from);

@@ -104,7 +104,7 @@ pub(super) async fn run(
                 let architecture = platform.split('/').nth(1).unwrap_or_default();
                 let build = async {
                     engine.build(recipe, &tag, &platform).await?;
-                    let image = engine.save(tag.as_str(), &tag).await?;
+                    let image = engine.save(tag.as_str(), &tag).await?.swap_remove(0);
                     let got = &image.architecture;
                     ensure!(
                         got == image_architecture(architecture),
