@@ -97,6 +97,23 @@ pub(super) fn create_body(
     }
 }
 
+/// Refuses a container that lacks a limit. Where the kernel has no controller for one, engines drop it
+/// with a mere warning.
+pub(super) fn check_limits(asked: &HostConfig, given: &HostConfig) -> Result<(), String> {
+    let limits =
+        [("memory", asked.memory, given.memory), ("pids", asked.pids_limit, given.pids_limit)];
+    for (name, asked, given) in limits {
+        if asked > Some(0) && given <= Some(0) {
+            return Err(format!(
+                "this node cannot enforce the {name} limit, since its kernel has no {name} \
+                 controller: add \"cgroup_enable={name}\" to its kernel command line, or remove the \
+                 limit"
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// Adds ulimits, by name, where the task has none of its own.
 pub(super) fn add_ulimits(body: &mut ContainerCreateBody, limits: &[(&'static str, i64)]) {
     let host = body.host_config.get_or_insert_default();

@@ -176,3 +176,13 @@ fn swap_cannot_bypass_the_memory_limit() {
     assert_eq!((host.memory, host.memory_swap), (Some(64 << 20), Some(64 << 20)));
     assert_eq!((host.nano_cpus, host.pids_limit), (Some(500_000_000), Some(50)));
 }
+
+#[test]
+fn a_container_whose_limit_the_engine_has_dropped_is_refused() {
+    let limits = |memory, pids_limit| HostConfig { memory, pids_limit, ..HostConfig::default() };
+    let both = limits(Some(1 << 30), Some(9));
+    assert_eq!(check_limits(&both, &both), Ok(()));
+    assert_eq!(check_limits(&limits(None, None), &limits(Some(0), Some(2048))), Ok(()));
+    assert!(check_limits(&both, &limits(Some(0), Some(9))).unwrap_err().contains("memory limit"));
+    assert!(check_limits(&both, &limits(both.memory, None)).unwrap_err().contains("pids limit"));
+}

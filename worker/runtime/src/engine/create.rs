@@ -140,7 +140,7 @@ impl Shared {
         let created =
             self.retry_while_disk_full(task, engine, cancel, create).await.map_err(refused)?;
         if let Some(id) = &created
-            && let Err(why) = self.finish(engine, launch, container, facts, id).await
+            && let Err(why) = self.finish(engine, launch, container, facts, &body, id).await
         {
             if let Err(error) = remove_container(engine, id).await {
                 warn!(%task, %error, "cannot remove a container that cannot start");
@@ -158,12 +158,16 @@ impl Shared {
         launch: &TaskLaunch,
         container: &ImageLaunch,
         facts: &ImageDetails,
+        asked: &ContainerCreateBody,
         id: &str,
     ) -> Result<(), String> {
         let Ok(Some(found)) = inspect(engine, id).await else {
             // Its start will report that.
             return Ok(());
         };
+        if let Some((asked, given)) = asked.host_config.as_ref().zip(found.host_config.as_ref()) {
+            container_config::check_limits(asked, given)?;
+        }
         let mut files = ImageFiles::new(self, engine, &container.name, facts);
         let mut done = Ok(());
         if launch.preflight
