@@ -15,7 +15,6 @@ mod docker_api;
 mod doctor;
 mod http_client;
 mod image_registry;
-mod kernel_limits;
 mod logging;
 mod node;
 mod open_files;

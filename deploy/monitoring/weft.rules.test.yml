@@ -22,6 +22,21 @@ tests:
       - {eval_time: 25m, alertname: WeftServiceGone}
       - {eval_time: 25m, alertname: WeftNetworksBehind}
 
+  - name: a node with many connections
+    interval: 30s
+    input_series:
+      - {series: 'weft_kernel_table_entries{instance="n1",table="conntrack"}', values: '100x10 8000x10'}
+      - {series: 'weft_kernel_table_limit{instance="n1",table="conntrack"}', values: '8192x20'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: WeftKernelTableFull}
+      - eval_time: 8m
+        alertname: WeftKernelTableFull
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1, table: conntrack}
+            exp_annotations:
+              summary: The conntrack table of n1 is nearly full
+              description: Once it is full, new connections or tasks fail. "weft doctor" there names the setting.
+
   - name: a cluster that lost two of three managers
     interval: 30s
     input_series:

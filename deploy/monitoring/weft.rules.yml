@@ -72,6 +72,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot configure its networks'
           description: The reason is in its log, "journalctl -u weft".
+      - alert: WeftKernelTableFull
+        expr: weft_kernel_table_entries / weft_kernel_table_limit >= 0.9
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The {{ $labels.table }} table of {{ $labels.instance }} is nearly full
+          description: Once it is full, new connections or tasks fail. "weft doctor" there names the setting.
       - alert: WeftPeerSilent
         expr: weft_peer_up == 0
         for: 5m

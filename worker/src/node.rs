@@ -8,7 +8,10 @@ use crate::http_router;
 use crate::network::dataplane::{DataPlane, DataPlaneConfig};
 use crate::network::dns::NamesOfTasks;
 use crate::network::ingress::{Ingress, IngressConfig};
-use crate::network::{dataplane, dns_standby, firewall, ingress};
+use crate::network::kernel_settings::{Need, SYSCTLS};
+use crate::network::kernel_tables::{PROC, TableMetrics};
+use crate::network::{dataplane, dns_standby, firewall, ingress, kernel_settings};
+use crate::reconciler::MachineStop;
 use crate::run::{RunError, WorkerConfig, clear, run};
 use async_recursion::async_recursion as boxed;
 use std::path::Path;
@@ -25,6 +28,7 @@ pub struct NodeDataPlane {
     http_router: CompanionConfig,
     dns_standby: CompanionConfig,
     names: watch::Receiver<NamesOfTasks>,
+    need: watch::Receiver<Need>,
 }
 
 /// The data plane could not be opened.
@@ -59,13 +63,14 @@ pub async fn open_data_plane(config: DataPlaneConfig) -> Result<NodeDataPlane, O
     };
     let http_router = companion(http_router::dir_below(&config.run_dir));
     let dns_standby = companion(dns_standby::dir_below(&config.run_dir));
-    let names = config.names.subscribe();
+    let (names, need) = (config.names.subscribe(), ingress.need());
     let kernel = DataPlane::open(config, ingress).await;
     Ok(NodeDataPlane {
         kernel: kernel.map_err(OpenError::DataPlane)?,
         http_router,
         dns_standby,
         names,
+        need,
     })
 }
 
@@ -83,13 +88,16 @@ pub async fn run_node(
     let end = shutdown.child_token();
     let standby = dns_standby::keep(plane.dns_standby, plane.names, end.clone());
     let firewall = firewall::keep_mesh_open(config.rules_missing.clone(), end.clone());
+    let settings =
+        kernel_settings::keep(SYSCTLS.as_ref(), plane.need, config.forwarding_off.clone());
+    let _tables = config.metrics.add("kernel", Arc::new(TableMetrics(PROC.into())));
     let worker = async {
         let router = Some(plane.http_router);
         let outcome = run(config, runtime, plane.kernel, router, shutdown).await;
         end.cancel();
         outcome
     };
-    tokio::join!(worker, standby, firewall).0
+    tokio::join!(worker, standby, firewall, end.run_until_cancelled(settings)).0
 }
 
 /// Removes a worker's tasks, networks and saved assignments as [`clear`] does.
@@ -103,5 +111,6 @@ pub async fn clear_node(
     problems.extend(dns_standby::clear(&plane.dns_standby.dir).await);
     problems.extend(clear(state_dir, runtime, &mut plane.kernel).await);
     problems.extend(firewall::remove_mesh_rules().await);
+    MachineStop::forget(state_dir);
     problems
 }

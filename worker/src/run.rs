@@ -84,6 +84,8 @@ pub struct WorkerConfig {
     pub repairs: watch::Receiver<u64>,
     /// Receives whether firewall rules that published ports need are missing.
     pub rules_missing: watch::Sender<bool>,
+    /// Receives whether the kernel refuses to forward packets.
+    pub forwarding_off: watch::Sender<bool>,
     /// True when the MTU between nodes is too small for IPv6 on overlay networks.
     pub ipv4_only: watch::Receiver<bool>,
     /// Whether this node runs container images.
@@ -339,6 +341,7 @@ fn serve_health(
             applied: applied.clone(),
             membership: config.membership.subscribe(),
             rules_missing: config.rules_missing.subscribe(),
+            forwarding_off: config.forwarding_off.subscribe(),
         };
         let page = metrics.then(|| page.clone());
         let served = health::serve(addr, health, page, end.clone());

@@ -59,6 +59,7 @@ fn config(dir: &Path, root: &Root, managers: Vec<SocketAddr>) -> WorkerConfig {
         peers: watch::channel(PeerHealth::new()).1,
         repairs: watch::channel(0).1,
         rules_missing: watch::Sender::default(),
+        forwarding_off: watch::Sender::default(),
         ipv4_only: watch::channel(false).1,
         containers: watch::channel(ImageSupport::default()).1,
         images: ImageLink::default(),

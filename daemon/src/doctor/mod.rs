@@ -12,7 +12,7 @@ mod firewall;
 mod ingress_pool;
 mod ingress_room;
 mod kernel;
-mod kernel_limits;
+mod kernel_settings;
 mod managers;
 mod nat;
 mod notifications;
@@ -86,6 +86,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
     let mut found = vec![daemon::evaluate(&facts.info, member)];
     let info = facts.info.as_ref().ok();
     found.extend(kernel::evaluate(&kernel::observe(paths, info).await));
+    found.extend(kernel_settings::check());
     let data_ports = ports::data(info);
     let control_port = ports::control(file.as_ref());
     let holders = ports::observe(control_port, data_ports);
@@ -124,7 +125,6 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
         let (others, tunneled) = (&others - &nat::addresses(network), nat::unrelayed(network));
         found.extend(path_mtu::check(&paths.run_dir, file.data_addr, &others, &tunneled).await);
     }
-    found.extend(kernel_limits::check());
     found.extend(check_host_network(info, file.as_ref()).await);
     // The daemon monitors the engine and reports its status. Older daemons do not.
     let containers = info.and_then(|info| info.containers.clone());

@@ -1,8 +1,8 @@
 //! Builds, starts and stops the worker of this daemon.
 
+use crate::image_registry;
 use crate::node::handle::NodeHandle;
 use crate::node::node_file::NodeFile;
-use crate::{image_registry, kernel_limits};
 use anyhow::Context;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -105,7 +105,6 @@ impl NodeHandle {
         credentials: Option<Arc<LiveCredentials>>,
     ) -> anyhow::Result<Worker> {
         let paths = &self.config.paths;
-        kernel_limits::raise(kernel_limits::SYSCTLS.as_ref());
         let (runtime, engine) = self.open_runtimes(&identity).await?;
         let resolvers = NodeResolvers::read(RESOLV_CONF);
         let tunnel_key =
@@ -145,7 +144,7 @@ impl NodeHandle {
         let plane = data_plane.open().await?;
         let local_key = self.agent_key.load(&*self.vault)?;
         let db = Db::new(&paths.state_dir).sealed_with(local_key.clone());
-        let machine_stop = MachineStop::default();
+        let machine_stop = MachineStop::open(&paths.state_dir);
         let config = WorkerConfig {
             state_dir: paths.state_dir.clone(),
             run_dir: paths.run_dir.clone(),
@@ -161,6 +160,7 @@ impl NodeHandle {
             local_key,
             repairs: repairs.subscribe(),
             rules_missing: watch::Sender::default(),
+            forwarding_off: watch::Sender::default(),
             ipv4_only: ipv4_only.subscribe(),
             containers: support(engine.as_ref()),
             images: engine.as_ref().map_or_else(ImageLink::default, |engine| engine.image_link()),
@@ -270,7 +270,7 @@ impl Worker {
     pub(crate) async fn end_tasks(&self) {
         let mut ended = self.ended.clone();
         tokio::select! {
-            () = self.machine_stop.end_tasks() => {}
+            () = self.machine_stop.end_tasks(&*self.runtime) => {}
             // The worker has failed; systemd stops the remaining tasks.
             _ = ended.wait_for(Option::is_some) => {}
         }

@@ -159,7 +159,7 @@ fn a_removed_node_is_waited_for_no_more() {
 
 #[test]
 fn the_record_of_a_volume_outlives_its_last_node() {
-    let mut rig = cluster_of(2, &[with_volume(1, 1, Some("db"))]);
+    let rig = cluster_of(2, &[with_volume(1, 1, Some("db"))]);
     let (home, before) = (rig.wanted(1).node.unwrap(), rig.volume("db"));
     let (_, changes) = crate::volumes::lost_with(&rig.store.view(), &[home]);
     rig.write(changes);

@@ -58,7 +58,7 @@ pub(crate) const WORKER: &[Layer] = &[
     // The resolver of a task is part of its network namespace.
     layer(
         "network",
-        &["desired", "network::dns", "network::rules", "network::diff"],
+        &["desired", "network::dns", "network::host_network", "network::rules", "network::diff"],
         NO_CLUSTER_OR_RUNTIME,
     ),
     layer("network::rules", &[], NO_CLUSTER_OR_RUNTIME),

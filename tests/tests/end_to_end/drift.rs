@@ -3,6 +3,28 @@
 use weft_tests::Cluster;
 
 #[test]
+fn forwarding_that_another_program_turns_off_is_turned_on_and_logged() -> anyhow::Result<()> {
+    let cluster = Cluster::start("forward", 1, 0)?;
+    let node = cluster.first_manager();
+    let service = "service create --name web --publish 8000:8000 -- weft whoami";
+    node.weft_ok(&Vec::from_iter(service.split(' ')))?;
+    for name in ["net.ipv4.ip_forward", "net.ipv4.conf.weft0.route_localnet"] {
+        let logged = node.log().len();
+        node.sh_ok(&["sysctl", "-w", &format!("{name}=0")])?;
+        let is_repair =
+            |line: &str| line.contains("raised a kernel setting") && line.contains(name);
+        cluster.wait(name, || node.log()[logged..].lines().any(is_repair).then_some(()))?;
+        cluster.wait_for_responses(cluster.nodes(), 8000)?;
+    }
+
+    node.stop_daemon()?;
+    node.sh_ok(&["sysctl", "-w", "net.ipv4.ip_forward=0"])?;
+    let said = node.weft(&["doctor"])?.combined();
+    assert!(said.contains("sysctl -w net.ipv4.ip_forward=1"), "{said}");
+    cluster.down()
+}
+
+#[test]
 fn configuration_that_another_program_deletes_is_restored_and_logged() -> anyhow::Result<()> {
     let cluster = Cluster::start("drift", 1, 1)?;
     let first_manager = cluster.first_manager();

@@ -151,6 +151,13 @@ fn debian_with_the_package_survives_crashes_an_upgrade_a_reboot_and_a_power_fail
     machine.wait_running()?;
     machine.check_visits()?;
 
+    // systemd removes the groups below the unit.
+    let before = machine.running()?;
+    machine.sh("systemctl restart weft-tasks")?;
+    let is_replaced = |tasks: &BTreeSet<_>| tasks.len() == TASKS && tasks.is_disjoint(&before);
+    poll::until(TIMEOUT, || machine.running().ok().filter(is_replaced))
+        .context("no new tasks after a restart of their unit")?;
+
     // No task is left without a daemon; the machine stays a member.
     let output = machine.sh("dpkg --purge weft 2>&1")?;
     assert!(output.contains("still part of a cluster"), "{output}");

@@ -31,6 +31,8 @@ pub struct Health {
     pub membership: watch::Receiver<Membership>,
     /// True while firewall rules that published ports need are missing.
     pub rules_missing: watch::Receiver<bool>,
+    /// True while forwarding is off, and cannot be turned on.
+    pub forwarding_off: watch::Receiver<bool>,
 }
 
 /// Returns the addresses to listen on, and whether each serves metrics. Metrics share the health
@@ -55,6 +57,9 @@ pub enum NotReady {
     /// Another program has removed firewall rules.
     #[error("firewall rules that it needs are missing")]
     RulesMissing,
+    /// The kernel does not forward packets.
+    #[error("forwarding is off in its kernel")]
+    ForwardingOff,
     /// A user has drained the node.
     #[error("it is drained")]
     Drained,
@@ -79,6 +84,9 @@ impl Health {
         }
         if *self.rules_missing.borrow() {
             return Err(NotReady::RulesMissing);
+        }
+        if *self.forwarding_off.borrow() {
+            return Err(NotReady::ForwardingOff);
         }
         Ok(())
     }

@@ -20,6 +20,7 @@ fn health(applied: u64, membership: Membership) -> Health {
         applied: watch::channel(applied).1,
         membership: watch::channel(membership).1,
         rules_missing: watch::channel(false).1,
+        forwarding_off: watch::channel(false).1,
     }
 }
 
@@ -50,9 +51,12 @@ fn a_node_is_ready_when_its_networks_are_programmed_and_it_is_not_drained() {
 }
 
 #[test]
-fn a_node_is_not_ready_while_its_firewall_rules_are_missing() {
+fn a_node_is_not_ready_while_its_firewall_rules_are_missing_or_forwarding_is_off() {
     let health = Health { rules_missing: watch::channel(true).1, ..health(7, member(false)) };
     assert_eq!(health.ready(), Err(NotReady::RulesMissing));
+    let health =
+        Health { forwarding_off: watch::channel(true).1, ..self::health(7, member(false)) };
+    assert_eq!(health.ready(), Err(NotReady::ForwardingOff));
 }
 
 #[tokio::test]

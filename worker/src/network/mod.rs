@@ -16,6 +16,7 @@
 //! - [`peers`]: probes other nodes, and ejects unresponsive ones from load balancing.
 //! - [`drift`]: detects configuration that other programs deleted, and triggers its repair.
 //! - [`firewall`]: reads the firewalls of other programs, and lets the routing mesh through them.
+//! - [`kernel_settings`], [`kernel_tables`]: keep the machine's sysctls, and watch what they limit.
 //!
 //! Shared building blocks:
 //!
@@ -37,6 +38,8 @@ pub mod firewall;
 pub(crate) mod fixture;
 pub mod host_network;
 pub mod ingress;
+pub mod kernel_settings;
+pub mod kernel_tables;
 mod mac;
 mod netns_paths;
 pub mod node_networks;

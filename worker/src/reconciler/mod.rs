@@ -22,7 +22,6 @@ use crate::task::{
     TaskView, add_hosts, launch, missing_file, next_step, rejected, set_dns_options, stop_policy,
 };
 use futures::FutureExt;
-use machine_stop::without_tasks;
 use problems::Problems;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -159,11 +158,9 @@ impl<N: Network> Reconciler<N> {
         let mut hints = self.config.runtime.changes();
         while !shutdown.is_cancelled() {
             hints.mark_unchanged();
-            let mut desired = Arc::clone(&self.config.desired.borrow_and_update());
+            let desired = Arc::clone(&self.config.desired.borrow_and_update());
             let machine_stops = self.config.machine_stop.is_requested();
-            if machine_stops {
-                desired = Arc::new(without_tasks(&desired));
-            }
+            let desired = self.config.machine_stop.apply(desired);
             let begun = Instant::now();
             let retry = self.round(&desired).await;
             self.config.counts.rounds.observe(begun.elapsed());

@@ -113,11 +113,15 @@ impl World {
 
 impl<R: Runtime + 'static> World<R> {
     fn start_with(runtime: Arc<R>) -> Self {
+        Self::start_after(MachineStop::default(), runtime)
+    }
+
+    fn start_after(machine_stop: MachineStop, runtime: Arc<R>) -> Self {
         let (desired, desired_rx) = watch::channel(Arc::default());
         let (reports_tx, reports) = mpsc::channel(64);
         let (applied_tx, applied) = watch::channel(0);
         let network = FakeNetwork::default();
-        let (stop, machine_stop) = (CancellationToken::new(), MachineStop::default());
+        let stop = CancellationToken::new();
         let watched = desired_rx.clone();
         tokio::spawn(machine_stop.clone().watch(runtime.clone(), watched, stop.clone()));
         let reconciler = Reconciler::new(ReconcilerConfig {
@@ -547,8 +551,8 @@ async fn machine_shutdown_stops_tasks_and_starts_no_others() {
     let mut world = World::start();
     world.want(1, [task(1)]);
     world.reported(1, TaskState::Running).await;
-    let machine_stop = world.machine_stop.clone();
-    let ended = tokio::spawn(async move { machine_stop.end_tasks().await });
+    let (machine_stop, runtime) = (world.machine_stop.clone(), world.runtime.clone());
+    let ended = tokio::spawn(async move { machine_stop.end_tasks(&*runtime).await });
     let status = world.reported(1, TaskState::Shutdown).await;
     assert!(status.message.starts_with("stopped"), "{}", status.message);
     // The cluster notes it, and sends another task here.
@@ -560,4 +564,29 @@ async fn machine_shutdown_stops_tasks_and_starts_no_others() {
     world.want(3, [known]);
     ended.await.unwrap();
     assert!(world.runtime.observe()[&task_id(1)].exit().is_some());
+}
+
+#[tokio::test]
+async fn a_task_that_a_shutdown_has_stopped_is_reported_so_after_the_reboot() {
+    let dir = tempfile::tempdir().unwrap();
+    let runtime = Arc::new(FakeRuntime::new());
+    let mut world = World::start_after(MachineStop::open(dir.path()), runtime.clone());
+    world.want(1, [task(1)]);
+    world.reported(1, TaskState::Running).await;
+    let (machine_stop, stopped) = (world.machine_stop.clone(), runtime.clone());
+    tokio::spawn(async move { machine_stop.end_tasks(&*stopped).await });
+    let status = world.reported(1, TaskState::Shutdown).await;
+    world.stop.cancel();
+
+    // No manager has heard of that.
+    let mut world = World::start_after(MachineStop::open(dir.path()), runtime);
+    world.want(1, [with(task(1), TaskState::Running, DesiredState::Running), task(2)]);
+    let first = loop {
+        let report = world.reports.recv().await.unwrap();
+        if report.task == task_id(1) && report.status.state.is_terminal() {
+            break report.status;
+        }
+    };
+    assert_eq!(first, status);
+    world.until(|world| world.runtime.observe().contains_key(&task_id(2))).await;
 }

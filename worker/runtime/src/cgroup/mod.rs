@@ -145,12 +145,19 @@ impl Cgroups {
 
     /// Moves the calling process into a group.
     pub fn join(&self, group: Group) -> Result<(), CgroupError> {
-        self.hierarchy().add(group.name(), 0)
+        self.add(group, 0)
     }
 
-    /// Moves another process into a group.
+    /// Moves another process into a group. That of the supervisors is created if it is missing, since
+    /// systemd removes all groups when it restarts their unit.
     pub fn add(&self, group: Group, pid: u32) -> Result<(), CgroupError> {
-        self.hierarchy().add(group.name(), pid)
+        let add = || self.hierarchy().add(group.name(), pid);
+        match add() {
+            Err(_) if group == Group::Supervisors => {
+                self.create(group, &Limits::default()).and_then(|()| add())
+            }
+            added => added,
+        }
     }
 
     /// Returns the number of OOM kills in a group.

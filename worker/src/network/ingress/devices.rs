@@ -14,6 +14,8 @@ use weft_kernel::sysctl;
 use weft_kernel::sysctl::SysctlError;
 use weft_proto::addr::NodeNumber;
 
+use crate::network::kernel_settings::{Need, SYSCTLS, enable_forwarding};
+
 use super::error::MeshError;
 use super::mesh::Mesh;
 use super::names::{HOST0, VXI, WEFT0, host_macs, node_mac};
@@ -91,39 +93,9 @@ pub(super) fn set_netns_sysctls(inner: &Netns) -> Result<(), SysctlError> {
     Ok(())
 }
 
-/// Enables forwarding on the host.
-///
-/// The host must forward between `weft0` and every interface that clients arrive on, which may be
-/// any of them. Therefore forwarding is enabled globally, as every container engine does, and never
-/// disabled again, since other programs may rely on it by then. Our own rules filter what is
-/// forwarded to tasks.
-fn set_host_sysctls(host: &Netns) -> Result<(), SysctlError> {
-    sysctl::set(host, "net/ipv4/ip_forward", "1")?;
-    // Clients on 127.0.0.1 are routed through weft0 and get their replies there.
-    sysctl::set(host, &format!("net/ipv4/conf/{WEFT0}/route_localnet"), "1")?;
-    Ok(())
-}
-
-/// Enables IPv6 forwarding on the host. A forwarding host ignores router advertisements unless
-/// `accept_ra` is 2, so links that accept them now are switched to that; otherwise the host would
-/// lose its default route.
-async fn enable_ipv6_forwarding(host: &Netlink) -> Result<(), MeshError> {
-    let netns = host.netns();
-    let forwarding = "net/ipv6/conf/all/forwarding";
-    if sysctl::get(netns, forwarding)? == "1" {
-        return Ok(());
-    }
-    let links = host.links().await?;
-    let names = links.iter().map(|link| link.name.as_str());
-    for link in ["default"].into_iter().chain(names) {
-        let key = format!("net/ipv6/conf/{link}/accept_ra");
-        // The link may have been removed, or have no IPv6.
-        if sysctl::get(netns, &key).is_ok_and(|value| value == "1") {
-            sysctl::set(netns, &key, "2")?;
-        }
-    }
-    sysctl::set(netns, forwarding, "1")?;
-    Ok(())
+/// Returns the settings of the host that this mesh needs.
+pub(super) fn need(mesh: &Mesh) -> Need {
+    if mesh.has_ipv6() && mesh.reached_by_ipv6 { Need::MeshIpv6 } else { Need::Mesh }
 }
 
 /// Creates or adopts all devices and waits until they carry packets.
@@ -148,10 +120,9 @@ pub(super) async fn ensure(
             set_only_address(device, IpNet::from(derived_ipv6(ip.into()))).await?;
         }
     }
-    set_host_sysctls(host.netns())?;
-    if mesh.has_ipv6() && mesh.reached_by_ipv6 {
-        enable_ipv6_forwarding(host).await?;
-    }
+    let need = need(mesh);
+    let enabled = host.netns().run_in(|| enable_forwarding(SYSCTLS.as_ref(), need));
+    enabled.map_err(std::io::Error::other).flatten().map_err(MeshError::Forwarding)?;
     for device in [&host0, &vxi, &weft0] {
         ensure_up(device).await?;
     }

@@ -59,6 +59,8 @@ pub(super) enum MeshError {
     Name(#[from] BadName),
     #[error("cannot configure the mesh's sysctls")]
     Setting(#[from] SysctlError),
+    #[error("cannot turn on forwarding")]
+    Forwarding(#[source] std::io::Error),
     #[error("cannot delete the host's conntrack entries")]
     Flows(#[source] ConntrackError),
     #[error("the thread that deletes conntrack entries failed")]

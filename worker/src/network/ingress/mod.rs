@@ -38,6 +38,7 @@ use std::os::fd::AsFd;
 use std::path::PathBuf;
 
 use nix::errno::Errno;
+use tokio::sync::watch;
 use tracing::warn;
 use weft_kernel::monitor::KernelObject;
 use weft_kernel::netlink::{AddressCache, IfName, Netlink};
@@ -49,6 +50,7 @@ use weft_proto::{NodeId, TaskId};
 
 use crate::desired::Desired;
 use crate::network::dataplane::{IngressPlane, ManagedNetns, MeshUnderlay};
+use crate::network::kernel_settings::Need;
 use crate::network::router_ports;
 use crate::network::rules::{Ruleset, TableChange, TableSync};
 
@@ -99,6 +101,7 @@ pub struct Ingress {
     /// `None` if the kernel may differ from what was applied last.
     applied: Option<Applied>,
     inner: Option<IngressNetns>,
+    need: watch::Sender<Need>,
 }
 
 /// The ingress namespace while it is open.
@@ -139,7 +142,13 @@ impl Ingress {
             flow_targets: None,
             applied: None,
             inner: None,
+            need: watch::Sender::default(),
         })
+    }
+
+    /// Follows which settings of the host's kernel the mesh needs.
+    pub fn need(&self) -> watch::Receiver<Need> {
+        self.need.subscribe()
     }
 
     async fn try_reconcile(
@@ -183,6 +192,7 @@ impl Ingress {
         underlay: &VxlanUnderlay,
         tasks: &BTreeMap<TaskId, Netns>,
     ) -> Result<BTreeMap<TaskId, String>, MeshError> {
+        self.need.send_replace(devices::need(&mesh));
         let applied = self.applied.take();
         let inner = self.ensure_netns().await?;
         let topology = Topology::of(&mesh, inner.id, underlay).map_err(MeshError::Namespace)?;
@@ -317,6 +327,7 @@ impl Ingress {
     /// Removes everything, continuing after each failure, and returns the failures.
     async fn remove(&mut self) -> Vec<MeshError> {
         (self.inner, self.applied) = (None, None);
+        self.need.send_replace(Need::Machine);
         self.host_rules = TableSync::default();
         self.flow_targets = None;
         let mut failures = Vec::new();

@@ -5,6 +5,7 @@ use std::net::SocketAddrV4;
 
 use weft_kernel::netns::Netns;
 use weft_kernel::nft::{NftError, Value};
+use weft_kernel::sysctl;
 use weft_proto::NodeId;
 use weft_proto::spec::Protocol;
 
@@ -18,7 +19,7 @@ use super::mesh::Mesh;
 /// Status of a published port.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PortStatus {
-    /// True if the rules that forward ports to tasks are intact.
+    /// True if the rules that forward ports to tasks are intact, and forwarding is on.
     pub intact: bool,
     /// Backends that get new connections.
     pub backends: BTreeSet<SocketAddrV4>,
@@ -39,8 +40,9 @@ pub async fn port_status(
         return Ok(PortStatus::default());
     };
     let found = installed(host, host_rules::rules(&mesh)).await?;
+    let forwards = sysctl::get(host, "net/ipv4/ip_forward").is_ok_and(|value| value != "0");
     Ok(PortStatus {
-        intact: found.is_some(),
+        intact: found.is_some() && forwards,
         backends: found.map(|found| backends(&found, port)).unwrap_or_default(),
     })
 }
