@@ -17,6 +17,7 @@ comma := ,
 PROFILE := $(if $(CI),ci,default)
 # Where `make bench` and `make package` find the binaries that they build.
 RELEASE := $(TARGET_DIR)/$(if $(PGO),pgo/)release
+NEWEST_PACKAGE := "$$(ls -t target/package/weft_*.deb | head -n 1)"
 # Stable rustfmt takes this option only on its command line.
 FMT := $(CARGO) fmt --all -- --config imports_granularity=Module
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/sbin:/sbin
@@ -64,10 +65,24 @@ arm64: deps ## join an emulated arm64 machine with the package to a cluster [WEF
 	guest=$$(deploy/build-arm64-guest.sh) && ARM64_GUEST=$$guest ARM64_RELEASE="$(CURDIR)/target/dist-arm64" \
 		$(CARGO) test --locked --workspace --test end_to_end encryption::arm64 -- --ignored --nocapture
 
-up: package ## start five virtual machines with Debian, by Vagrant and Ansible
-	@command -v vagrant >/dev/null && command -v ansible-playbook >/dev/null || \
-		{ echo "make up needs Vagrant with a provider, and Ansible: apt install vagrant ansible-core"; exit 1; }
-	cd deploy/vagrant && vagrant up
+.PHONY: down power-cuts emulated
+
+up: ## start a cluster of virtual machines with Vagrant [MANAGERS=3] [WORKERS=2] [MEMORY=1024] [BOX=debian/bookworm64] [PACKAGE=an existing .deb]
+	@deploy/vagrant/cluster.sh check
+	$(if $(PACKAGE),,@$(MAKE) --no-print-directory package)
+	@deploy/vagrant/cluster.sh up $(if $(PACKAGE),"$(PACKAGE)",$(NEWEST_PACKAGE))
+
+down: ## remove those machines, and their context
+	@deploy/vagrant/cluster.sh down
+
+power-cuts: ## cut the power of their managers [CUTS=10] times under load, and check the history; needs libvirt
+	$(BUILD_WEFT)
+	$(RUN) --example chaos -- power-cuts --vagrant deploy/vagrant --kills $(or $(CUTS),10)
+
+emulated: ## try `make up` and power cuts on a box built here, without hardware virtualization [SUITE=trixie] [STEPS=..] [PACKAGE=..]
+	$(if $(PACKAGE),,@$(MAKE) --no-print-directory package)
+	$(BUILD_WEFT) --example chaos
+	tests/vagrant/run.sh $(if $(PACKAGE),"$(PACKAGE)",$(NEWEST_PACKAGE)) $(TARGET_DIR)/debug/examples/chaos
 
 check-deploy: ## install the checkers of Ansible, cloud-init and Vagrant, and run them on deploy/
 	@deploy/check-deploy.sh
@@ -110,9 +125,8 @@ verify: ## read-only checks: format, lints, architecture rules, licenses
 	@# CI has already linted the code while building the tests.
 	$(if $(LINTED),,$(CARGO) clippy --workspace --all-targets --locked -- -D warnings)
 	$(if $(LINTED),,$(CARGO) test --locked -q --workspace --test architecture)
-	@if $(CARGO) deny --version >/dev/null 2>&1; then \
-		$(CARGO) deny --all-features check licenses bans sources; \
-	else echo "verify: cargo-deny is not installed, licenses were not checked (cargo install --locked cargo-deny)"; fi
+	@if deny=$$(deploy/fetch-conda.sh cargo-deny); then "$$deny" --all-features check licenses bans sources; \
+	else echo "verify: licenses were not checked (cargo install --locked cargo-deny)"; [ -z "$(CI)" ]; fi
 
 fix: ## format the code, and apply clippy's fixes
 	$(FMT)

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Installs Weft from a release: a directory, or the URL of one, with SHA256SUMS and the files that it lists.
-# A second run changes nothing, or finishes an interrupted one. `weft node add` runs this script too.
+# A second run changes nothing, or finishes an interrupted one. `weft node add`, the Ansible role and
+# the files for cloud-init run this script too.
 set -eu
 
 # `make dist RELEASE_URL=...` fills this in.
@@ -15,12 +16,15 @@ download_kilobytes=102400
 
 usage() {
     cat <<USAGE
-Usage: sh install.sh [--from DIRECTORY|URL] [--client]
+Usage: sh install.sh [--from DIRECTORY|URL|FILE.deb] [OPTIONS]
 
 Installs Weft and starts its daemon: the Debian package where possible, and otherwise the binary.
 
-  --from    Where the release is [default: ${release_url:-the directory of this script}]
-  --client  Install only the program, without a daemon: as $program for root, otherwise in ~/.local/bin
+  --from          Where the release is, or a package [default: ${release_url:-the directory of this script}]
+  --with-engine   Also start a container engine, and install Docker if there is none
+  --with-restic   Also install restic, for backups
+  --without-weft  Install only those
+  --client        Install only the program, without a daemon: as $program for root, otherwise in ~/.local/bin
 USAGE
 }
 
@@ -38,10 +42,13 @@ has() {
 }
 
 read_arguments() {
-    from=$release_url client=false
+    from=$release_url client=false engine=false restic=false weft=true
     while [ $# -gt 0 ]; do
         case $1 in
         --client) client=true ;;
+        --with-engine) engine=true ;;
+        --with-restic) restic=true ;;
+        --without-weft) weft=false ;;
         --from=?*) from=${1#*=} ;;
         --from)
             [ -n "${2:-}" ] || fail "--from needs a directory or a URL"
@@ -53,7 +60,8 @@ read_arguments() {
         esac
         shift
     done
-    if [ -z "$from" ]; then
+    ! { $client && { $engine || $restic || ! $weft; }; } || fail "--client takes no other option but --from"
+    if $weft && [ -z "$from" ]; then
         from=$(dirname -- "$0")
         { [ -f "$0" ] && [ -f "$from/SHA256SUMS" ]; } || fail "name the release with --from DIRECTORY or --from URL"
     fi
@@ -144,7 +152,8 @@ takes_package() {
 when_unlocked() {
     waited=0
     until "$@" >"$work/log" 2>&1; do
-        grep -Eq 'locked by another process|Could not get lock' "$work/log" || return 1
+        # dpkg 1.22.7 and later name the other program instead.
+        grep -Eq '(is|was) locked by|Could not get lock' "$work/log" || return 1
         [ "$waited" -lt "$lock_seconds" ] ||
             fail "another program has held dpkg's lock for $waited seconds: run this again when it has finished"
         [ "$waited" -gt 0 ] || say "waiting for another program that installs packages"
@@ -156,6 +165,74 @@ when_unlocked() {
 fail_with_log() {
     tail -n 20 "$work/log" >&2
     fail "$*"
+}
+
+# Fails if a package is half unpacked.
+finish_dpkg() {
+    [ -n "$(ls /var/lib/dpkg/updates)$(dpkg --audit 2>/dev/null)" ] || return 0
+    say "finishing an earlier run of dpkg"
+    when_unlocked dpkg --force-confdef --force-confold --configure --pending
+}
+
+# The lists of a fresh image are empty or out of date, whatever their age. One broken repository does not matter if
+# another has the packages.
+update_lists() {
+    ! $updated || return 0
+    updated=true
+    say "updating the package lists"
+    when_unlocked apt-get update -q || true
+}
+
+apt_install() {
+    when_unlocked apt-get install -q -y --no-remove --no-install-recommends --no-upgrade "$@"
+}
+
+# Docker CE, or Docker from somewhere else, must not be replaced by the distribution's.
+needs_docker() {
+    case $(package_field db:Status-Status docker.io) in
+    '' | not-installed | config-files) ! has dockerd && ! has podman ;;
+    installed) [ -n "$(dpkg --audit 2>/dev/null)" ] ;;
+    esac
+}
+
+set_up_engine() {
+    if needs_docker; then
+        has apt-get || fail "there is no apt to install Docker with: install Docker or Podman, and run this again"
+        finish_dpkg || when_unlocked apt-get install -q -y --no-remove --fix-broken || true
+        update_lists
+        # Only recommended, but Docker cannot start containers without the first where the kernel has AppArmor,
+        # nor pull images without the second. Since Debian 13, the command line is a package of its own.
+        set -- docker.io apparmor ca-certificates
+        if apt-cache depends docker.io 2>/dev/null | grep -q 'Recommends: docker-cli$'; then
+            set -- "$@" docker-cli
+        fi
+        say "installing Docker"
+        apt_install "$@" || fail_with_log "cannot install Docker"
+    fi
+    # An engine that came another way may have other units. An interrupted installation may have left the socket.
+    if { [ -S /var/run/docker.sock ] && docker version >/dev/null 2>&1; } || [ -S /run/podman/podman.sock ]; then
+        return
+    fi
+    unit=podman.socket
+    ! has dockerd || unit=docker.service
+    say "starting $unit"
+    systemctl enable --now $unit >"$work/log" 2>&1 || fail_with_log "cannot start $unit"
+}
+
+install_restic() {
+    if ! has restic; then
+        has apt-get || { say "there is no apt to install restic with" >&2 && return 1; }
+        update_lists
+        say "installing restic"
+        apt_install restic || { tail -n 10 "$work/log" >&2 && return 1; }
+    fi
+    # Debian 11 and Ubuntu 22.04 have versions that cannot open the repositories.
+    case $(restic version) in
+    "restic 0."[0-9].* | "restic 0.1"[0-3].*)
+        say "$(restic version | cut -d' ' -f1,2) is too old: install 0.14 or later from https://restic.net into /usr/local/bin" >&2
+        return 1
+        ;;
+    esac
 }
 
 # has_dependencies LIST: for a list such as "libc6 (>= 2.34), mount".
@@ -178,21 +255,17 @@ install_package() {
         return
     fi
     need_space /usr "$(dpkg-deb --field "$file" Installed-Size)"
-    if [ -n "$(ls /var/lib/dpkg/updates)$(dpkg --audit 2>/dev/null)" ]; then
-        say "finishing an earlier run of dpkg"
-        # This fails if Weft itself was half unpacked, which the installation repairs.
-        when_unlocked dpkg --force-confdef --force-confold --configure --pending || true
-    fi
+    finish_dpkg || true
     # They come first, because dpkg would replace a working daemon before it notices that one is missing.
     depends=$(dpkg-deb --field "$file" Depends)
     if ! has_dependencies "$depends"; then
         say "installing what Weft depends on: $depends"
-        when_unlocked apt-get update -q || true
+        update_lists
         when_unlocked apt-get satisfy -q -y --no-remove --no-install-recommends "$depends" ||
             fail_with_log "cannot install what Weft depends on: $depends"
     fi
     say "installing ${file##*/}"
-    when_unlocked dpkg --install "$file" || fail_with_log "dpkg cannot install ${file##*/}"
+    when_unlocked dpkg --force-confdef --force-confold --install "$file" || fail_with_log "dpkg cannot install ${file##*/}"
     # The package's own remarks.
     grep '^weft: ' "$work/log" | grep -v "$units" || true
 }
@@ -233,6 +306,15 @@ install_binary() {
     mv -f "$staged" "$program"
 }
 
+# The package has the same file.
+exempt_from_needrestart() {
+    mkdir -p /etc/needrestart/conf.d
+    [ -e /etc/needrestart/conf.d/weft.conf ] || cat >/etc/needrestart/conf.d/weft.conf <<'CONF'
+# Restarting this unit would kill the tasks of Weft.
+$nrconf{override_rc}{qr(^weft-tasks\.service$)} = 0;
+CONF
+}
+
 start_daemon() {
     systemctl daemon-reload
     systemctl enable --quiet --force weft.service || fail "cannot enable weft.service"
@@ -249,30 +331,56 @@ start_daemon() {
     }
 }
 
+# Sets $file to what this machine installs.
+choose_file() {
+    case $from in
+    /*.deb)
+        file=$from
+        { takes_package && dpkg-deb --info "$file" >/dev/null; } || fail "this machine cannot install $file"
+        return
+        ;;
+    esac
+    fetch SHA256SUMS
+    sums=$file
+    if ! $client && takes_package && [ -n "$(listed "$architecture\\.deb")" ]; then
+        fetch_verified "$architecture\\.deb"
+    else
+        refuse_to_replace_package
+        fetch_verified "linux_$architecture"
+    fi
+}
+
 main() {
     export LC_ALL=C DEBIAN_FRONTEND=noninteractive
     user_path=$PATH
     PATH=$PATH:/usr/sbin:/sbin
     umask 022
     read_arguments "$@"
-    check_machine
-    staged=''
+    ! $weft || check_machine
+    staged='' updated=false
     work=$(mktemp -d) || fail "cannot create a temporary directory: is the disk full?"
     trap 'rm -rf "$work" ${staged:+"$staged"}' EXIT
     trap 'exit 1' INT TERM HUP PIPE
 
-    fetch SHA256SUMS
-    sums=$file
-    if ! $client && takes_package && [ -n "$(listed "$architecture\\.deb")" ]; then
-        fetch_verified "$architecture\\.deb"
+    # First, lest Docker be installed for nothing.
+    ! $weft || choose_file
+    ! $engine || set_up_engine
+    if $restic && ! install_restic; then
+        $weft || exit 1
+        say "warning: this node cannot back volumes up until it has restic 0.14 or later" >&2
+    fi
+    $weft || return 0
+
+    case $file in
+    *.deb)
         install_package
         remove_unpackaged_units
-    else
-        refuse_to_replace_package
-        fetch_verified "linux_$architecture"
+        ;;
+    *)
         install_binary
-        $client || "$program" units "$units"
-    fi
+        $client || { "$program" units "$units" && exempt_from_needrestart; } || exit 1
+        ;;
+    esac
 
     if $client; then
         say "$("$program" --version) is installed as $program"

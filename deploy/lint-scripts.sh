@@ -9,7 +9,7 @@ scripts() {
         grep -vxFf deploy/unlinted-scripts.txt || true
 }
 
-scripts sh | xargs -r shellcheck --shell sh
+scripts sh | xargs -r shellcheck --shell sh --external-sources
 scripts py | xargs -r flake8 --max-line-length 120 --extend-ignore E203
 scripts py | grep -v '^tests/' | xargs -r mypy --strict --cache-dir /dev/null
 if [ -n "$(scripts js)" ]; then

@@ -40,6 +40,8 @@ mkdir -p "$root/DEBIAN" "$doc" "$share/man"
 
 install -D -m 755 "$binary" "$root/usr/bin/weft"
 install -D -m 644 -t "$root/lib/systemd/system" "$here/weft.service" "$here/weft-tasks.service"
+install -D -m 644 "$here/needrestart.conf" "$root/etc/needrestart/conf.d/weft.conf"
+echo /etc/needrestart/conf.d/weft.conf >"$root/DEBIAN/conffiles"
 install -D -m 644 -t "$share/weft/monitoring" "$here/monitoring/weft.rules.yml" "$here/monitoring/weft-dashboard.json"
 
 # complete SHELL FILE

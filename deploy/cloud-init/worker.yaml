@@ -1,5 +1,5 @@
 #cloud-config
-# User data of a worker: it joins automatically. Replace PACKAGE_URL with the URL of weft_*.deb, MANAGER
+# User data of a worker: it joins automatically. Replace RELEASE_URL with the URL of a release, MANAGER
 # with the address of a manager, and JOIN_TOKEN with what this prints there:
 #   weft cluster join-token worker --ttl 1h --uses 5 --quiet
 # Programs on the machine can often read its user data later, so use a token that expires soon.
@@ -14,8 +14,9 @@ runcmd:
   - |
     set -eu
     trap 'rm -f /root/weft-join-token' EXIT
-    curl -fsSL --retry 10 --retry-connrefused -o /var/cache/weft.deb 'PACKAGE_URL'
-    apt-get install -y /var/cache/weft.deb
+    release='RELEASE_URL'
+    curl -fsSL --retry 10 --retry-connrefused -o /var/cache/weft-install.sh "$release/install.sh"
+    sh /var/cache/weft-install.sh --from "$release" --with-engine --with-restic
     # The manager may start at the same time as this machine.
     for attempt in $(seq 60); do
         ! weft cluster join --token-file /root/weft-join-token 'MANAGER' || exit 0

@@ -119,7 +119,13 @@ const REMEDIES: [(&[&str], &str); 7] = [
          file in /etc/sudoers.d",
     ),
     (
-        &["'sudo': No such file", "not in the sudoers", "not allowed to execute"],
+        &[
+            "'sudo': No such file",
+            "not in the sudoers",
+            "not allowed to execute",
+            "may not run sudo",
+            "afraid I can't do that",
+        ],
         "this user cannot become root: log in as root, or as a user who may run sudo",
     ),
     (&["'weft': No such file"], "Weft is not installed there: install it with \"weft node add\""),

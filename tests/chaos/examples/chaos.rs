@@ -29,6 +29,8 @@ enum Mode {
     Cycles,
     /// Upgrade a cluster node by node, and measure the impact on clients
     Upgrade,
+    /// Cut the power of the managers of `make up`, and check consistency
+    PowerCuts,
 }
 
 /// Kills, pauses and partitions managers of a real cluster under load, and checks the history of
@@ -62,6 +64,9 @@ struct Arguments {
     /// Binary to upgrade from
     #[arg(long)]
     from: Option<PathBuf>,
+    /// Directory with the Vagrantfile
+    #[arg(long, default_value = "deploy/vagrant")]
+    vagrant: PathBuf,
     /// Upgrade the workers before the managers
     #[arg(long)]
     workers_first: bool,
@@ -89,6 +94,7 @@ fn main() -> ExitCode {
         Mode::Keys => keys(&arguments),
         Mode::Cycles => cycles(&arguments),
         Mode::Upgrade => upgrade(&arguments),
+        Mode::PowerCuts => power_cuts(&arguments),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -180,6 +186,13 @@ fn upgrade(arguments: &Arguments) -> anyhow::Result<()> {
     let report = weft_chaos::upgrade::upgrade(&binaries, arguments.workers_first)?;
     println!("{report}");
     anyhow::ensure!(report.is_clean(), "the upgrade was not clean");
+    Ok(())
+}
+
+fn power_cuts(arguments: &Arguments) -> anyhow::Result<()> {
+    let cuts =
+        weft_chaos::power_cuts::power_cuts(&arguments.vagrant, arguments.kills, arguments.seed());
+    println!("{}", tokio::runtime::Runtime::new()?.block_on(cuts)?);
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use crate::nemesis::Nemesis;
 use crate::plan::{Family, Plan};
 use crate::report::{Done, Report};
 use crate::rng::SeededRng;
-use crate::state_hashes::HashMonitor;
+use crate::state_hashes::{HashComparison, HashMonitor};
 use crate::watcher::{Watched, Watchers};
 use anyhow::{Context, bail, ensure};
 use std::collections::BTreeMap;
@@ -129,22 +129,35 @@ fn under_load(options: &Options, cluster: &Cluster, recorder: &Recorder) -> anyh
     cluster.wait_for_voters(options.managers)?;
     let took = began.elapsed();
     runtime.block_on(load.stop());
-    let last = runtime.block_on(read_everything(&sockets, options.load.keys, recorder))?;
-    let compared = runtime.block_on(replicas.finish())?;
-    let begun = Instant::now();
-    while watchers.position() < compared.revision {
-        ensure!(begun.elapsed() < TIMEOUT, "a watcher did not catch up");
-        std::thread::sleep(POLL_INTERVAL);
-    }
-    let operations = recorder.operations();
-    check_history(&operations)?;
-    let watched = runtime.block_on(watchers.finish())?;
-    check(&operations, &watched, &last)?;
+    let (watched, compared) =
+        runtime.block_on(check_all(&sockets, options.load.keys, recorder, watchers, replicas))?;
     check_logs(hosts)?;
     let stats = nemesis.stats.clone();
     ensure!(stats.rss_kib <= RSS_MAX_KIB, "a daemon grew to {} KiB", stats.rss_kib);
     let done = Done { took, stats, watched, compared };
-    Ok(Report::new(options, done, &operations))
+    Ok(Report::new(options, done, &recorder.operations()))
+}
+
+/// Checks the history, the watch streams and the replicas of a cluster whose load has stopped.
+pub(crate) async fn check_all(
+    sockets: &[PathBuf],
+    keys: u32,
+    recorder: &Recorder,
+    watchers: Watchers,
+    replicas: HashMonitor,
+) -> anyhow::Result<(Watched, HashComparison)> {
+    let last = read_everything(sockets, keys, recorder).await?;
+    let compared = replicas.finish().await?;
+    let begun = Instant::now();
+    while watchers.position() < compared.revision {
+        ensure!(begun.elapsed() < TIMEOUT, "a watcher did not catch up");
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    let operations = recorder.operations();
+    check_history(&operations)?;
+    let watched = watchers.finish().await?;
+    check(&operations, &watched, &last)?;
+    Ok((watched, compared))
 }
 
 /// Reads all registers through all managers, once they agree.

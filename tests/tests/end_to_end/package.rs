@@ -93,6 +93,7 @@ fn the_package_is_installed_upgraded_and_removed_and_a_purge_keeps_data_in_use()
         "usr/bin/weft",
         "lib/systemd/system/weft.service",
         "lib/systemd/system/weft-tasks.service",
+        "etc/needrestart/conf.d/weft.conf",
         "usr/share/bash-completion/completions/weft",
         "usr/share/zsh/vendor-completions/_weft",
         "usr/share/fish/vendor_completions.d/weft.fish",

@@ -47,6 +47,8 @@ fn the_script_installs_a_binary_and_then_the_package_and_a_second_run_changes_no
 
     install("bare")?;
     assert_eq!(unit()?, "/etc/systemd/system/weft.service");
+    let exemption = machine.sh("cat /etc/needrestart/conf.d/weft.conf")?;
+    assert_eq!(exemption, include_str!("../../../../deploy/needrestart.conf").trim());
     machine.sh("weft cluster init")?;
     let first = machine.daemon()?;
     assert!(install("bare")?.contains("already installed"));

@@ -3,6 +3,9 @@
 weft_package: ""
 weft_apt_repository: ""
 
+# Starts a container engine, after installing Docker if there is none. An upgrade never does.
+weft_install_engine: true
+
 # Installs restic, which every node needs for backups to a target.
 weft_install_restic: true
 

@@ -9,16 +9,17 @@
     src: "{{ weft_package }}"
     dest: /var/cache/weft.deb
     mode: "0644"
-  register: weft_copied
   when: weft_package | length > 0
 
-- name: Install the copied package
-  ansible.builtin.apt:
-    deb: /var/cache/weft.deb
-  when:
-    - weft_package | length > 0
-    # A dry run has not copied it.
-    - not (ansible_check_mode and weft_copied is changed)
+- name: Run the install script
+  ansible.builtin.script:
+    cmd: >-
+      install.sh {{ '--from /var/cache/weft.deb' if weft_package | length > 0 else '--without-weft' }}
+      {{ '--with-engine' if weft_install_engine | bool and weft_upgrades is undefined else '' }}
+      {{ '--with-restic' if weft_install_restic | bool else '' }}
+    executable: sh
+  register: weft_installed
+  changed_when: "weft_installed.stdout is search('install.sh: (installing|starting) ')"
 
 - name: Add the repository
   ansible.builtin.apt_repository:
@@ -31,13 +32,7 @@
     name: weft
     state: "{{ weft_apt_state | default('present') }}"
     update_cache: true
+    install_recommends: false
   when:
     - weft_package | length == 0
     - not ansible_check_mode
-
-# The package only recommends it, and apt may be set up to ignore that.
-- name: Install restic, for backups
-  ansible.builtin.apt:
-    name: restic
-    cache_valid_time: 86400
-  when: weft_install_restic | bool

@@ -34,6 +34,9 @@
       ansible.builtin.command: weft cluster join-token {{ weft_role }} --ttl 10m --uses 1 --quiet
       delegate_to: "{{ weft_member }}"
       register: weft_token
+      # A manager that is joining can cause an election.
+      until: weft_token.rc == 0
+      retries: 5
       changed_when: true
       no_log: true
 
@@ -53,6 +56,10 @@
         entry: "{{ weft_entry.stdout | from_json }}"
         through: "{{ entry.cluster.members | selectattr('node_id', '==', entry.node_id) | map(attribute='address') | first }}"
       changed_when: true
+      # A slow machine may have joined, but not work yet: the same command checks again.
+      register: weft_joined
+      until: weft_joined.rc == 0
+      retries: 5
       # Each new manager gets the log before the next one joins.
       throttle: "{{ 1 if weft_role == 'manager' else 0 }}"
   always:

@@ -21,6 +21,7 @@
   ansible.builtin.import_tasks: install.yml
   vars:
     weft_apt_state: latest
+    weft_upgrades: true
 
 - name: Reboot
   ansible.builtin.reboot:

@@ -6,16 +6,13 @@ use crate::command::node::add::{address, plan};
 use crate::command::node::machines::facts::DaemonState;
 use crate::command::node::machines::machine::Machine;
 use crate::command::node::machines::progress::Progress;
-use crate::command::node::machines::release::Release;
+use crate::command::node::machines::release::{Release, install_only};
 use anyhow::{Context, bail};
 use std::net::{IpAddr, SocketAddr};
 use weft_client::RequestError;
 use weft_proto::object::Node;
 use weft_proto::{Role, wire};
 use zeroize::Zeroizing;
-
-const ENGINE_SCRIPT: &str = concat!(include_str!("packages.sh"), include_str!("engine.sh"));
-const RESTIC_SCRIPT: &str = concat!(include_str!("packages.sh"), include_str!("restic.sh"));
 
 /// Validity of a join token, which is used at once: ten minutes, in milliseconds.
 const TOKEN_TTL_MS: u64 = 600_000;
@@ -48,13 +45,10 @@ impl Candidate {
         }
         if self.needs_engine {
             self.progress.step("setting up a container engine");
-            let (words, show) =
-                (["sh", "-c", ENGINE_SCRIPT], |line: &str| self.progress.step(line));
-            let installing = self.machine.session.stream(&words, tokio::io::empty(), show);
+            let installing = install_only("--with-engine", &self.machine, &self.progress);
             installing.await.context("cannot set up a container engine")?;
         }
-        let (words, show) = (["sh", "-c", RESTIC_SCRIPT], |line: &str| self.progress.step(line));
-        if let Err(error) = self.machine.session.stream(&words, tokio::io::empty(), show).await {
+        if let Err(error) = install_only("--with-restic", &self.machine, &self.progress).await {
             self.progress.note(&format!(
                 "Warning: cannot install restic: {error:#}; install it before you back up volumes \
                  on this node"

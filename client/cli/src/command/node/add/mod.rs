@@ -228,7 +228,8 @@ impl Run<'_> {
         if self.args.acme.is_given() {
             self.args.acme.ensure(self.context, &cluster.client).await?;
         }
-        self.failures.extend(verify::problems(cluster, &self.added, known).await?);
+        self.failures
+            .extend(verify::problems(cluster, &self.added, known, !self.args.no_engine).await?);
         let nodes = cluster.nodes().await?;
         let rows = render::rows(&nodes.all, &nodes.managers, &nodes.own);
         output::text(&render::table(&rows, &nodes.managers))

@@ -21,6 +21,7 @@ pub(super) async fn problems(
     cluster: &Cluster,
     added: &[Machine],
     known: &[Machine],
+    wants_engine: bool,
 ) -> anyhow::Result<Vec<String>> {
     let nodes = cluster.nodes().await?.all;
     let peers: Vec<Peer> = nodes.iter().map(peer).collect();
@@ -72,7 +73,7 @@ pub(super) async fn problems(
     if !outcome.closed.iter().any(Way::is_tcp) {
         problems.extend(wait_until_ready(cluster, added).await?);
     }
-    join_all(added.iter().map(warn_of_findings)).await;
+    join_all(added.iter().map(|machine| warn_of_findings(machine, wants_engine))).await;
     Ok(problems)
 }
 
@@ -118,19 +119,45 @@ fn is_ready(machine: &Machine, nodes: &Nodes) -> bool {
 /// A row of `weft doctor`.
 #[derive(Debug, Deserialize)]
 struct Finding {
+    about: String,
     grade: String,
     says: String,
     remedy: String,
 }
 
-async fn warn_of_findings(machine: &Machine) {
+impl Finding {
+    /// A node that cannot run images or enforce limits is healthy, but not what the user has asked for.
+    fn is_reported(&self, wants_engine: bool) -> bool {
+        let limits_tasks = self.about == "cgroups" || wants_engine && self.about == "containers";
+        self.grade == "problem" || self.grade == "warning" && limits_tasks
+    }
+}
+
+async fn warn_of_findings(machine: &Machine, wants_engine: bool) {
     // It exits with 1 if it finds a problem.
     let output = machine.session.run(&["sh", "-c", "weft doctor --format json || true"], b"").await;
     let name = machine.destination();
     let Ok(findings) = serde_json::from_str::<Vec<Finding>>(&output.unwrap_or_default()) else {
         return eprintln!("Warning: {name}: \"weft doctor\" gave no result: run it there");
     };
-    for Finding { says, remedy, .. } in findings.iter().filter(|found| found.grade == "problem") {
+    for Finding { says, remedy, .. } in
+        findings.iter().filter(|found| found.is_reported(wants_engine))
+    {
         eprintln!("Warning: {name}: {says}: {remedy}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_engine_that_is_unusable_is_reported_unless_none_was_wanted() {
+        let warning = |about: &str| {
+            let (says, remedy) = Default::default();
+            Finding { about: about.to_owned(), grade: "warning".to_owned(), says, remedy }
+        };
+        assert!(warning("containers").is_reported(true) && warning("cgroups").is_reported(false));
+        assert!(!warning("containers").is_reported(false) && !warning("backups").is_reported(true));
     }
 }

@@ -113,8 +113,7 @@ impl Release {
         });
         let words =
             [wrapper, &["sh", "-c", UPLOAD_SCRIPT, "sh", INSTALL_SCRIPT, name, checksum]].concat();
-        let show = |line: &str| progress.step(line.trim_start_matches("install.sh: "));
-        let installing = machine.session.stream(&words, StreamReader::new(chunks), show);
+        let installing = machine.session.stream(&words, StreamReader::new(chunks), show(progress));
         installing.await.context("cannot install Weft")
     }
 
@@ -185,6 +184,20 @@ fn parse_sums(text: &str) -> Vec<Artifact> {
         })
     };
     text.lines().filter_map(parse).collect()
+}
+
+/// Installs what an option of the install script names, without Weft.
+pub(crate) async fn install_only(
+    option: &str,
+    machine: &Machine,
+    progress: &Progress,
+) -> anyhow::Result<()> {
+    let words = ["sh", "-c", INSTALL_SCRIPT, "install.sh", "--without-weft", option];
+    machine.session.stream(&words, tokio::io::empty(), show(progress)).await
+}
+
+fn show(progress: &Progress) -> impl Fn(&str) {
+    |line| progress.step(line.trim_start_matches("install.sh: "))
 }
 
 /// Prefers the package, as the install script does.

@@ -1,0 +1,137 @@
+#!/bin/sh
+# Starts or removes the cluster of the Vagrantfile: cluster.sh check | up PACKAGE | down. Called by `make up` and
+# `make down`. MANAGERS, WORKERS, MEMORY and BOX are remembered until `down`.
+set -eu
+
+here=$(cd "$(dirname "$0")" && pwd)
+# shellcheck source=deploy/cache.sh
+. "$here/../cache.sh"
+state=$here/.vagrant
+settings=$state/settings.json
+# The client of the package that the machines run.
+weft=$state/weft
+context=vagrant
+
+# saved NAME DEFAULT
+saved() {
+    value=$(sed -n "s/^ *\"$1\": \"\{0,1\}\([^\",]*\).*/\1/p" "$settings" 2>/dev/null) || true
+    echo "${value:-$2}"
+}
+
+# check_number NAME VALUE LEAST MOST
+check_number() {
+    case $2 in
+    '' | *[!0-9]* | 0?*) ;;
+    *) [ "$2" -lt "$3" ] || [ "$2" -gt "$4" ] || return 0 ;;
+    esac
+    fail "$1 must be a number from $3 to $4, not \"$2\""
+}
+
+read_settings() {
+    managers=${MANAGERS:-$(saved managers 3)} workers=${WORKERS:-$(saved workers 2)}
+    memory=${MEMORY:-$(saved memory 1024)} box=${BOX:-$(saved box debian/bookworm64)}
+    check_number MANAGERS "$managers" 1 7
+    check_number WORKERS "$workers" 0 200
+    check_number "MEMORY, in MB," "$memory" 512 1048576
+    case $box in *[!A-Za-z0-9._/-]*) fail "BOX must be the name of a box, such as debian/trixie64" ;; esac
+    count=$((managers + workers))
+    existing=$(find "$state/machines" -name id 2>/dev/null | wc -l)
+    if [ "$existing" -gt 0 ]; then
+        { [ "$count" -ge "$existing" ] && [ "$box $memory" = "$(saved box "$box") $(saved memory "$memory")" ]; } ||
+            fail "the $existing machines keep their box and memory, and can only get more: run \"make down\" first"
+    fi
+}
+
+check_host() {
+    missing=$(missing_packages <<'PROGRAMS'
+vagrant vagrant
+ansible-playbook ansible-core
+ssh openssh-client
+curl curl
+dpkg-deb dpkg
+PROGRAMS
+    )
+    [ -z "$missing" ] || fail "programs are missing: apt install $missing"
+    if [ -z "${VAGRANT_DEFAULT_PROVIDER:-}" ] && ! command -v VBoxManage >/dev/null; then
+        vagrant plugin list | grep -q '^vagrant-libvirt' ||
+            fail "Vagrant has no provider: apt install vagrant-libvirt libvirt-daemon-system qemu-system-x86"
+        virsh -q -c "${LIBVIRT_DEFAULT_URI:-qemu:///system}" list >/dev/null ||
+            fail "cannot use libvirt: start libvirtd, and add yourself to the group libvirt"
+    fi
+    needed=$(((count - existing) * memory)) free=$(awk '/^MemAvailable/ { print int($2 / 1024) }' /proc/meminfo)
+    [ "$needed" -le "$free" ] ||
+        fail "the machines need $needed MB, and $free MB are free: try \"make up MANAGERS=1 WORKERS=1\""
+}
+
+on_first() {
+    ssh -F "$state/ssh_config" n1 "$@"
+}
+
+make_context() {
+    ! "$weft" --context $context node ls >/dev/null 2>&1 || return 0
+    if "$weft" context ls --format '{{.name}}' | grep -qx $context; then
+        [ -e "$state/has-context" ] || fail "you have another context named $context: weft context rm $context"
+        "$weft" context rm $context >/dev/null
+    fi
+    (
+        umask 077
+        on_first "sudo sh -euc 'cd \$(mktemp -d); weft user rm $context >/dev/null 2>&1 || true
+            weft user create $context --role admin --out bundle >/dev/null 2>&1; cat bundle; rm -r \$PWD'" \
+            </dev/null >"$state/bundle"
+    ) || fail "cannot create the user $context on n1"
+    touch "$state/has-context"
+    "$weft" context import "$state/bundle" >/dev/null
+    rm "$state/bundle"
+}
+
+up() {
+    [ -f "$1" ] || fail "there is no package $1: run \"make package\""
+    package=$(realpath "$1")
+    case $package in *[\"\\]*) fail "the path of the package must not contain quotes or backslashes" ;; esac
+    mkdir -p "$state"
+    printf '{\n"managers": %s,\n"workers": %s,\n"memory": %s,\n"box": "%s",\n"package": "%s"\n}\n' \
+        "$managers" "$workers" "$memory" "$box" "$package" >"$settings"
+    dpkg-deb --fsys-tarfile "$package" | tar -xO ./usr/bin/weft >"$weft.new"
+    chmod +x "$weft.new"
+    mv "$weft.new" "$weft"
+
+    cd "$here"
+    vagrant up --no-provision
+    vagrant provision
+    vagrant ssh-config >"$state/ssh_config"
+    on_first sudo sh <example.sh
+    make_context
+    for number in $(seq "$count"); do
+        url=http://192.168.56.$((10 + number)):8080/
+        curl -fsS --noproxy '*' --max-time 10 --retry 20 --retry-delay 3 --retry-all-errors -o /dev/null "$url" ||
+            fail "the stack hello does not answer at $url: see \"$weft --context $context stack ps hello\""
+    done
+    "$weft" --context $context node ls
+    cat <<END
+
+The cluster is up. Its stack "hello" answers on each of 192.168.56.11 to 192.168.56.$((10 + count)). Next:
+
+  curl http://192.168.56.11:8080/
+  alias weft='$weft --context $context'
+  weft service ps hello_web
+  (cd '$here' && vagrant ssh n1)    # there: sudo weft doctor
+  make down                         # removes everything
+END
+}
+
+down() {
+    [ -d "$state" ] || { say "there is no cluster" && return; }
+    (cd "$here" && vagrant destroy --force)
+    [ ! -e "$state/has-context" ] || "$weft" context rm $context >/dev/null || true
+    rm -rf "$state"
+}
+
+case ${1:-} in
+check | up)
+    read_settings
+    check_host
+    [ "$1" = check ] || up "${2:?which package?}"
+    ;;
+down) down ;;
+*) fail "usage: cluster.sh check | up PACKAGE | down" ;;
+esac
