@@ -337,6 +337,9 @@ choose_file() {
     /*.deb)
         file=$from
         { takes_package && dpkg-deb --info "$file" >/dev/null; } || fail "this machine cannot install $file"
+        # An inventory that is out of date must not downgrade a whole cluster.
+        ! { is_installed weft && dpkg --compare-versions "$(package_field Version weft)" gt "$(dpkg-deb --field "$file" Version)"; } ||
+            fail "a later version of Weft is installed: to downgrade, run \"dpkg --install $file\""
         return
         ;;
     esac

@@ -27,6 +27,11 @@ const INTERRUPTED_DPKG: &str = r#"
     systemd-run -q dpkg --install /root/other.deb
     until [ -e locked ]; do sleep 0.1; done"#;
 
+/// Makes `older.deb` of that other package.
+const OLDER_PACKAGE: &str =
+    "sed -i 's/other/weft/; s/^Version: 1/Version: 0.1/' /root/other/DEBIAN/control
+    dpkg-deb --build /root/other older.deb >/dev/null";
+
 #[test]
 fn the_script_installs_a_binary_and_then_the_package_and_a_second_run_changes_nothing()
 -> anyhow::Result<()> {
@@ -64,6 +69,9 @@ fn the_script_installs_a_binary_and_then_the_package_and_a_second_run_changes_no
     assert!(install("package")?.contains("already installed"));
     let refusal = install("bare").err().map(|error| error.to_string()).unwrap_or_default();
     assert!(refusal.contains("belongs to the Debian package"), "{refusal}");
+    machine.sh(&format!("cd {}; {OLDER_PACKAGE}", dir.display()))?;
+    let refusal = install("older.deb").err().map(|error| error.to_string()).unwrap_or_default();
+    assert!(refusal.contains("a later version of Weft is installed"), "{refusal}");
     assert_eq!(machine.daemon()?, second);
     assert!(machine.sh("weft node ls")?.contains("Ready"));
     Ok(rig.down()?)
