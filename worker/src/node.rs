@@ -5,11 +5,12 @@
 //! runs a worker.
 
 use crate::http_router;
+use crate::metrics::TableMetrics;
 use crate::network::dataplane::{DataPlane, DataPlaneConfig};
 use crate::network::dns::NamesOfTasks;
 use crate::network::ingress::{Ingress, IngressConfig};
 use crate::network::kernel_settings::{Need, SYSCTLS};
-use crate::network::kernel_tables::{PROC, TableMetrics};
+use crate::network::kernel_tables::PROC;
 use crate::network::{dataplane, dns_standby, firewall, ingress, kernel_settings};
 use crate::reconciler::MachineStop;
 use crate::run::{RunError, WorkerConfig, clear, run};

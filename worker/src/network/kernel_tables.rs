@@ -1,11 +1,9 @@
 //! Reads how full the kernel's tables are. A full one fails connections or tasks without a word.
 
 use crate::network::kernel_settings::read;
-use futures::future::BoxFuture;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
-use weft_proto::metrics::{Kind, Page, Source};
+use std::path::Path;
 
 /// Where the kernel shows them.
 pub const PROC: &str = "/proc";
@@ -60,31 +58,6 @@ pub fn inotify(proc: &Path) -> Option<TableUse> {
     let targets = descriptors.flat_map(|descriptor| fs::read_link(descriptor.path()));
     let count = targets.filter(|target| target.as_os_str() == "anon_inode:inotify").count();
     table(proc, "inotify", "fs/inotify/max_user_instances", count.try_into().ok())
-}
-
-/// The metrics of the tables below this directory.
-#[derive(Debug)]
-pub struct TableMetrics(pub PathBuf);
-
-impl Source for TableMetrics {
-    fn page(&self) -> BoxFuture<'_, Page> {
-        Box::pin(async move {
-            let (mut page, tables) = (Page::default(), counted(&self.0));
-            let mut entries = page.family(
-                Kind::Gauge,
-                "weft_kernel_table_entries",
-                "Entries in a table of the kernel.",
-            );
-            tables.iter().for_each(|it| entries.sample(&[("table", it.table)], it.entries));
-            let mut limits = page.family(
-                Kind::Gauge,
-                "weft_kernel_table_limit",
-                "Size of a table of the kernel.",
-            );
-            tables.iter().for_each(|it| limits.sample(&[("table", it.table)], it.limit));
-            page
-        })
-    }
 }
 
 #[cfg(test)]
