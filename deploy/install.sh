@@ -369,7 +369,8 @@ main() {
     ! $weft || choose_file
     ! $engine || set_up_engine
     if $restic && ! install_restic; then
-        $weft || exit 1
+        # A code of its own, since a node works without restic.
+        $weft || exit 3
         say "warning: this node cannot back volumes up until it has restic 0.14 or later" >&2
     fi
     $weft || return 0

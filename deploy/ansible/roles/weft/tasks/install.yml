@@ -19,6 +19,8 @@
       {{ '--with-restic' if weft_install_restic | bool else '' }}
     executable: sh
   register: weft_installed
+  # 3: only restic is missing or too old.
+  failed_when: weft_installed.rc not in [0, 3]
   changed_when: "weft_installed.stdout is search('install.sh: (installing|starting) ')"
 
 - name: Add the repository
