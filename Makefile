@@ -76,8 +76,8 @@ down: ## remove those machines, and their context
 	@deploy/vagrant/cluster.sh down
 
 power-cuts: ## cut the power of their managers [CUTS=10] times under load, and check the history; needs libvirt
-	$(BUILD_WEFT)
-	$(RUN) --example chaos -- power-cuts --vagrant deploy/vagrant --kills $(or $(CUTS),10)
+	$(if $(CHAOS),,$(BUILD_WEFT))
+	$(or $(CHAOS),$(RUN) --example chaos --) power-cuts --vagrant deploy/vagrant --kills $(or $(CUTS),10)
 
 emulated: ## try `make up` and power cuts on a box built here, without hardware virtualization [SUITE=trixie] [STEPS=..] [PACKAGE=..]
 	$(if $(PACKAGE),,@$(MAKE) --no-print-directory package)

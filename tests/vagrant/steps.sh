@@ -93,7 +93,7 @@ step_connections() {
 }
 
 step_cuts() {
-    ./chaos power-cuts --kills "$CUTS"
+    make power-cuts CHAOS=./chaos
 }
 
 step_down() {
