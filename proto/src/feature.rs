@@ -193,6 +193,9 @@ features! {
     /// Records of who set a dump command, and orders that name the tasks in which it may run.
     DumpAuthors = "dump-authors", V0_4, ManagersAndItsNodes,
         "dumps that run with the rights of their author";
+    /// Requests for GPUs, and the GPUs of nodes and tasks.
+    Gpus = "gpus", V0_4, ManagersAndItsNodes,
+        "GPUs";
 }
 
 impl Feature {

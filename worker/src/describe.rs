@@ -44,6 +44,7 @@ pub fn describe(hostname: String, version: &str) -> NodeDescription {
         // Listed by the worker, and again when they change.
         volumes: BTreeSet::new(),
         container_engine: String::new(),
+        gpus: Vec::new(),
         external: Default::default(),
         peer_paths: Default::default(),
         disk_nearly_full: false,

@@ -12,6 +12,7 @@ mod convergence;
 pub mod environment;
 mod error;
 mod fetch;
+mod gpus;
 mod interrupt;
 mod multi_target;
 pub mod output;

@@ -41,6 +41,7 @@ const KEYS: &[(&str, &str)] = &[
     ("task.options.host_pid", "pid"),
     ("task.options.host_ipc", "ipc"),
     ("task.options.labels.weft.link", "links"),
+    ("task.options.gpus.ids", "gpus.device_ids"),
     ("task.options.groups", "group_add"),
     ("task.options.log_driver", "logging"),
     ("task.options.dns.servers", "dns"),

@@ -68,6 +68,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
         pids_limit: pids(fields),
         shm_bytes,
         devices: devices.into_iter().filter_map(device).collect(),
+        gpus: None,
         oom_score_adj: fields.get("oom_score_adj").and_then(|field| field.parse(amount::count)),
         extra_hosts: fields.get("extra_hosts").map(extra_hosts).unwrap_or_default(),
         dns: (dns != wire::DnsOptions::default()).then_some(dns),

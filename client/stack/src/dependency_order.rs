@@ -70,6 +70,7 @@ mod tests {
                 })
                 .collect(),
             awaited: false,
+            gpus_as_generic: None,
             build: None,
             place: Place { file: "f".into(), line: 1, column: 1 },
         };

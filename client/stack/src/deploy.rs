@@ -1,6 +1,7 @@
 //! Reads `deploy` (mode, replicas, placement, resources, updates) and the equivalent legacy keys.
 
 use crate::field::{Field, Fields, amount};
+use crate::gpus::Devices;
 use crate::labels;
 use crate::service::scale;
 use weft_proto::spec::{Constraint, SpreadPreference};
@@ -9,8 +10,8 @@ use weft_proto::{defaults, wire};
 /// Label by which swarm-cronjob finds the services that it starts.
 const CRON_LABEL: &str = "swarm.cronjob.schedule";
 
-/// Reads the deployment keys into `spec`.
-pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
+/// Reads the deployment keys into `spec` and `devices`.
+pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec, devices: &mut Devices) {
     let scale = scale(fields);
     let old_restart =
         fields.get("restart").filter(|field| field.node.text() != Some("")).and_then(restart);
@@ -63,7 +64,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
     };
     (task.limits, task.reservations) = old;
     if let Some(field) = fields.get("resources") {
-        resources(field, task);
+        resources(field, task, devices);
     }
     if let Some(field) = fields.get("placement") {
         placement(field, task);
@@ -199,7 +200,7 @@ fn legacy_resources(fields: &mut Fields<'_>) -> LimitsAndReservations {
     (resources(cpus, limit), resources(None, reservation))
 }
 
-fn resources(field: Field<'_>, task: &mut wire::TaskSpec) {
+fn resources(field: Field<'_>, task: &mut wire::TaskSpec, devices: &mut Devices) {
     let mut fields = field.fields();
     if let Some(limits) = fields.get("limits") {
         let mut fields = limits.fields();
@@ -215,8 +216,8 @@ fn resources(field: Field<'_>, task: &mut wire::TaskSpec) {
         amounts(&mut fields, task.reservations.get_or_insert_default());
         let generic = fields.get("generic_resources").map(Field::items).unwrap_or_default();
         task.reserved_generic = generic.into_iter().filter_map(generic_resource).collect();
-        let devices = fields.get("devices").map(Field::items).unwrap_or_default();
-        task.reserved_generic.extend(devices.into_iter().filter_map(device));
+        let reserved = fields.get("devices").map(Field::items).unwrap_or_default();
+        reserved.into_iter().for_each(|item| devices.reserve(item));
         fields.finish();
     }
     fields.finish();
@@ -238,26 +239,6 @@ fn generic_resource(item: Field<'_>) -> Option<wire::GenericResource> {
     let value = fields.get("value").and_then(|field| field.parse(amount::count));
     fields.finish();
     Some(wire::GenericResource { name: kind?.to_owned(), count: value? })
-}
-
-/// Reads a device reservation, in practice a GPU, as a generic resource.
-fn device(item: Field<'_>) -> Option<wire::GenericResource> {
-    let mut fields = item.fields();
-    let capabilities = fields.get("capabilities").map(Field::texts).unwrap_or_default();
-    let count = fields
-        .get("count")
-        .filter(|field| !matches!(field.node.text(), Some("all" | "-1")))
-        .and_then(|field| field.parse(amount::count));
-    let ids = fields.get("device_ids").map(Field::texts).unwrap_or_default();
-    fields.skip(&["driver", "options"]);
-    fields.finish();
-    let name = capabilities.first()?.clone();
-    item.hint(format!(
-        "this reserves the generic resource {name}: advertise it on the nodes that have one, and \
-         pass the device to the service with devices"
-    ));
-    let named = u64::try_from(ids.len()).unwrap_or_default();
-    Some(wire::GenericResource { name, count: count.unwrap_or(named.max(1)) })
 }
 
 fn placement(field: Field<'_>, task: &mut wire::TaskSpec) {

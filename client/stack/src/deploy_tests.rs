@@ -86,16 +86,6 @@ fn resources_and_placement_are_kept() {
 }
 
 #[test]
-fn a_gpu_is_counted_as_a_generic_resource() {
-    let (spec, hints) = service(
-        "deploy: {resources: {reservations: {devices: [{driver: nvidia, count: 2, capabilities: [gpu]}]}}}",
-    )
-    .unwrap();
-    assert_eq!(spec.task.unwrap().reserved_generic[0].count, 2);
-    assert!(hints[0].contains("generic resource gpu"));
-}
-
-#[test]
 fn a_misspelled_key_is_rejected_with_a_suggestion() {
     let error = refusal("deploy:\n  replcas: 2");
     assert_eq!(error, "1.yml:5:7: unknown key \"replcas\" in deploy: did you mean replicas?");

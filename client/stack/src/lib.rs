@@ -22,6 +22,7 @@ mod field;
 #[cfg(test)]
 mod fixture;
 mod foreign_templates;
+mod gpus;
 mod labels;
 mod limits;
 mod links;

@@ -3,6 +3,7 @@
 use crate::build::{self, Build};
 use crate::depends_on::{self, Dependency};
 use crate::field::{Field, Fields, amount};
+use crate::gpus::Devices;
 use crate::labels::label;
 use crate::report::Place;
 use crate::scope::Scope;
@@ -30,6 +31,9 @@ pub struct Service {
     pub after: Vec<Dependency>,
     /// Another service waits for it to complete.
     pub awaited: bool,
+    /// If it reserves GPUs as devices: the generic resource that counts them in clusters which
+    /// advertise it.
+    pub gpus_as_generic: Option<wire::GenericResource>,
     /// Where it is declared.
     pub place: Place,
 }
@@ -100,7 +104,11 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         task.files.extend(references.unwrap_or_default());
     }
     let mut spec = wire::ServiceSpec { name, task: Some(task), ..wire::ServiceSpec::default() };
-    deploy::read(&mut fields, &mut spec);
+    let mut devices = Devices::read(&mut fields);
+    deploy::read(&mut fields, &mut spec, &mut devices);
+    let task = spec.task.get_or_insert_default();
+    task.reserved_generic.extend(devices.generic);
+    task.options.get_or_insert_default().gpus = devices.gpus;
     network_attachments::read(&mut fields, entry.name, scope, &mut spec);
     publish(&mut fields, &mut spec);
     spec.labels = labels::of_stack(std::mem::take(&mut spec.labels), scope.stack);
@@ -120,6 +128,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         build,
         after: after.unwrap_or_default(),
         awaited,
+        gpus_as_generic: devices.gpus_as_generic,
         place: entry.node.place.clone(),
     })
 }

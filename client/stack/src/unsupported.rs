@@ -41,7 +41,6 @@ const HINTS: &[(&str, &str)] = &[
 const REJECTED: &[(&str, &str)] = &[
     ("credential_spec", "nodes run Linux: remove it"),
     ("device_cgroup_rules", "list the devices under devices"),
-    ("gpus", "list the devices under devices, e.g. nvidia.com/gpu=0"),
     ("models", "run the model as a service"),
     ("post_start", "put the command into the image's entrypoint"),
     ("pre_start", "run it as a service, and wait for it with service_completed_successfully"),
@@ -75,7 +74,7 @@ pub(crate) fn read(fields: &mut Fields<'_>) {
         && let Some(name) = field.text().filter(|name| !RUNTIMES.contains(name))
     {
         let remedy = match name {
-            "nvidia" => "list the GPUs under devices instead, e.g. nvidia.com/gpu=all",
+            "nvidia" => "write gpus: all instead",
             _ => "remove it, if the service may run without its isolation",
         };
         field.reject(format!("runtime {name} is not supported, nodes use the default: {remedy}"));

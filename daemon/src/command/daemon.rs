@@ -42,7 +42,7 @@ pub(crate) struct DaemonArgs {
     /// --health-addr]
     #[arg(long, value_name = "ADDR")]
     pub(crate) metrics_addr: Option<HealthAddr>,
-    /// Advertise a generic resource that services can reserve, e.g. gpu=2 (repeatable)
+    /// Advertise a generic resource that services can reserve, e.g. license=2 (repeatable)
     #[arg(long, value_name = "NAME=COUNT")]
     pub(crate) generic_resource: Vec<GenericResource>,
     /// Load balancer for virtual IPs: ipvs, nftables, or auto (IPVS if the kernel supports it)

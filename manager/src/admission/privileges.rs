@@ -83,6 +83,7 @@ fn options(options: &ContainerOptions, strict: bool) -> Vec<String> {
     found.extend(options.privileged.then(|| "privileged mode".to_owned()));
     found.extend(options.host_network.then(|| "the network of the node".to_owned()));
     found.extend(options.devices.iter().map(|device| format!("device {}", device.source)));
+    found.extend(options.gpus.iter().map(|_| "GPUs of the node".to_owned()));
     found.extend(options.cap_add.iter().map(|name| format!("capability {name}")));
     found.extend(security.map(|option| format!("security option {option}")));
     found.extend(options.log_driver.iter().map(|driver| format!("log driver {}", driver.name)));

@@ -72,6 +72,9 @@ pub(super) fn check_task_options(state: &State, spec: &TaskSpec) -> Result<(), A
     if spec.needs_file_trees() {
         check(state, Feature::FileTrees)?;
     }
+    if spec.options.gpus.is_some() {
+        check(state, Feature::Gpus)?;
+    }
     Ok(())
 }
 

@@ -164,6 +164,7 @@ pub fn attach(
         desired: DesiredState::Running,
         addresses,
         ingress_addr: None,
+        gpus: Vec::new(),
         released: false,
         moving: false,
         replaces: None,

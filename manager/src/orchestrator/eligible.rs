@@ -110,7 +110,11 @@ pub(super) fn node_eligibility(node: &Node, spec: &TaskSpec) -> NodeEligibility 
             let mut image = spec.image.iter();
             let wrong = image.any(|image| !image.runs_on(&node.description.arch));
             let reason = || "its image does not support its node's architecture".to_owned();
-            spec_mismatch(node, spec).or_else(|| wrong.then(reason))
+            let lacks_gpus =
+                spec.options.gpus.iter().any(|gpus| !gpus.fits(&node.description.gpus));
+            spec_mismatch(node, spec)
+                .or_else(|| wrong.then(reason))
+                .or_else(|| lacks_gpus.then(|| "its node lacks the GPUs".to_owned()))
         }
     };
     match (reason, node.status.state, node.spec.availability) {
@@ -124,7 +128,17 @@ pub(super) fn node_eligibility(node: &Node, spec: &TaskSpec) -> NodeEligibility 
 mod tests {
     use super::*;
     use crate::fixture::node;
-    use weft_proto::spec::{Image, Runtime};
+    use weft_proto::spec::{Gpu, GpuRequest, GpuSelection, Image, Runtime};
+
+    #[test]
+    fn global_service_with_gpus_skips_nodes_without() {
+        let mut spec = TaskSpec::of(["x"]);
+        spec.options.gpus = Some(GpuRequest { driver: None, devices: GpuSelection::All });
+        let mut node = node(1);
+        assert!(!may_run_on(&node, &spec));
+        node.description.gpus = vec![Gpu { name: "amd.com/gpu=0".into(), aliases: Vec::new() }];
+        assert!(may_run_on(&node, &spec));
+    }
 
     #[test]
     fn global_service_skips_nodes_of_an_unsupported_architecture() {

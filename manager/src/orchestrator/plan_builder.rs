@@ -198,6 +198,7 @@ pub(super) fn new_task(
         desired: DesiredState::Running,
         addresses: BTreeMap::new(),
         ingress_addr: None,
+        gpus: Vec::new(),
         released: false,
         moving: false,
         replaces: None,

@@ -29,11 +29,13 @@ enum Kind {
     Encryption,
     AcrossNat(String),
     OldVolume(String),
+    NoGpus,
     Constraint(usize),
     MaxPerNode,
     Cpu,
     Memory,
     Generic(String),
+    ReservedGpus,
     HostPort(Protocol, u16),
     MaxTasks,
     IngressAddresses,
@@ -103,7 +105,7 @@ pub(super) const FOR_VOLUME: &str = "waiting for node ";
 fn predicate(rejection: &FilterFailure, spec: &TaskSpec) -> String {
     let (kind, free) = split(rejection);
     match (&kind, free) {
-        (Kind::Cpu | Kind::Memory | Kind::Generic(_), Some(free)) => {
+        (_, Some(free)) => {
             let wanted = wanted(&kind, spec);
             format!("lacks {wanted} (free: {})", amount(&kind, free))
         }
@@ -151,11 +153,13 @@ fn split(rejection: &FilterFailure) -> (Kind, Option<u64>) {
         FilterFailure::Encryption => (Kind::Encryption, None),
         FilterFailure::AcrossNat(network) => (Kind::AcrossNat(network.clone()), None),
         FilterFailure::OldVolume(name) => (Kind::OldVolume(name.clone()), None),
+        FilterFailure::NoGpus => (Kind::NoGpus, None),
         FilterFailure::Constraint(at) => (Kind::Constraint(*at), None),
         FilterFailure::MaxPerNode => (Kind::MaxPerNode, None),
         FilterFailure::Cpu { free } => (Kind::Cpu, Some(*free)),
         FilterFailure::Memory { free } => (Kind::Memory, Some(*free)),
         FilterFailure::Generic { name, free } => (Kind::Generic(name.clone()), Some(*free)),
+        FilterFailure::ReservedGpus { free } => (Kind::ReservedGpus, Some(*free)),
         FilterFailure::HostPort(protocol, port) => (Kind::HostPort(*protocol, *port), None),
         FilterFailure::MaxTasks => (Kind::MaxTasks, None),
         FilterFailure::IngressAddresses => (Kind::IngressAddresses, None),
@@ -214,7 +218,10 @@ fn state(kind: &Kind, spec: &TaskSpec) -> String {
             1 => "with 1 task of the service, the most per node".to_owned(),
             max => format!("with {max} tasks of the service, the most per node"),
         },
-        Kind::Cpu | Kind::Memory | Kind::Generic(_) => format!("short of {}", wanted(kind, spec)),
+        Kind::NoGpus => format!("without {} in a CDI file", wanted(kind, spec)),
+        Kind::Cpu | Kind::Memory | Kind::Generic(_) | Kind::ReservedGpus => {
+            format!("short of {}", wanted(kind, spec))
+        }
         Kind::HostPort(protocol, port) => format!("with port {port}/{protocol} in use by a task"),
         Kind::MaxTasks => format!("with {MAX_NODE_TASKS} tasks, the most per node"),
         Kind::IngressAddresses => {
@@ -232,6 +239,9 @@ fn wanted(kind: &Kind, spec: &TaskSpec) -> String {
         Kind::Generic(name) => {
             let wanted = spec.reserved_generic.get(name).copied().unwrap_or_default();
             format!("{wanted} {name}")
+        }
+        Kind::NoGpus | Kind::ReservedGpus => {
+            spec.options.gpus.iter().map(ToString::to_string).collect()
         }
         Kind::Unknown
         | Kind::Down
@@ -276,6 +286,8 @@ fn amount(kind: &Kind, number: u64) -> String {
         | Kind::Constraint(_)
         | Kind::MaxPerNode
         | Kind::Generic(_)
+        | Kind::NoGpus
+        | Kind::ReservedGpus
         | Kind::HostPort(..)
         | Kind::MaxTasks
         | Kind::IngressAddresses => number.to_string(),

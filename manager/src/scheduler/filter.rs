@@ -33,6 +33,8 @@ pub(super) enum FilterFailure {
     AcrossNat(String),
     /// It still has to delete an older volume of this name.
     OldVolume(String),
+    /// It does not have the GPUs, free or not.
+    NoGpus,
     /// Index of the constraint that it does not meet.
     Constraint(usize),
     /// It has reached the service's limit of tasks per node.
@@ -45,6 +47,9 @@ pub(super) enum FilterFailure {
     },
     Generic {
         name: String,
+        free: u64,
+    },
+    ReservedGpus {
         free: u64,
     },
     /// Another task on it uses this host port.
@@ -105,6 +110,9 @@ pub(super) fn filter_node(
     if encrypted && !node.description.encrypts {
         return Some(FilterFailure::Encryption);
     }
+    if spec.options.gpus.as_ref().is_some_and(|gpus| !gpus.fits(&node.description.gpus)) {
+        return Some(FilterFailure::NoGpus);
+    }
     spec.constraints
         .iter()
         .position(|constraint| !node.meets(constraint))
@@ -140,6 +148,11 @@ pub(super) fn filter_capacity(
         spec.reserved_generic.iter().find(|(name, wanted)| **wanted > info.free_generic(name));
     if let Some((name, _)) = short {
         return Some(FilterFailure::Generic { name: name.clone(), free: info.free_generic(name) });
+    }
+    if let Some(request) = &spec.options.gpus
+        && info.choose_gpus(spec).is_empty()
+    {
+        return Some(FilterFailure::ReservedGpus { free: info.free_gpus(request) });
     }
     let mut ports = spec.host_ports.iter().map(|port| (port.protocol, port.published));
     if let Some((protocol, port)) = ports.find(|port| info.has_port(*port)) {

@@ -13,7 +13,9 @@ use std::sync::Arc;
 use weft_proto::addr::IngressSlice;
 use weft_proto::ingress_pool::MAX_NODE_TASKS;
 use weft_proto::object::{Node, Task};
-use weft_proto::spec::{GenericResources, Protocol, Resources, TaskSpec, WRONG_ARCHITECTURE};
+use weft_proto::spec::{
+    GenericResources, Gpu, GpuRequest, Protocol, Resources, TaskSpec, WRONG_ARCHITECTURE,
+};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{ServiceId, Shared, TaskId};
@@ -33,6 +35,9 @@ pub(super) struct NodeInfo {
     pub(super) node: Arc<Node>,
     reserved: Resources,
     reserved_generic: GenericResources,
+    /// CDI names of the GPUs that tasks have reserved. A replacement may have those of its
+    /// predecessor.
+    reserved_gpus: BTreeMap<TaskId, Vec<String>>,
     /// Number of tasks that are to run, by service.
     services: BTreeMap<ServiceId, usize>,
     total: usize,
@@ -56,6 +61,7 @@ impl NodeInfo {
             node,
             reserved: Resources::default(),
             reserved_generic: GenericResources::new(),
+            reserved_gpus: BTreeMap::new(),
             services: BTreeMap::new(),
             total: 0,
             handovers: Handovers::default(),
@@ -95,6 +101,9 @@ impl NodeInfo {
             return;
         }
         self.handovers.add(task);
+        if task.spec.options.gpus.as_ref().is_some_and(GpuRequest::reserves) {
+            self.reserved_gpus.insert(task.id, task.gpus.clone());
+        }
         let wanted = task.spec.reservations;
         self.reserved.nano_cpus = self.reserved.nano_cpus.saturating_add(wanted.nano_cpus);
         self.reserved.memory_bytes = self.reserved.memory_bytes.saturating_add(wanted.memory_bytes);
@@ -130,6 +139,7 @@ impl NodeInfo {
             return;
         }
         self.handovers.remove(task);
+        self.reserved_gpus.remove(&task.id);
         let wanted = task.spec.reservations;
         self.reserved.nano_cpus = self.reserved.nano_cpus.saturating_sub(wanted.nano_cpus);
         self.reserved.memory_bytes = self.reserved.memory_bytes.saturating_sub(wanted.memory_bytes);
@@ -190,6 +200,27 @@ impl NodeInfo {
         let twice = self.handovers.shared(|spec| of(&spec.reserved_generic));
         let reserved = of(&self.reserved_generic).saturating_sub(twice);
         of(&self.node.description.generic).saturating_sub(reserved)
+    }
+
+    /// Chooses the GPUs for a task; none if it needs none, or too few are free.
+    pub(super) fn choose_gpus(&self, spec: &TaskSpec) -> Vec<String> {
+        let gpus = &self.node.description.gpus;
+        let chosen = spec
+            .options
+            .gpus
+            .as_ref()
+            .and_then(|request| request.choose(gpus, |gpu| self.is_free(gpu)));
+        chosen.unwrap_or_default()
+    }
+
+    /// Returns the number of unreserved GPUs that would suit a request.
+    pub(super) fn free_gpus(&self, request: &GpuRequest) -> u64 {
+        let candidates = request.candidates(&self.node.description.gpus);
+        candidates.map(|gpu| u64::from(self.is_free(gpu))).sum()
+    }
+
+    fn is_free(&self, gpu: &Gpu) -> bool {
+        !self.reserved_gpus.values().any(|taken| gpu.names().any(|name| taken.contains(name)))
     }
 
     /// Returns true if a task uses this host port.

@@ -353,6 +353,7 @@ fn assigned(task: &Task, info: &NodeInfo, now: Timestamp) -> Task {
     let mut task = task.clone();
     task.node = Some(info.node.id);
     task.ingress_addr = info.ingress_addr();
+    task.gpus = info.choose_gpus(&task.spec);
     task.status.state = TaskState::Assigned;
     task.status.at = now;
     task.status.message = "waiting for its node's agent".to_owned();

@@ -119,6 +119,7 @@ impl Spread {
         ranked.place(&mut self.index, &mut |info| Task {
             node: Some(info.node.id),
             ingress_addr: info.ingress_addr(),
+            gpus: info.choose_gpus(&task.spec),
             ..Task::clone(task)
         })
     }

@@ -304,6 +304,10 @@ pub(super) fn description() -> impl Strategy<Value = NodeDescription> {
                 },
                 peer_paths: crate::object::PeerPaths::new(),
                 disk_nearly_full: encrypts,
+                gpus: Vec::from_iter(encrypts.then(|| crate::spec::Gpu {
+                    name: "nvidia.com/gpu=0".to_owned(),
+                    aliases: vec!["nvidia.com/gpu=GPU-aa".to_owned()],
+                })),
             }
         },
     )

@@ -110,6 +110,14 @@ fn some_options() -> impl Strategy<Value = ContainerOptions> {
             }),
             host_pid: tty && privileged,
             host_ipc: tty && read_only,
+            gpus: init.map(|of_vendor| crate::spec::GpuRequest {
+                driver: of_vendor.then(|| "nvidia".to_owned()),
+                devices: match std::num::NonZeroU32::new(pids_limit).filter(|_| tty) {
+                    Some(count) => crate::spec::GpuSelection::Count(count),
+                    None if read_only => crate::spec::GpuSelection::Ids(vec!["0".to_owned()]),
+                    None => crate::spec::GpuSelection::All,
+                },
+            }),
             read_only,
             privileged,
             groups: rights.0,

@@ -74,6 +74,7 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
             desired,
             addresses: place.1,
             ingress_addr: place.2,
+            gpus: place.2.iter().map(|_| "nvidia.com/gpu=0".to_owned()).collect(),
             released: place.4.0,
             moving: place.4.1,
             replaces: place.5.0,

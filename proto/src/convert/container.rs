@@ -57,6 +57,7 @@ impl From<&ContainerOptions> for wire::ContainerOptions {
             attached: options.attached.map(Into::into),
             host_pid: options.host_pid,
             host_ipc: options.host_ipc,
+            gpus: options.gpus.as_ref().map(Into::into),
             read_only: options.read_only,
             groups: options.groups.clone(),
             cap_add: options.cap_add.clone(),
@@ -144,6 +145,7 @@ pub(super) fn read(wire: wire::ContainerOptions) -> Result<ContainerOptions, Con
         pids_limit: wire.pids_limit,
         shm_bytes: wire.shm_bytes,
         devices: field::list("devices", wire.devices, read_device)?,
+        gpus: wire.gpus.map(TryInto::try_into).transpose().map_err(within("gpus"))?,
         oom_score_adj: wire.oom_score_adj,
         extra_hosts: field::list("extra_hosts", wire.extra_hosts, |host| {
             Ok(ExtraHost {

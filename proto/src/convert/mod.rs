@@ -23,6 +23,7 @@ pub mod data;
 mod enums;
 mod error;
 mod field;
+mod gpu;
 mod health;
 mod http_routing;
 mod image;

@@ -122,6 +122,7 @@ impl From<&NodeDescription> for wire::NodeDescription {
                 .map(|runtime| runtime.name().to_owned())
                 .collect(),
             generic: field::wire_generic(&description.generic),
+            gpus: super::gpu::wire_gpus(&description.gpus),
             encrypts: description.encrypts,
             vip_backend: description
                 .vip_backend
@@ -168,6 +169,7 @@ impl From<wire::NodeDescription> for NodeDescription {
                 .into_iter()
                 .map(|resource| (resource.name, resource.count))
                 .collect(),
+            gpus: super::gpu::read_gpus(wire.gpus),
             encrypts: wire.encrypts,
             // An unknown value counts as not reported.
             vip_backend: VipBackend::from_name(&wire.vip_backend),

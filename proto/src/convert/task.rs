@@ -36,6 +36,7 @@ pub(super) fn without_spec(task: &Task) -> wire::Task {
             })
             .collect(),
         ingress_addr: task.ingress_addr.map(|addr| addr.to_string()).unwrap_or_default(),
+        gpus: task.gpus.clone(),
         released: task.released,
         moving: task.moving,
         replaces_task_id: task.replaces.map(|id| id.to_string()).unwrap_or_default(),
@@ -83,6 +84,7 @@ pub(super) fn read_with(
         })?,
         addresses: field::addresses("addresses", addresses)?,
         ingress_addr: field::optional("ingress_addr", &wire.ingress_addr, field::ipv4)?,
+        gpus: wire.gpus,
         released: wire.released,
         moving: wire.moving,
         replaces: field::optional("replaces_task_id", &wire.replaces_task_id, field::parse)?,

@@ -71,6 +71,9 @@ pub struct NodeDescription {
     /// Total generic resources, as configured on the node.
     #[serde(default)]
     pub generic: GenericResources,
+    /// The GPUs that its CDI files describe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gpus: Vec<crate::spec::Gpu>,
     /// Supported runtimes.
     pub runtimes: Vec<Runtime>,
     /// Supports encrypted networks.

@@ -31,6 +31,7 @@ impl Task {
             desired: DesiredState::Running,
             addresses: BTreeMap::new(),
             ingress_addr: None,
+            gpus: Vec::new(),
             released: false,
             moving: false,
             replaces: None,

@@ -41,6 +41,9 @@ pub struct Task {
     pub addresses: BTreeMap<NetworkId, IpAddr>,
     /// Address in the ingress pool, assigned together with the node.
     pub ingress_addr: Option<Ipv4Addr>,
+    /// CDI names of its GPUs, assigned together with the node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gpus: Vec<String>,
     /// Drained: no node sends it new connections any more, so its node may stop it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub released: bool,

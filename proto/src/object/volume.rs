@@ -176,6 +176,7 @@ mod tests {
             desired: DesiredState::Running,
             addresses: BTreeMap::new(),
             ingress_addr: None,
+            gpus: Vec::new(),
             released: false,
             moving: false,
             replaces: None,

@@ -2,7 +2,7 @@
 
 use crate::access::AttachedStreams;
 use crate::label::KnownLabel;
-use crate::spec::{HostAddress, Labels, NodeAccess};
+use crate::spec::{GpuRequest, HostAddress, Labels, NodeAccess};
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
@@ -83,6 +83,9 @@ pub struct ContainerOptions {
     /// Devices of the node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub devices: Vec<Device>,
+    /// GPUs of the node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gpus: Option<GpuRequest>,
     /// OOM killer adjustment, from -1000 to 1000 (killed first).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oom_score_adj: Option<i32>,

@@ -8,6 +8,7 @@ mod cron;
 mod data;
 mod equivalence;
 mod file_tree;
+mod gpu;
 mod health;
 mod hostname;
 mod image;
@@ -38,6 +39,7 @@ pub use data::{
     is_kept_image_volume,
 };
 pub use file_tree::{BIND_FILES_LABEL, BIND_PATH_LABEL, TREE_MODE};
+pub use gpu::{ALL_GPUS, Gpu, GpuRequest, GpuSelection};
 pub use health::HealthCheck;
 pub use hostname::{Hostname, ParseHostnameError};
 pub use image::{

@@ -45,7 +45,7 @@ pub struct Resources {
     pub memory_bytes: u64,
 }
 
-/// Generic resources, which are only counted, by name: `gpu`, `license`.
+/// Generic resources, which are only counted, by name: `license`.
 pub type GenericResources = BTreeMap<String, u64>;
 
 /// Condition for restarting a task that has exited.

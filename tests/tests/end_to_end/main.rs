@@ -28,6 +28,7 @@ mod faults;
 mod fetch_script;
 mod firewalls;
 mod floods;
+mod gpus;
 mod guests;
 mod http_certificates;
 mod http_clients;

@@ -57,6 +57,7 @@ impl<'a> Description<'a> {
             description.runtimes.push(Runtime::Container);
         }
         description.container_engine = images.note;
+        description.gpus = images.gpus;
         // Before the lists, so that an address which returns in between is reported again.
         self.check_address_at =
             (!has_address(hello.data_addr)).then(|| Instant::now() + ADDRESS_INTERVAL);

@@ -3,7 +3,7 @@
 use crate::task::NodeFacts;
 use std::collections::BTreeMap;
 use weft_proto::object::Task;
-use weft_proto::spec::{Image, Mount, MountSource};
+use weft_proto::spec::{Device, Image, Mount, MountSource};
 use weft_runtime::engine::ImageLaunch;
 
 /// Labels by which users of the engine find the containers of a service.
@@ -17,6 +17,11 @@ pub(super) fn container(task: &Task, image: &Image, node: &NodeFacts) -> ImageLa
     for value in options.labels.values_mut() {
         *value = task.expand(value, node.id, &node.hostname);
     }
+    options.devices.extend(task.gpus.iter().map(|name| Device {
+        source: name.clone(),
+        target: name.clone(),
+        permissions: "rwm".to_owned(),
+    }));
     let name = task.container_name();
     ImageLaunch {
         labels: labels(task, &name, node),

@@ -154,6 +154,7 @@ fn unsupported(options: &ContainerOptions) -> Option<&'static str> {
         (options.privileged, "--privileged"),
         (options.security_opt.iter().any(security), "--security-opt"),
         (!options.devices.is_empty(), "--device"),
+        (options.gpus.is_some(), "--gpus"),
         (options.log_driver.is_some(), "--log-driver"),
     ]
     .into_iter()

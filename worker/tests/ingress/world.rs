@@ -266,6 +266,7 @@ fn record(id: TaskId, node: NodeId, addr: Ipv4Addr, networks: &[NetworkId]) -> T
         spec: TaskSpec::of(["serve"]).into(),
         addresses: networks.iter().enumerate().map(on).collect(),
         ingress_addr: Some(addr),
+        gpus: Vec::new(),
         ..fixture::task(0, &fixture::service(1, 1))
     }
     .state(TaskState::Running)

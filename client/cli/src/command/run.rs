@@ -245,6 +245,8 @@ fn spec(
         image.entrypoint = Some(entrypoint::words(text));
     }
     set_streams(task.options.get_or_insert_default(), streams);
+    // The service's own tasks may have reserved all GPUs.
+    task.options.iter_mut().flat_map(|options| &mut options.gpus).for_each(|gpus| gpus.count = 0);
     // Clear what clients use to find the service, and what applies only to multiple tasks.
     task.hostname.clear();
     task.host_ports.clear();

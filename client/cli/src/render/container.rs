@@ -90,6 +90,7 @@ pub(crate) fn options(task: &TaskSpec) -> String {
         ("cap-drop", listed(&options.cap_drop)),
         ("security-opt", listed(&options.security_opt)),
         ("device", listed(options.devices.iter().map(|device| &device.source))),
+        ("gpus", listed(&options.gpus)),
         ("ulimit", listed(limits)),
         ("sysctl", listed(sysctls)),
         ("host", listed(hosts)),

@@ -302,6 +302,7 @@ fn container(options: &wire::ContainerOptions) -> Group {
     let devices = options.devices.iter().map(|it| {
         listed([Some(it.source.clone()), named("at", &it.target), Some(it.permissions.clone())])
     });
+    let gpus = options.gpus.clone().and_then(|it| weft_proto::spec::GpuRequest::try_from(it).ok());
     let logs = options.log_driver.clone().unwrap_or_default();
     vec![
         ("Options", many(switches.into_iter().flatten())),
@@ -310,6 +311,7 @@ fn container(options: &wire::ContainerOptions) -> Group {
         ("Security options", many(options.security_opt.clone())),
         ("Groups", many(options.groups.clone())),
         ("Devices", many(devices)),
+        ("GPUs", many(gpus.map(|request| request.to_string()))),
         ("Ulimits", many(ulimits)),
         ("Sysctls", many(pairs(&options.sysctls))),
         ("Log driver", one(&logs.name)),

@@ -3,8 +3,8 @@
 
 use super::*;
 use weft_proto::spec::{
-    BindSource, ContainerOptions, Device, FileRef, LogDriver, PullPolicy, Runtime, TmpfsSource,
-    Ulimit,
+    BindSource, ContainerOptions, Device, FileRef, GpuRequest, GpuSelection, LogDriver, PullPolicy,
+    Runtime, TmpfsSource, Ulimit,
 };
 
 enum Decision {
@@ -184,6 +184,9 @@ fn of_containers() -> Vec<(&'static str, Decision)> {
             devices: Refused(|spec| {
                 let [source, target, permissions] = ["/dev/fuse", "/f", "r"].map(str::to_owned);
                 spec.task.options.devices.push(Device { source, target, permissions });
+            }),
+            gpus: Refused(|spec| {
+                spec.task.options.gpus = Some(GpuRequest { driver: None, devices: GpuSelection::All });
             }),
             oom_score_adj: Refused(|spec| spec.task.options.oom_score_adj = Some(-1)),
             extra_hosts: Refused(super::node_access::to_own_node),

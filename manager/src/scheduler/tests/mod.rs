@@ -1,4 +1,5 @@
 mod golden;
+mod gpus;
 mod nat;
 mod plan;
 mod rebalance;

@@ -123,6 +123,10 @@ impl State {
                 services().any(|spec| spec.task.needs_file_trees())
                     || self.tasks().any(|task| task.spec.needs_file_trees())
             }
+            Feature::Gpus => {
+                services().any(|spec| spec.task.options.gpus.is_some())
+                    || self.tasks().any(|task| task.spec.options.gpus.is_some())
+            }
             Feature::Volumes => {
                 let mut nodes = self.nodes();
                 self.volumes().next().is_some()

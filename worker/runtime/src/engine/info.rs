@@ -45,7 +45,7 @@ struct Requirement {
 const REQUIREMENTS: [Requirement; 2] = [
     Requirement { option: "volume-subpath", used: has_subpath, docker: (26, 0), podman: (6, 0) },
     Requirement {
-        option: "--device with a CDI name",
+        option: "a GPU or a device with a CDI name",
         used: has_cdi_device,
         docker: (25, 0),
         podman: (5, 4),
@@ -111,8 +111,8 @@ impl EngineInfo {
             }
         }
         if *kind == EngineKind::Docker && has_cdi_device(container) && !self.cdi {
-            return Err("--device with a CDI name needs \"features\": {\"cdi\": true} in \
-                        daemon.json on this node: add it, and restart Docker"
+            return Err("a GPU or a device with a CDI name needs \"features\": {\"cdi\": true} \
+                        in daemon.json on this node: add it, and restart Docker"
                 .to_owned());
         }
         Ok(())

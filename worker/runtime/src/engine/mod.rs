@@ -13,6 +13,7 @@ mod access;
 mod api_mounts;
 mod attach;
 mod attached;
+mod cdi;
 mod client;
 mod cluster_images;
 mod container;
@@ -191,6 +192,8 @@ impl EngineRuntime {
             support: channel::Sender::new(ImageSupport {
                 usable: record.exists(),
                 note: String::new(),
+                // A first description without them would stop the tasks of global services.
+                gpus: cdi::current(),
             }),
             record,
             preparing: Mutex::default(),
@@ -199,6 +202,7 @@ impl EngineRuntime {
         shared.adopt();
         let mut watcher = JoinSet::new();
         watcher.spawn(watch::follow(Arc::clone(&shared)));
+        watcher.spawn(cdi::follow(Arc::clone(&shared)));
         watcher.spawn(image_gc::collect_periodically(Arc::clone(&shared)));
         Ok(Self { shared, _watcher: watcher })
     }
@@ -291,6 +295,7 @@ impl Shared {
     fn set_state(&self, state: EngineState) {
         if let Some(support) = ImageSupport::of(&state) {
             self.support.send_if_modified(|known| {
+                let support = ImageSupport { gpus: known.gpus.clone(), ..support };
                 let changed = *known != support;
                 *known = support;
                 changed

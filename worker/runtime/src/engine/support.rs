@@ -3,6 +3,7 @@
 use crate::engine::client::EngineState;
 use crate::engine::docker_setup::Setup;
 use weft_proto::finding::Finding;
+use weft_proto::spec::Gpu;
 
 /// Name of the check in `weft doctor`.
 const ABOUT: &str = "containers";
@@ -17,12 +18,18 @@ pub struct ImageSupport {
     pub usable: bool,
     /// What runs them, or what is missing.
     pub note: String,
+    /// The GPUs that containers can get.
+    pub gpus: Vec<Gpu>,
 }
 
 impl ImageSupport {
     /// A node that is configured not to run images.
     pub fn off() -> Self {
-        Self { usable: false, note: "none: switched off with --container-engine none".to_owned() }
+        Self::missing("switched off with --container-engine none")
+    }
+
+    fn missing(why: &str) -> Self {
+        Self { note: format!("none: {why}"), ..Self::default() }
     }
 
     /// Derives the support from the engine's state. An unresponsive engine changes nothing, since
@@ -30,9 +37,10 @@ impl ImageSupport {
     pub(super) fn of(state: &EngineState) -> Option<Self> {
         Some(match state {
             EngineState::Unknown => return None,
-            EngineState::Unusable(why) => Self { usable: false, note: format!("none: {why}") },
+            EngineState::Unusable(why) => Self::missing(why),
             EngineState::Ready(engine, setup) => Self {
                 usable: true,
+                gpus: Vec::new(),
                 note: match setup {
                     Setup::WithoutLiveRestore | Setup::InSwarm => {
                         format!("{:?}, which stops them when it restarts", engine.kind)

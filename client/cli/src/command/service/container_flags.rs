@@ -2,7 +2,7 @@
 
 use crate::command::service::list_changes::{Warnings, keep_order};
 use crate::value::label::Label;
-use crate::value::{entrypoint, mount};
+use crate::value::{entrypoint, gpus, mount};
 use anyhow::bail;
 use clap::{Args, ValueEnum};
 use std::net::IpAddr;
@@ -53,6 +53,9 @@ pub(super) struct ContainerFlags {
     /// weft.node-access); false also overrides the cluster's setting
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     node_access: Option<bool>,
+    /// GPUs of each task: a count, which it reserves; all or device=ID,ID, which it shares; or none
+    #[arg(long, value_name = "GPUS", value_parser = gpus::parse)]
+    gpus: Option<gpus::Gpus>,
     /// Limit the number of processes (0 for unlimited) [default: 0]
     #[arg(long, value_name = "N")]
     limit_pids: Option<u32>,
@@ -113,6 +116,7 @@ impl ContainerFlags {
             let (key, value) = (NODE_ACCESS_LABEL.to_owned(), open.to_string());
             options.labels.push(wire::Label { key, value });
         }
+        options.gpus = self.gpus.map_or(options.gpus, |gpus| gpus.0);
         options.pids_limit = self.limit_pids.unwrap_or(options.pids_limit);
         options.shm_bytes = self.shm_size.unwrap_or(options.shm_bytes);
         options.oom_score_adj = self.oom_score_adj.or(options.oom_score_adj);

@@ -100,7 +100,7 @@ pub(crate) struct CreateArgs {
     /// node label (repeatable, most important first)
     #[arg(long, value_name = "PREFERENCE")]
     placement_pref: Vec<SpreadPreference>,
-    /// Reserve a generic resource, e.g. gpu=1 (repeatable)
+    /// Reserve a generic resource, e.g. license=1 (repeatable)
     #[arg(long, value_name = "NAME=COUNT")]
     generic_resource: Vec<GenericResource>,
     /// Service mode
@@ -205,6 +205,7 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
         eprintln!("weft: {warning}");
     }
     let client = context.connect().await?;
+    crate::gpus::check(&client, &spec).await?;
     image::attach_login(&client, &mut spec, with_login).await?;
     let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
     let create = |mut control: Control| {

@@ -62,7 +62,7 @@ pub(super) struct ListChanges {
     /// Remove a placement preference (repeatable)
     #[arg(long, value_name = "PREFERENCE")]
     placement_pref_rm: Vec<SpreadPreference>,
-    /// Add or update a reserved generic resource, e.g. gpu=1 (repeatable)
+    /// Add or update a reserved generic resource, e.g. license=1 (repeatable)
     #[arg(long, value_name = "NAME=COUNT")]
     generic_resource_add: Vec<GenericResource>,
     /// Remove a reserved generic resource (repeatable)

@@ -147,6 +147,7 @@ async fn send(
     let (old, _) = fetch::service(client, &args.target).await?;
     let names = network_names(client).await?;
     let (mut spec, warnings) = spec(&old, args.clone(), &names, &environment::variable)?;
+    crate::gpus::check(client, &spec).await?;
     image::attach_login(client, &mut spec, args.with_registry_auth).await?;
     let request = wire::UpdateServiceRequest {
         target: old.id.to_string(),

@@ -47,6 +47,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     if args.with_registry_auth && !args.dry_run {
         logins::attach(&client, &mut stack).await?;
     }
+    crate::gpus::place(&client, &mut stack.services).await?;
     let placed = binds::place(context, &client, &mut stack, args.dry_run).await?;
     let mut deployment = Deployment {
         requests: Requests { context, client: &client },
