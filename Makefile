@@ -50,19 +50,19 @@ demo-down: ## remove every trace of the demo
 
 package: ## build the Debian package, in target/package [WEFT_BINARY=an existing binary] [PGO=1: a faster one]
 	@deploy/install-deps.sh $(if $(PGO),bench,package)
-	$(if $(WEFT_BINARY),,$(if $(PGO),@CARGO="$(CARGO)" deploy/build-pgo.sh,$(CARGO) build --release --locked --bin weft))
-	@deploy/package.sh $(or $(WEFT_BINARY),$(RELEASE)/weft) target/package
+	$(if $(WEFT_BINARY),,$(if $(PGO),@CARGO="$(CARGO)" deploy/release/build-pgo.sh,$(CARGO) build --release --locked --bin weft))
+	@deploy/release/package.sh $(or $(WEFT_BINARY),$(RELEASE)/weft) target/package
 
 .PHONY: dist arm64
 
 dist: ## build a release for amd64 and arm64, in target/dist [RELEASE_URL=its future address] [WEFT_AMD64=, WEFT_ARM64=existing static binaries]
 	@deploy/install-deps.sh package
-	@CARGO="$(CARGO)" deploy/dist.sh target/dist amd64 arm64
+	@CARGO="$(CARGO)" deploy/release/dist.sh target/dist amd64 arm64
 
 arm64: deps ## join an emulated arm64 machine with the package to a cluster [WEFT_ARM64=an existing static binary]
 	$(BUILD_WEFT)
-	@CARGO="$(CARGO)" deploy/dist.sh target/dist-arm64 arm64
-	guest=$$(deploy/build-arm64-guest.sh) && ARM64_GUEST=$$guest ARM64_RELEASE="$(CURDIR)/target/dist-arm64" \
+	@CARGO="$(CARGO)" deploy/release/dist.sh target/dist-arm64 arm64
+	guest=$$(tests/scripts/build-arm64-guest.sh) && ARM64_GUEST=$$guest ARM64_RELEASE="$(CURDIR)/target/dist-arm64" \
 		$(CARGO) test --locked --workspace --test end_to_end encryption::arm64 -- --ignored --nocapture
 
 .PHONY: down power-cuts emulated
@@ -85,21 +85,21 @@ emulated: ## try `make up` and power cuts on a box built here, without hardware 
 	tests/vagrant/run.sh $(if $(PACKAGE),"$(PACKAGE)",$(NEWEST_PACKAGE)) $(TARGET_DIR)/debug/examples/chaos
 
 check-deploy: ## install the checkers of Ansible, cloud-init and Vagrant, and run them on deploy/
-	@deploy/check-deploy.sh
+	@tests/scripts/check-deploy.sh
 
 test: deps ## install, build and run the tests; counts per ring at the end
-	@PROFILE=$(PROFILE) CARGO="$(CARGO)" deploy/test.sh
+	@PROFILE=$(PROFILE) CARGO="$(CARGO)" tests/scripts/test.sh
 
 test-matrix: deps ## run the repetitions that `make test` leaves out: other kernels, engines and seeds
-	@PROFILE=$(PROFILE) CARGO="$(CARGO)" deploy/test.sh matrix
+	@PROFILE=$(PROFILE) CARGO="$(CARGO)" tests/scripts/test.sh matrix
 
 guests: deps ## run the end-to-end tests of networking in virtual machines
-	@WEFT_UML_KERNEL=$$(deploy/build-uml-kernel.sh) WEFT_MACHINES=guests \
+	@WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh) WEFT_MACHINES=guests \
 		$(CARGO) nextest run --workspace --locked --profile $(PROFILE) -E '$(GUESTS)'
 
 engines: deps ## run the container tests on current versions of Docker and Podman [ENGINE=podman] [ONLY=regex]
 	$(BUILD_WEFT)
-	@CARGO="$(CARGO)" deploy/test-engines.sh $(ENGINE)
+	@CARGO="$(CARGO)" tests/scripts/test-engines.sh $(ENGINE)
 
 stacks: ## check which stack files can be deployed [STACKS=directory] [DEPLOY=1: on a cluster]
 ifdef DEPLOY
@@ -121,11 +121,11 @@ reference: ## regenerate the command reference in docs/ from the help texts
 verify: ## read-only checks: format, lints, architecture rules, licenses
 	$(FMT) --check
 	@deploy/install-deps.sh lint
-	deploy/lint-scripts.sh
+	tests/scripts/lint-scripts.sh
 	@# CI has already linted the code while building the tests.
 	$(if $(LINTED),,$(CARGO) clippy --workspace --all-targets --locked -- -D warnings)
 	$(if $(LINTED),,$(CARGO) test --locked -q --workspace --test architecture)
-	@if deny=$$(deploy/fetch-conda.sh cargo-deny); then "$$deny" --all-features check licenses bans sources; \
+	@if deny=$$(tests/scripts/fetch-conda.sh cargo-deny); then "$$deny" --all-features check licenses bans sources; \
 	else echo "verify: licenses were not checked (cargo install --locked cargo-deny)"; [ -z "$(CI)" ]; fi
 
 fix: ## format the code, and apply clippy's fixes
@@ -134,9 +134,9 @@ fix: ## format the code, and apply clippy's fixes
 
 bench: ## benchmark against etcd, Swarm mode and hand-built networks: ONLY=p1,p6 ROUNDS=3 ARGS=--quick [PGO=1] [FROM=COMMIT: beside its binary]
 	@deploy/install-deps.sh bench
-	$(if $(PGO),@CARGO="$(CARGO)" deploy/build-pgo.sh,$(CARGO) build --release --locked --bin weft --bin weft-bench --bin weft-rig-init)
-	@old=$(if $(FROM),$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)" release)) && \
-		WEFT_UML_KERNEL=$$(deploy/build-uml-kernel.sh) $(RELEASE)/weft-bench $(ONLY) \
+	$(if $(PGO),@CARGO="$(CARGO)" deploy/release/build-pgo.sh,$(CARGO) build --release --locked --bin weft --bin weft-bench --bin weft-rig-init)
+	@old=$(if $(FROM),$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)" release)) && \
+		WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh) $(RELEASE)/weft-bench $(ONLY) \
 		$(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(FROM),--builds "$$old") $(ARGS)
 
 .PHONY: cost scale
@@ -176,17 +176,17 @@ http-soak: ## send [REQUESTS=1000000] to HTTP routes, [RATE=1500] per second, wh
 from-swarm: ## type docs/start/from-swarm.md into a swarm with Traefik under load, there and back
 	@deploy/install-deps.sh swarm
 	$(BUILD_WEFT)
-	traefik=$$(deploy/fetch-conda.sh traefik) && python3 -B tests/from_swarm/check.py $(WEFT) "$$traefik"
+	traefik=$$(tests/scripts/fetch-conda.sh traefik) && python3 -B tests/from_swarm/check.py $(WEFT) "$$traefik"
 
 traefik-judge: ## compare the HTTP router with Traefik, and record its answers [SEED=..] [CASES=..]: only compare
-	traefik=$$(deploy/fetch-conda.sh traefik) && TRAEFIK=$$traefik SEED=$(SEED) CASES=$(CASES) \
+	traefik=$$(tests/scripts/fetch-conda.sh traefik) && TRAEFIK=$$traefik SEED=$(SEED) CASES=$(CASES) \
 		$(CARGO) test --locked -p weft-router --lib traefik_is_asked_anew -- --ignored --nocapture
 
 .PHONY: discovery
 
 discovery: deps ## run real Traefik and Prometheus with Docker's socket through an upgrade of the daemon [FROM=COMMIT]
 	$(BUILD_WEFT)
-	traefik=$$(deploy/fetch-conda.sh traefik) && old=$(if $(FROM),$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)")) && \
+	traefik=$$(tests/scripts/fetch-conda.sh traefik) && old=$(if $(FROM),$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)")) && \
 		TRAEFIK=$$traefik PROMETHEUS=$$(command -v prometheus) WEFT_FROM=$$old \
 		$(CARGO) test --locked --workspace --test end_to_end docker_socket::real_tools -- --ignored
 
@@ -194,8 +194,8 @@ discovery: deps ## run real Traefik and Prometheus with Docker's socket through 
 
 first-evening: deps ## set up three fresh Debian guests over SSH and deploy a folder; with [FROM=COMMIT] also upgrade them from its binary [WEFT_BINARY=..]
 	$(BUILD_WEFT) --bin weft-rig-init
-	deploy/build-uml-kernel.sh >/dev/null && deploy/build-debian-guest.sh --fresh >/dev/null
-	old=$(if $(FROM),$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)")) && \
+	tests/scripts/build-uml-kernel.sh >/dev/null && tests/scripts/build-debian-guest.sh --fresh >/dev/null
+	old=$(if $(FROM),$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)")) && \
 		WEFT_OLD_BINARY=$$old WEFT_BINARY=$(abspath $(WEFT_BINARY)) $(CARGO) test --locked --workspace --test end_to_end \
 		ssh::first_evening::$(if $(FROM),,two_commands) -- --ignored --nocapture --test-threads 1
 
@@ -203,13 +203,13 @@ first-evening: deps ## set up three fresh Debian guests over SSH and deploy a fo
 
 docker-py: deps ## run docker-py's own tests of Swarm mode on Weft [PEER=1: on Docker's Swarm mode]
 	$(BUILD_WEFT)
-	dir=$$(deploy/fetch-docker-py.sh) && \
+	dir=$$(tests/scripts/fetch-docker-py.sh) && \
 		$(RUN) --example docker_py -- "$$dir/venv/bin/python" "$$dir/source" $(if $(PEER),--peer)
 
 .PHONY: compose-judge
 
 compose-judge: ## compare values with Docker Compose, and record its answers [SEED=..] [CASES=..] [STACKS=directory]: only compare
-	compose=$$(deploy/fetch-conda.sh docker-compose) && COMPOSE=$$compose SEED=$(SEED) CASES=$(CASES) STACKS="$(abspath $(STACKS))" \
+	compose=$$(tests/scripts/fetch-conda.sh docker-compose) && COMPOSE=$$compose SEED=$(SEED) CASES=$(CASES) STACKS="$(abspath $(STACKS))" \
 		$(CARGO) test --locked -p weft-stack --test compose compose_is_asked_anew -- --ignored --nocapture
 
 fuzz: ## fuzz the parsers of HTTP routing for [MINUTES=10] each [TARGET=labels]
@@ -245,7 +245,7 @@ full-node: ## run [TASKS=1000] on one node with default settings, and reach ever
 
 upgrade: ## upgrade a cluster under load, node by node, from the binary of FROM=COMMIT [ARGS=--workers-first]
 	$(BUILD_WEFT)
-	old=$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)") && \
+	old=$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)") && \
 		$(RUN) --example chaos -- upgrade --from "$$old" $(ARGS)
 
 keys-soak: ## rotate keys every second for [MINUTES=10] while leaders die and nodes sleep [SEED=..]
@@ -274,7 +274,7 @@ postgres-trial: deps ## put PostgreSQL under load through updates and power cuts
 
 data-upgrade: deps ## check that containers keep their data in an upgrade from FROM=COMMIT [ARGS=--workers-first]
 	$(BUILD_WEFT)
-	old=$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)") && \
+	old=$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)") && \
 		$(RUN) --example data -- upgrade --from "$$old" $(ARGS)
 
 .PHONY: postgres-move bucket-restore volume-chaos million-files
@@ -287,12 +287,12 @@ postgres-move: deps ## move PostgreSQL under load [MOVES=20] times, and check ev
 
 bucket-restore: deps ## destroy a cluster with a database, and restore it from an S3 server [WEFT_BINARY=..]
 	$(BUILD_WEFT)
-	weed=$$(deploy/fetch-conda.sh weed) && WEED=$$weed WEFT_BINARY="$(abspath $(WEFT_BINARY))" \
+	weed=$$(tests/scripts/fetch-conda.sh weed) && WEED=$$weed WEFT_BINARY="$(abspath $(WEFT_BINARY))" \
 		$(IGNORED) volume_trials::a_destroyed_cluster
 
 volume-chaos: deps ## inject every fault in every phase of volume jobs [ROUNDS=..] [SEED=..] [ONLY=Move,PowerCut] [MACHINES=guests]
 	$(BUILD_WEFT) --bin weft-rig-init
-	$(if $(filter guests,$(MACHINES)),kernel=$$(deploy/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel) \
+	$(if $(filter guests,$(MACHINES)),kernel=$$(tests/scripts/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel) \
 		$(if $(MACHINES),WEFT_MACHINES=$(MACHINES)) ROUNDS=$(ROUNDS) SEED=$(SEED) ONLY=$(ONLY) \
 		$(IGNORED) volume_jobs::faults::every_fault_in_every_phase
 
@@ -300,7 +300,7 @@ volume-chaos: deps ## inject every fault in every phase of volume jobs [ROUNDS=.
 
 nat: deps ## run clusters across clouds, home routers and relays [MACHINES=guests] [ONLY=part of a name] [IDLE=300] [WEFT_BINARY=..]
 	$(BUILD_WEFT) --bin weft-rig-init
-	kernel=$$(deploy/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel WEFT_MACHINES=$(MACHINES) IDLE=$(IDLE) \
+	kernel=$$(tests/scripts/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel WEFT_MACHINES=$(MACHINES) IDLE=$(IDLE) \
 		WEFT_BINARY="$(abspath $(WEFT_BINARY))" $(CARGO) nextest run --workspace --locked --run-ignored all --no-capture \
 		-E 'binary(end_to_end) & test(/^nat::.*$(ONLY)/)'
 

@@ -18,16 +18,16 @@ pub fn debian_package_of(binary: &Path, dir: &Path) -> anyhow::Result<PathBuf> {
     let mut strip = Command::new("strip");
     strip.arg("--preserve-dates").arg("-o").arg(&stripped).arg(binary);
     ensure!(strip.status().context("binutils is missing")?.success(), "{strip:?} failed");
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/package.sh");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/release/package.sh");
     let output = Command::new(script)
         .arg(&stripped)
         .arg(dir)
         .env("DPKG_DEB_COMPRESSOR_TYPE", "none")
         .output()
-        .context("cannot run deploy/package.sh")?;
+        .context("cannot run deploy/release/package.sh")?;
     ensure!(
         output.status.success(),
-        "deploy/package.sh: {}",
+        "deploy/release/package.sh: {}",
         String::from_utf8_lossy(&output.stderr)
     );
     Ok(String::from_utf8(output.stdout)?.trim().into())

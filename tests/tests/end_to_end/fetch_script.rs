@@ -1,4 +1,4 @@
-//! Runs `deploy/fetch-conda.sh` with a stand-in for micromamba.
+//! Runs `tests/scripts/fetch-conda.sh` with a stand-in for micromamba.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -16,7 +16,7 @@ fn a_program_is_fetched_once_and_an_unknown_one_is_refused() -> anyhow::Result<(
     fs::write(&micromamba, MICROMAMBA)?;
     fs::set_permissions(&micromamba, Permissions::from_mode(0o755))?;
     let fetch = |program: &str| {
-        Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/fetch-conda.sh"))
+        Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/scripts/fetch-conda.sh"))
             .arg(program)
             .env("PATH", format!("{}:/usr/bin:/bin", dir.path().display()))
             .env("XDG_CACHE_HOME", dir.path())

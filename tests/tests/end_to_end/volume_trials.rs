@@ -31,7 +31,7 @@ fn postgres_moves_ten_times_there_and_back() -> anyhow::Result<()> {
 #[ignore = "needs SeaweedFS: make bucket-restore"]
 fn a_destroyed_cluster_comes_back_from_a_bucket() -> anyhow::Result<()> {
     let Some(weed) = setting("WEED") else {
-        anyhow::bail!("WEED is not set: deploy/fetch-conda.sh weed prints the path for it");
+        anyhow::bail!("WEED is not set: tests/scripts/fetch-conda.sh weed prints the path for it");
     };
     let mut cluster = start_cluster("bucket", 3, 0)?;
     bucket::run(&mut cluster, Path::new(&weed))?;

@@ -62,7 +62,7 @@ pub enum Kernel {
 
 impl GuestConfig {
     /// A guest of the default size with this init binary, and the kernel that
-    /// `deploy/build-uml-kernel.sh` built on this machine or the one in `WEFT_UML_KERNEL`. Does not
+    /// `tests/scripts/build-uml-kernel.sh` built on this machine or the one in `WEFT_UML_KERNEL`. Does not
     /// build anything, which would take minutes.
     ///
     /// # Errors
@@ -73,7 +73,7 @@ impl GuestConfig {
     }
 
     /// Like [`GuestConfig::built`], with the distribution kernel that
-    /// `deploy/fetch-debian-kernel.sh` fetched or the one in `WEFT_DEBIAN_KERNEL`. Does not fetch
+    /// `tests/scripts/fetch-debian-kernel.sh` fetched or the one in `WEFT_DEBIAN_KERNEL`. Does not fetch
     /// anything.
     ///
     /// # Errors
@@ -84,7 +84,7 @@ impl GuestConfig {
     }
 
     /// A guest with a standard Debian installation and systemd, from the disk image that
-    /// `deploy/build-debian-guest.sh` built. Does not build anything.
+    /// `tests/scripts/build-debian-guest.sh` built. Does not build anything.
     ///
     /// # Errors
     /// As [`GuestConfig::built`].
@@ -108,8 +108,7 @@ fn checkout() -> Option<&'static Path> {
 
 /// Finds a kernel that one of the build scripts has created.
 fn cached(script: &str) -> Result<PathBuf, RigError> {
-    let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let script = deploy.join(script);
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/scripts").join(script);
     let requested =
         Command::new(&script).arg("--cached").output().map_err(|source| RigError::Spawn {
             program: script.display().to_string(),

@@ -52,7 +52,7 @@ fn sh(server: &Host, script: &str) -> anyhow::Result<String> {
 
 /// Boots a server that accepts the laptop's key for root. The laptop does not know its host key.
 fn rent(rig: &Rig, laptop: &Laptop, name: &str) -> anyhow::Result<Host> {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/build-debian-guest.sh");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/scripts/build-debian-guest.sh");
     let disk = Command::new(script).args(["--cached", "--fresh"]).output()?;
     ensure!(disk.status.success(), "{}", String::from_utf8_lossy(&disk.stderr));
     let system = Some(String::from_utf8(disk.stdout)?.trim().into());

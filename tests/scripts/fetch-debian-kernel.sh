@@ -11,7 +11,7 @@ cache=${XDG_CACHE_HOME:-/var/cache}/weft/debian
 # What the root needs before modules can be loaded from it; all others are loaded on demand.
 early='virtio_pci virtio_blk virtio_net 9pnet_virtio 9p ext4'
 
-. "$(dirname "$0")/cache.sh"
+. "$(dirname "$0")/../../deploy/cache.sh"
 
 if [ -n "${WEFT_DEBIAN_KERNEL:-}" ]; then
     [ -e "$WEFT_DEBIAN_KERNEL/vmlinuz" ] || fail "WEFT_DEBIAN_KERNEL names $WEFT_DEBIAN_KERNEL, where no vmlinuz is"
@@ -26,7 +26,7 @@ newest() {
 }
 done_if_there "$(newest)"
 [ "${1:-}" != --cached ] ||
-    fail "it is not here yet: run deploy/fetch-debian-kernel.sh (a minute, once), or name one in WEFT_DEBIAN_KERNEL"
+    fail "it is not here yet: run tests/scripts/fetch-debian-kernel.sh (a minute, once), or name one in WEFT_DEBIAN_KERNEL"
 
 needs='
 qemu-system-x86_64  qemu-system-x86

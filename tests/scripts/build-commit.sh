@@ -4,7 +4,7 @@
 set -eu
 
 cache=$(realpath -m "${CARGO_TARGET_DIR:-target}")/commits
-. "$(dirname "$0")/cache.sh"
+. "$(dirname "$0")/../../deploy/cache.sh"
 
 commit=$(git rev-parse --verify --quiet "${1:-}^{commit}") || fail "name a commit that is in this clone, as in: build-commit.sh HEAD~1"
 case ${2:-debug} in

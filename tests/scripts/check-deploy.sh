@@ -3,7 +3,7 @@
 # are missing. Nothing else needs them, so install-deps.sh leaves them out. Called by `make check-deploy`.
 set -eu
 
-cd "$(dirname "$0")"
+cd "$(dirname "$0")/../../deploy"
 cache=${XDG_CACHE_HOME:-/var/cache}/weft/check-deploy
 . ./cache.sh
 

@@ -4,7 +4,7 @@
 # Called by package.sh and dist.sh.
 set -eu
 
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 export LC_ALL=C
 : "${CARGO:=cargo}" "${CARGO_HOME:=$HOME/.cargo}"
 work=$(mktemp -d)
@@ -57,6 +57,6 @@ cat - /usr/share/common-licenses/LGPL-2.1 <<'NOTICE'
 
 ------------------------------------------------------------------------
 The GNU C Library, unmodified. Copyright (C) Free Software Foundation, Inc., and others.
-To link Weft with another version of it, build Weft from source with deploy/build-static.sh.
+To link Weft with another version of it, build Weft from source with deploy/release/build-static.sh.
 
 NOTICE

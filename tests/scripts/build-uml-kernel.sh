@@ -8,10 +8,10 @@ set -eu
 # have a kernel like that; where they cannot be had, the one of the machine's own release will do.
 suite=trixie-backports
 keys=/usr/share/keyrings/debian-archive-keyring.gpg
-here=$(cd "$(dirname "$0")" && pwd)
-config=$here/rig/uml/uml.config
+deploy=$(cd "$(dirname "$0")/../../deploy" && pwd)
+config=$deploy/rig/uml/uml.config
 cache=${XDG_CACHE_HOME:-/var/cache}/weft/uml
-. "$here/cache.sh"
+. "$deploy/cache.sh"
 
 if [ -n "${WEFT_UML_KERNEL:-}" ]; then
     [ -x "$WEFT_UML_KERNEL" ] || fail "WEFT_UML_KERNEL names $WEFT_UML_KERNEL, which is no program"
@@ -26,7 +26,7 @@ newest() {
 }
 done_if_there "$(newest)"
 [ "${1:-}" != --cached ] ||
-    fail "it is not built yet: run deploy/build-uml-kernel.sh (some minutes, once), or name one in WEFT_UML_KERNEL"
+    fail "it is not built yet: run tests/scripts/build-uml-kernel.sh (some minutes, once), or name one in WEFT_UML_KERNEL"
 
 needs='
 cc       gcc

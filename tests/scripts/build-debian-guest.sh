@@ -19,13 +19,13 @@ case " $* " in *" --fresh "*)
     ;;
 esac
 cache=${XDG_CACHE_HOME:-/var/cache}/weft/debian-guest
-. "$(dirname "$0")/cache.sh"
+. "$(dirname "$0")/../../deploy/cache.sh"
 
 # This script is the configuration.
 disk=$cache/$release$variant-$(sha256sum <"$0" | cut -c1-16).img
 done_if_there "$disk"
 [ "${1:-}" != --cached ] ||
-    fail "it is not made yet: run deploy/build-debian-guest.sh${variant:+ --fresh} (a minute, once)"
+    fail "it is not made yet: run tests/scripts/build-debian-guest.sh${variant:+ --fresh} (a minute, once)"
 [ "$(id -u)" = 0 ] || fail "run it as root"
 # shellcheck disable=SC2046 # one word per package
 install_packages $(echo 'mmdebstrap mmdebstrap' | missing_packages)

@@ -5,7 +5,7 @@ set -eu
 
 keys=/usr/share/keyrings/debian-archive-keyring.gpg
 cache=${XDG_CACHE_HOME:-/var/cache}/weft/engines
-. "$(dirname "$0")/cache.sh"
+. "$(dirname "$0")/../../deploy/cache.sh"
 
 engine=${1:-}
 case $engine in

@@ -3,7 +3,7 @@
 # benchmarks to collect a profile, and rebuilds them with it. Called by `make` with PGO=1.
 set -eu
 
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 . deploy/cache.sh
 cargo=${CARGO:-cargo}
 # Workloads for managers, workers and the HTTP router, for a few seconds each.

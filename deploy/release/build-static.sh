@@ -2,9 +2,9 @@
 # Builds `weft` as a static binary for Linux, and prints its path: build-static.sh amd64|arm64.
 set -eu
 
-here=$(cd "$(dirname "$0")" && pwd)
-. "$here/cache.sh"
-: "${CARGO:=cargo}" "${CARGO_TARGET_DIR:=$here/../target}"
+deploy=$(cd "$(dirname "$0")/.." && pwd)
+. "$deploy/cache.sh"
+: "${CARGO:=cargo}" "${CARGO_TARGET_DIR:=$deploy/../target}"
 
 architecture=${1:-}
 cpu=$(cpu_of "$architecture")
@@ -20,8 +20,8 @@ fi
 
 mkdir -p "$CARGO_TARGET_DIR/$target"
 built=$(cd "$CARGO_TARGET_DIR/$target" && pwd)
-"$cc" -O2 -fPIE -c -o "$built/static-nss.o" "$here/static-nss.c"
-cd "$here/.."
+"$cc" -O2 -fPIE -c -o "$built/static-nss.o" "$deploy/static-nss.c"
+cd "$deploy/.."
 env "CARGO_TARGET_$(echo "$target" | tr a-z- A-Z_)_LINKER=$cc" RUSTFLAGS="${RUSTFLAGS:-} -C target-feature=+crt-static" \
     "$CARGO" rustc --release --locked --package weft --bin weft --target "$target" \
     -- -C "link-arg=$built/static-nss.o" >&2

@@ -1,12 +1,12 @@
 #!/bin/sh
 # Lints the shell and Python scripts, and checks the types of Python outside tests/. Called by `make verify`.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 # The files of a release are recordings, and never change.
 scripts() {
     git ls-files --cached --others --exclude-standard "*.$1" | grep -v '^tests/released/v[0-9]' |
-        grep -vxFf deploy/unlinted-scripts.txt || true
+        grep -vxFf tests/scripts/unlinted-scripts.txt || true
 }
 
 scripts sh | xargs -r shellcheck --shell sh --external-sources

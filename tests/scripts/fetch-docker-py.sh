@@ -8,7 +8,7 @@ version=7.0.0
 sha256=323736fb92cd9418fc5e7133bc953e11a9da04f4483f828b527db553f1e7e5a3
 
 cache=${XDG_CACHE_HOME:-/var/cache}/weft/docker-py
-. "$(dirname "$0")/cache.sh"
+. "$(dirname "$0")/../../deploy/cache.sh"
 dir=$cache/$version
 
 lock_cache

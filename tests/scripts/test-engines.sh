@@ -6,7 +6,7 @@ set -eu
 
 all='docker-trixie docker-sid docker-sid-containerd podman'
 : "${CARGO:=cargo}" "${NEXTEST:=$CARGO nextest run --workspace --locked}"
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 . deploy/cache.sh
 
 engines=${*:-$all}
@@ -35,7 +35,7 @@ row() {
 
 # run ENGINE: runs its tests and adds its row to the table. Fails unless all passed, on the version that was fetched.
 run() {
-    bin=$(deploy/fetch-engine.sh "${1%-containerd}") || {
+    bin=$(tests/scripts/fetch-engine.sh "${1%-containerd}") || {
         row "$1" 'cannot be fetched' - - -
         return 1
     }

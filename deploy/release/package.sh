@@ -4,8 +4,8 @@
 # another processor.
 set -eu
 
-here=$(cd "$(dirname "$0")" && pwd)
-. "$here/cache.sh"
+deploy=$(cd "$(dirname "$0")/.." && pwd)
+. "$deploy/cache.sh"
 [ $# = 2 ] || {
     echo "usage: package.sh BINARY DIRECTORY" >&2
     exit 2
@@ -22,7 +22,7 @@ architecture=$(architecture_of "$binary")
 linking=dynamic emulator=''
 ! is_static "$binary" || linking=static
 if [ "$architecture" != "$(dpkg --print-architecture)" ]; then
-    [ $linking = static ] || fail "a binary for another processor must be static: see deploy/build-static.sh"
+    [ $linking = static ] || fail "a binary for another processor must be static: see deploy/release/build-static.sh"
     emulator=qemu-$(cpu_of "$architecture")-static
     command -v "$emulator" >/dev/null || install_packages qemu-user-static
 fi
@@ -39,10 +39,10 @@ doc=$share/doc/weft
 mkdir -p "$root/DEBIAN" "$doc" "$share/man"
 
 install -D -m 755 "$binary" "$root/usr/bin/weft"
-install -D -m 644 -t "$root/lib/systemd/system" "$here/weft.service" "$here/weft-tasks.service"
-install -D -m 644 "$here/needrestart.conf" "$root/etc/needrestart/conf.d/weft.conf"
+install -D -m 644 -t "$root/lib/systemd/system" "$deploy/weft.service" "$deploy/weft-tasks.service"
+install -D -m 644 "$deploy/needrestart.conf" "$root/etc/needrestart/conf.d/weft.conf"
 echo /etc/needrestart/conf.d/weft.conf >"$root/DEBIAN/conffiles"
-install -D -m 644 -t "$share/weft/monitoring" "$here/monitoring/weft.rules.yml" "$here/monitoring/weft-dashboard.json"
+install -D -m 644 -t "$share/weft/monitoring" "$deploy/monitoring/weft.rules.yml" "$deploy/monitoring/weft-dashboard.json"
 
 # complete SHELL FILE
 complete() {
@@ -57,15 +57,15 @@ gzip -9n "$share"/man/man1/*
 
 # Debian needs a tilde to sort 1.0.0-rc.1 before 1.0.0.
 version=$(weft --version | cut -d' ' -f2 | tr - '~')
-install -m 644 "$here/debian/copyright" "$doc/copyright"
-"$here/licences.sh" $linking >"$doc/licences"
+install -m 644 "$deploy/debian/copyright" "$doc/copyright"
+"$deploy/licences.sh" $linking >"$doc/licences"
 gzip -9n "$doc/licences"
 gzip -9n >"$doc/changelog.gz" <<CHANGES
 weft ($version) stable; urgency=medium
 
   * Version $version.
 
- -- $(sed -n 's/^Maintainer: //p' "$here/debian/control")  $(LC_ALL=C date -u -R -d "@$SOURCE_DATE_EPOCH")
+ -- $(sed -n 's/^Maintainer: //p' "$deploy/debian/control")  $(LC_ALL=C date -u -R -d "@$SOURCE_DATE_EPOCH")
 CHANGES
 
 libraries=''
@@ -77,9 +77,9 @@ if [ $linking = dynamic ]; then
 fi
 sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" \
     -e "s/@LIBRARIES@, /${libraries:+$libraries, }/" \
-    -e "s/@SIZE@/$(du -sk --apparent-size "$root" | cut -f1)/" "$here/debian/control" >"$root/DEBIAN/control"
+    -e "s/@SIZE@/$(du -sk --apparent-size "$root" | cut -f1)/" "$deploy/debian/control" >"$root/DEBIAN/control"
 (cd "$root" && find usr lib -type f -exec md5sum {} + | sort -k 2) >"$root/DEBIAN/md5sums"
-install -m 755 -t "$root/DEBIAN" "$here/debian/postinst" "$here/debian/prerm" "$here/debian/postrm"
+install -m 755 -t "$root/DEBIAN" "$deploy/debian/postinst" "$deploy/debian/prerm" "$deploy/debian/postrm"
 
 package=$target/weft_${version}_$architecture.deb
 # Debian 11 cannot unpack zstd, which is the default on Ubuntu.

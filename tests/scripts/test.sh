@@ -43,10 +43,10 @@ failed=0
 }
 
 # Guests have a kernel of their own: built once, which takes some minutes, and then cached.
-WEFT_UML_KERNEL=$(deploy/build-uml-kernel.sh) || exit 1
-WEFT_DEBIAN_KERNEL=$(deploy/fetch-debian-kernel.sh) || exit 1
+WEFT_UML_KERNEL=$(tests/scripts/build-uml-kernel.sh) || exit 1
+WEFT_DEBIAN_KERNEL=$(tests/scripts/fetch-debian-kernel.sh) || exit 1
 export WEFT_UML_KERNEL WEFT_DEBIAN_KERNEL
-deploy/build-debian-guest.sh >/dev/null || exit 1
+tests/scripts/build-debian-guest.sh >/dev/null || exit 1
 
 # The daemons of ring 3 are the `weft` binary; tests find it next to their own.
 started=$(date +%s)

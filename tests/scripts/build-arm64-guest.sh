@@ -10,7 +10,7 @@ kernel=linux-image-cloud-arm64
 early='virtio_pci virtio_blk virtio_net crc32c_generic ext4'
 megabytes=1024
 cache=${XDG_CACHE_HOME:-/var/cache}/weft/arm64-guest
-. "$(dirname "$0")/cache.sh"
+. "$(dirname "$0")/../../deploy/cache.sh"
 
 # shellcheck disable=SC2046 # one word per package
 install_packages $(missing_packages <<'PROGRAMS'

@@ -3,7 +3,7 @@
 # Nothing is installed. Usage: fetch-conda.sh cargo-deny | docker-compose | traefik | weed
 set -eu
 
-. "$(dirname "$0")/cache.sh"
+. "$(dirname "$0")/../../deploy/cache.sh"
 
 # Only the program is kept, so it must need no other file of its package.
 program=${1:-}

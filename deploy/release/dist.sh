@@ -5,8 +5,8 @@
 # WEFT_AMD64 and WEFT_ARM64 name static binaries to use instead of building them.
 set -eu
 
-here=$(cd "$(dirname "$0")" && pwd)
-. "$here/cache.sh"
+deploy=$(cd "$(dirname "$0")/.." && pwd)
+. "$deploy/cache.sh"
 [ $# -gt 1 ] || fail "usage: dist.sh DIRECTORY ARCHITECTURE..."
 target=$(realpath -m "$1")
 shift
@@ -34,12 +34,12 @@ for architecture in "$@"; do
     arm64) binary=${WEFT_ARM64:-} ;;
     *) fail "the architecture must be amd64 or arm64, not \"$architecture\"" ;;
     esac
-    [ -n "$binary" ] || binary=$("$here/build-static.sh" "$architecture")
+    [ -n "$binary" ] || binary=$("$deploy/build-static.sh" "$architecture")
     found=$(architecture_of "$binary")
     [ "$found" = "$architecture" ] || fail "$binary is for $found, not for $architecture"
-    is_static "$binary" || fail "$binary is not static: build it with deploy/build-static.sh $architecture"
+    is_static "$binary" || fail "$binary is not static: build it with deploy/release/build-static.sh $architecture"
     say "packaging $binary"
-    package=$("$here/package.sh" "$binary" "$work")
+    package=$("$deploy/package.sh" "$binary" "$work")
     # File names have Cargo's form of the version, since GitHub replaces a tilde.
     found=$(dpkg-deb --field "$package" Version | tr '~' -)
     [ "$found" = "${version:=$found}" ] || fail "the binaries have different versions: $version and $found"
@@ -47,10 +47,10 @@ for architecture in "$@"; do
     install -m 755 "$binary" "$release/weft_${version}_linux_$architecture"
 done
 
-sed "s|^release_url=''\$|release_url='$url'|" "$here/install.sh" >"$release/install.sh"
+sed "s|^release_url=''\$|release_url='$url'|" "$deploy/install.sh" >"$release/install.sh"
 chmod 755 "$release/install.sh"
 # A package has these too, but a bare binary does not.
-{ cat "$here/../LICENSE" && echo && "$here/licences.sh" static; } >"$release/LICENSES.txt"
+{ cat "$deploy/../LICENSE" && echo && "$deploy/licences.sh" static; } >"$release/LICENSES.txt"
 (cd "$release" && sha256sum -- *) >"$work/SHA256SUMS"
 mv "$work/SHA256SUMS" "$release"
 rm -rf "$target"
