@@ -32,7 +32,7 @@ enum Command {
 
 /// Runs the subcommand given on the command line.
 pub(crate) fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli: Cli = weft_cli::help::parse();
     match cli.command {
         Command::Client(command) => weft_cli::run(&CliContext::new(cli.connection), command),
         Command::Completion(args) => {

@@ -22,7 +22,6 @@ mod router_metrics;
 mod systemd;
 mod whoami;
 
-use clap::Parser;
 use std::process::ExitCode;
 use weft_runtime::engine::oci;
 use weft_runtime::shim;
@@ -36,6 +35,6 @@ pub fn main() -> ExitCode {
         Some(verb) if shim::SUBCOMMANDS.contains(&verb) => shim::main(args, clock::wall_clock),
         Some(oci::OCI_RUNTIME) => oci::main(args.skip(1)),
         Some(encryption::ENCRYPTOR) => encryption::main(args),
-        _ => command::run(command::Cli::parse()).unwrap_or_else(|error| weft_cli::report(&error)),
+        _ => command::run(weft_cli::help::parse()).unwrap_or_else(|error| weft_cli::report(&error)),
     }
 }

@@ -27,10 +27,14 @@ impl Section {
         self.text.trim_end_matches(':')
     }
 
+    fn lists_commands(&self) -> bool {
+        self.text == "Commands:" || self.text.ends_with(" commands:")
+    }
+
     /// The names and descriptions, if this is a list of commands, arguments or options.
     fn entries(&self) -> Option<Vec<(&str, String)>> {
         let first = self.body.first()?.trim_start();
-        if self.heading() != "Commands" && !first.starts_with(['-', '<', '[']) {
+        if !self.lists_commands() && !first.starts_with(['-', '<', '[']) {
             return None;
         }
         let mut entries: Vec<(&str, String)> = Vec::new();
@@ -60,7 +64,7 @@ impl Section {
         }
         if let Some(entries) = self.entries() {
             let rows = entries.into_iter().map(|(name, description)| {
-                let name = if self.heading() == "Commands" {
+                let name = if self.lists_commands() {
                     link(name, &format!("{command} {name}"))
                 } else {
                     format!("`{}`", name.replace('|', "\\|"))
@@ -110,7 +114,7 @@ impl Help {
         }
         let subcommands = sections
             .iter()
-            .filter(|section| section.heading() == "Commands")
+            .filter(|section| section.lists_commands())
             .flat_map(|section| section.entries().unwrap())
             .map(|(name, _)| Help::of(&format!("{command} {name}")))
             .collect();

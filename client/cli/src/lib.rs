@@ -13,6 +13,7 @@ pub mod environment;
 mod error;
 mod fetch;
 mod gpus;
+pub mod help;
 mod interrupt;
 mod multi_target;
 pub mod output;

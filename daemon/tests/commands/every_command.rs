@@ -62,9 +62,11 @@ struct Leaf {
 
 fn leaves(fake: &Fake, name: &str) -> Vec<Leaf> {
     let help = ok(fake, &name.split_whitespace().chain(["-h"]).collect::<Vec<_>>());
-    let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let below: Vec<Leaf> = listed
-        .take_while(|line| !line.is_empty())
+    let is_list = |heading: &str| heading == "Commands:" || heading.ends_with(" commands:");
+    let below: Vec<Leaf> = help
+        .split("\n\n")
+        .filter(|section| section.lines().next().is_some_and(is_list))
+        .flat_map(str::lines)
         .filter_map(|line| line.strip_prefix("  ")?.split(' ').next())
         .filter(|word| !matches!(*word, "" | "help"))
         .flat_map(|word| leaves(fake, format!("{name} {word}").trim()))
