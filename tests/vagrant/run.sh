@@ -48,7 +48,7 @@ host=$("$here/build.sh" host)
 box=$("$here/build.sh" box "$suite")
 make_work_dir
 mkdir -p "$work/upper/weft/tests" "$work/overlay" "$work/root"
-tar -C "$here/../.." --exclude=.vagrant -c Makefile deploy tests/vagrant | tar -C "$work/upper/weft" -x
+tar -C "$here/../.." --exclude=.vagrant -c Makefile deploy tests/trials.mk tests/vagrant | tar -C "$work/upper/weft" -x
 cp "$1" "$work/upper/weft/weft.deb"
 cp "$2" "$work/upper/weft/chaos"
 unshare --mount --net --pid --uts --ipc --fork --kill-child "$here/run.sh" "$host" "$box" "$work"

@@ -22,6 +22,7 @@ mod doctor;
 mod drift;
 mod encryption;
 mod encryption_at_rest;
+mod examples;
 mod exec;
 mod explain;
 mod faults;
