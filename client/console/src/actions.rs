@@ -6,7 +6,7 @@ mod storage;
 
 use crate::error::{ApiError, Result};
 use crate::json::Json;
-use crate::server::{Console, User};
+use crate::state::{Console, User};
 use axum::Router;
 use axum::extract::{FromRequestParts, Path};
 use axum::http::request::Parts;

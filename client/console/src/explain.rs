@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::json::Json;
-use crate::server::{Console, User};
+use crate::state::{Console, User};
 use axum::Router;
 use axum::routing::post;
 use serde::{Deserialize, Serialize};

@@ -26,6 +26,7 @@ mod server;
 mod sessions;
 mod shell;
 mod sole_copies;
+mod state;
 #[cfg(test)]
 mod tests;
 mod views;
@@ -36,4 +37,6 @@ pub use overview::{Managers, Overview};
 pub use passwords::Dial;
 pub use problem::{Grade, Problem};
 pub use row::{Health, NetworkRow, NodeRow, ServiceRow, TaskRow, UpdateRow};
-pub use server::{Console, Site, serve};
+pub use security::Site;
+pub use server::serve;
+pub use state::Console;

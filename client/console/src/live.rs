@@ -14,7 +14,7 @@ use crate::lists::Lists;
 use crate::overview::{Managers, Overview};
 use crate::problem::Problem;
 use crate::row::{NetworkRow, NodeRow, ServiceRow, TaskRow};
-use crate::server::{Console, User};
+use crate::state::{Console, User};
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;

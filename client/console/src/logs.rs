@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::json;
-use crate::server::{Console, User};
+use crate::state::{Console, User};
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::Query;

@@ -2,7 +2,7 @@
 
 use crate::error::ApiError;
 use crate::screen::{self, Screen};
-use crate::server::{Console, User};
+use crate::state::{Console, User};
 use axum::Router;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::extract::{Path, Query};

@@ -9,7 +9,7 @@ mod views;
 
 use crate::assets::FILES;
 use crate::cluster::Cluster;
-use crate::server::{Console, Site};
+use crate::{Console, Site};
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};

@@ -8,7 +8,7 @@ mod settings;
 mod stats;
 mod volumes;
 
-use crate::server::Console;
+use crate::state::Console;
 use axum::Router;
 use axum::routing::get;
 use weft_proto::wire;

@@ -50,6 +50,21 @@ pub(crate) fn sort(services: Vec<Service>, report: &Report) -> Vec<Service> {
     }
 }
 
+/// Rejects services that require a job which the active profiles leave out.
+pub(crate) fn check_profiles(services: &[Service], report: &Report) {
+    for service in services {
+        let jobs = service.after.iter().filter(|dependency| dependency.is_required_job());
+        for job in jobs.filter(|job| services.iter().all(|other| other.name != job.service)) {
+            let text = format!(
+                "{} waits for {}, whose profile is not active: enable it with --profile, or set \
+                 required: false",
+                service.name, job.service
+            );
+            report.reject(&service.place, text);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,9 +1,7 @@
 //! Reads `depends_on`, and makes jobs of the services whose completion others await.
 
 use crate::field::Field;
-use crate::report::Report;
 use crate::scope::Scope;
-use crate::service::Service;
 use crate::yaml::{Content, Node};
 use std::collections::BTreeSet;
 use weft_proto::{defaults, wire};
@@ -83,21 +81,6 @@ fn condition(text: &str) -> Result<Condition, &'static str> {
         "service_healthy" => Ok(Condition::Healthy),
         COMPLETED => Ok(Condition::Completed),
         _ => Err("expected service_started, service_healthy or service_completed_successfully"),
-    }
-}
-
-/// Rejects services that require a job which the active profiles leave out.
-pub(crate) fn check_profiles(services: &[Service], report: &Report) {
-    for service in services {
-        let jobs = service.after.iter().filter(|dependency| dependency.is_required_job());
-        for job in jobs.filter(|job| services.iter().all(|other| other.name != job.service)) {
-            let text = format!(
-                "{} waits for {}, whose profile is not active: enable it with --profile, or set \
-                 required: false",
-                service.name, job.service
-            );
-            report.reject(&service.place, text);
-        }
     }
 }
 

@@ -3,7 +3,6 @@
 use crate::field::{Field, Fields, amount};
 use crate::gpus::Devices;
 use crate::labels;
-use crate::service::scale;
 use weft_proto::spec::{Constraint, SpreadPreference};
 use weft_proto::{defaults, wire};
 
@@ -12,7 +11,7 @@ const CRON_LABEL: &str = "swarm.cronjob.schedule";
 
 /// Reads the deployment keys into `spec` and `devices`.
 pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec, devices: &mut Devices) {
-    let scale = scale(fields);
+    let scale = fields.get("scale").and_then(|field| field.parse(amount::count));
     let old_restart =
         fields.get("restart").filter(|field| field.node.text() != Some("")).and_then(restart);
     let old = legacy_resources(fields);

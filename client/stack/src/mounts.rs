@@ -1,13 +1,10 @@
 //! Reads the mounts of a service: named volumes, bind mounts and tmpfs.
 
 use crate::field::{Field, Fields, amount, nearest};
-use crate::volumes::Volumes;
+use crate::volumes::{IF_UNSET, Volumes, is_empty};
 use crate::yaml::{Content, Node};
 use weft_proto::wire;
 use weft_proto::wire::mount::Kind;
-
-/// The fix for a part of a mount that is empty. Taking it as omitted would mount other data.
-pub(crate) const IF_UNSET: &str = "if it comes from a variable, set that variable";
 
 /// Returns the identity of a `volumes` item for merging: its target path.
 pub(crate) fn identity(node: &Node) -> Option<String> {
@@ -202,11 +199,6 @@ fn long(item: Field<'_>) -> Option<wire::Mount> {
         fields.finish();
     }
     Some(mount)
-}
-
-/// Checks whether a key is given, with an empty string as its value.
-pub(crate) fn is_empty(map: &Node, key: &str) -> bool {
-    map.get(key).and_then(Node::text).is_some_and(str::is_empty)
 }
 
 fn bind_options(mut fields: Fields<'_>, mount: &mut wire::Mount) {

@@ -2,7 +2,7 @@
 
 use crate::build::{self, Build};
 use crate::depends_on::{self, Dependency};
-use crate::field::{Field, Fields, amount};
+use crate::field::{Field, Fields};
 use crate::gpus::Devices;
 use crate::labels::label;
 use crate::report::Place;
@@ -196,9 +196,4 @@ fn publish(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
              with mode: host, or remove endpoint_mode",
         );
     }
-}
-
-/// Reads the number of replicas from a service's `scale`.
-pub(crate) fn scale(fields: &mut Fields<'_>) -> Option<u32> {
-    fields.get("scale").and_then(|field| field.parse(amount::count))
 }

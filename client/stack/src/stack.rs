@@ -107,7 +107,7 @@ impl Project {
         });
         let services: Vec<Service> = services.collect();
         if report.is_clean() {
-            depends_on::check_profiles(&services, &report);
+            dependency_order::check_profiles(&services, &report);
         }
         let mut services = dependency_order::sort(services, &report);
         if report.is_clean() {
@@ -115,7 +115,8 @@ impl Project {
             services.iter().for_each(|service| check(service, &report));
         }
         let mut volumes = used_volumes(&scope, &services);
-        volumes::take_protection_labels(&mut volumes, &mut services);
+        let tasks = services.iter_mut().filter_map(|service| service.spec.task.as_mut());
+        volumes::take_protection_labels(&mut volumes, tasks);
         let stack = Stack {
             name: name.to_owned(),
             names,

@@ -3,14 +3,16 @@
 
 use crate::field::Field;
 use crate::labels;
-use crate::mounts::{IF_UNSET, is_empty};
 use crate::object_name::named;
 use crate::report::Place;
-use crate::service::Service;
+use crate::yaml::Node;
 use std::collections::BTreeMap;
 use weft_proto::object::Volume as Existing;
 use weft_proto::spec::is_protection_label;
 use weft_proto::wire;
+
+/// The fix for a part of a mount that is empty. Taking it as omitted would mount other data.
+pub(crate) const IF_UNSET: &str = "if it comes from a variable, set that variable";
 
 /// Declared volumes, by their name in the file.
 pub(crate) type Volumes = BTreeMap<String, Volume>;
@@ -63,8 +65,10 @@ pub(crate) fn read(field: Field<'_>, stack: &str) -> Volumes {
 
 /// Moves the labels for backups and standbys from mounts to their volumes, so that changing them
 /// restarts no task.
-pub(crate) fn take_protection_labels(volumes: &mut [Volume], services: &mut [Service]) {
-    let tasks = services.iter_mut().filter_map(|service| service.spec.task.as_mut());
+pub(crate) fn take_protection_labels<'a>(
+    volumes: &mut [Volume],
+    tasks: impl Iterator<Item = &'a mut wire::TaskSpec>,
+) {
     for mount in tasks.flat_map(|task| &mut task.mounts) {
         let found = volumes.iter_mut().find(|volume| {
             mount.kind() == wire::mount::Kind::Volume
@@ -79,6 +83,11 @@ pub(crate) fn take_protection_labels(volumes: &mut [Volume], services: &mut [Ser
         }
         mount.labels.retain(|label| !is_protection_label(&label.key));
     }
+}
+
+/// Checks whether a key is given, with an empty string as its value.
+pub(crate) fn is_empty(map: &Node, key: &str) -> bool {
+    map.get(key).and_then(Node::text).is_some_and(str::is_empty)
 }
 
 fn volume(entry: Field<'_>, stack: &str) -> Volume {

@@ -4,8 +4,18 @@ use crate::tree::{assert_none, files, has_extension, read, root};
 use std::path::Path;
 
 /// A path in backticks that starts with one of these is a path of the checkout.
-const TOP_LEVEL: [&str; 10] =
-    ["proto/", "pki/", "manager/", "worker/", "client/", "daemon/", "deploy/", "docs/", "examples/", "tests/"];
+const TOP_LEVEL: [&str; 10] = [
+    "proto/",
+    "pki/",
+    "manager/",
+    "worker/",
+    "client/",
+    "daemon/",
+    "deploy/",
+    "docs/",
+    "examples/",
+    "tests/",
+];
 
 /// The text outside code blocks.
 fn prose(text: &str) -> String {

@@ -11,7 +11,8 @@ const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
 const SERVE: &str = "#!/bin/sh\ntrap exit TERM\nfor port in 80 5432 8080; do httpd -p $port -h /www; done\n\
     [ ! -d /var/lib/postgresql/data ] || echo row >/var/lib/postgresql/data/table\nsleep 1000000 &\nwait\n";
 /// Fails unless the database answers, and the password has reached the secret.
-const MIGRATE: &str = "#!/bin/sh\nbusybox grep -q :hunter2@ $DATABASE_URL_FILE && wget -q -O - http://db:5432/\n";
+const MIGRATE: &str =
+    "#!/bin/sh\nbusybox grep -q :hunter2@ $DATABASE_URL_FILE && wget -q -O - http://db:5432/\n";
 
 fn import(docker: &Docker, image: &str) -> anyhow::Result<()> {
     let files = [
@@ -28,12 +29,17 @@ fn the_example_stacks_are_deployed_and_do_what_they_say() -> anyhow::Result<()> 
     let cluster = Cluster::start("examples", 1, 0)?;
     let node = cluster.first_manager();
     let docker = Docker::start(&cluster.rig, node)?;
-    for image in ["miniflux/miniflux:2.3.3", "postgres:17.6", "nginx:1.27", "traefik/whoami:v1.11"] {
+    for image in ["miniflux/miniflux:2.3.3", "postgres:17.6", "nginx:1.27", "traefik/whoami:v1.11"]
+    {
         import(&docker, image)?;
     }
     for image in ["prom/prometheus:v3.5.0", "prom/node-exporter:v1.9.1"] {
         // The exporter shares the node's ports with the router.
-        docker.import(image, &[], &[r#"ENTRYPOINT ["/bin/sh","-c","exec /bin/sleep 1000000"]"#, "STOPSIGNAL SIGKILL"])?;
+        docker.import(
+            image,
+            &[],
+            &[r#"ENTRYPOINT ["/bin/sh","-c","exec /bin/sleep 1000000"]"#, "STOPSIGNAL SIGKILL"],
+        )?;
     }
     node.stop_daemon()?;
     node.start_daemon_with(&["--container-engine", &docker.socket().display().to_string()])?;
@@ -49,12 +55,16 @@ fn the_example_stacks_are_deployed_and_do_what_they_say() -> anyhow::Result<()> 
 
     let (examples, site) = (Path::new(EXAMPLES), tempfile::tempdir()?);
     fs::copy(examples.join("site/compose.yaml"), site.path().join("compose.yaml"))?;
-    fs::write(site.path().join(".env"), "DOMAIN=feeds.test\nDB_PASSWORD=hunter2\nADMIN_PASSWORD=x\n")?;
+    fs::write(
+        site.path().join(".env"),
+        "DOMAIN=feeds.test\nDB_PASSWORD=hunter2\nADMIN_PASSWORD=x\n",
+    )?;
     weft(&["backup", "target", "add", "offsite", "node://n1"])?;
     deploy(site.path(), "site")?;
     serves("http://feeds.test/", "miniflux/miniflux:2.3.3")?;
     ensure!(weft(&["service", "logs", "site_migrate"])?.contains("postgres:17.6"));
-    cluster.wait("a backup", || weft(&["backup", "ls"]).ok().filter(|it| it.contains("site_data")))?;
+    cluster
+        .wait("a backup", || weft(&["backup", "ls"]).ok().filter(|it| it.contains("site_data")))?;
 
     deploy(&examples.join("from-swarm"), "shop")?;
     serves("http://shop.example.com/", "nginx:1.27")?;

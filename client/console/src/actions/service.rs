@@ -3,7 +3,7 @@
 use crate::actions::{Caller, Notes};
 use crate::error::{ApiError, Result};
 use crate::json::Json;
-use crate::server::Console;
+use crate::state::Console;
 use axum::Router;
 use axum::extract::Path;
 use axum::routing::post;

@@ -2,7 +2,7 @@
 
 use super::{fixture, random};
 use crate::security::POLICY;
-use crate::server::{Console, Site};
+use crate::{Console, Site};
 use axum::Router;
 use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::routing::{get, post};

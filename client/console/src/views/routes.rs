@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::json::Json;
-use crate::server::User;
+use crate::state::User;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use tonic::Code;

@@ -3,7 +3,7 @@
 use crate::error::{ApiError, Result};
 use crate::json::Json;
 use crate::row::stack;
-use crate::server::User;
+use crate::state::User;
 use crate::views::pairs;
 use axum::extract::Path;
 use serde::Serialize;

@@ -2,7 +2,7 @@
 
 use crate::error::{ApiError, Result};
 use crate::json::Json;
-use crate::server::User;
+use crate::state::User;
 use crate::views::settings::{NetworkNames, Setting, settings};
 use axum::extract::Path;
 use serde::Serialize;
