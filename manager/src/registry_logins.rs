@@ -67,7 +67,7 @@ pub(crate) fn unused(state: &State) -> Vec<SecretOrConfig> {
         })
     };
     state
-        .secrets_and_configs()
+        .secret_records()
         .filter(is_unused)
         .map(|login| SecretOrConfig::clone(login).without_data())
         .collect()

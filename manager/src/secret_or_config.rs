@@ -60,12 +60,12 @@ pub fn tidy(state: &State) -> Vec<Change> {
 
 /// Returns the changes that drop the data of unused versions. The current version always stays.
 pub fn forgotten(state: &State) -> Vec<Change> {
-    let mut several = state.secrets_and_configs().filter(|m| m.versions.len() > 1);
+    let mut several = state.secret_records().filter(|m| m.versions.len() > 1);
     if several.next().is_none() {
         return Vec::new();
     }
     let needed = needed(state);
-    let kept = state.secrets_and_configs().map(|secret_or_config| {
+    let kept = state.secret_records().map(|secret_or_config| {
         (secret_or_config, kept(secret_or_config, needed.get(&secret_or_config.id)))
     });
     kept.filter(|(secret_or_config, kept)| secret_or_config.versions.len() != kept.versions.len())

@@ -32,7 +32,7 @@ pub fn plan(state: &State, now: Timestamp, new_id: &mut dyn FnMut() -> SecretOrC
     let (mut wanted, schedule) = (wanted(state), Schedule::new(state, now));
     let (mut plan, mut due) = (Plan::default(), Vec::new());
     let mut allowed = BTreeMap::new();
-    for secret in state.secrets_and_configs() {
+    for secret in state.secret_records() {
         let Some(AcmeRecord::Certificate(certificate)) = &secret.acme else {
             continue;
         };

@@ -38,7 +38,7 @@ impl<'a> Schedule<'a> {
                 by_name.entry(name).or_default().push((rank, certificate));
             }
         }
-        let tried = state.secrets_and_configs().filter_map(|secret| match &secret.acme {
+        let tried = state.secret_records().filter_map(|secret| match &secret.acme {
             Some(AcmeRecord::Certificate(certificate)) => Some(certificate.tried_at),
             Some(AcmeRecord::Account(_) | AcmeRecord::Dns(_)) | None => None,
         });

@@ -41,7 +41,7 @@ pub(super) fn stacks(state: &State) -> BTreeSet<&str> {
         .map(|service| &service.spec.labels)
         .chain(state.networks().map(|network| &network.spec.labels))
         .chain(state.volumes().map(|volume| &volume.spec.labels))
-        .chain(state.secrets_and_configs().map(|file| &file.spec.labels));
+        .chain(state.secret_records().map(|file| &file.spec.labels));
     let limits = state.users().filter_map(|user| Some(user.stack.as_ref()?.as_str()));
     labels.filter_map(stack_of).chain(limits).collect()
 }

@@ -140,7 +140,7 @@ pub(super) fn log_in(
         names.extend(login_secret(spelled));
     }
     // An old password must not live on under another spelling.
-    let others = state.secrets_and_configs().filter(|other| {
+    let others = state.secret_records().filter(|other| {
         other.login_service().is_none() && other.login_scope().as_ref() == Some(scope)
     });
     names.extend(others.map(|other| other.spec.name.clone()));

@@ -120,7 +120,7 @@ pub(super) fn create(
     }
     check(kind, spec, data)?;
     // The store allows names that differ only in case, because earlier releases created such pairs.
-    let mut others = state.secrets_and_configs().filter(|other| other.kind == kind);
+    let mut others = state.secret_records().filter(|other| other.kind == kind);
     let same = |other: &str| other.eq_ignore_ascii_case(spec.name.as_str());
     if let Some(other) = others.find(|other| same(other.spec.name.as_str())) {
         let name = other.spec.name.clone();
@@ -309,7 +309,7 @@ pub(super) fn list(
     let mut found: Vec<SecretOrConfig> = if target.is_empty() {
         state
             .secrets_and_configs()
-            .filter(|found| found.kind == kind && !found.is_internal())
+            .filter(|found| found.kind == kind)
             .filter(|found| scope.has(&found.spec.labels))
             .map(|m| SecretOrConfig::clone(m).without_data())
             .collect()

@@ -69,7 +69,7 @@ pub fn issued(
     condition: impl Fn(&AcmeCertificate) -> bool,
 ) -> Vec<(&Arc<SecretOrConfig>, &AcmeCertificate)> {
     let mut issued: Vec<_> = state
-        .secrets_and_configs()
+        .secret_records()
         .filter_map(|secret| match &secret.acme {
             Some(AcmeRecord::Certificate(certificate)) => Some((secret, certificate)),
             Some(AcmeRecord::Account(_) | AcmeRecord::Dns(_)) | None => None,

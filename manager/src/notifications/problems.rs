@@ -170,7 +170,7 @@ fn of_backups(state: &State, now: Timestamp) -> Vec<Problem> {
 
 fn of_certificates(state: &State, now: Timestamp) -> Vec<Problem> {
     let mut failing = Vec::new();
-    for secret in state.secrets_and_configs() {
+    for secret in state.secret_records() {
         if let Some(AcmeRecord::Certificate(certificate)) = &secret.acme
             && !certificate.error.is_empty()
         {

@@ -14,7 +14,7 @@ pub(crate) const MAX_NAME: usize = 64 - SECRET_PREFIX.len();
 
 /// Returns all receivers, with their secrets.
 pub(crate) fn receivers(state: &State) -> impl Iterator<Item = (&SecretOrConfig, &Receiver)> {
-    state.secrets_and_configs().filter_map(|secret| Some((&**secret, secret.receiver.as_deref()?)))
+    state.secret_records().filter_map(|secret| Some((&**secret, secret.receiver.as_deref()?)))
 }
 
 /// Returns a receiver, with its secret.

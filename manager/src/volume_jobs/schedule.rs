@@ -159,7 +159,7 @@ fn is_state_due(history: &History<'_>, target: &BackupTarget, now: Timestamp) ->
     let changed = || {
         state.services().any(|one| is_newer(one.meta.updated_at))
             || state.volumes().any(|one| is_newer(one.meta.updated_at))
-            || state.secrets_and_configs().any(|one| is_newer(one.meta.updated_at))
+            || state.secret_records().any(|one| is_newer(one.meta.updated_at))
     };
     let mut repositories = state.backup_repositories().filter(|one| one.volume.is_some());
     let age = now.since(last.since);

@@ -120,11 +120,6 @@ impl SecretOrConfig {
         })
     }
 
-    /// Whether the cluster keeps it for itself, so that users can neither see nor mount it.
-    pub fn is_internal(&self) -> bool {
-        self.acme.is_some() || self.receiver.is_some() || self.login_service().is_some()
-    }
-
     fn login_name(&self) -> Option<&str> {
         let name = self.spec.name.as_str().strip_prefix(LOGIN_PREFIX);
         name.filter(|_| self.kind == SecretOrConfigKind::Secret)

@@ -43,6 +43,12 @@ pub struct SecretOrConfigVersion {
 }
 
 impl SecretOrConfig {
+    /// Whether the cluster keeps it for itself, so that users can neither see nor mount it: a record
+    /// of ACME, a receiver of notifications, or the registry login of a service.
+    pub fn is_internal(&self) -> bool {
+        self.acme.is_some() || self.receiver.is_some() || self.login_service().is_some()
+    }
+
     /// The key of this object.
     pub fn key(&self) -> ObjectKey {
         ObjectKey::SecretOrConfig(self.kind, self.id)

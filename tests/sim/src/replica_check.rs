@@ -163,8 +163,7 @@ fn keys(state: &State) -> impl Iterator<Item = ObjectKey> {
     let tasks = state.tasks().map(|task| ObjectKey::Task(task.id));
     let users = state.users().map(|user| ObjectKey::User(user.id));
     let tokens = state.join_tokens().map(|token| ObjectKey::JoinToken(token.id));
-    let secrets_and_configs =
-        state.secrets_and_configs().map(|secret_or_config| secret_or_config.key());
+    let secrets_and_configs = state.secret_records().map(|secret_or_config| secret_or_config.key());
     let volumes = state.volumes().map(|volume| ObjectKey::Volume(volume.id));
     cluster
         .into_iter()

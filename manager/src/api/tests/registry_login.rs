@@ -69,8 +69,7 @@ impl Harness {
 
     fn secrets(&self) -> Vec<String> {
         let view = self.fake.view();
-        let mut names: Vec<_> =
-            view.secrets_and_configs().map(|s| s.spec.name.to_string()).collect();
+        let mut names: Vec<_> = view.secret_records().map(|s| s.spec.name.to_string()).collect();
         names.sort();
         names
     }

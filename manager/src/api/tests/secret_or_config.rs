@@ -183,7 +183,7 @@ async fn service_uses_the_current_version_and_a_new_one_rolls_out() {
     harness.control.rollback_service(Request::new(request)).await.unwrap();
     assert_eq!(harness.pinned(1), 1);
     let view = harness.fake.store().view();
-    let secret = view.secrets_and_configs().next().unwrap();
+    let secret = view.secret_records().next().unwrap();
     assert_eq!(secret.versions[&1].data.bytes(), b"one");
     assert_eq!(secret.versions[&2].data.bytes(), b"two");
 
@@ -223,7 +223,7 @@ async fn a_service_that_comes_while_a_secret_changes_is_not_left_behind() {
     let harness = harness(vec![]);
     harness.secret("pw", "one").await.unwrap();
     let secret = weft_proto::object::SecretOrConfig::clone(
-        harness.fake.store().view().secrets_and_configs().next().unwrap(),
+        harness.fake.store().view().secret_records().next().unwrap(),
     );
     let mut late = service(1, 1);
     late.spec.task.files = vec![file(&secret, 1)];

@@ -218,8 +218,13 @@ impl State {
         self.join_tokens.get(&id)
     }
 
-    /// Returns all secrets and configs, by ID.
+    /// Returns the secrets and configs of users, by ID.
     pub fn secrets_and_configs(&self) -> impl Iterator<Item = &Arc<SecretOrConfig>> {
+        self.secret_records().filter(|found| !found.is_internal())
+    }
+
+    /// Also returns the records that the cluster keeps as secrets, which users must not see.
+    pub fn secret_records(&self) -> impl Iterator<Item = &Arc<SecretOrConfig>> {
         self.secrets_and_configs.values()
     }
 

@@ -69,7 +69,7 @@ impl State {
 
     fn uses_compose_options(&self) -> bool {
         let mut specs = self.services().flat_map(|service| service_specs(service));
-        let templates = self.secrets_and_configs().filter(|file| file.spec.template);
+        let templates = self.secret_records().filter(|file| file.spec.template);
         let mut versions = templates.flat_map(|file| file.versions.values());
         specs.any(|spec| spec.compose_option().is_some())
             || self.tasks().any(|task| task.spec.compose_option().is_some())
@@ -145,9 +145,7 @@ impl State {
                     || self.uses_new_guards()
             }
             // An older agent would pull without them, and an older manager would not send them.
-            Feature::ScopedLogins => {
-                self.secrets_and_configs().any(|secret| secret.is_scoped_login())
-            }
+            Feature::ScopedLogins => self.secret_records().any(|secret| secret.is_scoped_login()),
             Feature::NodeAccess => self.uses_node_access(),
             Feature::IngressGrowth => self.uses_extra_slices(),
             Feature::ClusterCertificates => {
@@ -166,7 +164,7 @@ impl State {
                 cluster.is_some_and(|cluster| cluster.settings.http != HttpSettings::default())
                     || self.services().any(|service| service.routes.is_some())
                     // An older manager would treat them as user secrets and expose them.
-                    || self.secrets_and_configs().any(|secret| secret.acme.is_some())
+                    || self.secret_records().any(|secret| secret.acme.is_some())
             }
             // An older manager would drop these, and refuse nothing.
             Feature::StrictAccess => {
@@ -192,7 +190,7 @@ impl State {
             // An older worker only balances over all tasks.
             Feature::PreferNear => services().any(|spec| !spec.prefer.is_none()),
             // An older manager would treat their URLs as secrets of users.
-            Feature::Notifications => self.secrets_and_configs().any(|it| it.receiver.is_some()),
+            Feature::Notifications => self.secret_records().any(|it| it.receiver.is_some()),
             Feature::Passwords => self.users().any(|user| user.password.is_some()),
             Feature::Attachments => self.tasks().any(|task| task.standalone.is_some()),
             // A manager that drops this would start them.
