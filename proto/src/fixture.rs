@@ -6,7 +6,7 @@
 use crate::addr::{NodeNumber, Vni};
 use crate::attachment::{AttachmentSpec, StandaloneContainer};
 use crate::key::{SecretKey, TunnelKey};
-use crate::object::{Blob, ImageOrigin, StoredImage, TaskNaming, *};
+use crate::object::{Blob, ImageOrigin, StoredImage, *};
 use crate::spec::*;
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
@@ -228,35 +228,7 @@ pub fn service(n: u8, replicas: u32) -> Service {
 
 /// A new task of a service, in slot 1.
 pub fn task(n: u128, service: &Service) -> Task {
-    Task {
-        meta: Meta::default(),
-        id: task_id(n),
-        service: service.id,
-        service_name: service.spec.name.clone(),
-        slot: 1,
-        iteration: 0,
-        node: None,
-        spec: service.spec.task.clone(),
-        status: TaskStatus {
-            state: TaskState::New,
-            at: Timestamp::default(),
-            message: String::new(),
-            error: String::new(),
-            exit_code: None,
-            image_port: None,
-            container: None,
-        },
-        desired: DesiredState::Running,
-        addresses: BTreeMap::new(),
-        ingress_addr: None,
-        gpus: Vec::new(),
-        released: false,
-        moving: false,
-        replaces: None,
-        data_epoch: None,
-        naming: TaskNaming::default(),
-        standalone: None,
-    }
+    Task::new(task_id(n), service.id, service.spec.name.clone(), service.spec.task.clone())
 }
 
 pub trait TaskFixture {

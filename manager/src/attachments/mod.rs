@@ -150,27 +150,16 @@ pub fn attach(
     let hostname = spec.hostname.as_ref().and_then(|name| name.as_str().parse().ok());
     // Every spec needs a command.
     let task_spec = TaskSpec { networks, hostname, ..TaskSpec::of(["true"]) };
+    let service = service_id(state, id)?;
+    // The container's name is only an alias, so that it never shadows a service.
+    let name = spec.container.short_id().parse().map_err(|_| AttachError::Foreign(id))?;
     let task = Task {
         meta: live.map(|task| task.meta).unwrap_or_default(),
-        id,
-        service: service_id(state, id)?,
-        // The container's name is only an alias, so that it never shadows a service.
-        service_name: spec.container.short_id().parse().map_err(|_| AttachError::Foreign(id))?,
-        slot: 1,
-        iteration: 0,
         node: Some(node),
-        spec: task_spec.into(),
         status: live.map_or_else(|| running(now), |task| task.status.clone()),
-        desired: DesiredState::Running,
         addresses,
-        ingress_addr: None,
-        gpus: Vec::new(),
-        released: false,
-        moving: false,
-        replaces: None,
-        data_epoch: None,
-        naming: weft_proto::object::TaskNaming::default(),
         standalone: Some(Box::new(spec.container.clone())),
+        ..Task::new(id, service, name, task_spec.into())
     };
     match (live, known) {
         (Some(_), _) => changes.push(Change::update(task.clone())),

@@ -5,7 +5,7 @@ use crate::store::State;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{Meta, Service, Task, TaskNaming, TaskStatus};
+use weft_proto::object::{Service, Task, TaskStatus};
 use weft_proto::spec::ServiceSpec;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
@@ -177,33 +177,12 @@ pub(super) fn new_task(
     key: SlotKey,
     now: Timestamp,
 ) -> Task {
+    let task = Task::new(id, service.id, service.spec.name.clone(), spec.task.clone());
     Task {
-        meta: Meta::default(),
-        id,
-        service: service.id,
-        service_name: service.spec.name.clone(),
         slot: key.slot,
         iteration: key.iteration,
         node: key.node,
-        spec: spec.task.clone(),
-        status: TaskStatus {
-            state: TaskState::New,
-            at: now,
-            message: NEW_TASK_MESSAGE.to_owned(),
-            error: String::new(),
-            exit_code: None,
-            image_port: None,
-            container: None,
-        },
-        desired: DesiredState::Running,
-        addresses: BTreeMap::new(),
-        ingress_addr: None,
-        gpus: Vec::new(),
-        released: false,
-        moving: false,
-        replaces: None,
-        data_epoch: None,
-        naming: TaskNaming::default(),
-        standalone: None,
+        status: TaskStatus { at: now, message: NEW_TASK_MESSAGE.to_owned(), ..task.status },
+        ..task
     }
 }

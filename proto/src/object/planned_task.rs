@@ -1,44 +1,13 @@
 //! Builds the task that a service would have in a slot, since the names of its data depend on it.
 
 use crate::id::{ServiceId, TaskId};
-use crate::object::{Meta, Task, TaskNaming, TaskStatus};
+use crate::object::Task;
 use crate::spec::ServiceSpec;
-use crate::task_state::{DesiredState, TaskState};
-use crate::time::Timestamp;
-use std::collections::BTreeMap;
 
 impl Task {
     /// Returns the task that a service would have in a slot, before it is scheduled.
     pub fn planned(service: ServiceId, spec: &ServiceSpec, slot: u32) -> Task {
-        Task {
-            meta: Meta::default(),
-            id: TaskId::FIRST,
-            service,
-            service_name: spec.name.clone(),
-            slot,
-            iteration: 0,
-            node: None,
-            spec: spec.task.clone(),
-            status: TaskStatus {
-                state: TaskState::New,
-                at: Timestamp::default(),
-                message: String::new(),
-                error: String::new(),
-                exit_code: None,
-                image_port: None,
-                container: None,
-            },
-            desired: DesiredState::Running,
-            addresses: BTreeMap::new(),
-            ingress_addr: None,
-            gpus: Vec::new(),
-            released: false,
-            moving: false,
-            replaces: None,
-            data_epoch: None,
-            naming: TaskNaming::default(),
-            standalone: None,
-        }
+        Task { slot, ..Task::new(TaskId::FIRST, service, spec.name.clone(), spec.task.clone()) }
     }
 
     /// Returns the planned task of every slot. A service without replicas still keeps the data of

@@ -69,6 +69,39 @@ pub struct Task {
 }
 
 impl Task {
+    /// Returns a task of the first slot that is to run, and has no addresses and no node yet.
+    pub fn new(id: TaskId, service: ServiceId, service_name: Name, spec: Shared<TaskSpec>) -> Self {
+        Task {
+            meta: Meta::default(),
+            id,
+            service,
+            service_name,
+            slot: 1,
+            iteration: 0,
+            node: None,
+            spec,
+            status: TaskStatus {
+                state: TaskState::New,
+                at: Timestamp::default(),
+                message: String::new(),
+                error: String::new(),
+                exit_code: None,
+                image_port: None,
+                container: None,
+            },
+            desired: DesiredState::Running,
+            addresses: BTreeMap::new(),
+            ingress_addr: None,
+            gpus: Vec::new(),
+            released: false,
+            moving: false,
+            replaces: None,
+            data_epoch: None,
+            naming: TaskNaming::default(),
+            standalone: None,
+        }
+    }
+
     /// Task name, as in `web.1`.
     pub fn name(&self) -> String {
         format!("{}.{}", self.service_name, self.slot)

@@ -155,35 +155,8 @@ mod tests {
             }),
         };
         spec.mounts = sources.iter().enumerate().map(mount).collect();
-        Task {
-            meta: Meta::default(),
-            id: TaskId::from_entropy(1),
-            service: ServiceId::from_entropy(2),
-            service_name: "db".parse().unwrap(),
-            slot: 3,
-            iteration: 0,
-            node: None,
-            spec: spec.into(),
-            status: TaskStatus {
-                state: TaskState::New,
-                at: Timestamp::default(),
-                message: String::new(),
-                error: String::new(),
-                exit_code: None,
-                image_port: None,
-                container: None,
-            },
-            desired: DesiredState::Running,
-            addresses: BTreeMap::new(),
-            ingress_addr: None,
-            gpus: Vec::new(),
-            released: false,
-            moving: false,
-            replaces: None,
-            data_epoch: None,
-            naming: crate::object::TaskNaming::default(),
-            standalone: None,
-        }
+        let (id, service) = (TaskId::from_entropy(1), ServiceId::from_entropy(2));
+        Task { slot: 3, ..Task::new(id, service, "db".parse().unwrap(), spec.into()) }
     }
 
     #[test]
