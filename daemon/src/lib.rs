@@ -13,7 +13,6 @@ mod console_socket;
 mod control_socket;
 mod docker_api;
 mod doctor;
-mod http_client;
 mod image_registry;
 mod logging;
 mod node;

@@ -1,12 +1,12 @@
 //! Adds the metrics of the HTTP router, which is a separate process, to the daemon's metrics.
 
-use crate::http_client::exchange;
 use anyhow::{Context, ensure};
 use futures::future::BoxFuture;
 use http::header::HOST;
 use http::{Request, StatusCode};
 use std::path::PathBuf;
 use tokio::net::UnixStream;
+use weft_http::exchange;
 use weft_proto::metrics::{Page, Source};
 
 /// Maximum size of the router's response in bytes; enough for a few thousand routes.
@@ -37,9 +37,9 @@ impl RouterMetrics {
     async fn read(&self) -> anyhow::Result<Page> {
         let stream = UnixStream::connect(&self.socket).await?;
         let request = Request::get("/metrics").header(HOST, "router");
-        let response = exchange(stream, request.body(String::new())?, PAGE_MAX).await?;
-        ensure!(response.status == StatusCode::OK, "it responded with {}", response.status);
-        let text = String::from_utf8(response.body).context("the response is not UTF-8")?;
+        let response = exchange(stream, request.body(Vec::new())?, PAGE_MAX).await?;
+        ensure!(response.status() == StatusCode::OK, "it responded with {}", response.status());
+        let text = String::from_utf8(response.into_body()).context("the response is not UTF-8")?;
         Ok(Page::written(text))
     }
 }

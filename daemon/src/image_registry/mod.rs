@@ -2,14 +2,10 @@
 //! Podman resolves no digests, and no engine passes on `Retry-After`.
 
 mod challenge;
-mod proxy;
 pub(crate) mod resolver;
 mod session;
 mod transport;
 
-pub(crate) use proxy::connect;
-
-use crate::http_client::BufferedResponse;
 use crate::image_registry::session::Session;
 use chrono::DateTime;
 use http::header::{DATE, RETRY_AFTER};
@@ -69,12 +65,13 @@ async fn find(image: &ImageRef, login: Option<&Credentials>) -> Result<FoundImag
     let repository = LoginScope::of_image(image);
     let mut session = Session::new(&repository, login);
     let response = granted(session.get(&manifest_path(image)).await)?;
-    let manifest: Manifest = serde_json::from_slice(&response.body).unwrap_or_default();
-    let named = response.headers.get(DIGEST).and_then(|digest| digest.to_str().ok()?.parse().ok());
+    let manifest: Manifest = serde_json::from_slice(response.body()).unwrap_or_default();
+    let named =
+        response.headers().get(DIGEST).and_then(|digest| digest.to_str().ok()?.parse().ok());
     // The page of a proxy or a portal has a hash too.
     let is_manifest = manifest.config.is_some() || !manifest.manifests.is_empty();
     let digest =
-        named.or_else(|| is_manifest.then(|| Digest::of(&response.body))).ok_or_else(|| {
+        named.or_else(|| is_manifest.then(|| Digest::of(response.body()))).ok_or_else(|| {
             Failure { kind: FailureKind::Other, why: "the response is not a manifest".to_owned() }
         })?;
     let platforms = match &manifest.config {
@@ -82,7 +79,7 @@ async fn find(image: &ImageRef, login: Option<&Credentials>) -> Result<FoundImag
         Some(config) => {
             let path = format!("{}/blobs/{}", repository.path(), config.digest);
             let found = session.get(&path).await.ok();
-            found.and_then(|found| serde_json::from_slice(&found.body).ok()).into_iter().collect()
+            found.and_then(|found| serde_json::from_slice(found.body()).ok()).into_iter().collect()
         }
         None => manifest.manifests.into_iter().filter_map(|listed| listed.platform).collect(),
     };
@@ -120,7 +117,7 @@ async fn retry_after(image: &ImageRef, login: Option<&Credentials>) -> Option<Du
         // The engine may know it as an insecure registry.
         Err(_) => Session::without_tls(&repository).get(&path).await.ok()?,
     };
-    requested_pause(&response.headers)
+    requested_pause(response.headers())
 }
 
 /// Reads `Retry-After`, which is a number of seconds or a date by the server's clock.
@@ -141,18 +138,18 @@ fn manifest_path(image: &ImageRef) -> String {
 }
 
 /// Returns a successful response, or classifies the failure.
-fn granted(response: anyhow::Result<BufferedResponse>) -> Result<BufferedResponse, Failure> {
+fn granted(response: anyhow::Result<Response<Vec<u8>>>) -> Result<Response<Vec<u8>>, Failure> {
     let response = response.map_err(|error| unreachable(&error))?;
-    if response.status.is_success() { Ok(response) } else { Err(refusal(&response)) }
+    if response.status().is_success() { Ok(response) } else { Err(refusal(&response)) }
 }
 
 fn unreachable(error: &anyhow::Error) -> Failure {
     Failure { kind: FailureKind::Unreachable, why: format!("{error:#}") }
 }
 
-fn refusal(response: &BufferedResponse) -> Failure {
-    let says = |code| String::from_utf8_lossy(&response.body).contains(code);
-    let kind = match response.status {
+fn refusal(response: &Response<Vec<u8>>) -> Failure {
+    let says = |code| String::from_utf8_lossy(response.body()).contains(code);
+    let kind = match response.status() {
         StatusCode::UNAUTHORIZED => FailureKind::Unauthorized,
         StatusCode::FORBIDDEN => FailureKind::Denied,
         StatusCode::NOT_FOUND if says("MANIFEST_UNKNOWN") => FailureKind::UnknownManifest,
@@ -160,7 +157,7 @@ fn refusal(response: &BufferedResponse) -> Failure {
         StatusCode::TOO_MANY_REQUESTS => FailureKind::RateLimited,
         _ => FailureKind::Other,
     };
-    Failure { kind, why: format!("it responded with {}", response.status) }
+    Failure { kind, why: format!("it responded with {}", response.status()) }
 }
 
 fn processors(platforms: Vec<Platform>) -> Vec<String> {

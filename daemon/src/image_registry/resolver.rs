@@ -1,7 +1,6 @@
 //! Queries registries for this daemon's manager: through Docker, which knows about mirrors and
 //! insecure registries, or else directly.
 
-use crate::http_client::exchange;
 use crate::image_registry;
 use anyhow::Context as _;
 use futures::stream::BoxStream;
@@ -16,6 +15,7 @@ use std::sync::Arc;
 use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tracing::info;
+use weft_http::exchange;
 use weft_manager::api::{FoundImage, ImageRegistries, RegistryError};
 use weft_manager::blobs::{DocumentKind, Upstream};
 use weft_proto::login::{Credentials, Login, LoginScope};
@@ -142,15 +142,15 @@ async fn verify_with_docker(
     let request = Request::post("/auth")
         .header(HOST, "docker")
         .header(CONTENT_TYPE, "application/json")
-        .body(body.to_string())?;
+        .body(body.to_string().into_bytes())?;
     let stream = UnixStream::connect(socket).await.context("Docker is not responding")?;
     let response = exchange(stream, request, RESPONSE_MAX).await?;
-    if response.status.is_success() {
+    if response.status().is_success() {
         return Ok(Ok(()));
     }
-    let error: Value = serde_json::from_slice(&response.body)?;
+    let error: Value = serde_json::from_slice(response.body())?;
     let why = error["message"].as_str().unwrap_or_default().to_owned();
-    Ok(Err(if response.status == StatusCode::UNAUTHORIZED {
+    Ok(Err(if response.status() == StatusCode::UNAUTHORIZED {
         Failure { kind: FailureKind::Unauthorized, why }
     } else {
         Failure::of_login(why)

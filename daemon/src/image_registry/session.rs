@@ -1,6 +1,5 @@
 //! Sends requests to one registry, and authenticates when it asks for that.
 
-use crate::http_client::{BufferedResponse, buffer};
 use crate::image_registry::challenge::Challenge;
 use crate::image_registry::transport::BODY_MAX;
 use crate::image_registry::{challenge, transport};
@@ -9,6 +8,7 @@ use http::header::{ACCEPT, AUTHORIZATION, WWW_AUTHENTICATE};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
 use hyper::body::Incoming;
+use weft_http::{buffer, is_local};
 use weft_proto::login::{Credentials, LoginScope};
 
 /// Accepted manifest types: multi-architecture indexes and single images.
@@ -44,7 +44,7 @@ impl<'a> Session<'a> {
         let (hub, hub_host) = DOCKER_HUB;
         match self.registry.as_str() {
             registry if registry == hub => format!("https://{hub_host}/v2/{path}"),
-            registry if self.without_tls || transport::is_local(registry) => {
+            registry if self.without_tls || is_local(registry) => {
                 format!("http://{registry}/v2/{path}")
             }
             registry => format!("https://{registry}/v2/{path}"),
@@ -55,7 +55,7 @@ impl<'a> Session<'a> {
     ///
     /// # Errors
     /// The registry is unreachable, or does not follow the protocol.
-    pub(super) async fn get(&mut self, path: &str) -> anyhow::Result<BufferedResponse> {
+    pub(super) async fn get(&mut self, path: &str) -> anyhow::Result<Response<Vec<u8>>> {
         match self.open(&Method::GET, path).await? {
             Ok(response) => buffer(response, BODY_MAX).await,
             Err(refusal) => Ok(refusal),
@@ -70,7 +70,7 @@ impl<'a> Session<'a> {
         &mut self,
         method: &Method,
         path: &str,
-    ) -> anyhow::Result<Result<Response<Incoming>, BufferedResponse>> {
+    ) -> anyhow::Result<Result<Response<Incoming>, Response<Vec<u8>>>> {
         let url: Uri = self.url(path).parse()?;
         let mut response = self.send(method, &url, &self.headers).await?;
         let asked = response.headers().get(WWW_AUTHENTICATE);
@@ -79,10 +79,10 @@ impl<'a> Session<'a> {
                 (Challenge::Basic, basic) => basic,
                 (Challenge::Bearer(url), basic) => {
                     let granted = self.request_token(&url, basic).await?;
-                    if !granted.status.is_success() {
+                    if !granted.status().is_success() {
                         return Ok(Err(granted));
                     }
-                    Some(challenge::bearer(&granted.body)?)
+                    Some(challenge::bearer(granted.body())?)
                 }
             };
             if let Some(authorization) = authorization {
@@ -121,7 +121,7 @@ impl<'a> Session<'a> {
         &self,
         url: &Uri,
         basic: Option<HeaderValue>,
-    ) -> anyhow::Result<BufferedResponse> {
+    ) -> anyhow::Result<Response<Vec<u8>>> {
         let server = url.authority().map_or("", Authority::as_str);
         transport::check_redirect(self.registry.as_str(), server)?;
         let Some(token) = self.login.and_then(|login| login.identity_token.as_ref()) else {
@@ -131,8 +131,8 @@ impl<'a> Session<'a> {
         let form = challenge::refresh_form(url, token);
         let mut response = transport::post(url, form).await.context("cannot renew the token")?;
         // OAuth reports an expired token as a bad request.
-        if response.status == StatusCode::BAD_REQUEST {
-            response.status = StatusCode::UNAUTHORIZED;
+        if response.status() == StatusCode::BAD_REQUEST {
+            *response.status_mut() = StatusCode::UNAUTHORIZED;
         }
         Ok(response)
     }

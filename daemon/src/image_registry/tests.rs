@@ -124,7 +124,7 @@ async fn a_registry_tells_how_long_to_wait() {
 #[test]
 fn a_remote_registry_cannot_redirect_to_this_machine() {
     let leads = |from: &str, to: &str| transport::check_redirect(from, to).is_ok();
-    for to in ["localhost:80", "127.0.0.1", "127.1.2.3:80", "[::1]:80"] {
+    for to in ["localhost:80", "127.0.0.1", "127.1.2.3:80", "[::1]:80", "me@localhost"] {
         assert!(!leads("r.example:5000", to), "{to}");
         assert!(leads("localhost:5000", to), "{to}");
     }

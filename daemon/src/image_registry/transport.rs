@@ -1,40 +1,19 @@
 //! Sends requests over HTTP, with TLS unless the server is local.
 
-use crate::http_client::{BufferedResponse, buffer, send};
-use crate::image_registry::proxy;
-use anyhow::{Context, bail};
-use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION};
+use anyhow::{Context, bail, ensure};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri};
 use hyper::body::Incoming;
-use std::net::IpAddr;
-use std::sync::Arc;
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::crypto::aws_lc_rs;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tokio::task::spawn_blocking;
 use weft_cli::environment;
+use weft_http::{HttpsClient, buffer, is_local, pem_roots, send_without_tls, system_roots};
 
-/// System CA bundles of Debian-based and Red Hat-based distributions.
-const SYSTEM_CA_BUNDLES: [&str; 2] =
-    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 /// Directories with per-registry CA certificates, as used by Docker and Podman.
 const REGISTRY_CA_DIRS: [&str; 2] = ["/etc/docker/certs.d", "/etc/containers/certs.d"];
 /// Maximum size of a document in bytes: manifests have at most 4 MiB.
 pub(super) const BODY_MAX: usize = 4 << 20;
 /// Maximum number of redirects. Registries usually redirect once, to a storage service.
 const REDIRECTS: usize = 3;
-
-/// Whether a server, `HOST` or `HOST:PORT`, is this machine.
-pub(super) fn is_local(authority: &str) -> bool {
-    let host = match authority.rsplit_once(':') {
-        Some((host, port)) if !port.ends_with(']') => host,
-        Some(_) | None => authority,
-    };
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host == "localhost" || address.is_ok_and(|address| address.is_loopback())
-}
 
 /// Refuses to follow a remote server's reference to this machine, where services may trust local
 /// callers.
@@ -86,7 +65,7 @@ pub(super) async fn open(
 ///
 /// # Errors
 /// The server is unreachable or not trusted.
-pub(super) async fn post(url: &Uri, form: String) -> anyhow::Result<BufferedResponse> {
+pub(super) async fn post(url: &Uri, form: String) -> anyhow::Result<Response<Vec<u8>>> {
     let kind = HeaderValue::from_static("application/x-www-form-urlencoded");
     let headers = HeaderMap::from_iter([(CONTENT_TYPE, kind)]);
     buffer(fetch(&Method::POST, url, &headers, form).await?, BODY_MAX).await
@@ -102,9 +81,7 @@ pub(super) async fn open_without_tls(
     url: &Uri,
     headers: &HeaderMap,
 ) -> anyhow::Result<Response<Incoming>> {
-    let host = url.host().context("the address has no host")?.trim_matches(['[', ']']);
-    let stream = TcpStream::connect((host, url.port_u16().unwrap_or(80))).await?;
-    send(stream, request(method, url, headers, String::new())?).await
+    send_without_tls(request(method, url, headers, String::new())?).await
 }
 
 async fn fetch(
@@ -113,24 +90,14 @@ async fn fetch(
     headers: &HeaderMap,
     body: String,
 ) -> anyhow::Result<Response<Incoming>> {
-    let authority = url.authority().context("the address has no host")?;
-    let host = authority.host().trim_matches(['[', ']']);
-    let (plain, local) = (url.scheme_str() == Some("http"), is_local(authority.as_str()));
-    if plain && !local {
-        bail!("the response cannot be trusted without TLS");
-    }
-    let port = authority.port_u16().unwrap_or(if plain { 80 } else { 443 });
-    let stream = match proxy::select(host, port, environment::variable).filter(|_| !local) {
-        Some(proxy) => proxy::tunnel(&proxy, &format!("{}:{port}", authority.host())).await?,
-        None => TcpStream::connect((host, port)).await?,
-    };
+    let server = url.authority().context("the address has no host")?.to_string();
     let request = request(method, url, headers, body)?;
-    if plain {
-        return send(stream, request).await;
+    if url.scheme_str() == Some("http") {
+        ensure!(is_local(&server), "the response cannot be trusted without TLS");
+        return send_without_tls(request).await;
     }
-    let connector = TlsConnector::from(Arc::new(tls(authority.as_str())?));
-    let name = ServerName::try_from(host.to_owned())?;
-    send(connector.connect(name, stream).await?, request).await
+    let client = spawn_blocking(move || client(&server)).await??;
+    client.send(request).await
 }
 
 fn request(
@@ -138,19 +105,15 @@ fn request(
     url: &Uri,
     headers: &HeaderMap,
     body: String,
-) -> anyhow::Result<Request<String>> {
-    let mut request = Request::builder()
-        .method(method)
-        .uri(url.path_and_query().map_or("/", |path| path.as_str()))
-        .header(HOST, url.authority().context("the address has no host")?.as_str())
-        .body(body)?;
+) -> anyhow::Result<Request<Vec<u8>>> {
+    let mut request = Request::builder().method(method).uri(url).body(body.into_bytes())?;
     request.headers_mut().extend(headers.clone());
     Ok(request)
 }
 
-/// Builds a TLS configuration that trusts the system CAs and this registry's CAs.
-fn tls(registry: &str) -> anyhow::Result<ClientConfig> {
-    let mut roots = RootCertStore::empty();
+/// Creates a client that trusts the system CAs and this registry's CAs. Blocks on disk I/O.
+fn client(registry: &str) -> anyhow::Result<HttpsClient> {
+    let mut roots = system_roots();
     let own = REGISTRY_CA_DIRS
         .iter()
         .flat_map(|dir| {
@@ -158,17 +121,11 @@ fn tls(registry: &str) -> anyhow::Result<ClientConfig> {
             entries.into_iter().flatten().flatten().map(|entry| entry.path())
         })
         .filter(|path| path.extension().is_some_and(|kind| kind == "crt"));
-    for path in SYSTEM_CA_BUNDLES.iter().map(Into::into).chain(own) {
-        let text = std::fs::read(path).unwrap_or_default();
-        let certificates = CertificateDer::pem_slice_iter(&text).flatten();
-        roots.add_parsable_certificates(certificates);
+    for path in own {
+        roots.roots.extend(pem_roots(&std::fs::read(path).unwrap_or_default()).roots);
     }
     if roots.is_empty() {
         bail!("this machine has no trusted CA certificates: install ca-certificates");
     }
-    let provider = Arc::new(aws_lc_rs::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots);
-    Ok(config.with_no_client_auth())
+    HttpsClient::new(roots, environment::variable)
 }

@@ -195,7 +195,9 @@ impl NodeHandle {
             image_dir: self.config.paths.images(),
             images: Some(self.images.clone()),
             upstream: Some(self.images.clone()),
-            authorities: Arc::new(weft_manager::acme::HttpsClients(crate::image_registry::connect)),
+            authorities: Arc::new(weft_manager::acme::HttpsClients(
+                weft_cli::environment::variable,
+            )),
             metrics: self.metrics.clone(),
             answering: self.answering.subscribe(),
         })

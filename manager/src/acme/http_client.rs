@@ -1,108 +1,49 @@
 //! Sends requests to ACME servers, over HTTPS only, to the APIs of DNS providers, and to webhooks.
 //! Redirects are never followed.
 
-use crate::acme::error::OrderError;
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use http::header::{CONTENT_TYPE, HOST, USER_AGENT};
-use http::{HeaderValue, Request, Uri};
-use http_body_util::{BodyExt, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use http::header::{CONTENT_TYPE, USER_AGENT};
+use http::{HeaderValue, Request, Response};
+use http_body_util::BodyExt;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 use serde_json::Value;
+use std::fmt;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, io};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::crypto::aws_lc_rs;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
-use tokio_util::task::AbortOnDropHandle;
+use weft_http::{Environment, HttpsClient, buffer, pem_roots, send_without_tls, system_roots};
 
 /// Timeout for a request, including its response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum response size in bytes; certificate chains take a few kilobytes.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
-type Failure = Box<dyn std::error::Error + Send + Sync>;
-
-/// Creates HTTP clients for ACME servers.
+/// Gives a manager access to servers outside the cluster.
 pub trait AuthorityClients: fmt::Debug + Send + Sync {
     /// Creates a client that trusts the PEM certificate `root`, or the system's roots if `None`.
     /// Blocks on disk I/O.
     ///
     /// # Errors
     /// There is no trusted root.
-    fn client(&self, root: Option<&str>) -> Result<Box<dyn HttpClient>, OrderError>;
-
-    /// Creates a client for the API of a DNS provider. Blocks on disk I/O.
-    ///
-    /// # Errors
-    /// There is no trusted root.
-    fn api_client(&self) -> Result<Box<dyn HttpClient>, OrderError> {
-        self.client(None)
-    }
-
-    /// Creates a client for webhooks, which may use plain HTTP. Its errors leave the URL out. Blocks
-    /// on disk I/O.
-    ///
-    /// # Errors
-    /// There is no trusted root.
-    fn webhook_client(&self) -> Result<Box<dyn HttpClient>, OrderError> {
-        self.client(None)
-    }
+    fn client(&self, root: Option<&str>) -> Result<HttpsClient, String>;
 }
 
-/// Opens a connection to a host and port: directly, or through the machine's proxy.
-pub type Connector = fn(String, u16) -> BoxFuture<'static, io::Result<TcpStream>>;
-
-/// Connects to real servers.
+/// Connects to real servers, through the proxy that the environment names.
 #[derive(Clone, Copy, Debug)]
-pub struct HttpsClients(pub Connector);
+pub struct HttpsClients(pub Environment);
 
 impl AuthorityClients for HttpsClients {
-    fn client(&self, root: Option<&str>) -> Result<Box<dyn HttpClient>, OrderError> {
-        Ok(Box::new(self.trusting(root)?))
-    }
-
-    fn api_client(&self) -> Result<Box<dyn HttpClient>, OrderError> {
-        Ok(Box::new(HttpsClient { purpose: Purpose::DnsApi, ..self.trusting(None)? }))
-    }
-
-    fn webhook_client(&self) -> Result<Box<dyn HttpClient>, OrderError> {
-        Ok(Box::new(HttpsClient { purpose: Purpose::Webhook, ..self.trusting(None)? }))
-    }
-}
-
-impl HttpsClients {
-    fn trusting(self, root: Option<&str>) -> Result<HttpsClient, OrderError> {
-        let certificates: Vec<CertificateDer<'static>> = match root {
-            Some(pem) => {
-                let found = CertificateDer::pem_slice_iter(pem.as_bytes());
-                found.filter_map(Result::ok).collect()
-            }
-            None => rustls_native_certs::load_native_certs().certs,
-        };
-        let mut roots = RootCertStore::empty();
-        if roots.add_parsable_certificates(certificates).0 == 0 {
+    fn client(&self, root: Option<&str>) -> Result<HttpsClient, String> {
+        let roots = root.map_or_else(system_roots, |pem| pem_roots(pem.as_bytes()));
+        if roots.is_empty() {
             let text = "this manager trusts no public certificate authority: install the package \
                         ca-certificates on all managers";
-            return Err(OrderError::Unreachable(text.to_owned()));
+            return Err(text.to_owned());
         }
-        let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(|error| OrderError::Unreachable(error.to_string()))?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        let tls = TlsConnector::from(Arc::new(config));
-        Ok(HttpsClient { tls, connect: self.0, purpose: Purpose::Acme })
+        HttpsClient::new(roots, self.0).map_err(|error| error.to_string())
     }
 }
 
@@ -111,87 +52,80 @@ impl HttpsClients {
 pub struct NoAuthorities;
 
 impl AuthorityClients for NoAuthorities {
-    fn client(&self, _: Option<&str>) -> Result<Box<dyn HttpClient>, OrderError> {
-        Err(OrderError::Unreachable("there is no network".to_owned()))
+    fn client(&self, _: Option<&str>) -> Result<HttpsClient, String> {
+        Err("there is no network".to_owned())
     }
 }
 
-/// Opens a connection per request. An order takes about a dozen, every two months.
-#[derive(Clone)]
-struct HttpsClient {
-    tls: TlsConnector,
-    connect: Connector,
-    purpose: Purpose,
-}
-
-#[derive(Clone, Copy)]
-enum Purpose {
+/// Decides which servers may be reached without TLS.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Purpose {
     Acme,
     DnsApi,
     Webhook,
 }
 
-impl HttpClient for HttpsClient {
+/// Opens a connection per request. An order takes about a dozen, every two months.
+#[derive(Clone, Debug)]
+pub(crate) struct Client {
+    https: HttpsClient,
+    purpose: Purpose,
+}
+
+impl Client {
+    /// Calls [`AuthorityClients::client`] on a thread that may block.
+    pub(crate) async fn new(
+        clients: &Arc<dyn AuthorityClients>,
+        purpose: Purpose,
+        root: Option<String>,
+    ) -> Result<Self, String> {
+        let clients = Arc::clone(clients);
+        let https = spawn_blocking(move || clients.client(root.as_deref())).await;
+        Ok(Self { https: https.map_err(|error| error.to_string())??, purpose })
+    }
+
+    /// Sends a request, without a timeout. Errors leave the URL out: that of a webhook is a secret.
+    pub(crate) async fn send(
+        &self,
+        mut request: Request<Vec<u8>>,
+    ) -> Result<Response<Vec<u8>>, String> {
+        request.headers_mut().entry(USER_AGENT).or_insert(HeaderValue::from_static("weft"));
+        let url = request.uri().clone();
+        let host = url.host().ok_or("the URL has no host")?.trim_matches(['[', ']']);
+        let may_be_plain = match self.purpose {
+            Purpose::Acme => false,
+            Purpose::DnsApi => host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()),
+            Purpose::Webhook => true,
+        };
+        let response = match url.scheme_str() {
+            Some("https") => self.https.send(request).await,
+            Some("http") if may_be_plain => send_without_tls(request).await,
+            Some(_) | None => return Err("the URL does not start with https://".to_owned()),
+        };
+        let response = response.map_err(|error| format!("{error:#}"))?;
+        buffer(response, MAX_RESPONSE_BYTES).await.map_err(|error| format!("{error:#}"))
+    }
+}
+
+impl HttpClient for Client {
     fn request(
         &self,
         request: Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
         let client = self.clone();
         Box::pin(async move {
-            let requested = match client.purpose {
-                Purpose::Acme | Purpose::DnsApi => format!("{}: ", request.uri()),
-                // Its URL is a secret.
-                Purpose::Webhook => String::new(),
-            };
-            timeout(REQUEST_TIMEOUT, send(client, request))
+            let url = request.uri().clone();
+            let (parts, body) = request.into_parts();
+            let Ok(body) = body.collect().await;
+            let request = Request::from_parts(parts, body.to_bytes().to_vec());
+            let (parts, body) = timeout(REQUEST_TIMEOUT, client.send(request))
                 .await
-                .unwrap_or_else(|_| Err("request timed out".into()))
-                .map_err(|error| Error::Other(format!("{requested}{error}").into()))
+                .unwrap_or_else(|_| Err("request timed out".to_owned()))
+                .map_err(|error| Error::Other(format!("{url}: {error}").into()))?
+                .into_parts();
+            Ok(BytesResponse { parts, body: Box::new(Bytes::from(body)) })
         })
     }
-}
-
-async fn send(
-    client: HttpsClient,
-    mut request: Request<BodyWrapper<Bytes>>,
-) -> Result<BytesResponse, Failure> {
-    let uri = request.uri().clone();
-    let authority = uri.authority().ok_or("the URL has no host")?;
-    let host = authority.host().trim_matches(['[', ']']);
-    let headers = request.headers_mut();
-    headers.insert(HOST, HeaderValue::try_from(authority.as_str())?);
-    headers.entry(USER_AGENT).or_insert(HeaderValue::from_static("weft"));
-    *request.uri_mut() = Uri::try_from(uri.path_and_query().map_or("/", |path| path.as_str()))?;
-    let loopback = host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    let may_be_plain = match client.purpose {
-        Purpose::Acme => false,
-        Purpose::DnsApi => loopback,
-        Purpose::Webhook => true,
-    };
-    match uri.scheme_str() {
-        Some("https") => {
-            let name = ServerName::try_from(host.to_owned())?;
-            let stream =
-                (client.connect)(host.to_owned(), authority.port_u16().unwrap_or(443)).await?;
-            exchange(client.tls.connect(name, stream).await?, request).await
-        }
-        Some("http") if may_be_plain => {
-            let stream = TcpStream::connect((host, authority.port_u16().unwrap_or(80))).await?;
-            exchange(stream, request).await
-        }
-        Some(_) | None => Err("the URL does not start with https://".into()),
-    }
-}
-
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    request: Request<BodyWrapper<Bytes>>,
-) -> Result<BytesResponse, Failure> {
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
-    let (parts, body) = sender.send_request(request).await?.into_parts();
-    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?.to_bytes();
-    Ok(BytesResponse { parts, body: Box::new(body) })
 }
 
 /// Sends a request, and returns the JSON of the response: null if it has none.

@@ -27,7 +27,8 @@ mod tests;
 pub use allowance::count_order;
 pub use error::{Challenge, OrderError};
 pub use failure::Failure;
-pub use http_client::{AuthorityClients, Connector, HttpsClients, NoAuthorities};
+pub use http_client::{AuthorityClients, HttpsClients, NoAuthorities};
+pub(crate) use http_client::{Client, Purpose};
 pub use plan::{Plan, awaited, plan};
 pub use protocol::{AcmeClient, Issued, Order};
 pub use record::{

@@ -1,7 +1,9 @@
 //! Orders and renews the certificates of HTTP routes, one after another.
 
 use crate::acme;
-use crate::acme::{AcmeClient, Challenge, Failure, Issued, OrderError, RetryAfter, Schedule};
+use crate::acme::{
+    AcmeClient, Challenge, Client, Failure, Issued, OrderError, Purpose, RetryAfter, Schedule,
+};
 use crate::http_routing::{find_account, find_certificate, wanted};
 use crate::leader::acme_renewal_info::NextChecks;
 use crate::leader::leadership::{LeaderTerm, Outcome};
@@ -9,7 +11,6 @@ use instant_acme::HttpClient;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;
@@ -256,10 +257,9 @@ impl LeaderTerm {
         &self,
         settings: &HttpSettings,
     ) -> Result<Box<dyn HttpClient>, OrderError> {
-        let (clients, root) = (Arc::clone(&self.loops.authorities), settings.acme_root.clone());
-        spawn_blocking(move || clients.client(root.as_deref()))
-            .await
-            .map_err(|_| OrderError::Slow)?
+        let root = settings.acme_root.clone();
+        let client = Client::new(&self.loops.authorities, Purpose::Acme, root).await;
+        Ok(Box::new(client.map_err(OrderError::Unreachable)?))
     }
 
     pub(super) async fn change_account(

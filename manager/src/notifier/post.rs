@@ -1,9 +1,7 @@
 //! Makes one attempt to deliver a message.
 
-use crate::acme::{AuthorityClients, OrderError};
+use crate::acme::{AuthorityClients, Client, Purpose};
 use crate::notifications::Webhook;
-use bytes::Bytes;
-use instant_acme::BodyWrapper;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -23,20 +21,12 @@ pub(crate) async fn post(
     message: &Notification,
 ) -> Result<(), String> {
     let request = webhook.request(message).map_err(|error| error.to_string())?;
-    let clients = Arc::clone(clients);
-    let client = tokio::task::spawn_blocking(move || clients.webhook_client())
-        .await
-        .map_err(|error| error.to_string())?
-        // Its own text would blame a certificate authority.
-        .map_err(
-            |error| if let OrderError::Unreachable(why) = error { why } else { error.to_string() },
-        )?;
-    let status = timeout(TIMEOUT, client.request(request.map(BodyWrapper::<Bytes>::from)))
+    let client = Client::new(clients, Purpose::Webhook, None).await?;
+    let status = timeout(TIMEOUT, client.send(request))
         .await
         .map_err(|_| format!("no response within {} s", TIMEOUT.as_secs()))?
-        .map_err(|error| webhook.redact(&error.to_string()))?
-        .parts
-        .status;
+        .map_err(|error| webhook.redact(&error))?
+        .status();
     match status.as_u16() {
         200..=299 => Ok(()),
         300..=399 => Err(format!("status {status}; redirects are not followed: use the final URL")),

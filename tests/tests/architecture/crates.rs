@@ -12,13 +12,15 @@ const CRATES: &[(&str, &[&str])] = &[
     // Pure: the same labels mean the same to managers, routers and the command line.
     ("proto/routes", &["units"]),
     ("proto/archive", &["proto"]),
+    ("proto/http", &[]),
     ("proto/restic", &["proto"]),
     ("pki", &["proto"]),
-    ("manager", &["proto", "pki", "raft", "routes", "units"]),
+    ("manager", &["proto", "http", "pki", "raft", "routes", "units"]),
     ("manager/raft", &["proto", "pki"]),
     ("worker", &["proto", "pki", "kernel", "wireguard", "routes", "runtime", "restic", "snapshot"]),
     ("worker/runtime", &["proto", "archive", "kernel"]),
-    ("worker/router", &["proto", "routes"]),
+    // Takes only the trusted roots from `http`.
+    ("worker/router", &["proto", "routes", "http"]),
     // These four know Linux and nothing of clusters.
     ("worker/kernel", &[]),
     ("worker/wireguard", &["kernel", "tun"]),

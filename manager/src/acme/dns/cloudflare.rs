@@ -4,13 +4,12 @@ use super::credentials::Credentials;
 use super::{DnsError, Operation};
 use crate::acme::AuthorityClients;
 use crate::acme::error::printable;
-use crate::acme::http_client::request_json;
+use crate::acme::http_client::{Client, Purpose, request_json};
 use http::header::AUTHORIZATION;
 use http::{HeaderValue, Method, Request};
 use instant_acme::HttpClient;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use tokio::task::spawn_blocking;
 use weft_proto::object::AcmeDnsRecord;
 
 const PUBLIC_URL: &str = "https://api.cloudflare.com/client/v4";
@@ -26,11 +25,7 @@ pub(super) struct Api {
 }
 
 async fn client(clients: &Arc<dyn AuthorityClients>) -> Result<Box<dyn HttpClient>, DnsError> {
-    let clients = Arc::clone(clients);
-    spawn_blocking(move || clients.api_client())
-        .await
-        .map_err(|error| DnsError(error.to_string()))?
-        .map_err(|error| DnsError(error.to_string()))
+    Ok(Box::new(Client::new(clients, Purpose::DnsApi, None).await.map_err(DnsError)?))
 }
 
 impl Api {

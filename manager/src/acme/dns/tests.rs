@@ -13,7 +13,7 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
 use weft_proto::time::{SystemClock, Timestamp};
 
@@ -26,7 +26,7 @@ async fn dns(provider: &str, credentials: &str, resolver: SocketAddr) -> Dns {
         dns_resolvers: vec![resolver],
         ..CertificateSettings::default()
     };
-    let clients = HttpsClients(|host, port| Box::pin(TcpStream::connect((host, port))));
+    let clients = HttpsClients(|_| None);
     let credentials = Data::new(credentials.into());
     Dns::new(&settings, &credentials, Arc::new(clients), Arc::new(SystemClock)).await.unwrap()
 }

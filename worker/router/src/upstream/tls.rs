@@ -2,21 +2,19 @@
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
 };
 use std::sync::{Arc, LazyLock};
+use weft_http::system_roots;
 
 /// The ALPN identifier of HTTP/2.
 pub(crate) const HTTP2: &[u8] = b"h2";
 const HTTP1: &[u8] = b"http/1.1";
-/// The system's CA bundle on Debian-based and on Red Hat-based distributions.
-const ROOTS: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 
 static VERIFIED: LazyLock<Option<[Arc<ClientConfig>; 2]>> =
-    LazyLock::new(|| configs(Arc::new(aws_lc_rs::default_provider()), Some(roots())));
+    LazyLock::new(|| configs(Arc::new(aws_lc_rs::default_provider()), Some(system_roots())));
 static UNVERIFIED: LazyLock<Option<[Arc<ClientConfig>; 2]>> =
     LazyLock::new(|| configs(Arc::new(aws_lc_rs::default_provider()), None));
 
@@ -52,16 +50,6 @@ pub(crate) fn failure_reason(error: &std::io::Error) -> Option<&'static str> {
         CertificateError::NotValidForNameContext { .. } => unverified!("is for another name"),
         _ => unverified!("is not signed by a CA that the node trusts"),
     })
-}
-
-/// Without a CA bundle there are none, and no certificate is trusted.
-fn roots() -> RootCertStore {
-    let mut roots = RootCertStore::empty();
-    let read = |path| CertificateDer::pem_file_iter(path).ok();
-    let found = ROOTS.iter().find_map(read);
-    // Some CA certificates predate the current rules and fail to parse.
-    roots.add_parsable_certificates(found.into_iter().flatten().flatten());
-    roots
 }
 
 fn configs(

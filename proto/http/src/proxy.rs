@@ -1,26 +1,39 @@
-//! Reaches registries and ACME servers through the proxy that `HTTPS_PROXY` and `NO_PROXY` select.
+//! Reaches servers through the proxy that `HTTPS_PROXY` and `NO_PROXY` select.
+//!
+//! hyper-util's proxy support knows no ports in `NO_PROXY`, and hides the status of a refusal.
 
-use crate::image_registry::challenge;
 use anyhow::{Context, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use http::Uri;
+use http::uri::Authority;
 use ipnet::IpNet;
-use std::io;
-use std::net::{IpAddr, SocketAddr};
-use std::pin::Pin;
+use percent_encoding::percent_decode_str;
+use std::net::IpAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use weft_cli::environment;
 
 /// Maximum size of the head of a proxy's response in bytes.
 const HEAD_MAX: usize = 16 << 10;
 
-/// Returns the proxy for a server; `None` if it is reached directly. `variable` reads the
-/// environment.
-pub(super) fn select(
-    host: &str,
-    port: u16,
-    variable: impl Fn(&str) -> Option<String>,
-) -> Option<String> {
+/// Reads an environment variable.
+pub type Environment = fn(&str) -> Option<String>;
+
+/// Whether a server, `HOST` or `HOST:PORT`, is this machine.
+pub fn is_local(server: &str) -> bool {
+    server.parse::<Authority>().is_ok_and(|server| {
+        let host = host(&server);
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    })
+}
+
+/// Returns a server's name or address, without the brackets of IPv6.
+pub(crate) fn host(server: &Authority) -> &str {
+    server.host().trim_matches(['[', ']'])
+}
+
+/// Returns the proxy for a server; `None` if it is reached directly.
+fn select(host: &str, port: u16, variable: impl Fn(&str) -> Option<String>) -> Option<String> {
     let either = |name: &str| {
         [name, &name.to_lowercase()].into_iter().filter_map(&variable).find(|set| !set.is_empty())
     };
@@ -39,39 +52,36 @@ pub(super) fn select(
     either("HTTPS_PROXY").filter(|_| !exempt.split(',').any(exempts))
 }
 
-/// Connects to a server, through the proxy unless it is exempt or on this machine.
-pub(crate) fn connect(
-    host: String,
-    port: u16,
-) -> Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>> {
-    Box::pin(async move {
-        let address = host.parse::<IpAddr>().ok();
-        let local = host == "localhost" || address.is_some_and(|ip| ip.is_loopback());
-        let Some(proxy) = select(&host, port, environment::variable).filter(|_| !local) else {
-            return TcpStream::connect((host, port)).await;
-        };
-        let server = address
-            .map_or_else(|| format!("{host}:{port}"), |ip| SocketAddr::new(ip, port).to_string());
-        tunnel(&proxy, &server).await.map_err(|error| io::Error::other(format!("{error:#}")))
-    })
+/// Connects to an HTTPS server, through the proxy unless it is exempt or on this machine.
+pub(crate) async fn connect(
+    server: &Authority,
+    environment: Environment,
+) -> anyhow::Result<TcpStream> {
+    let port = server.port_u16().unwrap_or(443);
+    let proxy = select(host(server), port, environment).filter(|_| !is_local(server.as_str()));
+    match proxy {
+        Some(proxy) => tunnel(&proxy, &format!("{}:{port}", server.host())).await,
+        None => Ok(TcpStream::connect((host(server), port)).await?),
+    }
 }
 
 /// Opens a tunnel to `server`, which is `HOST:PORT`.
 ///
 /// # Errors
 /// The proxy is unreachable, or refuses.
-pub(super) async fn tunnel(proxy: &str, server: &str) -> anyhow::Result<TcpStream> {
+async fn tunnel(proxy: &str, server: &str) -> anyhow::Result<TcpStream> {
     // Errors do not repeat the URL, which may contain a password.
     let url: Uri = proxy.parse().context("HTTPS_PROXY is not a URL")?;
     ensure!(url.scheme_str().is_none_or(|it| it == "http"), "HTTPS_PROXY is not an http:// URL");
     let authority = url.authority().context("HTTPS_PROXY has no host")?;
-    let address = (authority.host().trim_matches(['[', ']']), authority.port_u16().unwrap_or(80));
+    let address = (host(authority), authority.port_u16().unwrap_or(80));
     let mut stream = TcpStream::connect(address).await.context("the proxy is unreachable")?;
     let mut request = format!("CONNECT {server} HTTP/1.1\r\nHost: {server}\r\n");
     if let Some((login, _)) = authority.as_str().rsplit_once('@') {
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
-        let basic = challenge::basic(&unescape(user), &unescape(password))?;
-        request.push_str(&format!("Proxy-Authorization: {}\r\n", basic.to_str()?));
+        let basic =
+            STANDARD.encode(percent_decode_str(&format!("{user}:{password}")).collect::<Vec<u8>>());
+        request.push_str(&format!("Proxy-Authorization: Basic {basic}\r\n"));
     }
     stream.write_all(format!("{request}\r\n").as_bytes()).await?;
     // One byte at a time: what follows the head belongs to the server.
@@ -84,19 +94,6 @@ pub(super) async fn tunnel(proxy: &str, server: &str) -> anyhow::Result<TcpStrea
     let status = head.split_whitespace().nth(1).unwrap_or_default();
     ensure!(status.starts_with('2'), "the proxy responded with {status}");
     Ok(stream)
-}
-
-/// Decodes percent-encoding.
-fn unescape(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        match part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(byte) => bytes.extend([byte].into_iter().chain(part[2..].bytes())),
-            None => bytes.extend(format!("%{part}").bytes()),
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]

@@ -1,0 +1,48 @@
+//! Sends one HTTP request over an open connection.
+
+use anyhow::ensure;
+use http::{Request, Response};
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1::handshake;
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+/// Sends a request, and reads a response with a body of at most `body_max` bytes.
+///
+/// # Errors
+/// The server does not respond, or the body is too large.
+pub async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    request: Request<Vec<u8>>,
+    body_max: usize,
+) -> anyhow::Result<Response<Vec<u8>>> {
+    buffer(send(stream, request).await?, body_max).await
+}
+
+/// Sends a request. The connection closes when this future or the response is dropped.
+pub(crate) async fn send(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    request: Request<Vec<u8>>,
+) -> anyhow::Result<Response<Incoming>> {
+    let (mut sender, connection) = handshake::<_, Full<Bytes>>(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    Ok(sender.send_request(request.map(|body| Full::new(Bytes::from(body)))).await?)
+}
+
+/// Reads a body of at most `body_max` bytes.
+///
+/// # Errors
+/// It breaks off, or is too large.
+pub async fn buffer(
+    response: Response<Incoming>,
+    body_max: usize,
+) -> anyhow::Result<Response<Vec<u8>>> {
+    let (parts, mut body) = response.into_parts();
+    let mut bytes = Vec::new();
+    while let Some(frame) = body.frame().await {
+        bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
+        ensure!(bytes.len() <= body_max, "the response is longer than {body_max} bytes");
+    }
+    Ok(Response::from_parts(parts, bytes))
+}

@@ -1,0 +1,13 @@
+//! Sends HTTP requests to servers outside the cluster, with one trust store and one proxy rule.
+//!
+//! Each request has its own connection. Callers decide about timeouts, redirects, and which servers
+//! may be reached without TLS.
+#![forbid(unsafe_code)]
+
+mod client;
+mod connection;
+mod proxy;
+
+pub use client::{HttpsClient, pem_roots, send_without_tls, system_roots};
+pub use connection::{buffer, exchange};
+pub use proxy::{Environment, is_local};
