@@ -7,6 +7,7 @@ pub mod addr;
 pub mod assignment;
 pub mod attachment;
 pub mod audit;
+pub mod backoff;
 pub mod backup;
 mod codec;
 pub mod command;

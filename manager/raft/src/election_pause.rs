@@ -12,6 +12,7 @@ use std::sync::Weak;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
+use weft_proto::backoff::Backoff;
 
 /// Number of writes between a vote and its leader's first heartbeat: the voter's own, which may
 /// have to wait for one in progress, and the leader's.
@@ -100,7 +101,7 @@ impl State {
 fn pause(took: Duration, attempts: u32) -> Option<Duration> {
     let vain = attempts
         .checked_sub(FREE_ATTEMPTS + 1)
-        .map_or(Duration::ZERO, |n| FIRST_PAUSE * 2_u32.pow(n.min(8)));
+        .map_or(Duration::ZERO, |n| Backoff::new(FIRST_PAUSE, MAX_PAUSE).delay(n));
     let pause = (took * WRITES).max(vain).min(MAX_PAUSE);
     (pause >= FIRST_PAUSE).then_some(pause)
 }

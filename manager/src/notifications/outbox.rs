@@ -2,6 +2,7 @@
 
 use crate::notifications::timeline::Timeline;
 use std::time::Duration;
+use weft_proto::backoff::Backoff;
 use weft_proto::object::{DeliveryFailure, Notification, NotificationStatus, Receiver};
 use weft_proto::time::Timestamp;
 
@@ -11,9 +12,7 @@ pub(super) const MAX_WAITING: usize = 50;
 /// Maximum number of reported problems that are not over; it bounds the size of the record.
 const MAX_OPEN: usize = 1_000;
 /// Pause before each attempt. Slack takes one message a second.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Longest pause between attempts.
-const MAX_PAUSE: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 /// Minimum age of a record whose error is replaced, so that alternating errors cause few writes.
 const ERROR_REFRESH: Duration = Duration::from_secs(5 * 60);
 
@@ -87,5 +86,5 @@ pub(crate) fn record_attempt(
 
 /// Returns the pause before the next attempt, after so many failed ones in a row.
 pub(crate) fn retry_delay(failures: u32) -> Duration {
-    PAUSE.saturating_mul(2_u32.saturating_pow(failures)).min(MAX_PAUSE)
+    BACKOFF.delay(failures)
 }

@@ -41,7 +41,7 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub(crate) use limits::Spawn;
-pub(crate) use timers::{Timer, Timers};
+pub(crate) use timers::{Timer, Timers, millis};
 pub(crate) use worker::Worker;
 
 /// What is known about a client connection before its first request.

@@ -18,6 +18,7 @@ use weft_pki::{
     CertificateChain, ChainError, Credentials, CredentialsError, KeyError, Keystore, KeystoreError,
     LiveCredentials, PrivateKey, RequestError, TrustBundleError, certificate_request,
 };
+use weft_proto::backoff::Backoff;
 use weft_proto::error_chain::sources;
 use weft_proto::time::Clock;
 use weft_proto::wire;
@@ -32,10 +33,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Jitter when all nodes must renew at the same time. At most a sixteenth of the certificate's
 /// lifetime.
 const RENEWAL_JITTER: Duration = Duration::from_secs(3);
-/// Backoff after all managers failed; doubled up to `RETRY_MAX`. At least a quarter of the
-/// certificate's lifetime is left for retries. At most a twentieth of that lifetime.
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(60);
+/// Backoff after all managers failed. At least a quarter of the certificate's lifetime is left for
+/// retries. The first delay is at most a twentieth of that lifetime.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// Renews the node's certificate before it expires.
 pub struct Renewal {
@@ -152,9 +152,10 @@ impl Renewal {
                 Ok(Err(error)) => {
                     let causes: Vec<_> = sources(&error).map(ToString::to_string).collect();
                     warn!(%error, ?causes, "certificate renewal failed; retrying");
-                    let pause = RETRY_MIN.min(lifetime / 20) * 2_u32.pow(failures.min(10));
+                    let first = BACKOFF.first.min(lifetime / 20);
+                    let pause = Backoff { first, ..BACKOFF }.delay(failures);
                     failures = failures.saturating_add(1);
-                    RETRY_MAX.min(pause).mul_f64(rng.random_range(0.5..1.0))
+                    pause.mul_f64(rng.random_range(0.5..1.0))
                 }
                 Err(pause) => pause,
             };

@@ -6,14 +6,13 @@ use rand::seq::SliceRandom;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
+use weft_proto::backoff::Backoff;
 
 /// Maximum delay before the next session after one that worked (jitter): long enough that the
 /// agents of a dead manager do not all reconnect at once, short enough that no user notices.
 const RECONNECT_JITTER: Duration = Duration::from_millis(100);
-/// Backoff after the first failed attempt; doubled up to `BACKOFF_MAX`. Half of each delay is random
-/// (jitter).
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-const BACKOFF_MAX: Duration = Duration::from_secs(3);
+/// Backoff after a failed attempt. Half of each delay is random (jitter).
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(3));
 
 /// The known managers of the cluster, in the order of connection attempts.
 #[derive(Clone, Debug)]
@@ -75,7 +74,7 @@ impl Managers {
 
     /// Records a failed connection attempt, and returns the backoff before the next one.
     pub fn failed(&mut self, rng: &mut impl Rng) -> Duration {
-        let pause = BACKOFF_MAX.min(BACKOFF_MIN * 2_u32.pow(self.failures.min(10)));
+        let pause = BACKOFF.delay(self.failures);
         self.failures = self.failures.saturating_add(1);
         pause.mul_f64(rng.random_range(0.5..1.0))
     }
@@ -159,13 +158,13 @@ mod tests {
     fn backoff_grows_to_three_seconds_and_resets_after_a_session() {
         let mut rng = rng(0);
         let mut managers = Managers::new(vec![addr(1)], None);
-        assert!(managers.failed(&mut rng) <= BACKOFF_MIN);
+        assert!(managers.failed(&mut rng) <= BACKOFF.first);
         for _ in 0..20 {
             let pause = managers.failed(&mut rng);
-            assert!(pause <= BACKOFF_MAX, "{pause:?}");
+            assert!(pause <= BACKOFF.max, "{pause:?}");
         }
-        assert!(managers.failed(&mut rng) >= BACKOFF_MAX / 2);
+        assert!(managers.failed(&mut rng) >= BACKOFF.max / 2);
         managers.lost(addr(1), &mut rng);
-        assert!(managers.failed(&mut rng) <= BACKOFF_MIN);
+        assert!(managers.failed(&mut rng) <= BACKOFF.first);
     }
 }

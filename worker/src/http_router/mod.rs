@@ -37,12 +37,12 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use weft_proto::NodeId;
+use weft_proto::backoff::Backoff;
 use weft_proto::error_chain::error_chain;
 use weft_runtime::companion::CompanionConfig;
 
 /// Backoff before an exited router is restarted; doubled each time it exits early.
-const BACKOFF_MIN: Duration = Duration::from_millis(50);
-const BACKOFF_MAX: Duration = Duration::from_secs(10);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(10));
 /// A router that ran for this long resets the backoff.
 const BACKOFF_RESET: Duration = Duration::from_secs(30);
 
@@ -113,7 +113,7 @@ impl Supervisor {
             if begun.elapsed() >= BACKOFF_RESET {
                 failures = 0;
             }
-            let pause = backoff(failures);
+            let pause = BACKOFF.delay(failures);
             failures += 1;
             let lost = Instant::now();
             self.progress.send_modify(|progress| {
@@ -128,9 +128,4 @@ impl Supervisor {
             tokio::time::sleep(pause).await;
         }
     }
-}
-
-fn backoff(failures: u32) -> Duration {
-    let doubled = BACKOFF_MIN.saturating_mul(1_u32.checked_shl(failures).unwrap_or(u32::MAX));
-    doubled.min(BACKOFF_MAX)
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tracing::{info, warn};
+use weft_proto::backoff::Backoff;
 
-/// Backoff after the first round with a problem; doubled up to `BACKOFF_MAX`.
-const BACKOFF_MIN: Duration = Duration::from_millis(200);
-const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// Backoff after a round with a problem.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
 
 /// The problems of the last round.
 #[derive(Debug, Default)]
@@ -28,8 +28,7 @@ impl Problems {
         // A different problem resets the backoff, since it may clear up soon.
         self.rounds = if now == self.known { self.rounds.saturating_add(1) } else { 0 };
         self.known = now;
-        (!self.known.is_empty())
-            .then(|| BACKOFF_MAX.min(BACKOFF_MIN * 2_u32.pow(self.rounds.min(10))))
+        (!self.known.is_empty()).then(|| BACKOFF.delay(self.rounds))
     }
 }
 
@@ -42,13 +41,13 @@ mod tests {
         let mut problems = Problems::default();
         let one = BTreeSet::from(["a".to_owned()]);
         let two = BTreeSet::from(["a".to_owned(), "b".to_owned()]);
-        assert_eq!(problems.update(one.clone()), Some(BACKOFF_MIN));
-        assert_eq!(problems.update(one.clone()), Some(BACKOFF_MIN * 2));
+        assert_eq!(problems.update(one.clone()), Some(BACKOFF.first));
+        assert_eq!(problems.update(one.clone()), Some(BACKOFF.first * 2));
         for _ in 0..20 {
             problems.update(one.clone());
         }
-        assert_eq!(problems.update(one), Some(BACKOFF_MAX));
-        assert_eq!(problems.update(two), Some(BACKOFF_MIN));
+        assert_eq!(problems.update(one), Some(BACKOFF.max));
+        assert_eq!(problems.update(two), Some(BACKOFF.first));
         assert_eq!(problems.update(BTreeSet::new()), None);
     }
 }

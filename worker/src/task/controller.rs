@@ -10,12 +10,12 @@ use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
 use tracing::{info, warn};
 use weft_proto::TaskId;
+use weft_proto::backoff::Backoff;
 use weft_proto::error_chain::error_chain;
 use weft_runtime::{Runtime, RuntimeError, StopPolicy, TaskLaunch};
 
-/// Backoff before a failed stop or removal is retried; doubled up to `RETRY_MAX`.
-const RETRY_MIN: Duration = Duration::from_millis(200);
-const RETRY_MAX: Duration = Duration::from_secs(5);
+/// Backoff before a failed stop or removal is retried.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
 
 /// A job for one task, with all it needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -179,7 +179,7 @@ impl Controller {
         };
         warn!(%task, error = %error.text, "task job failed");
         let attempts = self.failures.get(&task).map_or(0, |last| last.attempts);
-        let pause = RETRY_MAX.min(RETRY_MIN * 2_u32.pow(attempts.min(10)));
+        let pause = BACKOFF.delay(attempts);
         let failure = JobFailure {
             error: error.text,
             permanent: error.permanent,

@@ -1,7 +1,7 @@
 //! Pools a thread's connections to one port of a task.
 
 use crate::balance;
-use crate::proxy::Timers;
+use crate::proxy::{Timers, millis};
 use crate::state::Backend;
 use crate::upstream::connect::{Dialed, Http1Sender, dial};
 use crate::upstream::http1_client::Direct;
@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Notify;
+use weft_proto::backoff::Backoff;
 
 /// Maximum number of idle connections per thread and target.
 const IDLE_MAX: usize = 256;
@@ -30,9 +31,8 @@ const IDLE_MS: u64 = 60_000;
 const NO_RETRY_IDLE_MS: u64 = 1_000;
 /// Number of streams on a connection before another one is opened. Most servers allow this many.
 const STREAMS_MAX: usize = 100;
-/// Initial and maximum time, in milliseconds, for which a task is ejected after a failed connection
-/// attempt. It doubles with each consecutive failure.
-const EJECTION_MS: (u64, u64) = (500, 8_000);
+/// How long a task is ejected after consecutive failed connection attempts.
+const EJECTION: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(8));
 
 /// A request's requirements for a connection.
 #[derive(Clone, Copy, Debug)]
@@ -200,11 +200,9 @@ impl Target {
             failed => {
                 let name = &self.backend.name;
                 tracing::debug!(task = %name, addr = %self.addr, ?failed, "cannot connect");
-                let (first, longest) = EJECTION_MS;
                 let failures = self.failures.get();
                 self.failures.set(failures + 1);
-                let rest = (first << failures.min(10)).min(longest);
-                self.ejected_until.set(now + rest);
+                self.ejected_until.set(now + millis(EJECTION.delay(failures)));
                 let error = failed.as_ref().and_then(|failed| failed.as_ref().err());
                 let tls = error.and_then(|error| tls::failure_reason(error.downcast_ref()?));
                 return Err(Unreachable { tls });

@@ -8,6 +8,7 @@ use super::ManagedNetns;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use weft_kernel::monitor::{KernelEvent, KernelObject};
+use weft_proto::backoff::Backoff;
 
 /// Delay before a check. A program that deletes one object usually deletes more, and a link
 /// disappears a while after its addresses and routes: they are repaired together.
@@ -18,10 +19,10 @@ const RECHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// Number of consecutive repairs in one namespace without backoff. Repairs are consecutive if they
 /// are less than `BACKOFF_RESET` apart. Beyond this, another program is assumed to keep deleting
-/// the same objects, and the delay doubles with each repair, up to `BACKOFF_MAX`.
+/// the same objects, and the delay doubles with each repair.
 const REPAIR_BURST: u32 = 5;
 const BACKOFF_RESET: Duration = Duration::from_secs(60);
-const BACKOFF_MAX: Duration = Duration::from_secs(30);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 
 /// A reconcile round, as seen from one namespace.
 #[derive(Clone, Copy, Debug)]
@@ -174,8 +175,7 @@ impl NetnsDrift {
         let Some(repaired) = self.repaired_at.filter(|_| self.repairs >= REPAIR_BURST) else {
             return Duration::ZERO;
         };
-        let doubled = 1_u64 << (self.repairs - REPAIR_BURST).min(10);
-        let next = repaired + BACKOFF_MAX.min(Duration::from_secs(doubled));
+        let next = repaired + BACKOFF.delay(self.repairs - REPAIR_BURST);
         next.saturating_duration_since(now)
     }
 }
@@ -254,10 +254,10 @@ mod tests {
             pauses.push(tracker.record_own(NETNS, added("vxi"), CHECKED, now).unwrap().backoff);
         }
         assert_eq!(pauses[3], Duration::ZERO);
-        assert!(pauses.is_sorted() && pauses[13] == BACKOFF_MAX, "{pauses:?}");
+        assert!(pauses.is_sorted() && pauses[13] == BACKOFF.max, "{pauses:?}");
         assert!(now > begun + BACKOFF_RESET);
         // After a quiet minute the next repair is immediate again.
-        now += BACKOFF_RESET + BACKOFF_MAX;
+        now += BACKOFF_RESET + BACKOFF.max;
         tracker.record_foreign(NETNS, removed("vxi"), now);
         assert!(tracker.next_check().unwrap() <= now + BATCH_DELAY);
     }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 use tokio::time::Instant;
+use weft_proto::backoff::Backoff;
 use weft_proto::login::{Login, LoginScope};
 use weft_proto::spec::Image;
 
@@ -36,8 +37,8 @@ impl Subject {
             Subject::Account(..) => (15, 15 * 60),
             Subject::Image(..) => (1, 30),
         };
-        let factor = 2_u64.saturating_pow(failures.saturating_sub(1));
-        Duration::from_secs(first.saturating_mul(factor).min(longest))
+        let backoff = Backoff::new(Duration::from_secs(first), Duration::from_secs(longest));
+        backoff.delay(failures.saturating_sub(1))
     }
 }
 
