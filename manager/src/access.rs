@@ -17,7 +17,7 @@ mod relay;
 mod tickets;
 
 pub use broker::AccessBroker;
-pub use cluster::{AccessPeers, ClusterAccess};
+pub use cluster::ClusterAccess;
 pub use relay::relay;
 pub use tickets::{BadTicket, Ticket, Tickets};
 
@@ -25,7 +25,6 @@ use futures::stream::BoxStream;
 use std::fmt;
 use tokio::sync::mpsc;
 use tonic::Status;
-use weft_proto::NodeId;
 use weft_proto::wire::AccessFrame;
 
 /// Frames from the peer. The stream ends or fails when the peer disconnects.
@@ -43,18 +42,4 @@ impl fmt::Debug for AgentLink {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AgentLink").finish_non_exhaustive()
     }
-}
-
-/// Why a node's agent could not be reached.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoAccess {
-    /// It is not connected to any manager.
-    #[error("it holds no session with any manager")]
-    NoSession,
-    /// It did not respond.
-    #[error("it is not responding")]
-    Silent,
-    /// It is connected to a manager whose release does not support these requests.
-    #[error("its manager runs an older release")]
-    OlderManager(NodeId),
 }

@@ -5,6 +5,7 @@
 pub mod access;
 pub mod acme;
 pub mod admission;
+pub mod agents;
 pub mod allocator;
 pub mod api;
 pub mod attachments;

@@ -9,7 +9,7 @@ mod subscription;
 mod tests;
 
 pub use broker::LogBroker;
-pub use cluster::{ClusterLogs, Peers};
+pub use cluster::ClusterLogs;
 pub use follow::{Followed, follow};
 
 use futures::Stream;

@@ -1,12 +1,13 @@
 //! Implements `weft.v1.Peer`: serves other managers with forwarded proposals, presence reports and
 //! relayed logs.
 
-use crate::access::{AccessBroker, Frames, NoAccess};
+use crate::access::{AccessBroker, Frames};
+use crate::agents::Unreachable;
 use crate::consensus::ClusterProposer;
 use crate::leader::{AgentBalancer, Liveness, RebalancePlan, answering};
 use crate::logs::LogBroker;
 use crate::propose::Proposer;
-use crate::trace::{NoTrace, TraceBroker};
+use crate::trace::TraceBroker;
 use futures::{Stream, StreamExt};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -165,8 +166,8 @@ impl Peer for PeerService {
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let trace = match self.traces.ask(node, query).await {
             Ok(trace) => Some(trace),
-            Err(NoTrace::NoSession) => None,
-            Err(error @ NoTrace::Silent) => {
+            Err(Unreachable::NoSession | Unreachable::OlderManager(_)) => None,
+            Err(error @ Unreachable::Silent) => {
                 return Err(Status::deadline_exceeded(error.to_string()));
             }
         };
@@ -197,8 +198,10 @@ impl Peer for PeerService {
         let node =
             node.ok_or_else(|| Status::invalid_argument("the first frame must specify the node"))?;
         let link = self.access.open(node).await.map_err(|error| match error {
-            NoAccess::Silent => Status::deadline_exceeded(error.to_string()),
-            NoAccess::NoSession | NoAccess::OlderManager(_) => Status::not_found(error.to_string()),
+            Unreachable::Silent => Status::deadline_exceeded(error.to_string()),
+            Unreachable::NoSession | Unreachable::OlderManager(_) => {
+                Status::not_found(error.to_string())
+            }
         })?;
         // Runs until either side closes. The other manager can buffer a whole window.
         tokio::spawn(async move {

@@ -252,9 +252,8 @@ impl Manager {
         let access = AccessBroker::new(presence.clone());
         let liveness = Arc::new(Liveness::default());
         let balance = Arc::new(AgentBalancer::new(store.clone()));
-        let peers =
-            ManagerPeers::new(raft.clone(), proposer.clone(), store.clone(), liveness.clone());
-        let peers = Arc::new(peers);
+        let peers = Arc::new(ManagerPeers::new(raft.clone(), store.clone(), liveness.clone()));
+        let channels = Arc::new(BulkChannels::new(raft.clone(), proposer.clone(), dialer.clone()));
         let dispatcher = Dispatcher::new(DispatcherConfig {
             store: store.clone(),
             proposer: proposer.clone(),
@@ -270,13 +269,13 @@ impl Manager {
             proposer.clone(),
             config.entropy.clone(),
             config.clock.clone(),
-            Arc::new(ClusterLogs::new(broker.clone(), peers.clone())),
+            Arc::new(ClusterLogs::new(broker.clone(), channels.clone())),
             peers.clone(),
             Replica::new(&store, &stop),
         );
         let (clock, entropy) = (config.clock.clone(), config.entropy.clone());
         let users = UserService::new(proposer.clone(), clock.clone(), entropy.clone());
-        let tracing = ClusterTraces::new(traces.clone(), peers.clone());
+        let tracing = ClusterTraces::new(traces.clone(), channels.clone());
         let control =
             control.with_users(users).with_tracing(tracing).with_images(config.images.clone());
         let (followed, locked_at) = watch::channel(0);
@@ -285,13 +284,12 @@ impl Manager {
             proposer: proposer.clone(),
             locked_at: locked_at.clone(),
         }));
-        let bulk = BulkChannels::new(raft.clone(), peers.clone(), dialer.clone());
-        let control = control.with_access(ClusterAccess::new(access.clone(), Arc::new(bulk)));
+        let control = control.with_access(ClusterAccess::new(access.clone(), channels.clone()));
         let blobs = Blobs::new(BlobsConfig {
             store: BlobStore::new(config.image_dir, DiskSpace::of),
             proposer: proposer.clone(),
             // A large copy would otherwise delay the keystrokes of `weft exec`.
-            peers: Arc::new(BulkChannels::new(raft.clone(), peers.clone(), dialer.clone())),
+            peers: Arc::new(BulkChannels::new(raft.clone(), proposer.clone(), dialer.clone())),
             upstream: config.upstream,
             clock: clock.clone(),
             stop: stop.clone(),
@@ -363,7 +361,7 @@ impl Manager {
             me: config.node,
             proposer: proposer.clone(),
             is_leader: Box::new(is_leader.clone()),
-            peers: peers.clone(),
+            peers: channels,
             clients: config.authorities.clone(),
             clock: config.clock.clone(),
             entropy: config.entropy.clone(),

@@ -1,13 +1,12 @@
 //! Requests streams into tasks from the agents connected to this manager.
 
-use crate::access::{AgentLink, Frames, NoAccess};
-use crate::sessions::{SendError, SentOn, SessionRegistry};
+use crate::access::{AgentLink, Frames};
+use crate::agents::{Pending, Responder, Unreachable};
+use crate::sessions::{SentOn, SessionRegistry};
 use futures::StreamExt;
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -23,22 +22,13 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Default)]
 pub struct AccessBroker {
     sessions: Arc<SessionRegistry>,
-    open: Arc<Mutex<Open>>,
-}
-
-#[derive(Debug, Default)]
-struct Open {
-    /// Last request number; never reused.
-    last: u64,
-    /// Pending requests, each with its target node.
-    requests: BTreeMap<u64, (NodeId, oneshot::Sender<AgentLink>)>,
+    pending: Arc<Pending<AgentLink>>,
 }
 
 impl AccessBroker {
     /// Creates a broker for the agents in `sessions`.
     pub fn new(sessions: Arc<SessionRegistry>) -> Self {
-        let open = Arc::default();
-        AccessBroker { sessions, open }
+        AccessBroker { sessions, pending: Arc::default() }
     }
 
     /// Returns true if a node's agent is connected here.
@@ -50,31 +40,15 @@ impl AccessBroker {
     ///
     /// # Errors
     /// The agent is not connected, or does not respond.
-    pub async fn open(&self, node: NodeId) -> Result<AgentLink, NoAccess> {
-        let (link, carrier) = self.request(node)?;
+    pub async fn open(&self, node: NodeId) -> Result<AgentLink, Unreachable> {
+        let request = |id| ToAgent::Access(wire::AccessRequest { id });
+        let (link, carrier) = self.pending.send(&self.sessions, node, request)?;
         tokio::select! {
             // The agent responds on another connection, so a closed session alone is not a failure.
             biased;
-            link = timeout(OPEN_TIMEOUT, link) => link.ok().and_then(Result::ok).ok_or(NoAccess::Silent),
-            () = lost(&carrier) => Err(NoAccess::NoSession),
+            link = timeout(OPEN_TIMEOUT, link) => link.ok().and_then(Result::ok).ok_or(Unreachable::Silent),
+            () = lost(&carrier) => Err(Unreachable::NoSession),
         }
-    }
-
-    fn request(&self, node: NodeId) -> Result<(oneshot::Receiver<AgentLink>, SentOn), NoAccess> {
-        // Hold the lock until the request is registered: the agent may respond immediately.
-        let mut open = self.open.lock();
-        open.last += 1;
-        let id = open.last;
-        let request = ToAgent::Access(wire::AccessRequest { id });
-        let carrier = self.sessions.send(node, request).map_err(|error| match error {
-            SendError::NotConnected => NoAccess::NoSession,
-            SendError::Busy => NoAccess::Silent,
-        })?;
-        let (waiting, link) = oneshot::channel();
-        // Drop requests whose callers have gone away.
-        open.requests.retain(|_, (_, waiting)| !waiting.is_closed());
-        open.requests.insert(id, (node, waiting));
-        Ok((link, carrier))
     }
 
     /// Connects a stream that an agent opened with its pending request. Returns the frames for the
@@ -91,14 +65,8 @@ impl AccessBroker {
                 "the first frame must contain the request number",
             ));
         };
-        let waiting = {
-            let mut open = self.open.lock();
-            // An agent may only respond to requests for its own node.
-            let own = open.requests.get(&id).is_some_and(|(next_request, _)| *next_request == node);
-            own.then(|| open.requests.remove(&id)).flatten()
-        };
         let nobody = || Status::not_found("no request is pending for this stream");
-        let (_, waiting) = waiting.ok_or_else(nobody)?;
+        let waiting = self.pending.take(id, Responder::Node(node)).ok_or_else(nobody)?;
         let (to_agent, queue) = mpsc::channel(FRAMES);
         let link = AgentLink { to_agent, from_agent: frames };
         waiting.send(link).map_err(|_| nobody())?;
@@ -158,12 +126,12 @@ mod tests {
     async fn missing_session_and_unresponsive_agent_are_different_errors() {
         let broker = AccessBroker::default();
         let nobody = broker.open(node_id(1)).await;
-        assert_eq!(nobody.err(), Some(NoAccess::NoSession));
+        assert_eq!(nobody.err(), Some(Unreachable::NoSession));
         let session = broker.sessions.register(node_id(1), 0);
         let silent = broker.open(node_id(1)).await;
-        assert_eq!(silent.err(), Some(NoAccess::Silent));
+        assert_eq!(silent.err(), Some(Unreachable::Silent));
         let end = async { drop(session) };
         let (lost, ()) = tokio::join!(broker.open(node_id(1)), end);
-        assert_eq!(lost.err(), Some(NoAccess::NoSession));
+        assert_eq!(lost.err(), Some(Unreachable::NoSession));
     }
 }

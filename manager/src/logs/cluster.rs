@@ -1,5 +1,6 @@
 //! Queries the logs of tasks through all managers (fan-out).
 
+use crate::agents::Peers;
 use crate::logs::broker::by_node;
 use crate::logs::{LogBroker, LogLines, LogQuery, LogSource, note};
 use crate::store::View;
@@ -7,7 +8,6 @@ use futures::future::ready;
 use futures::{FutureExt, StreamExt, stream};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -24,22 +24,11 @@ const CLAIM_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for another manager to accept the call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Connections to the other managers.
-pub trait Peers: Send + Sync {
-    /// Returns a channel to each manager except this one.
-    fn channels(&self) -> Vec<(NodeId, Channel)>;
-}
-
 /// Reads task logs on any node: from the agents of this manager, and through the others.
+#[derive(Debug)]
 pub struct ClusterLogs {
     broker: Arc<LogBroker>,
     peers: Arc<dyn Peers>,
-}
-
-impl fmt::Debug for ClusterLogs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClusterLogs").finish_non_exhaustive()
-    }
 }
 
 type Unclaimed = BTreeMap<NodeId, Vec<Arc<Task>>>;

@@ -1,9 +1,10 @@
 //! Tests logs from an agent to a reader, over real sessions, through one manager and through two.
 
+use crate::agents::tests::FixedPeers;
 use crate::dispatcher::tests::support::{Agent, TestBed};
 use crate::fixture::*;
 use crate::logs::subscription::{MAX_QUEUED_CHUNKS, WINDOW};
-use crate::logs::{ClusterLogs, LogBroker, LogLines, LogQuery, LogSource, Peers};
+use crate::logs::{ClusterLogs, LogBroker, LogLines, LogQuery, LogSource};
 use futures::StreamExt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +13,10 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 use weft_proto::object::{NodeState, Object};
 use weft_proto::task_state::TaskState;
+use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind as FromAgent;
 use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::wire::peer_server;
-use weft_proto::{NodeId, wire};
 
 const CEILING: Duration = Duration::from_secs(10);
 
@@ -99,16 +100,8 @@ async fn texts(lines: LogLines) -> Vec<String> {
     all
 }
 
-struct NoPeers;
-
-impl Peers for NoPeers {
-    fn channels(&self) -> Vec<(NodeId, Channel)> {
-        Vec::new()
-    }
-}
-
 fn alone(bed: &TestBed) -> ClusterLogs {
-    ClusterLogs::new(Arc::clone(&bed.logs), Arc::new(NoPeers))
+    ClusterLogs::new(Arc::clone(&bed.logs), Arc::new(FixedPeers::default()))
 }
 
 #[tokio::test]
@@ -331,14 +324,6 @@ impl peer_server::Peer for Relay {
     }
 }
 
-struct OnePeer(Channel);
-
-impl Peers for OnePeer {
-    fn channels(&self) -> Vec<(NodeId, Channel)> {
-        vec![(node_id(2), self.0.clone())]
-    }
-}
-
 #[tokio::test]
 async fn lines_of_agents_at_another_manager_are_relayed() {
     let (here, there) = (TestBed::new(world()).await, TestBed::new(world()).await);
@@ -351,7 +336,8 @@ async fn lines_of_agents_at_another_manager_are_relayed() {
     let (mut near, ..) = here.session(&node(1)).await;
     let (mut far, ..) = there.session(&node(2)).await;
 
-    let source = ClusterLogs::new(Arc::clone(&here.logs), Arc::new(OnePeer(channel)));
+    let peers = FixedPeers(vec![(node_id(2), channel)]);
+    let source = ClusterLogs::new(Arc::clone(&here.logs), Arc::new(peers));
     let lines = tokio::spawn(texts(source.logs(query(&[1, 2, 3], false))));
     let id = request(&mut near).await.subscription;
     near.say(chunk(id, vec![line(1, "near")], true)).await;

@@ -8,8 +8,8 @@ mod post;
 pub(crate) use post::post;
 
 use crate::acme::AuthorityClients;
+use crate::agents::Peers;
 use crate::entropy::Entropy;
-use crate::logs::Peers;
 use crate::notifications::{Timeline, Webhook, enqueue, problems, receivers, update};
 use crate::propose::Proposer;
 use crate::store::State;

@@ -1,10 +1,9 @@
-//! Keeps connections to the other managers for bulk data, apart from those for consensus and other short
-//! calls.
+//! Connects this manager to the others. Bulk data has its own connections, apart from those for
+//! consensus and other short calls.
 
-use crate::access::AccessPeers;
+use crate::agents::Peers;
 use crate::blobs::{BlobPeer, BlobPeers};
-use crate::logs::Peers;
-use crate::run::manager_peers::ManagerPeers;
+use crate::consensus::ClusterProposer;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,20 +13,30 @@ use weft_raft::{Dialer, Member, RaftNode};
 
 pub(super) struct BulkChannels {
     raft: RaftNode,
-    peers: Arc<ManagerPeers>,
+    proposer: Arc<ClusterProposer>,
     dialer: Arc<dyn Dialer>,
     open: Mutex<BTreeMap<Member, Channel>>,
 }
 
 impl BulkChannels {
-    pub(super) fn new(raft: RaftNode, peers: Arc<ManagerPeers>, dialer: Arc<dyn Dialer>) -> Self {
-        BulkChannels { raft, peers, dialer, open: Mutex::default() }
+    pub(super) fn new(
+        raft: RaftNode,
+        proposer: Arc<ClusterProposer>,
+        dialer: Arc<dyn Dialer>,
+    ) -> Self {
+        BulkChannels { raft, proposer, dialer, open: Mutex::default() }
     }
 }
 
-impl AccessPeers for BulkChannels {
+impl Peers for BulkChannels {
     fn channels(&self) -> Vec<(NodeId, Channel)> {
-        self.peers.channels()
+        let status = self.raft.status().borrow().clone();
+        status
+            .members
+            .values()
+            .filter(|member| **member != status.me)
+            .map(|member| (member.node_id, self.proposer.channel(*member)))
+            .collect()
     }
 
     fn bulk_channel(&self, manager: NodeId) -> Option<Channel> {

@@ -1,15 +1,12 @@
-//! Reports the managers' status to the API, and connects this manager to the others.
+//! Reports the managers' status to the API.
 
 use crate::api::Members;
-use crate::consensus::ClusterProposer;
 use crate::leader::{Liveness, REACHABLE_WITHIN, answering, current_leader};
-use crate::logs::Peers;
 use crate::store::Store;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
-use tonic::transport::Channel;
 use weft_proto::NodeId;
 use weft_proto::object::NodeState;
 use weft_proto::wire::{ManagerMember, PresenceResponse};
@@ -17,20 +14,14 @@ use weft_raft::{Member, RaftNode, RaftStatus};
 
 pub(super) struct ManagerPeers {
     raft: RaftNode,
-    proposer: Arc<ClusterProposer>,
     store: Arc<Store>,
     liveness: Arc<Liveness>,
     last_report: Mutex<LeaderReport>,
 }
 
 impl ManagerPeers {
-    pub(super) fn new(
-        raft: RaftNode,
-        proposer: Arc<ClusterProposer>,
-        store: Arc<Store>,
-        liveness: Arc<Liveness>,
-    ) -> Self {
-        ManagerPeers { raft, proposer, store, liveness, last_report: Mutex::default() }
+    pub(super) fn new(raft: RaftNode, store: Arc<Store>, liveness: Arc<Liveness>) -> Self {
+        ManagerPeers { raft, store, liveness, last_report: Mutex::default() }
     }
 }
 
@@ -115,17 +106,5 @@ impl Members for ManagerPeers {
 
     fn keys_awaited(&self) -> Vec<NodeId> {
         self.liveness.keys_awaited()
-    }
-}
-
-impl Peers for ManagerPeers {
-    fn channels(&self) -> Vec<(NodeId, Channel)> {
-        let status = self.raft.status().borrow().clone();
-        status
-            .members
-            .values()
-            .filter(|member| **member != status.me)
-            .map(|member| (member.node_id, self.proposer.channel(*member)))
-            .collect()
     }
 }

@@ -1,12 +1,9 @@
 //! Sends trace requests to the agents connected to this manager, and returns their responses.
 
-use crate::sessions::{SendError, SentOn, SessionRegistry};
-use crate::trace::NoTrace;
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use crate::agents::{Pending, Responder, Unreachable};
+use crate::sessions::SessionRegistry;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::oneshot;
 use tokio::time::timeout;
 use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::{NodeId, wire};
@@ -19,22 +16,13 @@ const TRACE_TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Clone, Debug, Default)]
 pub struct TraceBroker {
     sessions: Arc<SessionRegistry>,
-    open: Arc<Mutex<Open>>,
-}
-
-#[derive(Debug, Default)]
-struct Open {
-    /// Last trace number; never reused.
-    last: u64,
-    /// Open traces by number, with their session.
-    traces: BTreeMap<u64, (u64, oneshot::Sender<wire::Trace>)>,
+    pending: Arc<Pending<wire::Trace>>,
 }
 
 impl TraceBroker {
     /// Creates a broker for the agents in `sessions`.
     pub fn new(sessions: Arc<SessionRegistry>) -> Self {
-        let open = Arc::default();
-        TraceBroker { sessions, open }
+        TraceBroker { sessions, pending: Arc::default() }
     }
 
     /// Sends a trace request to a node whose agent is connected here. Request and response are
@@ -46,48 +34,22 @@ impl TraceBroker {
         &self,
         node: NodeId,
         query: wire::TraceRequest,
-    ) -> Result<wire::Trace, NoTrace> {
-        let (response, carrier) = self.send(node, query)?;
+    ) -> Result<wire::Trace, Unreachable> {
+        let request = |id| ToAgent::Trace(wire::TraceRequest { id, ..query });
+        let (response, carrier) = self.pending.send(&self.sessions, node, request)?;
         tokio::select! {
             // A response counts even if the session closed right after it.
             biased;
             response = timeout(TRACE_TIMEOUT, response) => {
-                response.ok().and_then(Result::ok).ok_or(NoTrace::Silent)
+                response.ok().and_then(Result::ok).ok_or(Unreachable::Silent)
             }
-            () = carrier.ended.cancelled() => Err(NoTrace::Silent),
+            () = carrier.ended.cancelled() => Err(Unreachable::Silent),
         }
-    }
-
-    fn send(
-        &self,
-        node: NodeId,
-        query: wire::TraceRequest,
-    ) -> Result<(oneshot::Receiver<wire::Trace>, SentOn), NoTrace> {
-        // Hold the lock until the trace is registered: the agent may respond immediately.
-        let mut open = self.open.lock();
-        open.last += 1;
-        let id = open.last;
-        let request = ToAgent::Trace(wire::TraceRequest { id, ..query });
-        let carrier = self.sessions.send(node, request).map_err(|error| match error {
-            SendError::NotConnected => NoTrace::NoSession,
-            SendError::Busy => NoTrace::Silent,
-        })?;
-        let (waiting, response) = oneshot::channel();
-        // Drop traces whose callers have gone away.
-        open.traces.retain(|_, (_, waiting)| !waiting.is_closed());
-        open.traces.insert(id, (carrier.session, waiting));
-        Ok((response, carrier))
     }
 
     /// Delivers a response that an agent sent on its session.
     pub(crate) fn deliver(&self, session: u64, report: wire::TraceReport) {
-        let mut open = self.open.lock();
-        // An agent may only respond to requests of its own session.
-        let known = open.traces.get(&report.id);
-        if known.is_none_or(|(carrier, _)| *carrier != session) {
-            return;
-        }
-        if let Some((_, waiting)) = open.traces.remove(&report.id) {
+        if let Some(waiting) = self.pending.take(report.id, Responder::Session(session)) {
             // The caller may have gone.
             let _ = waiting.send(report.trace.unwrap_or_default());
         }
@@ -135,13 +97,13 @@ mod tests {
     async fn a_node_without_a_session_and_one_whose_session_ends_give_no_trace() {
         let broker = TraceBroker::default();
         let nobody = broker.ask(node_id(1), question()).await;
-        assert_eq!(nobody, Err(NoTrace::NoSession));
+        assert_eq!(nobody, Err(Unreachable::NoSession));
         let mut session = broker.sessions.register(node_id(1), 0);
         let end = async {
             asked(&mut session).await;
             drop(session);
         };
         let (answered, ()) = tokio::join!(broker.ask(node_id(1), question()), end);
-        assert_eq!(answered, Err(NoTrace::Silent));
+        assert_eq!(answered, Err(Unreachable::Silent));
     }
 }

@@ -1,10 +1,7 @@
 //! Traces connections through all managers (fan-out).
 
-use crate::logs::Peers;
-use crate::trace::{NoTrace, TraceBroker};
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
-use std::fmt;
+use crate::agents::{Peers, Unreachable, reach};
+use crate::trace::TraceBroker;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -22,15 +19,10 @@ const TRACE_TIMEOUT: Duration = Duration::from_secs(18);
 const STATS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Traces through the agents of this manager, and through the others.
+#[derive(Debug)]
 pub struct ClusterTraces {
     broker: TraceBroker,
     peers: Arc<dyn Peers>,
-}
-
-impl fmt::Debug for ClusterTraces {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClusterTraces").finish_non_exhaustive()
-    }
 }
 
 impl ClusterTraces {
@@ -40,12 +32,16 @@ impl ClusterTraces {
     }
 
     /// Queries a node's kernel state for a connection. May take a few seconds.
-    pub async fn trace(&self, node: NodeId, order: ConnectionQuery) -> Result<Trace, NoTrace> {
+    pub async fn trace(&self, node: NodeId, order: ConnectionQuery) -> Result<Trace, Unreachable> {
         self.ask(node, order.with_id(0)).await
     }
 
     /// Queries a node's kernel state for a published port.
-    pub async fn trace_port(&self, node: NodeId, order: PortQuery) -> Result<PortTrace, NoTrace> {
+    pub async fn trace_port(
+        &self,
+        node: NodeId,
+        order: PortQuery,
+    ) -> Result<PortTrace, Unreachable> {
         self.ask(node, order.with_id(0)).await
     }
 
@@ -59,57 +55,40 @@ impl ClusterTraces {
         timeout(STATS_TIMEOUT, self.send(node, query)).await.ok()?.ok()?.stats
     }
 
-    async fn ask<T>(&self, node: NodeId, query: wire::TraceRequest) -> Result<T, NoTrace>
+    async fn ask<T>(&self, node: NodeId, query: wire::TraceRequest) -> Result<T, Unreachable>
     where
         T: TryFrom<wire::Trace, Error = ConvertError>,
     {
         self.send(node, query).await?.try_into().map_err(|error| {
             tracing::warn!(%node, %error, "malformed trace");
-            NoTrace::Silent
+            Unreachable::Silent
         })
     }
 
     /// Queries a node, through whichever manager holds its session.
-    async fn send(&self, node: NodeId, query: wire::TraceRequest) -> Result<wire::Trace, NoTrace> {
-        match self.broker.ask(node, query.clone()).await {
-            Err(NoTrace::NoSession) => self.through_others(node, query).await,
-            response => response,
-        }
-    }
-
-    async fn through_others(
+    async fn send(
         &self,
         node: NodeId,
         query: wire::TraceRequest,
-    ) -> Result<wire::Trace, NoTrace> {
-        let request = wire::RelayTraceRequest { node_id: node.to_string(), request: Some(query) };
-        let mut requested: FuturesUnordered<_> = self
-            .peers
-            .channels()
-            .into_iter()
-            .map(|(_, channel)| relayed(channel, request.clone()))
-            .collect();
-        let mut last = NoTrace::NoSession;
-        while let Some(response) = requested.next().await {
-            match response {
-                Ok(trace) => return Ok(trace),
-                Err(NoTrace::Silent) => last = NoTrace::Silent,
-                Err(NoTrace::NoSession) => {}
-            }
-        }
-        Err(last)
+    ) -> Result<wire::Trace, Unreachable> {
+        let here = || self.broker.ask(node, query.clone());
+        reach(self.peers.as_ref(), here, |_, channel| relayed(channel, node, query.clone())).await
     }
 }
 
 async fn relayed(
     channel: Channel,
-    request: wire::RelayTraceRequest,
-) -> Result<wire::Trace, NoTrace> {
+    node: NodeId,
+    query: wire::TraceRequest,
+) -> Result<wire::Trace, Unreachable> {
+    let request = wire::RelayTraceRequest { node_id: node.to_string(), request: Some(query) };
     let mut client = PeerClient::new(channel);
     match timeout(TRACE_TIMEOUT, client.relay_trace(request)).await {
-        Ok(Ok(response)) => response.into_inner().trace.ok_or(NoTrace::NoSession),
-        Ok(Err(status)) if status.code() == tonic::Code::DeadlineExceeded => Err(NoTrace::Silent),
+        Ok(Ok(response)) => response.into_inner().trace.ok_or(Unreachable::NoSession),
+        Ok(Err(status)) if status.code() == tonic::Code::DeadlineExceeded => {
+            Err(Unreachable::Silent)
+        }
         // A manager that is down holds no sessions either.
-        Ok(Err(_)) | Err(_) => Err(NoTrace::NoSession),
+        Ok(Err(_)) | Err(_) => Err(Unreachable::NoSession),
     }
 }

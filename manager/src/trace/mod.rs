@@ -7,14 +7,3 @@ mod cluster;
 
 pub use broker::TraceBroker;
 pub use cluster::ClusterTraces;
-
-/// Why a node did not report its kernel state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoTrace {
-    /// Its agent is not connected to any manager.
-    #[error("it holds no session with any manager")]
-    NoSession,
-    /// Its agent did not respond.
-    #[error("it is not responding, or its release does not support tracing")]
-    Silent,
-}

@@ -65,6 +65,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "scheduler",
             "trace",
             "access",
+            "agents",
             // When certificates are ordered, and what a DNS provider needs.
             "acme",
             // Validates the routes of a service.
@@ -149,14 +150,19 @@ pub(crate) const MANAGER: &[Layer] = &[
     // Knows callers and RPCs, but not what the RPCs do.
     layer("authz", &["request_context"], NO_ENGINE),
     // Serves other managers; neither `consensus` nor `logs` imports it.
-    layer("peer", &["consensus", "leader", "logs", "propose", "trace", "access"], NO_ENGINE),
+    layer(
+        "peer",
+        &["consensus", "leader", "logs", "propose", "trace", "access", "agents"],
+        NO_ENGINE,
+    ),
     // The agents' sessions with this manager; other modules send requests to agents through it.
     layer("sessions", &[], PURE),
-    layer("logs", &["sessions", "store"], NO_ENGINE),
-    // Goes through the same managers as logs.
-    layer("trace", &["logs", "sessions"], NO_ENGINE),
+    // The way to the agent of any node, through whichever manager holds its session.
+    layer("agents", &["sessions"], NO_ENGINE),
+    layer("logs", &["agents", "sessions", "store"], NO_ENGINE),
+    layer("trace", &["agents", "sessions"], NO_ENGINE),
     // Routes streams into tasks to the right agent; does not check permissions.
-    layer("access", &["sessions"], NO_ENGINE),
+    layer("access", &["agents", "sessions"], NO_ENGINE),
     // Which requests wait for the upgrade of a node.
     layer("compat", &["store"], PURE),
     layer("managers", &["store"], PURE),
@@ -185,7 +191,11 @@ pub(crate) const MANAGER: &[Layer] = &[
     // What is wrong, who has been told, and in which words.
     layer("notifications", &["store", "orchestrator", "volume_jobs", "acme", "http_routing"], PURE),
     // Sends them with the HTTP client of `acme`.
-    layer("notifier", &["notifications", "acme", "store", "propose", "entropy", "logs"], NO_ENGINE),
+    layer(
+        "notifier",
+        &["notifications", "acme", "store", "propose", "entropy", "agents"],
+        NO_ENGINE,
+    ),
     layer("status", &["allocator", "propose"], NO_ENGINE),
     layer("entropy", &[], PURE),
     // The keys that encrypt the disk.

@@ -5,7 +5,8 @@ mod audit;
 mod revocation;
 mod target;
 
-use crate::access::{AgentLink, Frames, NoAccess, relay};
+use crate::access::{AgentLink, Frames, relay};
+use crate::agents::Unreachable;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::request_context::Scope;
@@ -161,10 +162,10 @@ impl ControlService {
         access.open(node).await.map_err(|error| {
             let (task, node) = (task.name(), host(node));
             match error {
-                NoAccess::NoSession | NoAccess::Silent => Status::unavailable(format!(
+                Unreachable::NoSession | Unreachable::Silent => Status::unavailable(format!(
                     "{task} cannot be reached: its node {node}: {error}"
                 )),
-                NoAccess::OlderManager(manager) => Status::failed_precondition(format!(
+                Unreachable::OlderManager(manager) => Status::failed_precondition(format!(
                     "{task} cannot be reached: its node {node} is connected to manager {}, which \
                      runs an older release: upgrade that manager",
                     host(manager)

@@ -1,6 +1,7 @@
 //! Tests access to tasks, from a client through the API to a scripted agent.
 
-use crate::access::{AccessBroker, AccessPeers, ClusterAccess, Frames};
+use crate::access::{AccessBroker, ClusterAccess, Frames};
+use crate::agents::tests::FixedPeers;
 use crate::api::access::AccessClient;
 use crate::api::tests::{Harness, harness, refused};
 use crate::fixture::{TaskFixture, node, node_id, service, task, task_id};
@@ -12,28 +13,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 use weft_proto::task_state::TaskState;
+use weft_proto::wire;
 use weft_proto::wire::AccessFrame;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::access_start::Kind as Start;
 use weft_proto::wire::manager_message::Kind as ToAgent;
-use weft_proto::{NodeId, wire};
 
 const CEILING: Duration = Duration::from_secs(10);
-
-struct NoPeers;
-
-impl AccessPeers for NoPeers {
-    fn channels(&self) -> Vec<(NodeId, Channel)> {
-        Vec::new()
-    }
-
-    fn bulk_channel(&self, _: NodeId) -> Option<Channel> {
-        None
-    }
-}
 
 /// Task 1 runs on node 1, whose agent is connected.
 struct TestBed {
@@ -48,7 +36,7 @@ fn bed() -> TestBed {
     let mut harness = harness(vec![web.into(), node(1).into(), task.into()]);
     let sessions = Arc::new(SessionRegistry::default());
     let broker = AccessBroker::new(Arc::clone(&sessions));
-    let access = ClusterAccess::new(broker.clone(), Arc::new(NoPeers));
+    let access = ClusterAccess::new(broker.clone(), Arc::new(FixedPeers::default()));
     harness.control = harness.control.with_access(access);
     let session = sessions.register(node_id(1), 0);
     TestBed { harness, broker, session }
