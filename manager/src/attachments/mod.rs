@@ -12,7 +12,7 @@ use weft_proto::attachment::{AttachmentSpec, MAX_ATTACHMENTS};
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::{Feature, Network, ObjectKey, Task, TaskStatus};
 use weft_proto::spec::{NetworkRef, TaskSpec};
-use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, NodeId, ServiceId, TaskId};
 

@@ -135,10 +135,7 @@ fn names_node(text: &str) -> bool {
 mod tests {
     use super::*;
     use crate::id::TaskId;
-    use crate::object::TaskStatus;
     use crate::spec::{Image, Mount, TaskSpec};
-    use crate::task_state::{DesiredState, TaskState};
-    use crate::time::Timestamp;
 
     fn mounted(sources: &[Option<&str>], image: bool) -> Task {
         let mut spec = if image {
