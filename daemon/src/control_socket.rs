@@ -24,7 +24,7 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::Server;
 use tower::Service;
 use weft_docker::NOT_A_MANAGER;
-use weft_manager::authz::{Authorize, AuthorizeLayer};
+use weft_manager::auth::authz::{Authorize, AuthorizeLayer};
 use weft_manager::run::{ControlEndpoint, Manager};
 use weft_proto::wire::local_server::{Local, LocalServer};
 

@@ -5,7 +5,7 @@
 //! restores the former data. A version is kept while a spec, the spec before it, or a task that has
 //! not ended names it.
 
-use crate::registry_logins;
+use crate::images::registry_logins;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Maps internal errors to gRPC status codes.
 
 use crate::allocator::AllocateError;
-use crate::propose::ProposeError;
+use crate::consensus::propose::ProposeError;
 use tonic::Status;
 use weft_proto::command::{Conflict, ConflictKind};
 

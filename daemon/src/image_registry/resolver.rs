@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tracing::info;
 use weft_http::exchange;
 use weft_manager::api::{FoundImage, ImageRegistries, RegistryError};
-use weft_manager::blobs::{DocumentKind, Upstream};
+use weft_manager::images::blobs::{DocumentKind, Upstream};
 use weft_proto::login::{Credentials, Login, LoginScope};
 use weft_proto::spec::{Digest, ImageRef};
 use weft_runtime::engine::EngineRuntime;

@@ -195,7 +195,7 @@ impl NodeHandle {
             image_dir: self.config.paths.images(),
             images: Some(self.images.clone()),
             upstream: Some(self.images.clone()),
-            authorities: Arc::new(weft_manager::acme::HttpsClients(
+            authorities: Arc::new(weft_manager::http_routing::acme::HttpsClients(
                 weft_cli::environment::variable,
             )),
             metrics: self.metrics.clone(),

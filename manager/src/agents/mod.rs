@@ -1,8 +1,13 @@
-//! Sends requests to the agent of any node. Managers never dial an agent, so a request goes through
-//! whichever manager holds the node's session.
+//! Holds the sessions of agents, and sends requests to the agent of any node. Managers never dial an
+//! agent, so a request goes through whichever manager holds the node's session.
 
+pub mod access;
+pub mod dispatcher;
+pub mod logs;
 mod lookup;
 mod pending;
+pub mod sessions;
+pub mod trace;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -1,7 +1,7 @@
 //! Matches the responses of the agents connected to this manager with their requests.
 
 use crate::agents::Unreachable;
-use crate::sessions::{SendError, SentOn, SessionRegistry};
+use crate::agents::sessions::{SendError, SentOn, SessionRegistry};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

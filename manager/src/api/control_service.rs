@@ -1,20 +1,20 @@
 //! Defines the control service and the helpers that its RPC handlers share.
 
-use crate::access::{ClusterAccess, Tickets};
-use crate::acme::{AuthorityClients, NoAuthorities};
+use crate::agents::access::{ClusterAccess, Tickets};
+use crate::agents::logs::LogSource;
+use crate::agents::trace::ClusterTraces;
 use crate::api::error::ApiError;
-use crate::api::registry_timeout::RegistryTimeouts;
+use crate::api::image::registry_timeout::RegistryTimeouts;
 use crate::api::{ImageRegistries, ManagerLocks, Members, Replica, lookup};
-use crate::blobs::Blobs;
-use crate::entropy::Entropy;
-use crate::logs::LogSource;
-use crate::propose::Proposer;
-use crate::propose::retry::{
+use crate::auth::users::UserService;
+use crate::consensus::propose::Proposer;
+use crate::consensus::propose::retry::{
     Committed, Consistency, Decision, Idempotent, transact, transact_idempotent,
 };
+use crate::entropy::Entropy;
+use crate::http_routing::acme::{AuthorityClients, NoAuthorities};
+use crate::images::blobs::Blobs;
 use crate::store::{State, View};
-use crate::trace::ClusterTraces;
-use crate::users::UserService;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;

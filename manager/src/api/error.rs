@@ -1,20 +1,20 @@
 //! Defines the errors of the API and maps them to gRPC status codes.
 
-use crate::admission::Refusal;
 use crate::allocator::AllocateError;
-use crate::api::certificates::CertificateError;
-use crate::api::data_choice::ChoiceError;
+use crate::api::http_routes::certificates::CertificateError;
 use crate::api::http_routes::route_settings::RouteSettingsError;
 use crate::api::http_routes::{RouteError, SettingsError};
 use crate::api::image::ImageError;
 use crate::api::lookup::TargetError;
 use crate::api::secret_or_config::SecretOrConfigError;
-use crate::api::unrunnable_specs::InfeasibleError;
+use crate::api::service::unrunnable_specs::InfeasibleError;
+use crate::api::volume::data_choice::ChoiceError;
+use crate::auth::admission::Refusal;
 use crate::ca::CaError;
 use crate::compat::TooNew;
-use crate::propose::ProposeError;
-use crate::quorum::QuorumLoss;
-use crate::volume_jobs::JobError;
+use crate::consensus::propose::ProposeError;
+use crate::membership::quorum::QuorumLoss;
+use crate::volumes::jobs::JobError;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Finds the object that a user refers to by name, ID, or a unique prefix of the ID.
 
-use crate::admission::Refusal;
 use crate::api::error::ApiError;
-use crate::request_context::Scope;
+use crate::auth::admission::Refusal;
+use crate::auth::request_context::Scope;
 use crate::store::{Claim, State};
 use std::fmt::Display;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //! machine.
 
 use crate::ca::error::AddressError;
-use crate::nat;
+use crate::network::nat;
 use crate::store::State;
 use ipnet::{IpNet, Ipv4Net};
 use std::net::{IpAddr, SocketAddr};

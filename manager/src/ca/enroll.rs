@@ -3,8 +3,8 @@
 use crate::allocator::choose_node_number;
 use crate::ca::addr;
 use crate::ca::error::CaError;
-use crate::nat;
-use crate::propose::retry::Decision;
+use crate::consensus::propose::retry::Decision;
+use crate::network::nat;
 use crate::store::State;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Defines the errors of joining and renewing, and maps them to gRPC status codes.
 
 use crate::allocator::AllocateError;
-use crate::propose::ProposeError;
+use crate::consensus::propose::ProposeError;
 use ipnet::IpNet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

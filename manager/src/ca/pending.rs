@@ -5,7 +5,7 @@ use crate::ca::enroll::JoiningNode;
 use crate::ca::error::CaError;
 use crate::ca::join_token::used;
 use crate::ca::{addr, enroll};
-use crate::propose::retry::Decision;
+use crate::consensus::propose::retry::Decision;
 use crate::store::State;
 use std::time::Duration;
 use weft_pki::requested_key_bits;

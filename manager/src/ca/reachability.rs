@@ -3,7 +3,7 @@
 
 use crate::ca::enroll::JoiningNode;
 use crate::ca::error::CaError;
-use crate::nat::encrypts_mesh;
+use crate::network::nat::encrypts_mesh;
 use crate::store::State;
 use futures::future::BoxFuture;
 use std::net::SocketAddr;

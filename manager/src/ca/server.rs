@@ -1,5 +1,7 @@
 //! Implements `weft.v1.Ca`: issues certificates to joining nodes and renews them.
 
+use crate::auth::request_context;
+use crate::auth::request_context::LogLimiter;
 use crate::ca::enroll::JoiningNode;
 use crate::ca::error::CaError;
 use crate::ca::join_token::{Admission, admit};
@@ -7,12 +9,10 @@ use crate::ca::rate_limit::{JOINS, RENEWALS, RateLimiter};
 use crate::ca::reachability::Probe;
 use crate::ca::reattest::reattest;
 use crate::ca::{enroll, pending, reachability};
+use crate::consensus::propose::Proposer;
+use crate::consensus::propose::retry::{Decision, transact};
 use crate::entropy::Entropy;
-use crate::managers::manager_addrs;
-use crate::propose::Proposer;
-use crate::propose::retry::{Decision, transact};
-use crate::request_context;
-use crate::request_context::LogLimiter;
+use crate::membership::managers::manager_addrs;
 use crate::store::State;
 use futures::future::BoxFuture;
 use std::fmt;

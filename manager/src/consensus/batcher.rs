@@ -5,8 +5,8 @@
 //! of callers. A batch amortizes the per-command costs: a log entry, an fsync, a message to each
 //! manager, and a new state.
 
+use crate::consensus::propose::ProposeError;
 use crate::consensus::retry::{Attempt, Logged};
-use crate::propose::ProposeError;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::sync::{mpsc, oneshot};

@@ -1,8 +1,8 @@
 //! Serves, on the leader, the proposals and reads that other managers forward to it.
 
 use crate::consensus::ClusterProposer;
+use crate::consensus::propose::ProposeError;
 use crate::consensus::retry::{Attempt, Logged};
-use crate::propose::ProposeError;
 use std::time::Duration;
 use tokio::time::sleep;
 use tonic::Status;

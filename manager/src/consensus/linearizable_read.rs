@@ -1,9 +1,9 @@
 //! Reads the newest state on any manager: requests a read index from the leader, and waits until it
 //! is applied locally.
 
+use crate::consensus::propose::ProposeError;
 use crate::consensus::proposer::{ClusterProposer, Leader, no_leader};
 use crate::consensus::retry::Attempt;
-use crate::propose::ProposeError;
 use crate::store::View;
 
 impl ClusterProposer {

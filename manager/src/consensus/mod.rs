@@ -35,12 +35,15 @@ mod forwarded;
 mod leader_client;
 mod linearizable_read;
 mod local;
+pub mod peer;
+pub mod propose;
 mod proposer;
 mod quorum_probe;
 mod raft_config;
 mod read_index_batcher;
 mod retry;
 mod state_machine;
+pub mod vault;
 
 #[cfg(test)]
 pub(crate) use dialer::Alone;

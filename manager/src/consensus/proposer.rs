@@ -1,15 +1,15 @@
 //! Proposes changes from any manager: through its own Raft node on the leader, else by forwarding.
 
+use crate::auth::request_context;
 use crate::consensus::batcher::{BatchSender, ProposalBatcher, batcher};
 use crate::consensus::leader_client::LeaderClient;
 use crate::consensus::local::{LocalLog, LocalWork};
+use crate::consensus::propose::{BoxFuture, ProposeError, Proposer};
 use crate::consensus::quorum_probe;
 use crate::consensus::quorum_probe::Voters;
 use crate::consensus::read_index_batcher::ReadIndexBatcher;
 use crate::consensus::retry::{Attempt, Logged};
 use crate::entropy::Entropy;
-use crate::propose::{BoxFuture, ProposeError, Proposer};
-use crate::request_context;
 use crate::store::{Store, View};
 use futures::future::Either;
 use std::future::ready;

@@ -1,6 +1,6 @@
 //! Configures the Raft node for a log directory.
 
-use crate::vault::Vault;
+use crate::consensus::vault::Vault;
 use std::path::Path;
 use std::sync::Arc;
 use weft_proto::ClusterId;

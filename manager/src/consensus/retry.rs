@@ -1,6 +1,6 @@
 //! Classifies the outcome of an attempt to reach the leader: done, retry, or fail.
 
-use crate::propose::ProposeError;
+use crate::consensus::propose::ProposeError;
 use weft_raft::{ProposeError as RaftError, ReadError};
 
 /// Holds the outcome of an attempt.

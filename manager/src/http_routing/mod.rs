@@ -1,9 +1,11 @@
-//! Finds the nodes that route HTTP requests, and the secrets that routes need. Pure.
+//! Finds the nodes that route HTTP requests, and the secrets that routes need. Pure; [`acme`]
+//! orders their certificates.
 //!
 //! Routes are service labels, parsed by the crate `weft-routes`. The dispatcher, connection
 //! draining and the API must agree on which nodes serve them.
 
-mod acme;
+pub mod acme;
+mod certificates;
 mod offered;
 mod router_nodes;
 mod secrets;
@@ -12,7 +14,7 @@ mod wanted;
 #[cfg(test)]
 mod tests;
 
-pub use acme::{
+pub use crate::http_routing::certificates::{
     INTERNAL_SECRET_PREFIX, account_secret, certificate_secret, challenges, dns_secret,
     find_account, find_certificate, find_dns, issued, ordered_by, users_of_certificate,
 };

@@ -1,9 +1,8 @@
 //! Places one order, and proves control of its names: through the routers, or through DNS.
 
-use crate::acme;
-use crate::acme::dns::{Dns, DnsError};
-use crate::acme::{Challenge, Failure, Issued, Order, OrderError};
-use crate::http_routing::find_dns;
+use crate::http_routing::acme::dns::{Dns, DnsError};
+use crate::http_routing::acme::{Challenge, Failure, Issued, Order, OrderError};
+use crate::http_routing::{acme, find_dns};
 use crate::leader::leadership::LeaderTerm;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,10 +1,9 @@
 //! Orders and renews the certificates of HTTP routes, one after another.
 
-use crate::acme;
-use crate::acme::{
+use crate::http_routing::acme::{
     AcmeClient, Challenge, Client, Failure, Issued, OrderError, Purpose, RetryAfter, Schedule,
 };
-use crate::http_routing::{find_account, find_certificate, wanted};
+use crate::http_routing::{acme, find_account, find_certificate, wanted};
 use crate::leader::acme_renewal_info::NextChecks;
 use crate::leader::leadership::{LeaderTerm, Outcome};
 use instant_acme::HttpClient;

@@ -1,7 +1,6 @@
 //! Follows the CA's advice on when to renew certificates.
 
-use crate::acme;
-use crate::http_routing::issued;
+use crate::http_routing::{acme, issued};
 use crate::leader::leadership::LeaderTerm;
 use std::collections::BTreeMap;
 use std::time::Duration;

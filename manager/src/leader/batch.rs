@@ -1,7 +1,7 @@
 //! Splits a plan into batches that fit into a Raft log entry, without splitting changes that must
 //! be atomic.
 
-use crate::propose::chunk::BYTES;
+use crate::consensus::propose::chunk::BYTES;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::command::{Change, Command};

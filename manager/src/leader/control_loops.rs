@@ -1,8 +1,8 @@
 //! Runs the leader's control loops, each level-triggered: read the state, plan in a pure function,
 //! propose, wait for a change or the resync period.
 
-use crate::acme::AuthorityClients;
 use crate::entropy::Entropy;
+use crate::http_routing::acme::AuthorityClients;
 use crate::leader::leadership::{LeaderTerm, Outcome};
 use crate::leader::liveness::Liveness;
 use crate::leader::loop_counts::LoopCounts;

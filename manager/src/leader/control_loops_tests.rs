@@ -1,7 +1,7 @@
 use super::*;
-use crate::acme::NoAuthorities;
 use crate::consensus::{Alone, StoreMachine};
 use crate::fixture::*;
+use crate::http_routing::acme::NoAuthorities;
 use crate::leader::machine_probe::NoMachines;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};

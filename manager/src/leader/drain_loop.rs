@@ -1,7 +1,7 @@
 //! Releases draining tasks once no node sends traffic to them any more.
 
-use crate::drain;
 use crate::leader::leadership::{LeaderTerm, Outcome};
+use crate::network::drain;
 use std::time::Duration;
 use tokio::time::sleep;
 

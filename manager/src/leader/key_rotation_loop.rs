@@ -1,8 +1,8 @@
 //! Rotates the encryption keys of the data plane.
 
-use crate::keys;
-use crate::keys::KeyHolders;
 use crate::leader::leadership::{LeaderTerm, Outcome};
+use crate::network::keys;
+use crate::network::keys::KeyHolders;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use weft_proto::key::SecretKey;

@@ -2,7 +2,7 @@
 //! soon, and its tasks keep running.
 
 use crate::leader::liveness::Liveness;
-use crate::nat;
+use crate::network::nat;
 use crate::store::State;
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,6 @@
 use super::*;
+use crate::consensus::propose::fake::FakeProposer;
 use crate::fixture::node;
-use crate::propose::fake::FakeProposer;
 use std::time::SystemTime;
 use weft_pki::{Authority, Credentials, NodeIdentity, PrivateKey, Root, certificate_request};
 use weft_proto::Role;

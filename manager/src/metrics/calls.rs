@@ -1,6 +1,6 @@
 //! Counts calls by RPC and result, as a tower layer.
 
-use crate::authz;
+use crate::auth::authz;
 use pin_project_lite::pin_project;
 use std::collections::BTreeMap;
 use std::fmt;

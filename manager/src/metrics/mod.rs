@@ -8,9 +8,9 @@ mod volumes;
 pub use calls::{CallCounts, Counted};
 pub use consensus::count_leaders;
 
+use crate::agents::sessions::SessionRegistry;
 use crate::api::Members;
 use crate::leader::LoopCounts;
-use crate::sessions::SessionRegistry;
 use crate::store::Store;
 use futures::future::BoxFuture;
 use std::sync::Arc;

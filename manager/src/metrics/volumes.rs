@@ -1,7 +1,7 @@
 //! Writes the metrics of backups and standbys. Pure.
 
 use crate::store::State;
-use crate::volume_jobs::{History, Protection};
+use crate::volumes::jobs::{History, Protection};
 use weft_proto::metrics::{Kind, Page};
 use weft_proto::spec::stack_of;
 use weft_proto::time::Timestamp;

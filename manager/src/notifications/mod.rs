@@ -1,4 +1,4 @@
-//! Decides what receivers of notifications are told, and in which words. Pure.
+//! Decides what receivers of notifications are told, and in which words. Pure, except `sender`.
 //!
 //! ```text
 //! state ─► problems ─► lasted long enough? ─► outbox, in the state ─► request
@@ -11,6 +11,7 @@
 mod outbox;
 mod problems;
 mod request;
+pub(crate) mod sender;
 mod services;
 mod stored;
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! Finds the problems in a state: of nodes, certificates and backups here, of services in
 //! `services`.
 
-use crate::acme::Schedule;
+use crate::http_routing::acme::Schedule;
 use crate::http_routing::{users_of_certificate, wanted};
 use crate::notifications::services::{self, Stranded};
 use crate::notifications::text;
 use crate::store::State;
-use crate::volume_jobs::History;
+use crate::volumes::jobs::History;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::Name;

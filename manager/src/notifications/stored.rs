@@ -1,6 +1,6 @@
 //! Finds and changes receivers in the state.
 
-use crate::acme::only_version;
+use crate::http_routing::acme::only_version;
 use crate::store::State;
 use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;

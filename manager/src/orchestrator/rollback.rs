@@ -1,6 +1,6 @@
 //! Rolls a service back to its previous spec.
 
-use crate::admission;
+use crate::auth::admission;
 use crate::store::State;
 use weft_proto::NetworkId;
 use weft_proto::object::{Service, UpdateState, UpdateStatus};

@@ -1,6 +1,6 @@
 //! Classifies the tasks of one slot as current, outdated or surplus.
 
-use crate::admission;
+use crate::auth::admission;
 use crate::orchestrator::eligible::{Eviction, eviction};
 use crate::orchestrator::plan_builder::SlotKey;
 use crate::orchestrator::slot_history::{SlotHistory, is_current, may_have_run};

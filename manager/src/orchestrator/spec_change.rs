@@ -1,7 +1,7 @@
 //! Applies a new spec to a service, and starts the rolling update, rollback or job run that follows
 //! from it. The leader fills in the times.
 
-use crate::admission::Admitted;
+use crate::auth::admission::Admitted;
 use crate::orchestrator::{job, restored};
 use crate::store::State;
 use std::collections::BTreeMap;

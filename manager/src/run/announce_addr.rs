@@ -1,6 +1,6 @@
 //! Announces a changed advertise address of this manager to the cluster.
 
-use crate::membership_service::MembershipService;
+use crate::membership::service::MembershipService;
 use crate::store::Store;
 use std::net::SocketAddr;
 use std::sync::Arc;

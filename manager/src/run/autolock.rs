@@ -3,9 +3,9 @@
 
 use crate::api::ManagerLocks;
 use crate::consensus::ClusterProposer;
-use crate::propose::Proposer;
+use crate::consensus::propose::Proposer;
+use crate::consensus::vault::Vault;
 use crate::store::{State, Store};
-use crate::vault::Vault;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -142,8 +142,8 @@ fn differs(state: &State, vault: &Vault) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::consensus::propose::fake::FakeProposer;
     use crate::fixture;
-    use crate::propose::fake::FakeProposer;
     use weft_proto::command::Change;
     use weft_proto::object::Cluster;
     use zeroize::Zeroizing;

@@ -2,8 +2,8 @@
 //! consensus and other short calls.
 
 use crate::agents::Peers;
-use crate::blobs::{BlobPeer, BlobPeers};
 use crate::consensus::ClusterProposer;
+use crate::images::blobs::{BlobPeer, BlobPeers};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! Looks up the sessions of the shared console in this manager's state.
 
-use crate::authz::SessionDirectory;
-use crate::request_context::Grant;
+use crate::auth::authz::SessionDirectory;
+use crate::auth::request_context::Grant;
+use crate::auth::users::find_session;
 use crate::store::{State, Store};
-use crate::users::find_session;
 use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Reports the agents connected to this manager to the leader, which detects failed nodes
 //! (liveness) and balances sessions.
 
+use crate::agents::sessions::SessionRegistry;
 use crate::consensus::ClusterProposer;
 use crate::leader::{AgentBalancer, Liveness, Progress, RebalancePlan};
-use crate::sessions::SessionRegistry;
 use crate::store::Store;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Retires old data encryption keys after a rotation.
 
-use crate::vault::Vault;
+use crate::consensus::vault::Vault;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};

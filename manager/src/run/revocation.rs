@@ -102,8 +102,8 @@ impl Refused {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::consensus::propose::fake::FakeProposer;
     use crate::fixture::{node, node_id};
-    use crate::propose::fake::FakeProposer;
     use weft_proto::command::Change;
     use weft_proto::object::Node;
 

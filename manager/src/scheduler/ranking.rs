@@ -1,6 +1,6 @@
 //! Ranks the nodes that passed the filters (scoring): even spread first, then load.
 
-use crate::nat::NatFilter;
+use crate::network::nat::NatFilter;
 use crate::scheduler::attribute;
 use crate::scheduler::explain::FilterFailures;
 use crate::scheduler::filter::{FilterFailure, filter_capacity, filter_node, filter_volumes};

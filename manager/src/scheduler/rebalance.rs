@@ -1,7 +1,7 @@
 //! Finds running tasks to move for an even spread, after a node joined or came back (a
 //! descheduler).
 
-use crate::nat::NatFilter;
+use crate::network::nat::NatFilter;
 use crate::scheduler::attribute;
 use crate::scheduler::index::NodeIndex;
 use crate::scheduler::ranking::{RankedNodes, TaskGroup};

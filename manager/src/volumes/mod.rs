@@ -1,5 +1,5 @@
 //! Keeps tasks with their data: decides which nodes have the volumes and bind mounts of a task, and
-//! records new volumes. Pure.
+//! records new volumes. Pure; [`jobs`] moves and backs up the data.
 //!
 //! As in Docker, a volume has separate data on each node that uses it. The nodes report what each
 //! of these copies holds and which replicas have used it. A replica returns to the copy that it
@@ -13,17 +13,18 @@ mod copies;
 mod current;
 mod home;
 mod image_declared;
-mod jobs;
+mod job_effects;
+pub mod jobs;
 mod location;
 mod lost;
 mod start_check;
 mod usage;
 
+pub use crate::volumes::job_effects::{holding_job, mounts_volume, moving_job, switching_job};
 pub use cleanup::{Loss, lost_with, tidy, without_node};
 pub use copies::SUPERSEDED;
 pub use current::{CurrentCopy, chosen_epoch, current_copies};
 pub use home::{Home, WAITING_FOR_DATA, Wait};
-pub use jobs::{holding_job, mounts_volume, moving_job, switching_job};
 pub use location::VolumeTable;
 pub use lost::{
     advice, awaited, describe_lost, end_wait, fate, possibly_lost, set_lost, ways_back,

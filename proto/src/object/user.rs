@@ -11,7 +11,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Role of a user. The calls that each role may make are listed in `manager/src/authz/table.rs`.
+/// Role of a user. The calls that each role may make are listed in `manager/src/auth/authz/table.rs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum UserRole {

@@ -6,7 +6,7 @@ use crate::rng::SimRng;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_history::{Action, ClientId, Outcome, Recorder, Value};
-use weft_manager::propose::ProposeError;
+use weft_manager::consensus::propose::ProposeError;
 use weft_manager::store::State;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::ConvertError;

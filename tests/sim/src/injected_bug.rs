@@ -5,7 +5,7 @@ use crate::net::SimAddr;
 use parking_lot::Mutex;
 use std::io::Read;
 use std::sync::Arc;
-use weft_manager::propose::{BoxFuture, ProposeError, Proposer};
+use weft_manager::consensus::propose::{BoxFuture, ProposeError, Proposer};
 use weft_manager::store::{Store, View};
 use weft_proto::CommandId;
 use weft_proto::command::{Change, Command};

@@ -10,7 +10,7 @@ const NO_ENGINE: &[&str] = &["openraft", "sled"];
 pub(crate) const MANAGER: &[Layer] = &[
     layer("run", ANY, &[]),
     // The caller of the current request, for the proposers that stamp it into commands.
-    layer("request_context", &["store"], PURE),
+    layer("auth::request_context", &["store"], PURE),
     // Starts and stops the control loops when leadership changes.
     layer(
         "leader",
@@ -22,13 +22,13 @@ pub(crate) const MANAGER: &[Layer] = &[
             "volumes",
             "entropy",
             "consensus",
-            "keys",
-            "drain",
-            "nat",
+            "network::keys",
+            "network::drain",
+            "network::nat",
             "store",
-            "propose",
+            "consensus::propose",
             // Only the leader orders certificates for HTTP routes.
-            "acme",
+            "http_routing::acme",
             "http_routing",
         ],
         &["tonic"],
@@ -36,177 +36,256 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer(
         "api",
         &[
-            "request_context",
-            "users",
+            "auth::request_context",
+            "auth::users",
             "compat",
             "store",
-            "propose",
+            "consensus::propose",
             "entropy",
-            "logs",
-            "managers",
-            "nat",
+            "agents::logs",
+            "membership::managers",
+            "network::nat",
             "status",
-            "quorum",
+            "membership::quorum",
             // The format of backups.
-            "recovery",
+            "membership::recovery",
             // Approved nodes are registered like all others.
             "ca",
             "secret_or_config",
-            "registry_logins",
+            "images::registry_logins",
             "volumes",
-            "volume_jobs",
+            "volumes::jobs",
             // Allocates numbers and addresses for objects that users create.
             "allocator",
             // The nodes that send to a service's tasks.
-            "drain",
+            "network::drain",
             // Task counts, spec changes and rollbacks of services.
             "orchestrator",
             // The tasks to move when a service is rebalanced.
             "scheduler",
-            "trace",
-            "access",
+            "agents::trace",
+            "agents::access",
             "agents",
             // When certificates are ordered, and what a DNS provider needs.
-            "acme",
+            "http_routing::acme",
             // Validates the routes of a service.
             "http_routing",
-            "admission",
-            "blobs",
-            "stored_images",
+            "auth::admission",
+            "images::blobs",
+            "images::stored",
             "notifications",
             // Sends test messages.
-            "notifier",
+            "notifications::sender",
         ],
         NO_ENGINE,
     ),
     layer(
-        "dispatcher",
+        "agents::dispatcher",
         &[
             "store",
-            "propose",
-            "logs",
-            "keys",
-            "sessions",
-            "trace",
-            "access",
-            "registry_logins",
+            "consensus::propose",
+            "agents::logs",
+            "network::keys",
+            "agents::sessions",
+            "agents::trace",
+            "agents::access",
+            "images::registry_logins",
             "volumes",
-            "volume_jobs",
+            "volumes::jobs",
             "http_routing",
-            "attachments",
-            "nat",
+            "network::attachments",
+            "network::nat",
         ],
         NO_ENGINE,
     ),
     // Standalone containers on attachable networks.
-    layer("attachments", &["store", "allocator", "nat"], PURE),
+    layer("network::attachments", &["store", "allocator", "network::nat"], PURE),
     // Key rotation, and which node receives which key.
-    layer("keys", &["store"], PURE),
+    layer("network::keys", &["store"], PURE),
     // The nodes that may still send traffic to stopping tasks.
-    layer("drain", &["store", "http_routing"], PURE),
+    layer("network::drain", &["store", "http_routing"], PURE),
     // Plans certificates and orders them from the CA.
-    layer("acme", &["store", "http_routing"], NO_ENGINE),
+    layer("http_routing::acme", &["store", "http_routing"], NO_ENGINE),
     // Which nodes serve the routes of which services.
     layer("http_routing", &["store"], PURE),
     layer(
         "ca",
         &[
-            "request_context",
+            "auth::request_context",
             "store",
-            "propose",
+            "consensus::propose",
             "entropy",
-            "managers",
+            "membership::managers",
             "status",
             "allocator",
-            "nat",
+            "network::nat",
         ],
         NO_ENGINE,
     ),
     layer(
-        "membership_service",
-        &["api", "ca", "store", "propose", "status", "quorum", "volumes", "blobs"],
+        "membership::service",
+        &[
+            "api",
+            "ca",
+            "store",
+            "consensus::propose",
+            "status",
+            "membership::quorum",
+            "volumes",
+            "images::blobs",
+        ],
         NO_ENGINE,
     ),
     // Exports the counters and status of the other modules.
     layer(
         "metrics",
-        &["api", "authz", "leader", "orchestrator", "quorum", "sessions", "store", "volume_jobs"],
+        &[
+            "api",
+            "auth::authz",
+            "leader",
+            "orchestrator",
+            "membership::quorum",
+            "agents::sessions",
+            "store",
+            "volumes::jobs",
+        ],
         NO_ENGINE,
     ),
     // Only counts managers.
-    layer("quorum", &["store"], PURE),
+    layer("membership::quorum", &["store"], PURE),
     // Opens and creates logs while no manager runs on them.
     layer(
-        "recovery",
-        &["request_context", "store", "consensus", "ca", "allocator", "vault", "nat", "volumes"],
+        "membership::recovery",
+        &[
+            "auth::request_context",
+            "store",
+            "consensus",
+            "ca",
+            "allocator",
+            "consensus::vault",
+            "network::nat",
+            "volumes",
+        ],
         NO_ENGINE,
     ),
     // Users and their certificates; the API handles their RPCs.
     layer(
-        "users",
-        &["request_context", "store", "compat", "propose", "entropy", "managers", "status", "ca"],
+        "auth::users",
+        &[
+            "auth::request_context",
+            "store",
+            "compat",
+            "consensus::propose",
+            "entropy",
+            "membership::managers",
+            "status",
+            "ca",
+        ],
         NO_ENGINE,
     ),
     // Knows callers and RPCs, but not what the RPCs do.
-    layer("authz", &["request_context"], NO_ENGINE),
+    layer("auth::authz", &["auth::request_context"], NO_ENGINE),
     // Serves other managers; neither `consensus` nor `logs` imports it.
     layer(
-        "peer",
-        &["consensus", "leader", "logs", "propose", "trace", "access", "agents"],
+        "consensus::peer",
+        &[
+            "consensus",
+            "leader",
+            "agents::logs",
+            "consensus::propose",
+            "agents::trace",
+            "agents::access",
+            "agents",
+        ],
         NO_ENGINE,
     ),
     // The agents' sessions with this manager; other modules send requests to agents through it.
-    layer("sessions", &[], PURE),
+    layer("agents::sessions", &[], PURE),
     // The way to the agent of any node, through whichever manager holds its session.
-    layer("agents", &["sessions"], NO_ENGINE),
-    layer("logs", &["agents", "sessions", "store"], NO_ENGINE),
-    layer("trace", &["agents", "sessions"], NO_ENGINE),
+    layer("agents", &["agents::sessions"], NO_ENGINE),
+    layer("agents::logs", &["agents", "agents::sessions", "store"], NO_ENGINE),
+    layer("agents::trace", &["agents", "agents::sessions"], NO_ENGINE),
     // Routes streams into tasks to the right agent; does not check permissions.
-    layer("access", &["agents", "sessions"], NO_ENGINE),
+    layer("agents::access", &["agents", "agents::sessions"], NO_ENGINE),
     // Which requests wait for the upgrade of a node.
     layer("compat", &["store"], PURE),
-    layer("managers", &["store"], PURE),
+    layer("membership::managers", &["store"], PURE),
     // External addresses of nodes, and what cannot cross NAT.
-    layer("nat", &["store"], PURE),
+    layer("network::nat", &["store"], PURE),
     // Tracks which versions of secrets and configs are in use.
-    layer("secret_or_config", &["store", "registry_logins"], PURE),
+    layer("secret_or_config", &["store", "images::registry_logins"], PURE),
     // Which secrets an image is pulled with.
-    layer("registry_logins", &["store"], PURE),
+    layer("images::registry_logins", &["store"], PURE),
     // What a caller may write.
-    layer("admission", &["request_context", "store", "registry_logins", "stored_images"], PURE),
+    layer(
+        "auth::admission",
+        &["auth::request_context", "store", "images::registry_logins", "images::stored"],
+        PURE,
+    ),
     // Which stored image a name means, and who needs it.
-    layer("stored_images", &["store"], PURE),
+    layer("images::stored", &["store"], PURE),
     // The data of those images, on this disk and on its way to others.
-    layer("blobs", &["store", "propose", "registry_logins", "stored_images"], NO_ENGINE),
+    layer(
+        "images::blobs",
+        &["store", "consensus::propose", "images::registry_logins", "images::stored"],
+        NO_ENGINE,
+    ),
     // Where tasks have their data.
     layer("volumes", &["store"], PURE),
     // Decides about moves, standbys, backups and restores.
-    layer("volume_jobs", &["store", "volumes", "admission", "request_context"], PURE),
+    layer("volumes::jobs", &["store", "volumes", "auth::admission", "auth::request_context"], PURE),
     // Serves the nodes of those jobs, and advances them on the leader.
     layer(
-        "volume_job_service",
-        &["store", "propose", "entropy", "recovery", "request_context", "volume_jobs"],
+        "volumes::jobs::service",
+        &[
+            "store",
+            "consensus::propose",
+            "entropy",
+            "membership::recovery",
+            "auth::request_context",
+            "volumes::jobs",
+        ],
         NO_ENGINE,
     ),
     // What is wrong, who has been told, and in which words.
-    layer("notifications", &["store", "orchestrator", "volume_jobs", "acme", "http_routing"], PURE),
+    layer(
+        "notifications",
+        &["store", "orchestrator", "volumes::jobs", "http_routing::acme", "http_routing"],
+        PURE,
+    ),
     // Sends them with the HTTP client of `acme`.
     layer(
-        "notifier",
-        &["notifications", "acme", "store", "propose", "entropy", "agents"],
+        "notifications::sender",
+        &[
+            "notifications",
+            "http_routing::acme",
+            "store",
+            "consensus::propose",
+            "entropy",
+            "agents",
+        ],
         NO_ENGINE,
     ),
-    layer("status", &["allocator", "propose"], NO_ENGINE),
+    layer("status", &["allocator", "consensus::propose"], NO_ENGINE),
     layer("entropy", &[], PURE),
     // The keys that encrypt the disk.
-    layer("vault", &[], NO_ENGINE),
+    layer("consensus::vault", &[], NO_ENGINE),
     // These three never import each other.
-    layer("orchestrator", &["store", "volumes", "admission"], PURE),
-    layer("scheduler", &["store", "volumes", "nat"], PURE),
+    layer("orchestrator", &["store", "volumes", "auth::admission"], PURE),
+    layer("scheduler", &["store", "volumes", "network::nat"], PURE),
     layer("allocator", &["store"], PURE),
     // Turns the Raft crate into a `Proposer`: log entries in, store changes out.
-    layer("consensus", &["request_context", "store", "propose", "entropy", "vault"], NO_ENGINE),
+    layer(
+        "consensus",
+        &["auth::request_context", "store", "consensus::propose", "entropy", "consensus::vault"],
+        NO_ENGINE,
+    ),
     // Only the fake in tests uses the request context.
-    layer("propose", &["request_context", "store"], NO_ENGINE),
+    layer("consensus::propose", &["auth::request_context", "store"], NO_ENGINE),
     layer("store", &[], PURE),
+    // These only hold the modules above.
+    layer("auth", &[], PURE),
+    layer("images", &[], PURE),
+    layer("membership", &[], PURE),
+    layer("network", &[], PURE),
 ];

@@ -19,8 +19,8 @@ pub(super) use port::published_port;
 
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
-use crate::api::logs::find_task;
-use crate::request_context::Scope;
+use crate::api::task::logs::find_task;
+use crate::auth::request_context::Scope;
 use crate::store::{State, View};
 use diagnose::{Facts, diagnose};
 use resolve::{ResolvedTarget, resolve};

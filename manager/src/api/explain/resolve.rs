@@ -1,7 +1,7 @@
 //! Resolves a name or address as a task would: to a service, a task, or something outside.
 
 use crate::api::task;
-use crate::request_context::Scope;
+use crate::auth::request_context::Scope;
 use crate::store::{Claim, State};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

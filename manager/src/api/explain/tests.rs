@@ -2,9 +2,9 @@
 
 use crate::api::explain::diagnose::{Facts, diagnose};
 use crate::api::explain::resolve::{ResolvedTarget, resolve};
+use crate::auth::request_context::Scope;
 use crate::fixture;
 use crate::fixture::TaskFixture;
-use crate::request_context::Scope;
 use std::net::IpAddr;
 use weft_proto::finding::{Finding, Findings};
 use weft_proto::object::{Network, Node, NodeState, Object, PeerPath, Service, Task, VipBackend};

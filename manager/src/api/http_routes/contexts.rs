@@ -1,8 +1,8 @@
 //! Tells clients the contexts of route labels, so that they see the routes that routers see. Pure.
 
-use crate::request_context::Scope;
+use crate::auth::request_context::Scope;
+use crate::auth::users::caller_role;
 use crate::store::State;
-use crate::users::caller_role;
 use weft_proto::object::{ClusterSettings, UserRole};
 use weft_proto::wire;
 use weft_routes::shared::hide_secrets;

@@ -1,6 +1,6 @@
 //! Warns when a change takes away what the routes of other services use. Pure.
 
-use crate::request_context::Scope;
+use crate::auth::request_context::Scope;
 use crate::store::State;
 use std::collections::BTreeSet;
 use weft_proto::ServiceId;

@@ -1,6 +1,8 @@
 //! Validates the HTTP routes of a service: its labels, the secrets that they refer to, and
 //! conflicts with other services.
 
+pub(super) mod certificate_settings;
+pub(super) mod certificates;
 pub(super) mod contexts;
 pub(super) mod dependents;
 mod older_routers;
@@ -12,8 +14,8 @@ pub(super) use settings::{SettingsError, read as read_settings};
 pub(super) use warnings::{may_have_changed, warnings};
 
 use crate::api::feature_gate;
+use crate::auth::request_context::Scope;
 use crate::http_routing::{find_certificate, find_secret, named_secrets, ordered_by};
-use crate::request_context::Scope;
 use crate::store::{ServiceRoutes, State};
 use std::collections::BTreeSet;
 use tonic::Status;

@@ -1,8 +1,8 @@
 //! Warns of nodes whose release drops a route that it cannot guard, so that a weaker route takes
 //! its requests. Pure.
 
+use crate::auth::request_context::Scope;
 use crate::http_routing::cluster_of_router;
-use crate::request_context::Scope;
 use crate::store::{ServiceRoutes, State};
 use weft_proto::object::Feature;
 

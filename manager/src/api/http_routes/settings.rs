@@ -1,8 +1,9 @@
 //! Checks the cluster's settings of HTTP routing.
 
 use crate::api::error::ApiError;
+use crate::api::feature_gate;
 use crate::api::http_routes::warnings::publisher;
-use crate::api::{feature_gate, port_validation};
+use crate::api::service::port_validation;
 use crate::store::State;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;

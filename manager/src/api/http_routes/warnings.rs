@@ -2,9 +2,9 @@
 
 use crate::api::feature_gate;
 use crate::api::http_routes::{conflict, older_routers, waits_for_certificate};
+use crate::auth::request_context::Scope;
 use crate::http_routing;
 use crate::http_routing::{NODE_LABEL, find_secret, named_secrets};
-use crate::request_context::Scope;
 use crate::store::{Claim, ServiceRoutes, State};
 use std::sync::Arc;
 use weft_proto::object::{ObjectKey, Service};

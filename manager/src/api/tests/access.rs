@@ -1,13 +1,13 @@
 //! Tests access to tasks, from a client through the API to a scripted agent.
 
-use crate::access::{AccessBroker, ClusterAccess, Frames};
+use crate::agents::access::{AccessBroker, ClusterAccess, Frames};
+use crate::agents::sessions::{SessionHandle, SessionRegistry};
 use crate::agents::tests::FixedPeers;
-use crate::api::access::AccessClient;
+use crate::api::task::access::AccessClient;
 use crate::api::tests::{Harness, harness, refused};
+use crate::auth::request_context;
+use crate::auth::request_context::{Origin, RequestContext};
 use crate::fixture::{TaskFixture, node, node_id, service, task, task_id};
-use crate::request_context;
-use crate::request_context::{Origin, RequestContext};
-use crate::sessions::{SessionHandle, SessionRegistry};
 use futures::StreamExt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -178,7 +178,7 @@ async fn a_connection_needs_a_forwarding_that_is_open() {
 #[tokio::test]
 async fn access_is_denied_if_it_cannot_be_audited() {
     let mut bed = bed();
-    bed.harness.fake.fail(crate::propose::ProposeError::NoLeader("test".to_owned()));
+    bed.harness.fake.fail(crate::consensus::propose::ProposeError::NoLeader("test".to_owned()));
     let requested = ask(&bed.harness, "svc1", exec(&["true"]));
     let ((response, _), (_agent, mut heard)) =
         tokio::join!(requested, agent(&mut bed.session, &bed.broker));

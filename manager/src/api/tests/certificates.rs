@@ -1,9 +1,9 @@
 //! Tests the cluster's settings for certificates, their list, and requests for attempts.
 
 use crate::api::tests::{Harness, harness, refused};
+use crate::auth::request_context;
+use crate::auth::request_context::{Grant, Origin, RequestContext};
 use crate::fixture::{node, secret, service};
-use crate::request_context;
-use crate::request_context::{Grant, Origin, RequestContext};
 use tonic::{Code, Request, Status};
 use weft_proto::object::{Data, Feature, Object, UserRole};
 use weft_proto::spec::STACK_LABEL;

@@ -1,9 +1,10 @@
 //! Tests the choice between copies of data, and how they are listed and removed.
 
 use crate::api::tests::{Harness, harness, refused};
-use crate::api::{data_choice, volume};
+use crate::api::volume;
+use crate::api::volume::data_choice;
+use crate::auth::request_context::Scope;
 use crate::fixture::{TaskFixture, name, node, node_id, service, state, task};
-use crate::request_context::Scope;
 use std::collections::BTreeMap;
 use tonic::{Code, Request, Status};
 use weft_proto::object::*;

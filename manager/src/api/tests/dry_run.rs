@@ -2,8 +2,9 @@
 
 use crate::api::dry_run::DryRun;
 use crate::api::tests::spec;
+use crate::auth::request_context;
+use crate::auth::request_context::{Grant, Origin, RequestContext, Scope};
 use crate::fixture::{cluster, node, stack_user, state};
-use crate::request_context::{self, Grant, Origin, RequestContext, Scope};
 use weft_proto::object::Object;
 use weft_proto::spec::STACK_LABEL;
 use weft_proto::time::Timestamp;

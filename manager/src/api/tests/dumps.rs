@@ -3,10 +3,10 @@
 use crate::api::tests::stack_users::{as_user, of_shop};
 use crate::api::tests::volume_job::{add_target, audited, cluster, label, request, start};
 use crate::api::tests::{Harness, refused};
+use crate::auth::request_context::Scope;
 use crate::fixture::{TaskFixture, node, node_id, task, task_id};
-use crate::request_context::Scope;
-use crate::volume_jobs::{advance, orders};
 use crate::volumes::VolumeTable;
+use crate::volumes::jobs::{advance, orders};
 use tonic::{Code, Status};
 use weft_proto::command::Change;
 use weft_proto::object::{
@@ -141,7 +141,7 @@ async fn a_volume_gets_the_author_of_its_mount_whoever_changed_the_service_last(
     let harness = &strict_cluster().await;
     let labels = [(DUMP_LABEL.to_owned(), "id".to_owned())].into();
     let Service { id, mut spec, .. } = mounting(1, VolumeSource { labels, ..named("shop_new") });
-    let scope = Scope::of(crate::request_context::Grant::of(&bob(harness)));
+    let scope = Scope::of(crate::auth::request_context::Grant::of(&bob(harness)));
     let created = crate::api::service::create(&harness.fake.view(), &scope, id, &(&spec).into());
     harness.fake.write(created.unwrap().changes);
     spec.task.env.push("A=1".to_owned());

@@ -2,9 +2,9 @@
 //! restarts nor runs tasks, and neither do settings that the tasks already satisfy.
 
 use crate::api::service;
+use crate::auth::request_context::Scope;
 use crate::fixture;
 use crate::leader::Planner;
-use crate::request_context::Scope;
 use crate::store::{State, apply};
 use proptest::prelude::*;
 use proptest::sample::subsequence;

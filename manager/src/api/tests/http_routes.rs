@@ -1,9 +1,9 @@
 //! Tests errors and warnings for the HTTP routes of services.
 
 use crate::api::tests::{Harness, harness, refused, spec};
+use crate::auth::request_context;
+use crate::auth::request_context::{Grant, Origin, RequestContext};
 use crate::fixture::{node, secret, service, stack_user};
-use crate::request_context;
-use crate::request_context::{Grant, Origin, RequestContext};
 use tonic::{Code, Request, Status};
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, ManagerStatus, Node, RoutesChange, Service, UserRole};

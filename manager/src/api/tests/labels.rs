@@ -3,8 +3,8 @@
 
 use crate::api::error::ApiError;
 use crate::api::{service, volume};
+use crate::auth::request_context::Scope;
 use crate::fixture;
-use crate::request_context::Scope;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::{Object, Service};
 use weft_proto::spec::{Image, Labels, NodeAccess, TaskSpec};

@@ -1,6 +1,6 @@
+use crate::agents::logs::LogQuery;
 use crate::api::tests::{Harness, harness, refused};
 use crate::fixture::{TaskFixture, node, service, task, task_id};
-use crate::logs::LogQuery;
 use futures::StreamExt;
 use tonic::{Code, Request, Status};
 use weft_proto::wire;

@@ -32,10 +32,10 @@ mod volume;
 mod volume_job;
 mod watch;
 
+use crate::agents::logs::{LogQuery, LogSource};
 use crate::api::{ControlService, Members, Replica};
+use crate::consensus::propose::fake::FakeProposer;
 use crate::fixture;
-use crate::logs::{LogQuery, LogSource};
-use crate::propose::fake::FakeProposer;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::Mutex;

@@ -1,7 +1,8 @@
+use crate::agents::dispatcher::assignments_for;
+use crate::api::image::registry_login;
 use crate::api::tests::{Harness, harness, refused, spec};
-use crate::api::{FoundImage, ImageRegistries, RegistryError, registry_login};
-use crate::dispatcher::assignments_for;
-use crate::request_context::Scope;
+use crate::api::{FoundImage, ImageRegistries, RegistryError};
+use crate::auth::request_context::Scope;
 use crate::{fixture, secret_or_config};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 use crate::api::secret_or_config;
 use crate::api::tests::{Harness, harness, refused, spec};
+use crate::auth::request_context::Scope;
 use crate::fixture::*;
-use crate::request_context::Scope;
 use prost::Message;
 use tonic::{Code, Request, Status};
 use weft_proto::command::Change;
@@ -377,8 +377,12 @@ async fn a_go_template_is_tried_and_gets_the_labels_that_it_can_read() {
     let mut old = Service::clone(&harness.stored(2));
     old.spec.task.template_labels.clear();
     let mut again = old.spec.clone();
-    crate::api::file_refs::resolve_placeholders(&state(vec![old.into()]), &mut again, None)
-        .unwrap();
+    crate::api::service::file_refs::resolve_placeholders(
+        &state(vec![old.into()]),
+        &mut again,
+        None,
+    )
+    .unwrap();
     assert!(again.task.template_labels.is_empty());
 }
 

@@ -1,6 +1,6 @@
 use crate::api::tests::{Harness, harness, refused, spec};
+use crate::consensus::propose::ProposeError;
 use crate::fixture::{TaskFixture, network, node, service, task};
-use crate::propose::ProposeError;
 use tonic::{Code, Request};
 use weft_proto::command::Change;
 use weft_proto::object::{ManagerStatus, Service};

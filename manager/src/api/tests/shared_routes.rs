@@ -1,12 +1,12 @@
 //! Tests what the labels of HTTP routes refer to: the cluster's settings, and other services.
 
+use crate::agents::dispatcher::assignments_for;
 use crate::api::redact::object_to_api;
 use crate::api::tests::cluster::harness_with_ca;
 use crate::api::tests::{Harness, harness, refused, spec};
-use crate::dispatcher::assignments_for;
+use crate::auth::request_context;
+use crate::auth::request_context::{Grant, Origin, RequestContext};
 use crate::fixture::*;
-use crate::request_context;
-use crate::request_context::{Grant, Origin, RequestContext};
 use crate::store::Item;
 use tonic::{Code, Request, Status};
 use weft_proto::assignment::{Assignment, AssignmentKey, HttpServiceRecord};

@@ -1,9 +1,10 @@
 //! Tests that the calls of the API pass the admission, for users of a stack and for operators.
 
 use crate::api::tests::{Harness, harness, refused};
+use crate::auth::request_context;
+use crate::auth::request_context::{Grant, Origin, RequestContext};
 use crate::fixture::{TaskFixture, file, network, node, secret, service, stack_user, task};
-use crate::registry_logins;
-use crate::request_context::{self, Grant, Origin, RequestContext};
+use crate::images::registry_logins;
 use tonic::{Code, Request};
 use weft_proto::login::Credentials;
 use weft_proto::object::{Object, Service, User};

@@ -1,11 +1,11 @@
 //! Tests pushes, what services make of them, and followed tags.
 
-use crate::api::handlers::image::put_layer;
+use crate::api::image::handlers::put_layer;
 use crate::api::tests::stack_users::{as_user, of_shop};
 use crate::api::tests::{Harness, harness, refused};
 use crate::api::{FoundImage, ImageRegistries, RegistryError};
-use crate::blobs::tests::blobs_in;
 use crate::fixture::{node, service, stack_user};
+use crate::images::blobs::tests::blobs_in;
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

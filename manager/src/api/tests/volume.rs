@@ -1,7 +1,7 @@
 use crate::api::tests::{Harness, harness, refused};
 use crate::api::volume;
+use crate::auth::request_context::Scope;
 use crate::fixture::{TaskFixture, node, node_id, service, service_id, task};
-use crate::request_context::Scope;
 use std::collections::BTreeMap;
 use tonic::{Code, Request, Status};
 use weft_proto::command::Change;

@@ -2,8 +2,9 @@
 
 use crate::api::tests::stack_users::as_user;
 use crate::api::tests::{Harness, harness, refused};
+use crate::auth::request_context;
+use crate::auth::request_context::{Origin, RequestContext};
 use crate::fixture::{node, stack_user};
-use crate::request_context::{self, Origin, RequestContext};
 use tonic::{Code, Request, Status};
 use weft_proto::command::Change;
 use weft_proto::object::{
@@ -130,7 +131,7 @@ async fn a_recovery_key_is_revealed_only_with_a_record() {
         harness.control.get_recovery_key(Request::new(request))
     };
     assert_eq!(audited(harness, read()).await, "read the recovery key of backup target offsite");
-    harness.fake.fail(crate::propose::ProposeError::NoLeader("test".to_owned()));
+    harness.fake.fail(crate::consensus::propose::ProposeError::NoLeader("test".to_owned()));
     refused(read().await.map(drop), Code::Unavailable, &[]);
 }
 

@@ -10,8 +10,8 @@ mod renew;
 mod tokens;
 
 use crate::ca::{BootstrapParams, BootstrappedCluster, CaService, bootstrap};
+use crate::consensus::propose::fake::FakeProposer;
 use crate::fixture;
-use crate::propose::fake::FakeProposer;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -1,7 +1,7 @@
 //! Tests joining over real TLS connections: an unknown client, then a member, then a caller that is
 //! denied.
 
-use crate::authz::AuthorizeLayer;
+use crate::auth::authz::AuthorizeLayer;
 use crate::ca::tests::{csr, found, harness_of, refused};
 use std::future::pending;
 use std::net::SocketAddr;

@@ -1,7 +1,7 @@
 //! Tests that every call that changes something is audited with its caller.
 
 use super::{World, founded};
-use crate::authz::AuthorizeLayer;
+use crate::auth::authz::AuthorizeLayer;
 use crate::fixture;
 use prost::Message;
 use std::collections::BTreeSet;
@@ -133,7 +133,7 @@ fn calls() -> BTreeSet<String> {
         .collect()
 }
 
-type Socket = ControlClient<crate::authz::Authorize<crate::run::ControlEndpoint>>;
+type Socket = ControlClient<crate::auth::authz::Authorize<crate::run::ControlEndpoint>>;
 
 impl World {
     /// A client of the daemon's Unix socket.

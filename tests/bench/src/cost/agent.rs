@@ -3,7 +3,7 @@
 use anyhow::Context;
 use futures::{StreamExt, stream};
 use tonic::Streaming;
-use weft_manager::dispatcher::Dispatcher;
+use weft_manager::agents::dispatcher::Dispatcher;
 use weft_pki::{NodeIdentity, PeerIdentity};
 use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::object::Node;

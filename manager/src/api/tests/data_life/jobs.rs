@@ -1,7 +1,7 @@
 //! Does the nodes' parts in volume jobs, one step of a job at a time.
 
 use super::world::{Disk, Files, Machine, Records, Snapshot, Spare, Taken, World, volumes};
-use crate::volume_jobs::{Answer, Report, orders, record};
+use crate::volumes::jobs::{Answer, Report, orders, record};
 use weft_proto::object::{
     BackupRecord, BackupRepository, DataId, JobEvent, JobKind, JobPhase, Object, SpareRole,
     VolumeJob,

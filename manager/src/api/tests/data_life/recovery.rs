@@ -3,9 +3,9 @@
 use super::checks::on_nodes;
 use super::user::{TARGETS, User, VOLUMES};
 use super::world::{Machine, World};
-use crate::recovery::{RecoveredCluster, RecoveringNode, take_over, take_over_alone};
+use crate::membership::recovery::{RecoveredCluster, RecoveringNode, take_over, take_over_alone};
 use crate::store::State;
-use crate::volume_jobs::{RestoreSource, from_backup, restore_everything};
+use crate::volumes::jobs::{RestoreSource, from_backup, restore_everything};
 use crate::volumes::{awaited, current_copies};
 use std::time::Duration;
 use weft_proto::VolumeJobId;

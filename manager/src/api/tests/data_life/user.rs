@@ -3,11 +3,12 @@
 use super::checks::Promises;
 use super::world::World;
 use crate::api::error::ApiError;
-use crate::api::{backup_target, data_choice, node, volume, volume_job};
+use crate::api::volume::{backup_target, data_choice, job};
+use crate::api::{node, volume};
+use crate::auth::request_context::Scope;
+use crate::consensus::propose::retry::Decision;
 use crate::fixture::{node_id, service};
-use crate::propose::retry::Decision;
-use crate::request_context::Scope;
-use crate::volume_jobs::Planner;
+use crate::volumes::jobs::Planner;
 use std::time::Duration;
 use weft_proto::command::Change;
 use weft_proto::object::Service;
@@ -262,7 +263,7 @@ impl User {
         let (view, id) =
             (self.world.view(), VolumeJobId::from_entropy(self.world.outside.number().into()));
         let planner = Planner { state: &view, id, now: self.world.outside.now };
-        self.apply(volume_job::start(planner, &Scope::default(), node_id(0), &request))?;
+        self.apply(job::start(planner, &Scope::default(), node_id(0), &request))?;
         let until = (*at_ms != 0).then(|| Timestamp::from_millis(*at_ms));
         self.world
             .asked
@@ -429,8 +430,7 @@ impl User {
             ["cancel", name] => {
                 self.say(format!("cancel {name}"));
                 let Some(job) = view.active_job(name) else { return };
-                if self.apply(volume_job::cancel(&view, job, name, self.world.outside.now)).is_ok()
-                {
+                if self.apply(job::cancel(&view, job, name, self.world.outside.now)).is_ok() {
                     self.promises.accept_any(name);
                 }
             }

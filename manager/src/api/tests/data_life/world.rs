@@ -1,8 +1,9 @@
 //! A cluster whose leader is real, and whose machines and targets are maps.
 
 use crate::fixture::{TaskFixture, cluster, node, task_id};
+use crate::leader;
 use crate::store::{State, Store, View};
-use crate::{leader, volume_jobs};
+use crate::volumes::jobs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::command::{Change, Command, StoreSnapshot};
@@ -168,7 +169,7 @@ impl World {
             self.schedule();
             let (view, now) = (self.view(), self.outside.now);
             let outside = &mut self.outside;
-            for changes in volume_jobs::round(&view, now, true, &mut || outside.number().into()) {
+            for changes in jobs::round(&view, now, true, &mut || outside.number().into()) {
                 self.write(changes);
             }
             let has_worked = self.do_jobs();

@@ -1,0 +1,364 @@
+//! Computes how a change of the state changes the nodes' assignments, once for all sessions. Pure.
+
+use crate::agents::dispatcher::assignment::{
+    Version, assigned_node, backend, container_names, endpoint, managers, network, peer, published,
+    service, takes_its_ports, versions_of,
+};
+use crate::agents::dispatcher::http_routes::RoutesDelta;
+use crate::agents::dispatcher::{assignment, http_routes, zones};
+use crate::http_routing::{
+    ServiceCluster, called_by, challenges, cluster_of_router, users_of_certificate, users_of_secret,
+};
+use crate::network::keys::TunnelDelta;
+use crate::store::State;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use weft_proto::assignment::{Assignment, AssignmentKey};
+use weft_proto::object::{AcmeRecord, Node, NodeState, ObjectKey, Task};
+use weft_proto::spec::{LOGIN_PREFIX, Protocol, SecretOrConfigKind};
+use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
+
+/// An assignment to upsert, or to remove if `None`.
+pub(super) type AssignmentChange = (AssignmentKey, Option<Assignment>);
+
+/// Changed assignments, by recipient.
+#[derive(Debug, Default)]
+pub(super) struct AssignmentDelta {
+    /// For all nodes.
+    pub(super) common: Vec<AssignmentChange>,
+    /// For nodes with tasks on a network.
+    pub(super) networks: BTreeMap<NetworkId, Vec<AssignmentChange>>,
+    /// For single nodes: their own tasks.
+    pub(super) nodes: BTreeMap<NodeId, Vec<AssignmentChange>>,
+    /// Nodes whose tasks may have other networks, secrets or configs than before.
+    pub(super) reattached: BTreeSet<NodeId>,
+    /// For nodes with tunnels.
+    pub(super) tunnels: TunnelDelta,
+    /// For nodes that route HTTP requests, by the service cluster whose routes they serve.
+    pub(super) routes: BTreeMap<ServiceCluster, RoutesDelta>,
+    /// Nodes whose router settings may have changed.
+    pub(super) routers: AffectedNodes,
+    /// Managers, or their addresses, changed.
+    pub(super) managers: bool,
+}
+
+/// Set of nodes that may be affected.
+#[derive(Debug, Default)]
+pub(super) struct AffectedNodes {
+    all: bool,
+    nodes: BTreeSet<NodeId>,
+}
+
+impl AffectedNodes {
+    pub(super) fn contains(&self, node: NodeId) -> bool {
+        self.all || self.nodes.contains(&node)
+    }
+}
+
+impl AssignmentDelta {
+    /// Computes the delta from `old` to `new`; `changed` has every object that differs.
+    pub(super) fn of(old: &State, new: &State, changed: &BTreeSet<ObjectKey>) -> AssignmentDelta {
+        let mut builder = DeltaBuilder {
+            old,
+            new,
+            delta: AssignmentDelta::default(),
+            services: BTreeSet::new(),
+            tasks: BTreeSet::new(),
+        };
+        for key in changed {
+            match key {
+                ObjectKey::Task(id) => builder.task(*id),
+                ObjectKey::Node(id) => builder.node(*id),
+                ObjectKey::Network(id) => {
+                    builder.network_piece(*id, AssignmentKey::Network(*id), |state| {
+                        network(state, *id)
+                    });
+                }
+                ObjectKey::Service(id) => builder.service(*id),
+                ObjectKey::Cluster => builder.cluster(),
+                // Nodes do not know users, but which stacks have some is part of the context of routes.
+                ObjectKey::User(_) => {
+                    builder.services.extend(new.routed_services().map(|(service, _)| service.id));
+                }
+                // Nodes do not know join tokens.
+                ObjectKey::JoinToken(_) => {}
+                // Nodes ask for their blobs when they need them.
+                ObjectKey::Image(_) => {}
+                // Nodes fetch their jobs.
+                ObjectKey::BackupTarget(_)
+                | ObjectKey::BackupRepository(_)
+                | ObjectKey::VolumeJob(_) => {}
+                // Their options travel with the tasks that mount them.
+                ObjectKey::Volume(_) => {}
+                ObjectKey::SecretOrConfig(_, id) => builder.secret_or_config(*id),
+                // Part of the tunnels.
+                ObjectKey::KeyRing => {}
+            }
+        }
+        for id in zones::rezoned(old, new, changed) {
+            builder.service(id);
+        }
+        builder.node_access(changed);
+        builder.endpoints();
+        builder.services();
+        builder.delta.tunnels = TunnelDelta::of(old, new, changed);
+        builder.delta.managers = managers(old) != managers(new);
+        builder.delta
+    }
+
+    /// Returns true if a node's session has to compute assignments of its own from the state.
+    pub(super) fn rebuilds(&self, node: NodeId) -> bool {
+        self.reattached.contains(&node)
+            || self.tunnels.may_change_all_of(node)
+            || self.routers.contains(node)
+    }
+
+    /// Returns the number of changed assignments.
+    pub(super) fn len(&self) -> usize {
+        let networks = self.networks.values().map(Vec::len).sum::<usize>();
+        let routes: usize = self.routes.values().map(|delta| delta.services.len()).sum();
+        self.common.len() + networks + self.nodes.values().map(Vec::len).sum::<usize>() + routes
+    }
+}
+
+struct DeltaBuilder<'a> {
+    old: &'a State,
+    new: &'a State,
+    delta: AssignmentDelta,
+    /// Services whose published ports or HTTP routes may have other backends than before.
+    services: BTreeSet<ServiceId>,
+    /// Tasks whose endpoints may have changed.
+    tasks: BTreeSet<TaskId>,
+}
+
+impl DeltaBuilder<'_> {
+    fn task(&mut self, id: TaskId) {
+        let (old, new) = (self.old.task(id), self.new.task(id));
+        let key = AssignmentKey::Task(id);
+        let (was, is) =
+            (old.and_then(|task| assigned_node(task)), new.and_then(|task| assigned_node(task)));
+        if let Some(node) = was
+            && is != was
+        {
+            self.node_piece(node, (key, None));
+        }
+        if let (Some(node), Some(task)) = (is, new) {
+            let piece = assignment::task(self.new, task);
+            self.node_piece(node, (key, Some(piece)));
+        }
+        if attached(self.old, old) != attached(self.new, new) {
+            self.delta.reattached.extend(was.into_iter().chain(is));
+        }
+        self.tasks.insert(id);
+        self.backend(old, new);
+    }
+
+    /// Marks the registry credentials of all nodes, and the HTTP routes that refer to the secret,
+    /// as possibly changed. Versions of other secrets and of configs are immutable, and which of
+    /// them a node has follows from its tasks.
+    fn secret_or_config(&mut self, id: SecretOrConfigId) {
+        let Some(known) =
+            [self.new, self.old].into_iter().filter_map(|state| state.secret_or_config(id)).next()
+        else {
+            return;
+        };
+        match &known.acme {
+            Some(AcmeRecord::Account(_)) => {
+                self.delta.routers.all |= challenges(self.old) != challenges(self.new);
+                return;
+            }
+            Some(AcmeRecord::Certificate(certificate)) => {
+                let users = users_of_certificate(self.new, &certificate.hosts);
+                self.services.extend(users);
+                return;
+            }
+            Some(AcmeRecord::Dns(_)) => return,
+            None => {}
+        }
+        let name = known.spec.name.as_str();
+        if name.starts_with(LOGIN_PREFIX) {
+            let nodes = self.new.nodes().map(|node| node.id);
+            self.delta.reattached.extend(nodes);
+        }
+        if known.kind == SecretOrConfigKind::Secret {
+            self.services.extend(users_of_secret(self.new, name));
+        }
+    }
+
+    fn node_piece(&mut self, node: NodeId, piece: AssignmentChange) {
+        self.delta.nodes.entry(node).or_default().push(piece);
+    }
+
+    fn network_piece(
+        &mut self,
+        network: NetworkId,
+        key: AssignmentKey,
+        piece: impl Fn(&State) -> Option<Assignment>,
+    ) {
+        let now = piece(self.new);
+        if piece(self.old) != now {
+            let pieces = self.delta.networks.entry(network).or_default();
+            pieces.push((key, now));
+        }
+    }
+
+    fn common_piece(&mut self, key: AssignmentKey, piece: impl Fn(&State) -> Option<Assignment>) {
+        let now = piece(self.new);
+        if piece(self.old) != now {
+            self.delta.common.push((key, now));
+        }
+    }
+
+    fn backend(&mut self, old: Option<&Arc<Task>>, new: Option<&Arc<Task>>) {
+        let was = old.and_then(|task| backend(self.old, task));
+        let is = new.and_then(|task| backend(self.new, task));
+        if was != is {
+            let tasks = old.into_iter().chain(new);
+            self.services.extend(tasks.map(|task| task.service));
+        }
+    }
+
+    fn node(&mut self, id: NodeId) {
+        self.common_piece(AssignmentKey::Peer(id), |state| peer(state, id));
+        let seen = |node: &Node| (node.data_addr, node.status.state == NodeState::Down);
+        let (old, new) = (self.old.node(id), self.new.node(id));
+        if cluster_of_router(self.old, id) != cluster_of_router(self.new, id) {
+            self.delta.routers.nodes.insert(id);
+        }
+        if old.map(|node| seen(node)) == new.map(|node| seen(node)) {
+            return;
+        }
+        let on = |state: &State| -> Vec<Arc<Task>> { state.tasks_of_node(id).cloned().collect() };
+        for task in [on(self.old), on(self.new)].concat() {
+            self.tasks.insert(task.id);
+            self.services.insert(task.service);
+        }
+    }
+
+    fn service(&mut self, id: ServiceId) {
+        self.services.insert(id);
+        let new = self.new;
+        // Whether a service opens a port depends on the callers that are running.
+        self.services.extend(called_by(new, id));
+        if takes_its_ports(self.old, id) != takes_its_ports(new, id) {
+            for task in new.tasks_of_service(id).filter(|task| !task.spec.host_ports.is_empty()) {
+                self.task(task.id);
+            }
+        }
+        let of = |state: &State| -> Vec<NetworkId> {
+            let service = state.service(id);
+            service
+                .map(|service| &service.spec.task.networks)
+                .into_iter()
+                .flatten()
+                .map(|reference| reference.id)
+                .collect()
+        };
+        let networks: BTreeSet<NetworkId> =
+            [of(self.old), of(self.new)].concat().into_iter().collect();
+        for network in networks {
+            self.network_piece(network, AssignmentKey::Service(network, id), |state| {
+                service(state, state.service(id)?, network)
+            });
+        }
+    }
+
+    fn cluster(&mut self) {
+        let routing = |state: &State| Some(state.cluster()?.settings.http.clone());
+        self.delta.routers.all |= routing(self.old) != routing(self.new);
+        // Settings are part of the context of routes.
+        self.services.extend(self.new.routed_services().map(|(service, _)| service.id));
+        let all: BTreeSet<NodeId> = [self.old, self.new]
+            .iter()
+            .flat_map(|state| state.nodes().map(|node| node.id))
+            .collect();
+        for id in all {
+            self.common_piece(AssignmentKey::Peer(id), |state| peer(state, id));
+        }
+        self.delta.common.sort_by_key(|(key, _)| *key);
+        self.delta.common.dedup_by_key(|(key, _)| *key);
+    }
+
+    /// Adds the tasks whose access to nodes changed with a setting, an allowance or their stack.
+    fn node_access(&mut self, changed: &BTreeSet<ObjectKey>) {
+        let (old, new) = (self.old, self.new);
+        let rules = |state: &State| {
+            state.cluster().map(|cluster| (cluster.settings.clone(), cluster.former_stacks.clone()))
+        };
+        let concerns_all = |key: &ObjectKey| {
+            matches!(key, ObjectKey::User(_))
+                || (*key == ObjectKey::Cluster && rules(old) != rules(new))
+        };
+        let mut tasks: Vec<&Arc<Task>> = Vec::new();
+        if changed.iter().any(concerns_all) {
+            tasks.extend(new.tasks());
+        } else {
+            for key in changed {
+                if let ObjectKey::Service(id) = key
+                    && old.allowed_node_access(*id) != new.allowed_node_access(*id)
+                {
+                    tasks.extend(new.tasks_of_service(*id));
+                }
+            }
+        }
+        for task in tasks {
+            if let Some(node) = assigned_node(task)
+                && old.node_access(task) != new.node_access(task)
+            {
+                let piece = assignment::task(new, task);
+                self.node_piece(node, (AssignmentKey::Task(task.id), Some(piece)));
+            }
+        }
+    }
+
+    /// Adds the endpoints of all tasks that changed, or whose nodes did.
+    fn endpoints(&mut self) {
+        for id in std::mem::take(&mut self.tasks) {
+            let networks = |state: &State| -> Vec<NetworkId> {
+                let task = state.task(id);
+                task.map(|task| task.addresses.keys().copied()).into_iter().flatten().collect()
+            };
+            let both = [networks(self.old), networks(self.new)].concat();
+            let task = self.new.task(id).or(self.old.task(id));
+            let container = task.filter(|task| task.standalone.is_some()).map(|task| task.service);
+            for network in both.into_iter().collect::<BTreeSet<_>>() {
+                if let Some(service) = container {
+                    self.network_piece(
+                        network,
+                        AssignmentKey::Service(network, service),
+                        |state| container_names(state.task(id)?, network),
+                    );
+                }
+                self.network_piece(network, AssignmentKey::Endpoint(network, id), |state| {
+                    endpoint(state, state.task(id)?, network)
+                });
+            }
+        }
+    }
+
+    /// Adds the published ports and HTTP routes of services that changed, or whose tasks did.
+    fn services(&mut self) {
+        let services = std::mem::take(&mut self.services);
+        self.delta.routes = http_routes::changes(self.old, self.new, &services);
+        let ports: BTreeSet<(Protocol, u16)> = [self.old, self.new]
+            .iter()
+            .flat_map(|state| services.iter().filter_map(|id| state.service(*id)))
+            .flat_map(|service| &service.ports)
+            .filter_map(|port| Some((port.protocol, port.published?)))
+            .collect();
+        for (protocol, number) in ports {
+            self.common_piece(AssignmentKey::Published(protocol, number), |state| {
+                published(state, protocol, number)
+            });
+        }
+    }
+}
+
+/// Returns the node, networks, secrets and configs of a task.
+fn attached(
+    view: &State,
+    task: Option<&Arc<Task>>,
+) -> Option<(NodeId, Vec<NetworkId>, Vec<Version>)> {
+    let task = task.filter(|task| !task.status.state.is_terminal())?;
+    Some((assigned_node(task)?, task.addresses.keys().copied().collect(), versions_of(view, task)))
+}

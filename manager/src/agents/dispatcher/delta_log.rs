@@ -1,0 +1,205 @@
+//! Keeps the latest deltas in a ring buffer that all sessions share.
+
+use crate::agents::dispatcher::audience::Audience;
+use crate::agents::dispatcher::delta::AssignmentDelta;
+use crate::agents::dispatcher::encoded::Changes;
+use crate::agents::dispatcher::pacer::Pacer;
+use crate::agents::dispatcher::snapshot::SnapshotParts;
+use crate::agents::sessions::SessionRegistry;
+use crate::http_routing::ServiceCluster;
+use crate::store::{Store, View};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep_until};
+use weft_proto::object::ObjectKey;
+use weft_proto::{NetworkId, NodeId};
+
+/// Maximum number of deltas kept for a slow agent: ten seconds of full load. A session that is
+/// further behind compares its state with the newest one.
+const MAX_ENTRIES: usize = 512;
+/// Maximum number of changed objects and assignments kept in total.
+const MAX_CHANGES: usize = 65_536;
+/// Cost of a delta, as a multiple of its computation time: under load, 90% of the time is left for
+/// other work.
+const COST_FACTOR: u32 = 10;
+/// Cost of waking a session: a few times that of a message and the agent's response to it. Changes
+/// that concern thousands of nodes thus come in fewer deltas.
+const COST_OF_WAKING: Duration = Duration::from_micros(500);
+/// Such cost that causes no pause after an idle period: a command's few deltas to all sessions.
+const WAKING_CREDIT: Duration = Duration::from_secs(2);
+/// Longest pause after a delta. With longer ones, the store would drop changes that are not in a
+/// delta yet.
+const MAX_COST: Duration = Duration::from_secs(1);
+/// Deltas of more changed objects than this are computed on a blocking thread.
+const OFFLOAD_ABOVE: usize = 200;
+
+/// Transition from one state to a later one.
+#[derive(Debug)]
+pub(super) struct DeltaEntry {
+    pub(super) old: View,
+    pub(super) new: View,
+    /// `None` if the changed objects are unknown.
+    pub(super) delta: Option<AssignmentDelta>,
+    /// Those of its changes that many nodes get, encoded.
+    pub(super) common: Changes,
+    pub(super) networks: BTreeMap<NetworkId, Changes>,
+    pub(super) routes: BTreeMap<ServiceCluster, Changes>,
+    audience: Audience,
+    /// Number of changed objects, whose old versions it keeps in memory, and assignments.
+    size: usize,
+}
+
+impl DeltaEntry {
+    /// `changed` has every object that differs between the states; `None` if they are unknown.
+    pub(super) fn new(old: View, new: View, changed: Option<&BTreeSet<ObjectKey>>) -> DeltaEntry {
+        let delta = changed.map(|changed| AssignmentDelta::of(&old, &new, changed));
+        let audience = changed
+            .zip(delta.as_ref())
+            .map_or(Audience::All, |(changed, delta)| Audience::of(&old, &new, changed, delta));
+        let networks = delta.iter().flat_map(|delta| &delta.networks);
+        let routes = delta.iter().flat_map(|delta| &delta.routes);
+        DeltaEntry {
+            common: delta.as_ref().map(|delta| Changes::of(&delta.common)).unwrap_or_default(),
+            networks: networks.map(|(id, changes)| (*id, Changes::of(changes))).collect(),
+            routes: routes.map(|(of, its)| (of.clone(), Changes::of(&its.services))).collect(),
+            size: changed.map_or(0, BTreeSet::len) + delta.as_ref().map_or(0, AssignmentDelta::len),
+            audience,
+            old,
+            new,
+            delta,
+        }
+    }
+
+    /// Returns true if the session of this node must be woken.
+    pub(super) fn concerns(&self, node: NodeId) -> bool {
+        self.delta.as_ref().is_none_or(|delta| self.audience.includes(delta, node))
+    }
+
+    /// Returns true if that session has to compute assignments of its own from the state.
+    pub(super) fn rebuilds(&self, node: NodeId) -> bool {
+        self.delta.as_ref().is_none_or(|delta| delta.rebuilds(node))
+    }
+
+    /// Returns the shared parts of the new state's snapshots, given those of the old one.
+    pub(super) fn advance(&self, parts: &SnapshotParts) -> SnapshotParts {
+        let new = Arc::clone(&self.new);
+        match &self.delta {
+            Some(delta) => parts.after(delta, new),
+            None => SnapshotParts::of(new),
+        }
+    }
+}
+
+/// Computes deltas of the state once for all sessions. Each session picks those of its node.
+#[derive(Debug)]
+pub(super) struct DeltaLog {
+    store: Arc<Store>,
+    steps: Mutex<VecDeque<Arc<DeltaEntry>>>,
+    newest: watch::Sender<SnapshotParts>,
+}
+
+impl DeltaLog {
+    pub(super) fn new(store: Arc<Store>) -> DeltaLog {
+        let newest = watch::Sender::new(SnapshotParts::of(store.view()));
+        DeltaLog { store, steps: Mutex::default(), newest }
+    }
+
+    /// Returns the newest state to which all deltas are known.
+    pub(super) fn view(&self) -> View {
+        Arc::clone(&self.newest.borrow().view)
+    }
+
+    /// Returns that state with the shared parts of its snapshots.
+    pub(super) fn snapshot_parts(&self) -> SnapshotParts {
+        self.newest.borrow().clone()
+    }
+
+    /// Waits until that state has a revision.
+    pub(super) async fn reached(&self, revision: u64) {
+        drop(self.newest.subscribe().wait_for(|parts| parts.view.revision() >= revision).await);
+    }
+
+    /// Returns the deltas after a revision, in order; `None` if they are no longer retained.
+    pub(super) fn since(&self, revision: u64) -> Option<Vec<Arc<DeltaEntry>>> {
+        let steps = self.steps.lock();
+        let first = steps.partition_point(|step| step.old.revision() < revision);
+        match steps.get(first) {
+            Some(step) if step.old.revision() == revision => {
+                Some(steps.range(first..).cloned().collect())
+            }
+            Some(_) => None,
+            None => {
+                let last = self.view().revision();
+                (last == revision).then(Vec::new)
+            }
+        }
+    }
+
+    /// Computes deltas and wakes the sessions that they concern, for as long as it is polled:
+    /// immediately when idle, and at least `interval` apart under load.
+    pub(super) async fn run(&self, interval: Duration, sessions: &SessionRegistry) {
+        let mut views = self.store.subscribe();
+        let mut pacer = Pacer::new(interval, Instant::now());
+        let mut waking = Pacer::with_credit(WAKING_CREDIT, Instant::now());
+        loop {
+            let view = views.borrow_and_update().clone();
+            let started = Instant::now();
+            let step = self.step(view).await;
+            let woken = step.map_or(0, |step| sessions.wake(|node| step.concerns(node)));
+            self.trim(sessions.oldest_applied());
+            let woken = u32::try_from(woken).unwrap_or(u32::MAX);
+            waking.record(started, COST_OF_WAKING.saturating_mul(woken).min(MAX_COST));
+            pacer.record(started, (started.elapsed() * COST_FACTOR).min(MAX_COST));
+            sleep_until(pacer.next().max(waking.next())).await;
+            if views.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn step(&self, new: View) -> Option<Arc<DeltaEntry>> {
+        let old = self.view();
+        if new.revision() == old.revision() {
+            return None;
+        }
+        // Read after the view was taken: it may contain more than the view, never less.
+        let sets = self.store.changes_since(old.revision()).ok();
+        let changed: Option<BTreeSet<ObjectKey>> = sets
+            .filter(|_| new.revision() > old.revision())
+            .map(|sets| sets.iter().flat_map(|set| &set.changed).copied().collect());
+        let step = match changed {
+            Some(changed) if changed.len() > OFFLOAD_ABOVE => {
+                let (from, to) = (Arc::clone(&old), Arc::clone(&new));
+                let computed = spawn_blocking(move || DeltaEntry::new(from, to, Some(&changed)));
+                computed.await.unwrap_or_else(|_| DeltaEntry::new(old, new, None))
+            }
+            changed => DeltaEntry::new(old, new, changed.as_ref()),
+        };
+        let (parts, step) = (step.advance(&self.snapshot_parts()), Arc::new(step));
+        let mut steps = self.steps.lock();
+        steps.push_back(Arc::clone(&step));
+        self.newest.send_replace(parts);
+        Some(step)
+    }
+
+    /// Drops the deltas that every agent has `applied`, and those beyond the limits. Each holds a
+    /// state, and so an old version of every object that has changed since.
+    fn trim(&self, applied: Option<u64>) {
+        let mut steps = self.steps.lock();
+        let mut size: usize = steps.iter().map(|step| step.size).sum();
+        // The newest one stays: without it, every session would compare the whole states.
+        while steps.len() > 1
+            && let Some(oldest) = steps.front()
+            && (applied.is_none_or(|applied| applied >= oldest.new.revision())
+                || steps.len() > MAX_ENTRIES
+                || size > MAX_CHANGES)
+        {
+            size -= oldest.size;
+            steps.pop_front();
+        }
+    }
+}

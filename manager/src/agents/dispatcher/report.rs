@@ -1,0 +1,94 @@
+//! Turns task statuses that agents report into changes of the state. Pure.
+
+use crate::agents::dispatcher::node_hello::shorten;
+use crate::store::State;
+use std::collections::BTreeMap;
+use weft_proto::command::Change;
+use weft_proto::object::{Feature, Task, TaskStatus};
+use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, TaskId, wire};
+
+/// Maximum length of a message and error of a status. They are replicated and kept with the task's
+/// record.
+const MAX_TEXT: usize = 1024;
+
+/// Identifies a report by its sender and task.
+pub(super) type ReportKey = (NodeId, TaskId);
+
+/// A task status that is not in the state yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Report {
+    /// Session that it was received on.
+    pub(super) session: u64,
+    pub(super) status: TaskStatus,
+}
+
+/// Validates a report; `None` if it is malformed. Texts are truncated, and times in the future
+/// become now, so that a node can neither fill the log nor delay what waits for a time.
+///
+/// `sent`: the node's clock when it sent the report, if known. It corrects the times in the report
+/// for clock skew.
+pub(super) fn read(
+    wire: wire::TaskReport,
+    sent: Option<Timestamp>,
+    now: Timestamp,
+) -> Option<(TaskId, TaskStatus)> {
+    let task = wire.task_id.parse().ok()?;
+    let mut status = TaskStatus::try_from(wire.status?).ok()?;
+    shorten(&mut status.message, MAX_TEXT);
+    shorten(&mut status.error, MAX_TEXT);
+    status.at = match sent {
+        Some(sent) => now.before(sent.since(status.at)),
+        None => status.at.min(now),
+    };
+    Some((task, status))
+}
+
+/// Reports, classified by outcome.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    /// Changes for reports that advance their task.
+    pub(super) changes: BTreeMap<ReportKey, Change>,
+    /// Reports of tasks on other nodes. Tasks never move, so these stay invalid.
+    pub(super) foreign: Vec<ReportKey>,
+    /// Reports of tasks that the state does not have, or not on any node. A newer state may.
+    pub(super) unknown: Vec<ReportKey>,
+}
+
+/// Sorts reports by a state. Drops those that change nothing.
+pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan {
+    let mut plan = Plan::default();
+    let keeps_details = view.manager_without(Feature::RouteGuards).is_none();
+    for (key @ (node, task), report) in reports {
+        let Some((task, on)) = view.task(*task).and_then(|task| Some((task, task.node?))) else {
+            plan.unknown.push(*key);
+            continue;
+        };
+        if on != *node {
+            plan.foreign.push(*key);
+        } else if let Some(status) = updated_status(&task.status, &report.status) {
+            let mut task = Task::clone(task);
+            // A restarted agent no longer knows the port, and an older manager would drop it.
+            let image_port = task.status.image_port.or(status.image_port.filter(|_| keeps_details));
+            // The container may be gone by the time that the task's end is reported.
+            let container = status.container.clone().filter(|_| keeps_details);
+            let container = container.or(task.status.container.take());
+            task.status = TaskStatus { image_port, container, ..status };
+            plan.changes.insert(*key, Change::update(task));
+        }
+    }
+    plan
+}
+
+/// Returns the status after a report; `None` if nothing changed. A task that is not running yet may
+/// update its message without changing its state.
+fn updated_status(known: &TaskStatus, reported: &TaskStatus) -> Option<TaskStatus> {
+    if known.state.agent_may_report(reported.state) {
+        return Some(reported.clone());
+    }
+    let waits = (TaskState::Accepted..TaskState::Running).contains(&known.state);
+    let remark = known.state == reported.state && known.message != reported.message;
+    (waits && remark && reported.at >= known.at)
+        .then(|| TaskStatus { at: known.at, ..reported.clone() })
+}

@@ -1,0 +1,280 @@
+//! Runs one agent's session: receives heartbeats and reports, while its [`Feed`] sends assignments.
+
+use crate::agents::dispatcher::assignment::managers;
+use crate::agents::dispatcher::duplicate_identity::{already_connected, wait_for_takeover};
+use crate::agents::dispatcher::encoded::Update;
+use crate::agents::dispatcher::feed::Feed;
+use crate::agents::dispatcher::node_hello::NodeHello;
+use crate::agents::dispatcher::response_body::Outbound;
+use crate::agents::dispatcher::server::Shared;
+use crate::agents::dispatcher::{certificates, needed_images, node_hello, report};
+use crate::agents::sessions::SessionHandle;
+use crate::store::State;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+use tonic::{Status, Streaming};
+use weft_proto::time::Timestamp;
+use weft_proto::wire::agent_message::Kind as FromAgent;
+use weft_proto::wire::manager_message::Kind as ToAgent;
+use weft_proto::{NodeId, wire};
+
+/// Missed heartbeats after which a session ends.
+const MAX_MISSED_HEARTBEATS: u32 = 3;
+/// Maximum number of reports in one message: more than a node can have tasks.
+const MAX_REPORTS: usize = 16_384;
+
+/// Serves a session until it ends, and sends the agent the reason. The agent then connects to
+/// another manager, or again to this one. `source` is the address that its connection comes from.
+pub(super) async fn serve(
+    shared: Arc<Shared>,
+    node: NodeId,
+    source: Option<IpAddr>,
+    inbound: Streaming<wire::AgentMessage>,
+    outbound: Outbound,
+) {
+    let ended = tokio::select! {
+        () = shared.shutdown.cancelled() => Status::unavailable("this manager is stopping"),
+        ended = run_session(&shared, node, source, inbound, &outbound) => ended,
+    };
+    tracing::info!(%node, why = ended.message(), "session ended");
+    // An agent that does not read needs no reason.
+    let _ = outbound.try_send(Err(ended));
+}
+
+async fn run_session(
+    shared: &Arc<Shared>,
+    node: NodeId,
+    source: Option<IpAddr>,
+    mut inbound: Streaming<wire::AgentMessage>,
+    outbound: &Outbound,
+) -> Status {
+    let hello = match read_hello(&mut inbound, source, shared.timings.hello).await {
+        Ok(hello) => hello,
+        Err(refused) => return refused,
+    };
+    if let Err(refused) = hello.check_release(&shared.proposer.local_view()) {
+        return refused;
+    }
+    // Two heartbeat periods: one heartbeat may be late on a busy machine, and a second machine with
+    // its identity would take over. An agent waits three periods for the welcome.
+    let max_wait = shared.timings.heartbeat * 5 / 2;
+    let instance = hello.instance;
+    if let Err(refused) = wait_for_takeover(&shared.sessions, node, instance, max_wait).await {
+        return refused;
+    }
+    node_hello::withdraw_features(&hello, &*shared.proposer, node, &shared.timings).await;
+    let handle = shared.sessions.register(node, instance);
+    tracing::info!(%node, session = handle.session, "session started");
+    // First, so that the agent knows which managers there are.
+    if outbound.send(Ok(welcome(shared).into())).await.is_err() {
+        return gone();
+    }
+    let (sent, certificate) = (watch::Sender::default(), watch::Sender::default());
+    let session = Session {
+        shared,
+        node,
+        source,
+        sent: &sent,
+        certificate: &certificate,
+        answered: None,
+        handle,
+        outbound,
+    };
+    session.run(inbound, hello).await
+}
+
+async fn read_hello(
+    inbound: &mut Streaming<wire::AgentMessage>,
+    source: Option<IpAddr>,
+    max_wait: Duration,
+) -> Result<NodeHello, Status> {
+    let first = tokio::time::timeout(max_wait, inbound.message())
+        .await
+        .map_err(|_| Status::deadline_exceeded("timed out waiting for hello"))??
+        .ok_or_else(gone)?;
+    match first.kind {
+        Some(FromAgent::Hello(hello)) => NodeHello::read(hello, source),
+        Some(
+            FromAgent::Heartbeat(_)
+            | FromAgent::Status(_)
+            | FromAgent::Log(_)
+            | FromAgent::KeysHeld(_)
+            | FromAgent::Certificate(_)
+            | FromAgent::ImageQuestion(_)
+            | FromAgent::Trace(_),
+        )
+        | None => Err(Status::invalid_argument("a session must start with hello")),
+    }
+}
+
+struct Session<'a> {
+    shared: &'a Arc<Shared>,
+    node: NodeId,
+    source: Option<IpAddr>,
+    /// The last update without its changes; `None` before the snapshot.
+    sent: &'a watch::Sender<Option<Update>>,
+    certificate: &'a certificates::ReportedCertificate,
+    /// When a heartbeat was last answered.
+    answered: Option<Instant>,
+    handle: SessionHandle,
+    outbound: &'a Outbound,
+}
+
+impl Session<'_> {
+    async fn run(mut self, mut inbound: Streaming<wire::AgentMessage>, hello: NodeHello) -> Status {
+        let Session { shared, node, sent, certificate, outbound, .. } = self;
+        let period = shared.timings.heartbeat;
+        let silence = period * MAX_MISSED_HEARTBEATS;
+        let (introduced, itself) = watch::channel(hello);
+        let recording = node_hello::record(itself, &*shared.proposer, node, &shared.timings);
+        let mut recording = Box::pin(recording);
+        let wake = Arc::clone(&self.handle.wake);
+        let mut feed = Box::pin(Feed { shared, node, outbound, wake, certificate, sent }.run());
+        let (reported, retry) = (certificate.subscribe(), shared.timings.retry);
+        let certificate = certificates::record(reported, &*shared.proposer, node, retry);
+        let mut certificate = Box::pin(certificate);
+        let mut silent_at = Instant::now() + silence;
+        let mut request = None;
+        loop {
+            // Requests are about tasks, which the agent must know first.
+            let room_after_snapshot = async {
+                drop(sent.subscribe().wait_for(Option::is_some).await);
+                outbound.reserve().await
+            };
+            // Every arm is cancel-safe: a partly read message stays in the stream's buffer, and
+            // cancelling a pending reservation loses no permit.
+            tokio::select! {
+                () = self.handle.replaced.cancelled() => {
+                    return Status::aborted("another session of this node started");
+                }
+                () = self.handle.duplicate.cancelled() => return already_connected(),
+                () = sleep_until(silent_at) => {
+                    // A stalled manager has not read the heartbeats yet, and a session that waits
+                    // for its snapshot would lose its place in the queue.
+                    if silent_at.elapsed() < period / 2 && sent.borrow().is_some() {
+                        return Status::deadline_exceeded(format!("no heartbeat for {silence:?}"));
+                    }
+                    silent_at = Instant::now() + period;
+                }
+                never = &mut recording => match never {},
+                never = &mut certificate => match never {},
+                Err(ended) = &mut feed => return ended,
+                message = inbound.message() => {
+                    let message = match message {
+                        Ok(Some(message)) => message,
+                        Ok(None) => return gone(),
+                        Err(broken) => return broken,
+                    };
+                    if let Some(FromAgent::Hello(hello)) = &message.kind
+                        && let Ok(hello) = NodeHello::read(hello.clone(), self.source)
+                    {
+                        // The node's description has changed.
+                        introduced.send_replace(hello);
+                    }
+                    self.handle_message(message);
+                    silent_at = Instant::now() + silence;
+                }
+                next = self.handle.messages.recv(), if request.is_none() => request = next,
+                permit = room_after_snapshot, if request.is_some() => match permit {
+                    Ok(permit) => {
+                        let kind = request.take();
+                        permit.send(Ok(wire::ManagerMessage { kind }.into()));
+                    }
+                    Err(_) => return gone(),
+                },
+            }
+        }
+    }
+
+    /// Answers a heartbeat with an empty delta, so that the agent can detect an unresponsive
+    /// manager, and catches up with the revisions that did not concern the node. Agents also send a
+    /// heartbeat for every delta that they have applied, which needs neither.
+    fn answer(&mut self) {
+        if self.answered.is_some_and(|at| at.elapsed() < self.shared.timings.heartbeat / 2) {
+            return;
+        }
+        let Some(empty) = self.sent.borrow().clone() else { return };
+        self.answered = Some(Instant::now());
+        // An agent too slow for this has other messages to read.
+        let _ = self.outbound.try_send(Ok(empty.into()));
+        self.handle.wake.notify_one();
+    }
+
+    fn handle_message(&mut self, message: wire::AgentMessage) {
+        let mut applied = None;
+        match message.kind {
+            Some(FromAgent::Heartbeat(beat)) => {
+                // An agent cannot have applied what was not sent.
+                let sent = self.sent.borrow().as_ref().map_or(0, |sent| sent.revision);
+                applied = Some(beat.applied_revision.min(sent));
+                self.answer();
+            }
+            Some(FromAgent::Status(report)) => self.report(report),
+            Some(FromAgent::Log(chunk)) => {
+                self.shared.logs.deliver(self.node, self.handle.session, chunk);
+            }
+            Some(FromAgent::Trace(report)) => {
+                self.shared.traces.deliver(self.handle.session, report);
+            }
+            Some(FromAgent::Certificate(reported)) => match certificates::read(reported) {
+                Some(reported) => {
+                    self.certificate.send_replace(Some(reported));
+                    self.handle.wake.notify_one();
+                }
+                None => tracing::warn!(node = %self.node, "malformed certificate"),
+            },
+            Some(FromAgent::KeysHeld(held)) => self.handle.holds_keys(held.epoch),
+            Some(FromAgent::ImageQuestion(query)) => {
+                let response = needed_images::answer(&self.shared.store.view(), self.node, query);
+                // An agent too slow for this repeats its request.
+                let _ = self.outbound.try_send(Ok(response.into()));
+            }
+            // Unknown messages of another version do not end the session.
+            Some(FromAgent::Hello(_)) | None => {}
+        }
+        self.handle.heard(applied);
+    }
+
+    fn report(&self, reports: wire::StatusReport) {
+        let now = self.shared.clock.timestamp();
+        let sent = Some(reports.sent_at_ms).filter(|sent| *sent != 0).map(Timestamp::from_millis);
+        let read = |one| {
+            let read = report::read(one, sent, now);
+            if read.is_none() {
+                tracing::warn!(node = %self.node, "malformed task status");
+            }
+            read
+        };
+        let tasks = reports.tasks.into_iter().take(MAX_REPORTS);
+        let (session, reporter) = (self.handle.session, &self.shared.reporter);
+        reporter.report(self.node, session, tasks.filter_map(read).collect());
+    }
+}
+
+fn welcome(shared: &Shared) -> wire::ManagerMessage {
+    let managers = managers(&shared.store.view());
+    let welcome = wire::Welcome {
+        heartbeat_period_ms: u64::try_from(shared.timings.heartbeat.as_millis())
+            .unwrap_or(u64::MAX),
+        manager_addrs: managers.iter().map(ToString::to_string).collect(),
+    };
+    wire::ManagerMessage { kind: Some(ToAgent::Welcome(welcome)) }
+}
+
+pub(super) fn gone() -> Status {
+    Status::cancelled("the agent ended the session")
+}
+
+/// Returns the error for a node that is not in the cluster. Only a node with a tombstone gets the
+/// definitive error, which makes it stop its tasks.
+pub(super) fn removed(view: &State, node: NodeId) -> Status {
+    const WORDS: &str =
+        "this node was removed from the cluster: `weft cluster join` makes it a new one";
+    match view.removed_node(node) {
+        Some(_) => weft_pki::removed_status(WORDS),
+        None => Status::permission_denied(WORDS),
+    }
+}

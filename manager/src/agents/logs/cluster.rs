@@ -1,0 +1,187 @@
+//! Queries the logs of tasks through all managers (fan-out).
+
+use crate::agents::Peers;
+use crate::agents::logs::broker::by_node;
+use crate::agents::logs::{LogBroker, LogLines, LogQuery, LogSource, note};
+use crate::store::View;
+use futures::future::ready;
+use futures::{FutureExt, StreamExt, stream};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+use tonic::transport::Channel;
+use weft_proto::log_order::in_order;
+use weft_proto::object::{NodeState, Task};
+use weft_proto::wire::peer_client::PeerClient;
+use weft_proto::{NodeId, wire};
+
+/// Timeout for other managers to claim the tasks of their agents: several round trips between
+/// sites.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for another manager to accept the call.
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Reads task logs on any node: from the agents of this manager, and through the others.
+#[derive(Debug)]
+pub struct ClusterLogs {
+    broker: Arc<LogBroker>,
+    peers: Arc<dyn Peers>,
+}
+
+type Unclaimed = BTreeMap<NodeId, Vec<Arc<Task>>>;
+
+/// Tasks that no manager has claimed yet.
+struct Search {
+    view: View,
+    unclaimed: Mutex<Unclaimed>,
+    /// Other managers that have not responded completely.
+    asked: AtomicUsize,
+    /// Cancelled when there is nothing left to wait for.
+    over: CancellationToken,
+}
+
+impl ClusterLogs {
+    /// Reads through `broker` and `peers`.
+    pub fn new(broker: Arc<LogBroker>, peers: Arc<dyn Peers>) -> Self {
+        ClusterLogs { broker, peers }
+    }
+}
+
+impl LogSource for ClusterLogs {
+    fn logs(&self, query: LogQuery) -> LogLines {
+        let view = self.broker.store.view();
+        let mut streams: Vec<LogLines> = Vec::new();
+        let mut unclaimed = by_node(&view, &query.tasks);
+        unclaimed.retain(|node, tasks| match self.broker.read(*node, tasks, &query) {
+            Some(lines) => {
+                streams.push(lines);
+                false
+            }
+            None => true,
+        });
+        if !unclaimed.is_empty() {
+            let peers = self.peers.channels();
+            let wanted: Vec<String> =
+                unclaimed.values().flatten().map(|task| task.id.to_string()).collect();
+            let search = Arc::new(Search {
+                view,
+                unclaimed: Mutex::new(unclaimed),
+                asked: AtomicUsize::new(peers.len()),
+                over: CancellationToken::new(),
+            });
+            if peers.is_empty() {
+                search.over.cancel();
+            }
+            for (manager, channel) in peers {
+                let request = wire::RelayLogsRequest {
+                    task_ids: wanted.clone(),
+                    follow: query.follow,
+                    tail: query.tail,
+                    all: query.all,
+                    since_ms: query.since_ms,
+                    until_ms: query.until_ms,
+                };
+                streams.push(relayed(Arc::clone(&search), manager, channel, request));
+            }
+            streams.push(unreadable(search));
+        }
+        let lines = in_order(streams, query.merge_delay());
+        match query.until_ms {
+            0 => lines,
+            // Agents of the first release do not know this limit.
+            until => lines.filter(move |line| ready(line.at_ms <= until)).boxed(),
+        }
+    }
+}
+
+/// Streams the lines that another manager relays, without its claims.
+fn relayed(
+    search: Arc<Search>,
+    manager: NodeId,
+    channel: Channel,
+    request: wire::RelayLogsRequest,
+) -> LogLines {
+    let heard = Arc::clone(&search);
+    let call = async move {
+        let mut client = PeerClient::new(channel);
+        let response = tokio::time::timeout(CALL_TIMEOUT, client.relay_logs(request)).await;
+        match response {
+            Ok(Ok(lines)) => lines.into_inner().boxed(),
+            // Unclaimed tasks are reported by `unreadable`.
+            Ok(Err(_)) | Err(_) => stream::empty().boxed(),
+        }
+    };
+    let lines = call.flatten_stream().filter_map(move |line| {
+        ready(match line {
+            Ok(line) if is_claim(&line) => {
+                heard.claimed(&line.task_id);
+                None
+            }
+            Ok(line) => Some(line),
+            Err(status) => {
+                let text = format!("a manager stopped relaying logs: {}", status.message());
+                Some(note(manager, text))
+            }
+        })
+    });
+    let end = stream::once(async move { search.answered() }).filter_map(|()| ready(None));
+    lines.chain(end).boxed()
+}
+
+/// Yields a note for each node whose tasks no manager claims.
+fn unreadable(search: Arc<Search>) -> LogLines {
+    let notes = async move {
+        let _ = tokio::time::timeout(CLAIM_TIMEOUT, search.over.cancelled()).await;
+        stream::iter(search.notes())
+    };
+    notes.flatten_stream().boxed()
+}
+
+fn is_claim(line: &wire::LogLine) -> bool {
+    // A real line has a time.
+    line.at_ms == 0 && line.node_id.is_empty() && line.note.is_empty() && line.line.is_empty()
+}
+
+impl Search {
+    fn claimed(&self, task: &str) {
+        let mut unclaimed = self.unclaimed.lock();
+        unclaimed.retain(|_, tasks| {
+            tasks.retain(|other| other.id.as_str() != task);
+            !tasks.is_empty()
+        });
+        if unclaimed.is_empty() {
+            self.over.cancel();
+        }
+    }
+
+    fn answered(&self) {
+        if self.asked.fetch_sub(1, Ordering::Relaxed) <= 1 {
+            self.over.cancel();
+        }
+    }
+
+    fn notes(&self) -> Vec<wire::LogLine> {
+        let unclaimed = std::mem::take(&mut *self.unclaimed.lock());
+        unclaimed
+            .into_iter()
+            .map(|(node, tasks)| {
+                let known = self.view.node(node);
+                let host = known.map_or(node.short(), |node| node.description.hostname.as_str());
+                let reason = match known.map(|node| node.status.state) {
+                    None => format!("node {host} was removed"),
+                    Some(NodeState::Down) => format!("node {host} is down"),
+                    Some(NodeState::Ready | NodeState::Unknown) => {
+                        format!("node {host} holds no session with any manager")
+                    }
+                };
+                // A task that was replaced has the name of its successor.
+                let names: BTreeSet<String> = tasks.iter().map(|task| task.name()).collect();
+                let names = names.into_iter().collect::<Vec<_>>().join(", ");
+                note(node, format!("{reason}: logs of {names} cannot be read"))
+            })
+            .collect()
+    }
+}

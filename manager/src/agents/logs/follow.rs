@@ -1,0 +1,347 @@
+//! Follows logs (`--follow`): includes tasks that start later, and resumes when an agent moves to
+//! another manager.
+
+use crate::agents::logs::subscription::SESSION_ENDED;
+use crate::agents::logs::{LogLines, LogQuery, LogSource};
+use crate::store::{State, Store, View};
+use futures::stream::SelectAll;
+use futures::{StreamExt, stream};
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+use weft_proto::object::Task;
+use weft_proto::task_state::TaskState;
+use weft_proto::{ServiceId, TaskId, wire};
+
+/// Delay before a task's stream is resumed: an agent that lost its manager has another one by then.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// Tasks to follow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Followed {
+    /// All tasks of a service, including later ones.
+    Service(ServiceId),
+    /// One task.
+    Task(TaskId),
+}
+
+/// Streams the lines of `query`, then new ones. Ends when the reader goes away, or no task is left
+/// that could write.
+pub fn follow(
+    source: Arc<dyn LogSource>,
+    store: &Store,
+    followed: Followed,
+    query: LogQuery,
+) -> LogLines {
+    let mut following = Following {
+        source,
+        views: store.subscribe(),
+        followed,
+        open: SelectAll::new(),
+        known: query.tasks.iter().copied().collect(),
+        again: BTreeMap::new(),
+        read: BTreeMap::new(),
+        told: BTreeMap::new(),
+    };
+    following.open(query);
+    let lines = stream::unfold(following, |mut following| async move {
+        let line = following.next().await?;
+        Some((line, following))
+    });
+    lines.boxed()
+}
+
+/// Read position in a task's log.
+#[derive(Clone, Copy, Debug, Default)]
+struct Read {
+    /// Timestamp of the last line, and the number of lines with that timestamp.
+    last: (i64, usize),
+    /// Lines with that time to skip after a resume, since they were read already.
+    skip: usize,
+}
+
+/// A line of one query; `None` at its end.
+type Part = (Arc<Vec<TaskId>>, Option<wire::LogLine>);
+
+struct Following {
+    source: Arc<dyn LogSource>,
+    views: watch::Receiver<View>,
+    followed: Followed,
+    open: SelectAll<Pin<Box<dyn stream::Stream<Item = Part> + Send>>>,
+    /// Tasks already requested.
+    known: BTreeSet<TaskId>,
+    /// Tasks to resume, and when.
+    again: BTreeMap<TaskId, Instant>,
+    read: BTreeMap<TaskId, Read>,
+    /// Last note about each node.
+    told: BTreeMap<String, String>,
+}
+
+impl Following {
+    async fn next(&mut self) -> Option<wire::LogLine> {
+        self.request_new_tasks();
+        loop {
+            if self.is_over() {
+                return None;
+            }
+            let again = self.again.values().min().copied();
+            let due = async move {
+                match again {
+                    Some(at) => sleep_until(at).await,
+                    None => std::future::pending().await,
+                }
+            };
+            // Every arm is cancel-safe.
+            tokio::select! {
+                part = self.open.next(), if !self.open.is_empty() => match part {
+                    Some((_, Some(line))) => if let Some(line) = self.take(line) {
+                        return Some(line);
+                    },
+                    Some((tasks, None)) => self.ended(&tasks),
+                    // The last query ended: perhaps nothing is left to wait for.
+                    None => {}
+                },
+                changed = self.views.changed() => {
+                    changed.ok()?;
+                    self.request_new_tasks();
+                }
+                () = due => self.resume_due(),
+            }
+        }
+    }
+
+    /// Returns true if no query is open, and no task is left that could write.
+    fn is_over(&self) -> bool {
+        let there = match self.followed {
+            Followed::Service(service) => self.views.borrow().service(service).is_some(),
+            Followed::Task(_) => false,
+        };
+        !there && self.open.is_empty() && self.again.is_empty()
+    }
+
+    /// Requests the tasks of the service that started since.
+    fn request_new_tasks(&mut self) {
+        let Followed::Service(service) = self.followed else {
+            return;
+        };
+        let view = self.views.borrow_and_update().clone();
+        let tasks = view.tasks_of_service(service);
+        let started: Vec<TaskId> = tasks
+            .filter(|task| has_started(task) && !self.known.contains(&task.id))
+            .map(|task| task.id)
+            .collect();
+        if !started.is_empty() {
+            self.known.extend(&started);
+            self.open(LogQuery { tasks: started, follow: true, all: true, ..LogQuery::default() });
+        }
+    }
+
+    fn open(&mut self, query: LogQuery) {
+        if query.tasks.is_empty() {
+            return;
+        }
+        let tasks = Arc::new(query.tasks.clone());
+        let end = stream::iter([(Arc::clone(&tasks), None)]);
+        let lines = self.source.logs(query).map(move |line| (Arc::clone(&tasks), Some(line)));
+        self.open.push(lines.chain(end).boxed());
+    }
+
+    /// Returns the line, unless the reader has it already.
+    fn take(&mut self, line: wire::LogLine) -> Option<wire::LogLine> {
+        if !line.note.is_empty() {
+            // The rest is read wherever the agent connects next.
+            let known = self.told.get(&line.node_id) == Some(&line.note);
+            if known || line.note == SESSION_ENDED {
+                return None;
+            }
+            self.told.insert(line.node_id.clone(), line.note.clone());
+            return Some(line);
+        }
+        self.told.remove(&line.node_id);
+        let Ok(task) = line.task_id.parse::<TaskId>() else {
+            return Some(line);
+        };
+        let read = self.read.entry(task).or_default();
+        let (last, count) = read.last;
+        if line.at_ms == last && read.skip > 0 {
+            read.skip -= 1;
+            return None;
+        }
+        read.last = (line.at_ms, if line.at_ms == last { count + 1 } else { 1 });
+        Some(line)
+    }
+
+    /// Schedules the tasks of an ended query that still run to be resumed.
+    fn ended(&mut self, tasks: &[TaskId]) {
+        let view = self.views.borrow().clone();
+        let at = Instant::now() + RETRY_DELAY;
+        let going_on = tasks.iter().filter(|task| may_still_write(&view, **task));
+        self.again.extend(going_on.map(|task| (*task, at)));
+    }
+
+    fn resume_due(&mut self) {
+        let now = Instant::now();
+        let due: Vec<TaskId> =
+            self.again.iter().filter(|(_, at)| **at <= now).map(|(task, _)| *task).collect();
+        for task in due {
+            self.again.remove(&task);
+            let read = self.read.entry(task).or_default();
+            let (since_ms, seen) = read.last;
+            read.skip = seen;
+            self.open(LogQuery {
+                tasks: vec![task],
+                follow: true,
+                all: true,
+                since_ms,
+                ..LogQuery::default()
+            });
+        }
+    }
+}
+
+/// Returns true if its node has created the task, so that there are logs to read.
+fn has_started(task: &Task) -> bool {
+    task.node.is_some() && task.status.state >= TaskState::Starting && task.replaces.is_none()
+}
+
+fn may_still_write(view: &State, task: TaskId) -> bool {
+    view.task(task).is_some_and(|task| !task.status.state.is_terminal())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::consensus::propose::fake::FakeProposer;
+    use crate::fixture::*;
+    use parking_lot::Mutex;
+    use tokio::sync::mpsc;
+    use tokio_stream::wrappers::UnboundedReceiverStream;
+    use weft_proto::command::Change;
+
+    /// Every query, with the sender of its lines.
+    #[derive(Default)]
+    struct Agents(Mutex<Vec<(LogQuery, mpsc::UnboundedSender<wire::LogLine>)>>);
+
+    impl LogSource for Agents {
+        fn logs(&self, query: LogQuery) -> LogLines {
+            let (lines, read) = mpsc::unbounded_channel();
+            self.0.lock().push((query, lines));
+            UnboundedReceiverStream::new(read).boxed()
+        }
+    }
+
+    impl Agents {
+        async fn asked(&self) -> (LogQuery, mpsc::UnboundedSender<wire::LogLine>) {
+            for _ in 0..2000 {
+                if let Some(requested) = self.0.lock().pop() {
+                    return requested;
+                }
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            panic!("nothing was asked for");
+        }
+    }
+
+    fn line(task: u128, at_ms: i64, text: &str) -> wire::LogLine {
+        wire::LogLine {
+            task_id: task_id(task).to_string(),
+            node_id: "n".to_owned(),
+            at_ms,
+            line: text.as_bytes().to_vec(),
+            ..wire::LogLine::default()
+        }
+    }
+
+    fn note(text: &str) -> wire::LogLine {
+        wire::LogLine { node_id: "n".to_owned(), note: text.to_owned(), ..wire::LogLine::default() }
+    }
+
+    async fn text(lines: &mut LogLines) -> String {
+        let line = tokio::time::timeout(Duration::from_secs(10), lines.next())
+            .await
+            .expect("no line comes")
+            .expect("the end");
+        line.note.clone() + &String::from_utf8_lossy(&line.line)
+    }
+
+    fn begin(fake: &FakeProposer, agents: &Arc<Agents>, tasks: &[u128]) -> LogLines {
+        let query = LogQuery {
+            tasks: tasks.iter().map(|n| task_id(*n)).collect(),
+            follow: true,
+            tail: 5,
+            ..LogQuery::default()
+        };
+        let followed = Followed::Service(service_id(1));
+        follow(agents.clone(), &fake.store(), followed, query)
+    }
+
+    #[tokio::test]
+    async fn tasks_that_start_later_are_followed_from_their_first_line() {
+        let web = service(1, 2);
+        let first = task(1, &web).on(&node(1)).state(TaskState::Running);
+        let fake = FakeProposer::new(vec![node(1).into(), web.clone().into(), first.into()]);
+        let agents = Arc::new(Agents::default());
+        let mut lines = begin(&fake, &agents, &[1]);
+        let (query, one) = agents.asked().await;
+        assert_eq!((query.tail, query.all), (5, false));
+        one.send(line(1, 1, "a")).unwrap();
+        assert_eq!(text(&mut lines).await, "a");
+
+        let later = task(2, &web).slot(2).on(&node(1)).state(TaskState::Running);
+        fake.write(vec![Change::create(later)]);
+        let reading = tokio::spawn(async move {
+            let read = text(&mut lines).await;
+            (read, lines)
+        });
+        let (query, two) = agents.asked().await;
+        assert_eq!(query.tasks, [task_id(2)]);
+        assert!(query.all && query.follow);
+        two.send(line(2, 2, "b")).unwrap();
+        assert_eq!(reading.await.unwrap().0, "b");
+    }
+
+    #[tokio::test]
+    async fn task_whose_agent_moved_is_resumed_without_lost_or_repeated_lines() {
+        let web = service(1, 1);
+        let first = task(1, &web).on(&node(1)).state(TaskState::Running);
+        let fake = FakeProposer::new(vec![node(1).into(), web.into(), first.into()]);
+        let agents = Arc::new(Agents::default());
+        let mut lines = begin(&fake, &agents, &[1]);
+        let (_, agent) = agents.asked().await;
+        for (at, reported) in [(1, "a"), (2, "b"), (2, "c")] {
+            agent.send(line(1, at, reported)).unwrap();
+            assert_eq!(text(&mut lines).await, reported);
+        }
+        agent.send(note(SESSION_ENDED)).unwrap();
+        drop(agent);
+        let reading = tokio::spawn(async move {
+            let read = [text(&mut lines).await, text(&mut lines).await];
+            (read, lines)
+        });
+        let (query, agent) = agents.asked().await;
+        assert_eq!((query.since_ms, query.all), (2, true));
+        for (at, reported) in [(2, "b"), (2, "c"), (2, "d"), (3, "e")] {
+            agent.send(line(1, at, reported)).unwrap();
+        }
+        assert_eq!(reading.await.unwrap().0, ["d", "e"]);
+    }
+
+    #[tokio::test]
+    async fn stream_ends_with_the_service_and_its_tasks() {
+        let web = service(1, 1);
+        let mut ended = task(1, &web).on(&node(1)).state(TaskState::Complete);
+        ended.status.exit_code = Some(0);
+        let fake = FakeProposer::new(vec![node(1).into(), web.into(), ended.into()]);
+        let agents = Arc::new(Agents::default());
+        let mut lines = begin(&fake, &agents, &[1]);
+        drop(agents.asked().await);
+        let view = fake.view();
+        let gone = view.service(service_id(1)).unwrap().as_ref().clone();
+        fake.write(vec![Change::remove(gone)]);
+        let end = tokio::time::timeout(Duration::from_secs(10), lines.next()).await;
+        assert_eq!(end.unwrap(), None);
+    }
+}

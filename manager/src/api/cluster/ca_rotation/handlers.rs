@@ -1,0 +1,42 @@
+//! Handles the RPCs that show and rotate the root CA.
+
+use crate::api::cluster;
+use crate::api::cluster::ca_rotation;
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::idempotency::RequestId;
+use crate::auth::request_context;
+use crate::consensus::propose::retry::Consistency;
+use crate::store::State;
+use tonic::{Request, Response};
+use weft_proto::wire;
+
+pub(in crate::api) async fn get(
+    api: &ControlService,
+    _: Request<wire::GetCaRequest>,
+) -> RpcResult<wire::GetCaResponse> {
+    let view = api.view().await?;
+    Ok(Response::new(ca_rotation::show(&view)?))
+}
+
+/// Starts or aborts a rotation of the root CA.
+pub(in crate::api) async fn rotate(
+    api: &ControlService,
+    request: Request<wire::RotateCaRequest>,
+) -> RpcResult<wire::RotateCaResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("rotate ca");
+    if request.abort {
+        request_context::set_summary("aborted the root CA rotation");
+        api.transact_idempotent(id, Consistency::Linearizable, ca_rotation::abort).await?;
+        tracing::info!("root CA rotation aborted");
+    } else {
+        let view = api.view().await?;
+        let cluster = cluster::get(&view)?.id;
+        let (root, now) = ca_rotation::new_root(cluster, &request)?;
+        request_context::set_summary("started a root CA rotation");
+        let begin = |state: &State| ca_rotation::rotate(state, &root, now);
+        api.transact_idempotent(id, Consistency::Linearizable, begin).await?;
+        tracing::info!(root = %root.cert().digest(), "root CA rotation started");
+    }
+    Ok(Response::new(wire::RotateCaResponse {}))
+}

@@ -1,0 +1,51 @@
+//! Handles the RPCs that show and rotate the keys of encrypted networks.
+
+use crate::api::cluster;
+use crate::api::cluster::key_rotation;
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::auth::request_context;
+use crate::consensus::propose::retry::Consistency;
+use crate::store::State;
+use tonic::{Request, Response};
+use weft_proto::wire;
+
+pub(in crate::api) async fn get(
+    api: &ControlService,
+    request: Request<wire::GetKeysRequest>,
+) -> RpcResult<wire::GetKeysResponse> {
+    let view = api.read(request.into_inner().read).await?;
+    let mut response = key_rotation::get(&view, &api.members.keys_awaited())?;
+    response.shown = api.shown(&view);
+    Ok(Response::new(response))
+}
+
+/// Rotates the keys of encrypted networks, or changes how often they rotate.
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateKeysRequest>,
+) -> RpcResult<wire::UpdateKeysResponse> {
+    let request = request.into_inner();
+    let update = key_rotation::KeyUpdate::read(&request)?;
+    let id = RequestId::read(&request.request_id)?.command("update keys");
+    let decide = |state: &State| {
+        request_context::set_summary(update.summary());
+        update.decide(state)
+    };
+    let (decided, view) =
+        api.transact_idempotent(id, Consistency::Linearizable, decide).await?.parts();
+    let (epoch, every) = match (decided, view) {
+        (Some(decided), _) => (decided.epoch, decided.every),
+        (None, Some(view)) => {
+            let cluster = cluster::get(&view)?;
+            (cluster.keys_wanted, cluster.settings.key_rotation)
+        }
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+    };
+    tracing::info!(epoch, ?every, rotate = request.rotate, "data-plane keys updated");
+    Ok(Response::new(wire::UpdateKeysResponse {
+        epoch,
+        rotation_ms: u64::try_from(every.as_millis()).unwrap_or(u64::MAX),
+    }))
+}

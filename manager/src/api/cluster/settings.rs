@@ -1,0 +1,158 @@
+//! Updates the cluster's settings, such as the certificate lifetime and HTTP routing.
+
+use crate::api::cluster::ingress_ranges;
+use crate::api::error::ApiError;
+use crate::api::http_routes::certificate_settings;
+use crate::api::{cluster, feature_gate, http_routes};
+use crate::consensus::propose::retry::Decision;
+use crate::network::nat;
+use crate::store::State;
+use ipnet::IpNet;
+use std::time::Duration;
+use weft_proto::convert::ConvertError;
+use weft_proto::object::{Cluster, Feature};
+use weft_proto::{defaults, wire};
+
+/// Maximum number of networks that may read metrics. Every node gets them with each of its peers.
+const MAX_METRICS_CLIENTS: usize = 32;
+
+/// Applies the requested cluster settings.
+pub(in crate::api) fn update(
+    state: &State,
+    request: &wire::UpdateClusterRequest,
+) -> Result<Decision<()>, ApiError> {
+    let old = cluster::get(state)?;
+    if request.version != 0 && request.version != old.meta.version {
+        return Err(ApiError::ChangedMeanwhile {
+            what: "the cluster".to_owned(),
+            found: old.meta.version,
+            expected: request.version,
+        });
+    }
+    let mut cluster = Cluster::clone(&old);
+    if let Some(millis) = request.certificate_ttl_ms {
+        cluster.settings.certificate_ttl = read_ttl(millis, request.development)?;
+    }
+    if let Some(encrypted) = request.ingress_encrypted {
+        if old.settings.ingress_encrypted && !encrypted {
+            check_no_nat(state)?;
+        }
+        cluster.settings.ingress_encrypted = encrypted;
+    }
+    ingress_ranges::update(state, &mut cluster.settings, request)?;
+    if let Some(strict) = request.strict_data {
+        feature_gate::check(state, Feature::DataIdentity)?;
+        cluster.settings.strict_data = strict;
+    }
+    if changes_metrics_clients(request) {
+        feature_gate::check(state, Feature::StrictAccess)?;
+        let clients = &mut cluster.settings.metrics_clients;
+        let removed = read_networks(&request.metrics_clients_rm)?;
+        clients.extend(read_networks(&request.metrics_clients_add)?);
+        clients.retain(|client| !removed.contains(client));
+        clients.sort();
+        clients.dedup();
+        if clients.len() > MAX_METRICS_CLIENTS {
+            let problem =
+                format!("has more than {MAX_METRICS_CLIENTS} entries: use wider networks");
+            return Err(ConvertError::at("metrics_clients", problem).into());
+        }
+    }
+    if let Some(change) = &request.routes {
+        cluster.settings.routes =
+            http_routes::route_settings::change(state, &old.settings.routes, change)?;
+    }
+    if let Some(strict) = request.strict_access {
+        feature_gate::check(state, Feature::StrictAccess)?;
+        cluster.settings.strict_access = strict;
+    }
+    if let Some(open) = request.node_access {
+        if open {
+            feature_gate::check_node_access(state)?;
+        }
+        cluster.settings.node_access = open;
+    }
+    if let Some(on) = request.image_cache {
+        feature_gate::check(state, Feature::StoredImages)?;
+        cluster.settings.image_cache = on;
+    }
+    if let Some(http) = &request.http {
+        cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
+    }
+    let certificates = request.certificates.as_ref();
+    let dns = certificates.map(|it| certificate_settings::update(state, &mut cluster.settings, it));
+    let dns = dns.transpose()?.flatten();
+    let mut decision = cluster::replace(&old, cluster);
+    decision.changes.extend(dns);
+    Ok(decision)
+}
+
+/// Rejects a cluster whose routing mesh works only through the tunnel.
+fn check_no_nat(state: &State) -> Result<(), ApiError> {
+    match nat::pair_across_nat(state) {
+        Some((node, peer)) => Err(ApiError::MeshAcrossNat {
+            node: node.description.hostname.clone(),
+            peer: peer.description.hostname.clone(),
+        }),
+        None => Ok(()),
+    }
+}
+
+fn changes_metrics_clients(request: &wire::UpdateClusterRequest) -> bool {
+    !request.metrics_clients_add.is_empty() || !request.metrics_clients_rm.is_empty()
+}
+
+fn read_networks(texts: &[String]) -> Result<Vec<IpNet>, ConvertError> {
+    let read = |text: &String| {
+        let problem = || format!("invalid network {text:?}: expected a CIDR such as 10.0.0.0/24");
+        let network = text.parse::<IpNet>();
+        network.map(|net| net.trunc()).map_err(|_| ConvertError::at("metrics_clients", problem()))
+    };
+    texts.iter().map(read).collect()
+}
+
+/// Summarizes a settings update for the audit log.
+pub(in crate::api) fn summary(request: &wire::UpdateClusterRequest) -> String {
+    let life = request
+        .certificate_ttl_ms
+        .map(|millis| format!("set the certificate lifetime to {} s", millis / 1000));
+    let mesh = request.ingress_encrypted.map(|encrypted| {
+        let how = if encrypted { "on" } else { "off" };
+        format!("turned encryption of the routing mesh {how}")
+    });
+    let routes = request.http.as_ref().map(|_| "changed the settings of HTTP routing".to_owned());
+    let named = request.routes.as_ref().map(|_| "changed entry points or middlewares".to_owned());
+    let data = request
+        .strict_data
+        .map(|strict| format!("turned strict data {}", if strict { "on" } else { "off" }));
+    let metrics =
+        changes_metrics_clients(request).then(|| "changed who may read metrics".to_owned());
+    let access = request
+        .strict_access
+        .map(|strict| format!("turned strict access {}", if strict { "on" } else { "off" }));
+    let nodes = request
+        .node_access
+        .map(|open| format!("turned node access {}", if open { "on" } else { "off" }));
+    let cache = request
+        .image_cache
+        .map(|on| format!("turned the image cache {}", if on { "on" } else { "off" }));
+    let certificates = request.certificates.as_ref().map(certificate_settings::summary);
+    let pool = ingress_ranges::summary(request);
+    let parts =
+        [life, mesh, pool, routes, named, data, access, nodes, cache, metrics, certificates];
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
+    if parts.is_empty() {
+        return "changed nothing".to_owned();
+    }
+    parts.join(", ")
+}
+
+fn read_ttl(millis: u64, development: bool) -> Result<Duration, ApiError> {
+    let ttl = Duration::from_millis(millis);
+    let allowed = if development {
+        defaults::CERTIFICATE_TTL_DEVELOPMENT..=*defaults::CERTIFICATE_TTLS.end()
+    } else {
+        defaults::CERTIFICATE_TTLS
+    };
+    if allowed.contains(&ttl) { Ok(ttl) } else { Err(ApiError::CertificateTtl(ttl)) }
+}

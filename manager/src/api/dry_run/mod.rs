@@ -1,0 +1,138 @@
+//! Applies the requests of a deployment to a copy of the state, with the functions that decide the
+//! real ones. So a deployment learns of every refusal before its first change. Pure.
+
+pub(super) mod handlers;
+
+use crate::allocator::{network_demand, shortage};
+use crate::api::error::ApiError;
+use crate::api::image::registry_login;
+use crate::api::{network, secret_or_config, service};
+use crate::auth::request_context::Scope;
+use crate::store::{self, State};
+use tonic::Status;
+use weft_proto::command::{Change, Command};
+use weft_proto::object::{Data, Service};
+use weft_proto::spec::{SecretOrConfigKind, SecretOrConfigSpec};
+use weft_proto::time::Timestamp;
+use weft_proto::wire::deployment_request::Request;
+use weft_proto::{CommandId, NetworkId, SecretOrConfigId, ServiceId, wire};
+
+/// The state as it would be after the requests so far.
+#[derive(Debug)]
+pub(super) struct DryRun {
+    state: State,
+    scope: Scope,
+    now: Timestamp,
+}
+
+impl DryRun {
+    pub(super) fn new(state: State, scope: Scope, now: Timestamp) -> Self {
+        DryRun { state, scope, now }
+    }
+
+    /// Applies a request, with random `bits` for the IDs. A refused one changes nothing.
+    pub(super) fn apply(
+        &mut self,
+        request: wire::DeploymentRequest,
+        bits: u128,
+    ) -> Result<(), Status> {
+        let request = request.request.ok_or(ApiError::Incomplete("request"))?;
+        let (changes, written) = self.decide(request, bits)?;
+        let id = CommandId::from_entropy(bits);
+        let command = Command { id, at: self.now, changes, actor: None };
+        let applied = store::apply(&self.state, self.state.index() + 1, &command);
+        applied.result.map_err(|conflict| Status::failed_precondition(conflict.message))?;
+        if let Some(service) = written {
+            check_addresses(&self.state, &applied.state, &service)?;
+        }
+        self.state = applied.state;
+        Ok(())
+    }
+
+    /// Returns the changes of a request, and the service whose spec it writes.
+    fn decide(
+        &self,
+        request: Request,
+        bits: u128,
+    ) -> Result<(Vec<Change>, Option<Service>), ApiError> {
+        use SecretOrConfigKind::{Config, Secret};
+        let (state, scope) = (&self.state, &self.scope);
+        let changes = match request {
+            Request::CreateNetwork(request) => {
+                let spec = request.spec.ok_or(ApiError::Incomplete("network spec"))?;
+                let id = NetworkId::from_entropy(bits);
+                network::create(state, scope, id, &network::read(spec)?)?.changes
+            }
+            Request::CreateSecret(request) => self.create_file(Secret, request, bits)?,
+            Request::CreateConfig(request) => self.create_file(Config, request, bits)?,
+            Request::UpdateSecret(request) => self.update_file(Secret, request)?,
+            Request::UpdateConfig(request) => self.update_file(Config, request)?,
+            Request::CreateService(request) => {
+                let spec = self.service_spec(request.spec)?;
+                let created = service::create(state, scope, ServiceId::from_entropy(bits), &spec)?;
+                return Ok((created.changes, Some(created.outcome)));
+            }
+            Request::UpdateService(request) => {
+                let spec = self.service_spec(request.spec)?;
+                let updated =
+                    service::update(state, scope, &request.target, request.version, &spec)?;
+                return Ok((updated.changes, Some(updated.outcome)));
+            }
+            Request::StopService(request) => {
+                service::switch(state, scope, &request.target, true)?.changes
+            }
+            Request::RemoveService(request) => {
+                service::remove(state, scope, &request.target)?.changes
+            }
+        };
+        Ok((changes, None))
+    }
+
+    fn service_spec(&self, spec: Option<wire::ServiceSpec>) -> Result<wire::ServiceSpec, ApiError> {
+        let mut spec = spec.ok_or(ApiError::Incomplete("service spec"))?;
+        registry_login::take_sent(&mut spec, &self.scope)?;
+        Ok(spec)
+    }
+
+    fn create_file(
+        &self,
+        kind: SecretOrConfigKind,
+        request: wire::CreateMaterialRequest,
+        bits: u128,
+    ) -> Result<Vec<Change>, ApiError> {
+        let spec = request.spec.ok_or(ApiError::Incomplete("spec"))?;
+        let spec = SecretOrConfigSpec::try_from(spec).map_err(ApiError::Field)?;
+        let (id, data) = (SecretOrConfigId::from_entropy(bits), Data::new(request.data));
+        Ok(secret_or_config::create(&self.state, &self.scope, kind, id, &spec, &data)?.changes)
+    }
+
+    fn update_file(
+        &self,
+        kind: SecretOrConfigKind,
+        request: wire::UpdateMaterialRequest,
+    ) -> Result<Vec<Change>, ApiError> {
+        let (target, deferred) = (&request.target, &request.deferred_services);
+        let data = Data::new(request.data);
+        let updated =
+            secret_or_config::update(&self.state, &self.scope, kind, target, &data, deferred)?;
+        Ok(updated.changes)
+    }
+}
+
+/// Refuses a service that asks for more addresses than its networks have left or can grow by.
+/// The copy of the state gets no tasks, which in the real one take addresses between two requests.
+fn check_addresses(before: &State, after: &State, service: &Service) -> Result<(), Status> {
+    for attachment in &service.spec.task.networks {
+        let Some(network) = after.network(attachment.id) else { continue };
+        let needed = network_demand(after, network);
+        let short = shortage(after, network, needed);
+        if let Some(short) = short.filter(|_| needed > network_demand(before, network)) {
+            return Err(Status::resource_exhausted(format!(
+                "network {} has {} addresses, and its services would need {needed} for their tasks \
+                 and virtual IPs: {}",
+                short.network, short.room, short.why
+            )));
+        }
+    }
+    Ok(())
+}

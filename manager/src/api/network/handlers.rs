@@ -1,0 +1,94 @@
+//! Handles the RPCs that create, update, list and remove networks.
+
+use crate::api::control_service::{ControlService, RpcResult, removed_id};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::network;
+use crate::auth::request_context::Scope;
+use crate::consensus::propose::retry::{Consistency, Idempotent};
+use crate::store::State;
+use std::sync::Arc;
+use tonic::{Request, Response};
+use weft_proto::{NetworkId, convert, wire};
+
+/// Creates a network.
+pub(in crate::api) async fn create(
+    api: &ControlService,
+    request: Request<wire::CreateNetworkRequest>,
+) -> RpcResult<wire::CreateNetworkResponse> {
+    let request = request.into_inner();
+    let name = RequestId::read(&request.request_id)?;
+    let spec = request.spec.ok_or(ApiError::Incomplete("network spec"))?;
+    let spec = network::read(spec)?;
+    let call = "create network";
+    let id = NetworkId::from_entropy(name.object(call, || api.bits()));
+    let scope = Scope::current();
+    let create = |state: &State| network::create(state, &scope, id, &spec);
+    let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
+    let (decided, view) = done.parts();
+    if let Some(network) = &decided {
+        tracing::info!(%id, name = %spec.name, subnet = %network.subnet, subnet6 = ?network.subnet6, "network created");
+    }
+    let network = view
+        .and_then(|view| view.network(id).cloned())
+        .or(decided.map(Arc::new))
+        .ok_or(ApiError::CreatedButRemoved("network"))?;
+    Ok(Response::new(wire::CreateNetworkResponse { network: Some((&*network).into()) }))
+}
+
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListNetworksRequest>,
+) -> RpcResult<wire::ListNetworksResponse> {
+    let request = request.into_inner();
+    let view = api.read(request.read).await?;
+    let networks = network::list(&view, &Scope::current(), &request.target)?;
+    Ok(Response::new(wire::ListNetworksResponse {
+        shown: api.shown(&view),
+        networks: networks.iter().map(|network| (&**network).into()).collect(),
+    }))
+}
+
+/// Adds subnets to a network.
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateNetworkRequest>,
+) -> RpcResult<wire::UpdateNetworkResponse> {
+    let wire::UpdateNetworkRequest { target, add_subnets } = request.into_inner();
+    let subnets = convert::added_subnets("add_subnets", &add_subnets).map_err(ApiError::Field)?;
+    let scope = Scope::current();
+    let update = |state: &State| network::add_subnets(state, &scope, &target, &subnets);
+    let done = api.transact(update).await?;
+    let stored = done.view.as_ref().and_then(|view| view.network(done.outcome.id));
+    let network = stored.map_or(&done.outcome, |stored| stored);
+    Ok(Response::new(wire::UpdateNetworkResponse { network: Some(network.into()) }))
+}
+
+/// Removes a network that is not in use.
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveNetworkRequest>,
+) -> RpcResult<wire::RemoveNetworkResponse> {
+    let wire::RemoveNetworkRequest { target, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("remove network");
+    let scope = Scope::current();
+    let mut before = None;
+    let remove = |state: &State| {
+        let decision = network::remove(state, &scope, &target)?;
+        before = state.network(decision.outcome).cloned();
+        Ok(decision)
+    };
+    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    if let Some(before) = before
+        && let Idempotent::Applied(done) = &removed
+        && done.view.as_ref().is_none_or(|view| view.network(before.id).is_some())
+    {
+        let restore = |state: &State| network::restore(state, &before);
+        if let Some(refused) = api.transact(restore).await?.outcome {
+            return Err(refused.into());
+        }
+    }
+    Ok(Response::new(wire::RemoveNetworkResponse {
+        network_id: removed_id(removed, "network", &target),
+    }))
+}

@@ -1,0 +1,101 @@
+//! Handles the RPCs that list, update and remove nodes.
+
+use crate::api::control_service::{ControlService, RpcResult, removed_id};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::node;
+use crate::api::node::join_token;
+use crate::auth::request_context;
+use crate::auth::users::may_change_members;
+use crate::consensus::propose::retry::Consistency;
+use crate::store::State;
+use crate::volumes;
+use std::sync::Arc;
+use tonic::{Request, Response};
+use weft_proto::wire;
+
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListNodesRequest>,
+) -> RpcResult<wire::ListNodesResponse> {
+    let view = api.read(request.into_inner().read).await?;
+    let nodes = node::list(&view);
+    Ok(Response::new(wire::ListNodesResponse {
+        nodes: nodes.iter().map(|node| (&**node).into()).collect(),
+        leader_node_id: api.leader(),
+        self_node_id: api.members.this_node().to_string(),
+        members: api.members.members(),
+        shown: api.shown(&view),
+        waiting: join_token::waiting(&view),
+        data_ports: Some(view.data_ports().into()),
+    }))
+}
+
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateNodeRequest>,
+) -> RpcResult<wire::UpdateNodeResponse> {
+    let request = request.into_inner();
+    if request.role.is_some() && !may_change_members() {
+        return Err(ApiError::RoleChangeNeedsAdmin.into());
+    }
+    let edit = node::NodeEdit::read(&request)?;
+    let id = RequestId::read(&request.request_id)?.command("update node");
+    let this = api.members.this_node();
+    if request.role() == wire::NodeRole::Worker
+        && let Ok(blobs) = api.blobs()
+        && let Ok(node) = node::find(&api.proposer.local_view(), &request.target, this)
+    {
+        blobs.check_departure(node.id).await?;
+    }
+    // Several nodes may share a host name, which only a linearizable read shows.
+    let mut notes = Vec::new();
+    let done = api
+        .transact_idempotent(id, Consistency::Linearizable, |state| {
+            let node = node::find(state, &request.target, this)?;
+            node::check_version(&node, request.version)?;
+            notes = if edit.drains() { node::drain_notes(state, &node) } else { Vec::new() };
+            if request.role() == wire::NodeRole::Manager {
+                notes.extend(node::promotion_note(&node));
+            }
+            node::update(state, &node, &edit, &api.members.members())
+        })
+        .await?;
+    let (decided, view) = done.parts();
+    let node = match (decided, view) {
+        (Some(node), view) => {
+            tracing::info!(node = %node.id, availability = %node.spec.availability, role = %node.spec.role, "node updated");
+            view.and_then(|view| view.node(node.id).cloned()).unwrap_or_else(|| Arc::new(node))
+        }
+        (None, Some(view)) => node::find(&view, &request.target, this)?,
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+    };
+    Ok(Response::new(wire::UpdateNodeResponse { node: Some((&*node).into()), notes }))
+}
+
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveNodeRequest>,
+) -> RpcResult<wire::RemoveNodeResponse> {
+    let request = request.into_inner();
+    let this = api.members.this_node();
+    let id = RequestId::read(&request.request_id)?.command("remove node");
+    let mut loss = volumes::Loss::default();
+    let remove = |state: &State| {
+        let node = node::find(state, &request.target, this)?;
+        loss = volumes::without_node(state, node.id);
+        let members = api.members.members();
+        if request.revoke {
+            request_context::set_summary(format!("revoked node {}", node.description.hostname));
+            return node::revoke(state, &node, this, &members);
+        }
+        node::remove(state, &node, request.force, &members)
+    };
+    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    let (lost_volumes, warnings) = node::removal_effects(loss);
+    Ok(Response::new(wire::RemoveNodeResponse {
+        node_id: removed_id(removed, "node", &request.target),
+        lost_volumes,
+        warnings,
+    }))
+}

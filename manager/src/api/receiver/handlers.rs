@@ -1,0 +1,71 @@
+//! Handles the RPCs about the receivers of notifications.
+
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::idempotency::RequestId;
+use crate::api::receiver;
+use crate::auth::request_context;
+use crate::consensus::propose::retry::Consistency;
+use crate::notifications::{Webhook, sender};
+use crate::store::State;
+use tonic::{Request, Response, Status};
+use weft_proto::object::{Notification, NotificationStatus};
+use weft_proto::{CommandId, SecretOrConfigId, wire};
+
+/// Adds a receiver.
+pub(in crate::api) async fn add(
+    api: &ControlService,
+    request: Request<wire::AddReceiverRequest>,
+) -> RpcResult<wire::AddReceiverResponse> {
+    let request = request.into_inner();
+    let bits = RequestId::read(&request.request_id)?.object("add receiver", || api.bits());
+    let secret = receiver::read(SecretOrConfigId::from_entropy(bits), &request)?;
+    request_context::set_summary(format!("added receiver {}", request.name));
+    api.transact(|state: &State| receiver::add(state, &secret)).await?;
+    Ok(Response::new(wire::AddReceiverResponse {}))
+}
+
+/// Lists the receivers.
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    _: Request<wire::ListReceiversRequest>,
+) -> RpcResult<wire::ListReceiversResponse> {
+    let view = api.view().await?;
+    Ok(Response::new(wire::ListReceiversResponse { receivers: receiver::list(&view) }))
+}
+
+/// Removes a receiver.
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveReceiverRequest>,
+) -> RpcResult<wire::RemoveReceiverResponse> {
+    let wire::RemoveReceiverRequest { name, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("remove receiver");
+    request_context::set_summary(format!("removed receiver {name}"));
+    let remove = |state: &State| receiver::remove(state, &name);
+    api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    Ok(Response::new(wire::RemoveReceiverResponse {}))
+}
+
+/// Sends a test message, past those that wait.
+pub(in crate::api) async fn test(
+    api: &ControlService,
+    request: Request<wire::TestReceiverRequest>,
+) -> RpcResult<wire::TestReceiverResponse> {
+    let name = request.into_inner().name;
+    let view = api.view().await?;
+    let secret = receiver::find(&view, &name)?;
+    let webhook = view.cluster().and_then(|cluster| Webhook::of(secret, cluster.id));
+    let webhook = webhook.ok_or_else(|| Status::internal("the receiver has no URL"))?;
+    let message = Notification {
+        id: CommandId::from_entropy(api.bits()).to_string(),
+        status: NotificationStatus::Test,
+        key: String::new(),
+        title: format!("Test of receiver {name}"),
+        text: String::new(),
+        at: api.now(),
+    };
+    sender::post(&api.http_clients, &webhook, &message).await.map_err(|error| {
+        Status::failed_precondition(format!("cannot send to receiver {name}: {error}"))
+    })?;
+    Ok(Response::new(wire::TestReceiverResponse {}))
+}

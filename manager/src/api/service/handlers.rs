@@ -1,0 +1,347 @@
+//! Handles the RPCs that create, list, update, roll back, stop, start and remove services.
+
+use crate::api::blocking::block_in_place_if_large;
+use crate::api::control_service::{ControlService, RpcResult, removed_id};
+use crate::api::error::ApiError;
+use crate::api::http_routes::{contexts, dependents};
+use crate::api::idempotency::RequestId;
+use crate::api::image::registry_login;
+use crate::api::service::{
+    applied_endpoints, dns_conflicts, image_volumes, mount_changes, port_validation, update_order,
+};
+use crate::api::{http_routes, lookup, service};
+use crate::auth::request_context;
+use crate::auth::request_context::Scope;
+use crate::auth::users::caller_role;
+use crate::consensus::propose::retry::{Consistency, Idempotent};
+use crate::store::State;
+use std::sync::Arc;
+use tonic::{Request, Response};
+use weft_proto::object::Service;
+use weft_proto::spec::Prefer;
+use weft_proto::{CommandId, Name, ServiceId, wire};
+
+/// Creates a service.
+pub(in crate::api) async fn create(
+    api: &ControlService,
+    request: Request<wire::CreateServiceRequest>,
+) -> RpcResult<wire::CreateServiceResponse> {
+    create_as(api, request.into_inner(), false).await
+}
+
+/// Creates a service without tasks.
+pub(in crate::api) async fn create_stopped(
+    api: &ControlService,
+    request: Request<wire::CreateServiceRequest>,
+) -> RpcResult<wire::CreateServiceResponse> {
+    create_as(api, request.into_inner(), true).await
+}
+
+async fn create_as(
+    api: &ControlService,
+    request: wire::CreateServiceRequest,
+    stopped: bool,
+) -> RpcResult<wire::CreateServiceResponse> {
+    let name = RequestId::read(&request.request_id)?;
+    let mut spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
+    let scope = Scope::current();
+    let login = registry_login::take_sent(&mut spec, &scope)?;
+    let unavailable = api.pin_image(&mut spec, None, false, login.as_ref()).await;
+    let call = "create service";
+    let id = ServiceId::from_entropy(name.object(call, || api.bits()));
+    let mut before = None;
+    let create = |state: &State| {
+        before = Some(state.clone());
+        let created = if stopped {
+            service::create_stopped(state, &scope, id, &spec)?
+        } else {
+            service::create(state, &scope, id, &spec)?
+        };
+        let copied = registry_login::predecessor(state, &scope, None, &spec);
+        let (copied, login) = (copied.as_deref(), login.as_ref());
+        registry_login::with_login(state, &scope, created, copied, login, &|| api.bits())
+    };
+    let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
+    let (decided, view) = done.parts();
+    if let Some(service) = &decided {
+        tracing::info!(%id, name = %service.spec.name, "service created");
+    }
+    let service = view
+        .as_ref()
+        .and_then(|view| view.service(id).cloned())
+        .or(decided.map(Arc::new))
+        .ok_or(ApiError::CreatedButRemoved("service"))?;
+    let lost = dependents::warnings(before.as_ref(), view.as_deref(), &scope, Some(id));
+    let warnings = view.map(|view| warnings(&view, &scope, &service, login.is_some()));
+    Ok(Response::new(wire::CreateServiceResponse {
+        service: Some((&*service).into()),
+        warnings: warnings.into_iter().flatten().chain(lost).chain(unavailable).collect(),
+    }))
+}
+
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListServicesRequest>,
+) -> RpcResult<wire::ListServicesResponse> {
+    let request = request.into_inner();
+    let view = api.read(request.read).await?;
+    let scope = Scope::current();
+    let list = || service::listings(&view, &scope, &request.target);
+    let services = match request.target.as_str() {
+        "" => block_in_place_if_large(&view, list)?,
+        _ => list()?,
+    };
+    let certificates = match request.target.as_str() {
+        "" => http_routes::ordered(&view, &scope),
+        _ => Vec::new(),
+    };
+    Ok(Response::new(wire::ListServicesResponse {
+        route_contexts: contexts::of_services(&view, &services),
+        cluster_route_context: request.target.is_empty().then(|| contexts::of_cluster(&view)),
+        services,
+        certificates,
+        shown: api.shown(&view),
+        role: wire::UserRole::from(caller_role()).into(),
+        stack: scope.only().map(Name::to_string).unwrap_or_default(),
+    }))
+}
+
+/// Updates a service.
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateServiceRequest>,
+) -> RpcResult<wire::UpdateServiceResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("update service");
+    let mut spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
+    let (target, version) = (&*request.target, request.version);
+    let scope = Scope::current();
+    let login = registry_login::take_sent(&mut spec, &scope)?;
+    let again = request.resolve_image;
+    let unavailable = api.pin_image(&mut spec, Some(target), again, login.as_ref()).await;
+    let consistency = api.consistency_for(target);
+    let mut kept_files = Vec::new();
+    let mut before = None;
+    let update = |state: &State| {
+        before = Some(state.clone());
+        let updated = service::update(state, &scope, target, version, &spec)?;
+        kept_files = image_volumes::warnings(state, &updated.outcome);
+        kept_files.extend(mount_changes::hidden_image_volumes(state, &updated.outcome));
+        let old = state.service(updated.outcome.id).map(|old| &**old);
+        registry_login::with_login(state, &scope, updated, old, login.as_ref(), &|| api.bits())
+    };
+    let (decided, view) = api.transact_idempotent(id, consistency, update).await?.parts();
+    let service = match (decided, &view) {
+        (Some(service), view) => {
+            // The audit log has the change; a line per update would flood this log.
+            tracing::debug!(id = %service.id, name = %service.spec.name, "service updated");
+            view.as_ref()
+                .and_then(|view| view.service(service.id).cloned())
+                .unwrap_or_else(|| Arc::new(service))
+        }
+        (None, Some(view)) => lookup::service(view, &scope, target)?,
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+    };
+    let lost = dependents::warnings(before.as_ref(), view.as_deref(), &scope, Some(service.id));
+    let mut warnings =
+        view.map(|view| warnings(&view, &scope, &service, login.is_some())).unwrap_or_default();
+    warnings.extend(lost);
+    warnings.extend(unavailable);
+    warnings.extend(kept_files);
+    warnings.extend(service::stopped_warning(&service));
+    warnings.extend(service::standby_warning(&service));
+    let moving = if request.rebalance { rebalance(api, &service).await? } else { 0 };
+    Ok(Response::new(wire::UpdateServiceResponse {
+        service: Some((&*service).into()),
+        moving: u32::try_from(moving).unwrap_or(u32::MAX),
+        warnings,
+    }))
+}
+
+/// Rebalances the tasks of a service: marks those as moving that the scheduler would place
+/// elsewhere today, unless an update replaces them anyway. Returns how many move, including
+/// those marked before. This may take several transactions; after a failure the same request
+/// continues.
+async fn rebalance(api: &ControlService, service: &Service) -> Result<usize, ApiError> {
+    let view = api.view().await?;
+    let misplaced = service::misplaced(&view, service.id, api.now());
+    let more: usize = misplaced.iter().map(Vec::len).sum();
+    let name = &service.spec.name;
+    request_context::set_summary(format!("rebalanced service {name}: {more} tasks move"));
+    for tasks in &misplaced {
+        let decide = |state: &State| Ok(service::rebalance(state, tasks));
+        api.transact(decide).await?;
+    }
+    let moving = view.tasks_of_service(service.id);
+    Ok(more + moving.filter(|task| task.moving && task.is_wanted()).count())
+}
+
+/// Lists the nodes that do not send to all of a service's tasks yet.
+pub(in crate::api) async fn programmed(
+    api: &ControlService,
+    request: Request<wire::GetProgrammedRequest>,
+) -> RpcResult<wire::GetProgrammedResponse> {
+    let request = request.into_inner();
+    let view = api.read(request.read).await?;
+    let applied = api.applied().ok_or(ApiError::ProgressUnknown)?;
+    let scope = Scope::current();
+    let mut response = applied_endpoints::behind(&view, &scope, &request.service, &applied)?;
+    response.shown = api.shown(&view);
+    Ok(Response::new(response))
+}
+
+/// Returns the digest that the tag of a service's image has now.
+pub(in crate::api) async fn resolve_image(
+    api: &ControlService,
+    request: Request<wire::ResolveServiceImageRequest>,
+) -> RpcResult<wire::ResolveServiceImageResponse> {
+    let service =
+        lookup::service(&*api.view().await?, &Scope::current(), &request.get_ref().target)?;
+    let mut spec = wire::ServiceSpec::from(&service.spec);
+    if let Some(image) = spec.task.as_mut().and_then(|task| task.image.as_mut()) {
+        image.digest.clear();
+    }
+    api.pin_image(&mut spec, Some(service.id.as_str()), true, None).await;
+    let image = spec.task.and_then(|task| task.image);
+    let digest = image.map(|image| image.digest).unwrap_or_default();
+    Ok(Response::new(wire::ResolveServiceImageResponse { digest }))
+}
+
+/// Rolls a service back to the spec before its last update.
+pub(in crate::api) async fn rollback(
+    api: &ControlService,
+    request: Request<wire::RollbackServiceRequest>,
+) -> RpcResult<wire::RollbackServiceResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("roll back service");
+    let (target, version) = (&*request.target, request.version);
+    let consistency = api.consistency_for(target);
+    let scope = Scope::current();
+    let mut warnings = Vec::new();
+    let mut before = None;
+    let rollback = |state: &State| {
+        before = Some(state.clone());
+        let decision = service::rollback(state, &scope, target, version)?;
+        warnings = image_volumes::warnings(state, &decision.outcome);
+        Ok(decision)
+    };
+    let (decided, view) = api.transact_idempotent(id, consistency, rollback).await?.parts();
+    if let Some((service, view)) = decided.as_ref().zip(view.as_deref()) {
+        if http_routes::may_have_changed(service) {
+            warnings.extend(http_routes::warnings(view, &scope, service));
+        }
+        warnings.extend(dependents::warnings(
+            before.as_ref(),
+            Some(view),
+            &scope,
+            Some(service.id),
+        ));
+    }
+    let service = match (decided, view) {
+        (Some(service), view) => {
+            tracing::info!(id = %service.id, name = %service.spec.name, "service rolled back");
+            view.and_then(|view| view.service(service.id).cloned())
+                .unwrap_or_else(|| Arc::new(service))
+        }
+        (None, Some(view)) => lookup::service(&view, &scope, target)?,
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+    };
+    Ok(Response::new(wire::RollbackServiceResponse { service: Some((&*service).into()), warnings }))
+}
+
+/// Stops a service.
+pub(in crate::api) async fn stop(
+    api: &ControlService,
+    request: Request<wire::StopServiceRequest>,
+) -> RpcResult<wire::StopServiceResponse> {
+    let wire::StopServiceRequest { target, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("stop service");
+    let service = Some(set_stopped(api, &target, id, true).await?);
+    Ok(Response::new(wire::StopServiceResponse { service }))
+}
+
+/// Starts a stopped service.
+pub(in crate::api) async fn start(
+    api: &ControlService,
+    request: Request<wire::StartServiceRequest>,
+) -> RpcResult<wire::StartServiceResponse> {
+    let wire::StartServiceRequest { target, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("start service");
+    let service = Some(set_stopped(api, &target, id, false).await?);
+    Ok(Response::new(wire::StartServiceResponse { service }))
+}
+
+async fn set_stopped(
+    api: &ControlService,
+    target: &str,
+    id: Option<CommandId>,
+    stop: bool,
+) -> Result<wire::Service, ApiError> {
+    let scope = Scope::current();
+    let switch = |state: &State| service::switch(state, &scope, target, stop);
+    let (decided, view) =
+        api.transact_idempotent(id, Consistency::Linearizable, switch).await?.parts();
+    let id = decided.as_ref().map(|service| service.id);
+    let stored = match (view, id) {
+        (Some(view), Some(id)) => view.service(id).cloned(),
+        (Some(view), None) => Some(lookup::service(&view, &scope, target)?),
+        (None, _) => None,
+    };
+    let service = stored.or(decided.map(Arc::new)).ok_or(ApiError::CreatedButRemoved("change"))?;
+    Ok((&*service).into())
+}
+
+/// Removes a service and its tasks.
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveServiceRequest>,
+) -> RpcResult<wire::RemoveServiceResponse> {
+    let wire::RemoveServiceRequest { target, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("remove service");
+    let scope = Scope::current();
+    let mut before = None;
+    let remove = |state: &State| service::remove(before.insert(state.clone()), &scope, &target);
+    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    let after = match &removed {
+        Idempotent::Applied(committed) => committed.view.as_deref(),
+        Idempotent::Duplicate(_) => None,
+    };
+    Ok(Response::new(wire::RemoveServiceResponse {
+        warnings: dependents::warnings(before.as_ref(), after, &scope, None),
+        service_id: removed_id(removed, "service", &target),
+    }))
+}
+
+/// Returns warnings about the last change of a service.
+fn warnings(state: &State, scope: &Scope, service: &Service, sent_login: bool) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if sent_login {
+        warnings.extend(registry_login::not_stored_warning(state));
+    }
+    if dns_conflicts::may_have_changed(service) {
+        warnings.extend(dns_conflicts::warnings(state, scope, service));
+    }
+    if http_routes::may_have_changed(service) {
+        warnings.extend(http_routes::warnings(state, scope, service));
+    }
+    warnings.extend(update_order::warning(state, service));
+    warnings.extend(port_validation::warning(&service.spec));
+    warnings.extend(mount_changes::ignored_options(state, service));
+    warnings.extend(crate::api::volume::unrestored(state, scope, service));
+    // The users of a stack may not probe the labels of all nodes.
+    warnings.extend(unknown_zone_label(state, service).filter(|_| scope.only().is_none()));
+    warnings
+}
+
+/// Warns if a service prefers tasks by a label that no node has, which is probably a typo.
+fn unknown_zone_label(state: &State, service: &Service) -> Option<String> {
+    let Prefer::Label(key) = &service.spec.prefer else {
+        return None;
+    };
+    state.nodes().all(|node| !node.spec.labels.contains_key(key)).then(|| {
+        format!(
+            "no node has the label {key}, so each node prefers only its own tasks: add it with \
+             \"weft node update --label-add {key}=VALUE NODE\""
+        )
+    })
+}

@@ -1,0 +1,51 @@
+//! Handles the RPC for the use of resources, by asking every node.
+
+use crate::api::blocking::block_in_place_if_large;
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::{lookup, stats};
+use crate::auth::request_context::Scope;
+use futures::future::join_all;
+use std::collections::BTreeSet;
+use tonic::{Request, Response};
+use weft_proto::object::{Feature, Node, NodeState};
+use weft_proto::{NodeId, wire};
+
+pub(in crate::api) async fn get(
+    api: &ControlService,
+    request: Request<wire::GetStatsRequest>,
+) -> RpcResult<wire::GetStatsResponse> {
+    let request = request.into_inner();
+    let view = api.read(request.read).await?;
+    let scope = Scope::current();
+    let mut named = BTreeSet::new();
+    for target in &request.services {
+        named.insert(lookup::service(&view, &scope, target)?.id);
+    }
+    let query = wire::NodeStatsRequest { history: request.history };
+    // Any node may route requests for a service, wherever its tasks run.
+    let mut asked = Vec::new();
+    for node in view.nodes() {
+        asked.push(ask(api, node, query));
+    }
+    let reports: stats::Reports = join_all(asked).await.into_iter().collect();
+    let response =
+        block_in_place_if_large(&view, || stats::summarize(&view, &scope, &named, &reports));
+    Ok(Response::new(wire::GetStatsResponse { shown: api.shown(&view), ..response }))
+}
+
+/// Returns a node's report, or why there is none.
+async fn ask(
+    api: &ControlService,
+    node: &Node,
+    query: wire::NodeStatsRequest,
+) -> (NodeId, Result<wire::NodeStats, &'static str>) {
+    let report = match &api.tracing {
+        _ if node.status.state != NodeState::Ready => Err("it is not ready"),
+        _ if !node.description.features.contains(&Feature::Stats) => {
+            Err("it runs an older release; upgrade it")
+        }
+        Some(nodes) => nodes.stats(node.id, query).await.ok_or("it did not respond"),
+        None => Err("this manager cannot query nodes"),
+    };
+    (node.id, report)
+}

@@ -1,0 +1,79 @@
+//! Checks that a client may access a task, and disconnects it when that ends.
+
+use crate::api::error::ApiError;
+use crate::api::task;
+use crate::auth::request_context::{Grant, Scope};
+use crate::auth::{admission, request_context};
+use crate::store::{State, Store};
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use weft_pki::UserProof;
+use weft_proto::TaskId;
+use weft_proto::access::AccessOperation;
+use weft_proto::object::{KeyDigest, Task};
+
+/// Checks that the caller may carry out an operation on a task.
+pub(super) fn check_permitted(
+    state: &State,
+    scope: &Scope,
+    task: &Task,
+    order: &AccessOperation,
+) -> Result<(), ApiError> {
+    // The ports of a task give none of its privileges, unless they are those of its node.
+    let ports = matches!(order, AccessOperation::Forward(_) | AccessOperation::Connect { .. });
+    if ports && !task.spec.options.host_network {
+        return Ok(());
+    }
+    admission::check_task_access(state, scope, task).map_err(ApiError::Refused)
+}
+
+/// The permissions that a stream started with. Revocation also closes the response
+/// ([`crate::auth::authz`]), but only once the client reads it, and the client could still write.
+#[derive(Clone, Debug)]
+pub(super) struct CallerPermissions {
+    /// `None` for root on a manager.
+    user: Option<(KeyDigest, Grant)>,
+    task: TaskId,
+    order: AccessOperation,
+}
+
+impl CallerPermissions {
+    /// Reads the permissions of the current request's caller.
+    pub(super) fn current(
+        proof: Option<&UserProof>,
+        task: TaskId,
+        order: &AccessOperation,
+    ) -> Self {
+        let key = proof.map(|proof| proof.key);
+        CallerPermissions { user: key.zip(request_context::grant()), task, order: order.clone() }
+    }
+
+    /// Checks whether the permissions are still valid.
+    fn hold(&self, state: &State) -> bool {
+        let Some((key, grant)) = &self.user else {
+            return true;
+        };
+        let same = state
+            .user(grant.user)
+            .is_some_and(|known| known.key == *key && Grant::of(known).same_permissions(grant));
+        // A service may be moved to another stack, and access may become strict.
+        let scope = Scope::of(grant.clone());
+        let permitted = |task: &Task| {
+            task::in_scope(state, &scope, task)
+                && check_permitted(state, &scope, task, &self.order).is_ok()
+        };
+        let task = state.task(self.task).filter(|task| state.service(task.service).is_some());
+        same && task.is_none_or(|task| permitted(task))
+    }
+
+    /// Resolves with the reason when the permissions are revoked or the manager stops.
+    pub(super) async fn cut_off(&self, store: &Store, stop: &CancellationToken) -> Status {
+        let mut views = store.subscribe();
+        tokio::select! {
+            _ = views.wait_for(|view| !self.hold(view)) => Status::permission_denied(
+                "your permissions have changed: you may no longer access this task",
+            ),
+            () = stop.cancelled() => Status::unavailable("this manager is stopping: try again"),
+        }
+    }
+}

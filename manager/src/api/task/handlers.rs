@@ -1,0 +1,80 @@
+//! Handles the RPCs that list tasks and stream their logs.
+
+use crate::agents::logs::follow;
+use crate::api::blocking::block_in_place_if_large;
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::error::ApiError;
+use crate::api::task::logs;
+use crate::api::{lookup, node, task};
+use crate::auth::request_context::Scope;
+use crate::consensus::propose::ProposeError;
+use futures::stream::BoxStream;
+use futures::{StreamExt, stream};
+use std::collections::BTreeSet;
+use tonic::{Request, Response, Status};
+use weft_proto::time::Timestamp;
+use weft_proto::{TaskId, wire};
+
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListTasksRequest>,
+) -> RpcResult<wire::ListTasksResponse> {
+    let request = request.into_inner();
+    let view = api.read(request.read).await?;
+    let scope = Scope::current();
+    let service = match request.service.as_str() {
+        "" => None,
+        target => Some(lookup::service(&view, &scope, target)?.id),
+    };
+    let node = match request.node.as_str() {
+        "" => None,
+        target => Some(node::find(&view, target, api.members.this_node())?.id),
+    };
+    let shown = api.shown(&view);
+    let response = block_in_place_if_large(&view, || {
+        let (mut tasks, mut waits) = task::list_with_waits(&view, service, node);
+        tasks.retain(|task| task::in_scope(&view, &scope, task));
+        let listed: BTreeSet<TaskId> = tasks.iter().map(|task| task.id).collect();
+        waits.retain(|id, _| listed.contains(id));
+        let nodes = task::nodes_of(&view, &tasks);
+        wire::ListTasksResponse {
+            tasks: tasks.iter().map(|task| (&**task).into()).collect(),
+            waits: waits.into_iter().map(|(task, until)| task_wait(task, until)).collect(),
+            nodes: nodes.iter().map(|node| task::shown_node(&scope, node)).collect(),
+            shown,
+        }
+    });
+    Ok(Response::new(response))
+}
+
+pub(in crate::api) async fn logs(
+    api: &ControlService,
+    request: Request<wire::ServiceLogsRequest>,
+) -> RpcResult<BoxStream<'static, Result<wire::LogLine, Status>>> {
+    // Logs are needed most when there is no leader, so fall back to the tasks in the local state.
+    let request = request.into_inner();
+    let fresh = api.read(request.read).await;
+    let stale = matches!(fresh, Err(ApiError::Propose(ProposeError::NoLeader(_))));
+    let view = if stale { api.replica.store.view() } else { fresh? };
+    let (followed, query) = logs::query(&view, &Scope::current(), &request)?;
+    let stale = stale.then(|| wire::LogLine {
+        note: "no leader: these are the tasks that this manager knows".to_owned(),
+        ..wire::LogLine::default()
+    });
+    let nothing_yet = query.tasks.is_empty().then(|| wire::LogLine {
+        note: logs::no_logs_reason(&view, followed).to_owned(),
+        ..wire::LogLine::default()
+    });
+    let lines = match (query.follow, query.tasks.is_empty()) {
+        (true, _) => follow(api.logs.clone(), &api.replica.store, followed, query),
+        (false, true) => stream::empty().boxed(),
+        (false, false) => api.logs.logs(query),
+    };
+    Ok(Response::new(
+        stream::iter(stale.into_iter().chain(nothing_yet)).chain(lines).map(Ok).boxed(),
+    ))
+}
+
+fn task_wait(task: TaskId, until: Option<Timestamp>) -> wire::TaskWait {
+    wire::TaskWait { task_id: task.to_string(), until_ms: until.map_or(0, Timestamp::as_millis) }
+}

@@ -1,0 +1,79 @@
+//! Handles the RPCs that create, list, update, remove and renew users, and sign them in.
+
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::idempotency::RequestId;
+use crate::auth::users::UserService;
+use tonic::{Request, Response, Status};
+use weft_pki::peer_of;
+use weft_proto::console_caller::ConsoleCaller;
+use weft_proto::wire;
+
+pub(in crate::api) async fn create(
+    api: &ControlService,
+    request: Request<wire::CreateUserRequest>,
+) -> RpcResult<wire::CreateUserResponse> {
+    let request = request.into_inner();
+    let name = RequestId::read(&request.request_id)?;
+    let call = "create user";
+    let named = name.command(call).map(|id| (id, name.object(call, || 0)));
+    Ok(Response::new(api.users()?.create(&request, named).await?))
+}
+
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListUsersRequest>,
+) -> RpcResult<wire::ListUsersResponse> {
+    let request = request.into_inner();
+    let stale = request.stale;
+    let view = api.read(Some(wire::ReadOptions { stale, min_revision: 0 })).await?;
+    let users = UserService::list(&view, &request.target)?;
+    Ok(Response::new(wire::ListUsersResponse { users }))
+}
+
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateUserRequest>,
+) -> RpcResult<wire::UpdateUserResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("update user");
+    Ok(Response::new(api.users()?.update(&request, id).await?))
+}
+
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveUserRequest>,
+) -> RpcResult<wire::RemoveUserResponse> {
+    let target = request.into_inner().target;
+    Ok(Response::new(api.users()?.remove(&target).await?))
+}
+
+pub(in crate::api) async fn renew(
+    api: &ControlService,
+    request: Request<wire::RenewUserRequest>,
+) -> RpcResult<wire::RenewUserResponse> {
+    let caller = peer_of(request.extensions())
+        .and_then(|peer| peer.user)
+        .ok_or_else(|| Status::unauthenticated("only users can renew their certificate"))?;
+    let request = request.into_inner();
+    let response = api.users()?.renew(&caller, &request.csr_der).await?;
+    Ok(Response::new(response))
+}
+
+pub(in crate::api) async fn sign_in(
+    api: &ControlService,
+    request: Request<wire::SignInRequest>,
+) -> RpcResult<wire::SignInResponse> {
+    let local = api.read(Some(wire::ReadOptions { stale: true, min_revision: 0 })).await?;
+    api.users()?.sign_in(&local, request.get_ref()).await?;
+    Ok(Response::new(wire::SignInResponse {}))
+}
+
+pub(in crate::api) async fn sign_out(
+    api: &ControlService,
+    request: Request<wire::SignOutRequest>,
+) -> RpcResult<wire::SignOutResponse> {
+    if let Some(token) = ConsoleCaller::of(request.metadata().as_ref()).session {
+        api.users()?.sign_out(&token).await?;
+    }
+    Ok(Response::new(wire::SignOutResponse {}))
+}

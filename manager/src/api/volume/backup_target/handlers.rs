@@ -1,0 +1,120 @@
+//! Handles the RPCs about backup targets and their backups.
+
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::volume::backup_target;
+use crate::auth::request_context;
+use crate::auth::request_context::Scope;
+use crate::consensus::propose::retry::Consistency;
+use crate::store::State;
+use crate::volumes::jobs;
+use crate::volumes::jobs::Planner;
+use std::time::Duration;
+use tonic::{Request, Response, Status};
+use weft_proto::command::{Change, Precondition};
+use weft_proto::object::ObjectKey;
+use weft_proto::{BackupTargetId, Hex, SecretText, VolumeJobId, wire};
+
+/// Beginning of every recovery key, so that people and secret scanners recognize it.
+const KEY_PREFIX: &str = "WEFTBACKUP-1-";
+
+/// Adds a target.
+pub(in crate::api) async fn add_target(
+    api: &ControlService,
+    request: Request<wire::AddBackupTargetRequest>,
+) -> RpcResult<wire::AddBackupTargetResponse> {
+    let request = request.into_inner();
+    let bits = RequestId::read(&request.request_id)?.object("add backup target", || api.bits());
+    let (target, id) = (BackupTargetId::from_entropy(bits), VolumeJobId::from_entropy(bits));
+    let mut random = zeroize::Zeroizing::new([0; 32]);
+    aws_lc_rs::rand::fill(&mut *random).map_err(|_| Status::internal("no random numbers"))?;
+    let key = SecretText::from(format!("{KEY_PREFIX}{}", Hex(&*random)));
+    request_context::set_summary(format!("added backup target {}", request.name));
+    wait_for_manager(api).await?;
+    let add = |state: &State| {
+        backup_target::add(Planner { state, id, now: api.now() }, (target, &key), &request)
+    };
+    let recovery_key = api.transact(add).await?.outcome.expose().to_owned();
+    Ok(Response::new(wire::AddBackupTargetResponse { job_id: id.to_string(), recovery_key }))
+}
+
+/// Gives the agent of a new cluster's manager a moment to connect, for scripts that add a target at once.
+async fn wait_for_manager(api: &ControlService) -> Result<(), ApiError> {
+    const INTERVAL: Duration = Duration::from_millis(100);
+    for _ in 0..80 {
+        if jobs::has_ready_manager(&*api.view().await?) {
+            break;
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+    Ok(())
+}
+
+/// Changes a target.
+pub(in crate::api) async fn update_target(
+    api: &ControlService,
+    request: Request<wire::UpdateBackupTargetRequest>,
+) -> RpcResult<wire::UpdateBackupTargetResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("update backup target");
+    let name = &request.target;
+    if request.forget_missing {
+        request_context::set_summary(format!(
+            "gave up the missing backups of backup target {name}"
+        ));
+    } else if request.paused == Some(false) {
+        request_context::set_summary(format!("resumed backup target {name}"));
+    }
+    let update = |state: &State| backup_target::update(state, &request, api.now());
+    api.transact_idempotent(id, Consistency::Linearizable, update).await?;
+    Ok(Response::new(wire::UpdateBackupTargetResponse { name: request.target }))
+}
+
+/// Returns the recovery key of a target, once the audit log has a record of that.
+pub(in crate::api) async fn recovery_key(
+    api: &ControlService,
+    request: Request<wire::GetRecoveryKeyRequest>,
+) -> RpcResult<wire::GetRecoveryKeyResponse> {
+    let view = api.view().await?;
+    let target = backup_target::find(&view, &request.get_ref().target)?;
+    request_context::set_summary(format!("read the recovery key of backup target {}", target.name));
+    // A transaction that changes nothing still leaves its actor in the audit log.
+    let record =
+        Change::Guard { key: ObjectKey::BackupTarget(target.id), expect: Precondition::Any };
+    api.proposer.propose(vec![record]).await.map_err(ApiError::from)?;
+    let recovery_key = target.recovery_key.expose().to_owned();
+    Ok(Response::new(wire::GetRecoveryKeyResponse { recovery_key }))
+}
+
+/// Removes a target.
+pub(in crate::api) async fn remove_target(
+    api: &ControlService,
+    request: Request<wire::RemoveBackupTargetRequest>,
+) -> RpcResult<wire::RemoveBackupTargetResponse> {
+    let wire::RemoveBackupTargetRequest { target, force, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("remove backup target");
+    request_context::set_summary(format!("removed backup target {target}"));
+    let remove = |state: &State| backup_target::remove(state, &target, force);
+    api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    Ok(Response::new(wire::RemoveBackupTargetResponse { name: target }))
+}
+
+/// Lists the targets.
+pub(in crate::api) async fn list_targets(
+    api: &ControlService,
+    _: Request<wire::ListBackupTargetsRequest>,
+) -> RpcResult<wire::ListBackupTargetsResponse> {
+    let view = api.view().await?;
+    let targets = backup_target::list(&view, &Scope::current(), api.now());
+    Ok(Response::new(wire::ListBackupTargetsResponse { targets }))
+}
+
+/// Lists backups.
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListBackupsRequest>,
+) -> RpcResult<wire::ListBackupsResponse> {
+    let view = api.view().await?;
+    Ok(Response::new(backup_target::backups(&view, &Scope::current(), &request.get_ref().volume)?))
+}

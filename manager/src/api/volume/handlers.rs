@@ -1,0 +1,129 @@
+//! Handles the RPCs that create, list, relabel and remove volumes, and choose between their copies.
+
+use crate::api::blocking::block_in_place_if_large;
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::volume::{data_choice, job};
+use crate::api::{node, volume};
+use crate::auth::request_context;
+use crate::auth::request_context::Scope;
+use crate::consensus::propose::retry::Consistency;
+use crate::store::State;
+use tonic::{Request, Response};
+use weft_proto::object::Volume;
+use weft_proto::spec::VolumeSpec;
+use weft_proto::{VolumeId, wire};
+
+/// Creates a volume. The name defaults to its ID.
+pub(in crate::api) async fn create(
+    api: &ControlService,
+    request: Request<wire::CreateVolumeRequest>,
+) -> RpcResult<wire::CreateVolumeResponse> {
+    let request = request.into_inner();
+    let name = RequestId::read(&request.request_id)?;
+    let call = "create volume";
+    let id = VolumeId::from_entropy(name.object(call, || api.bits()));
+    let mut spec = request.spec.ok_or(ApiError::Incomplete("volume spec"))?;
+    if spec.name.is_empty() {
+        spec.name = id.to_string();
+    }
+    let spec = VolumeSpec::try_from(spec).map_err(ApiError::Field)?;
+    let scope = Scope::current();
+    let create = |state: &State| volume::create(state, &scope, id, &spec);
+    let done =
+        api.transact_idempotent(name.command(call), Consistency::Linearizable, create).await?;
+    let (decided, view) = done.parts();
+    let volume = view
+        .and_then(|view| view.volume(id).map(|found| Volume::clone(found)))
+        .or(decided)
+        .ok_or(ApiError::CreatedButRemoved("volume"))?;
+    tracing::info!(id = %volume.id, name = %spec.name, "volume created");
+    Ok(Response::new(wire::CreateVolumeResponse { volume: Some((&volume).into()) }))
+}
+
+/// Lists volumes.
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListVolumesRequest>,
+) -> RpcResult<wire::ListVolumesResponse> {
+    let request = request.into_inner();
+    let view = api.read(request.read).await?;
+    let scope = Scope::current();
+    let list = if request.all { volume::list_all } else { volume::list };
+    let list = || {
+        let mut volumes = list(&view, &scope, &request.target)?;
+        job::add_protection(&view, &scope, &mut volumes, api.now());
+        Ok::<_, ApiError>(volumes)
+    };
+    Ok(Response::new(wire::ListVolumesResponse {
+        volumes: block_in_place_if_large(&view, list)?,
+        shown: api.shown(&view),
+    }))
+}
+
+/// Changes the labels of a volume.
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateVolumeRequest>,
+) -> RpcResult<wire::UpdateVolumeResponse> {
+    let request = request.into_inner();
+    let added = weft_proto::convert::labels(request.add_labels).map_err(ApiError::Field)?;
+    let (scope, labels) = (Scope::current(), (&added, request.remove_labels.as_slice()));
+    // Repeating it changes nothing.
+    let done =
+        api.transact(|state| volume::relabel(state, &scope, &request.target, labels)).await?;
+    Ok(Response::new(wire::UpdateVolumeResponse { volume: Some((&done.outcome).into()) }))
+}
+
+/// Removes a volume with its data.
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveVolumeRequest>,
+) -> RpcResult<wire::RemoveVolumeResponse> {
+    let wire::RemoveVolumeRequest { target, force, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("remove volume");
+    let scope = Scope::current();
+    let remove = |state: &State| volume::remove(state, &scope, &target, force);
+    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    // If an earlier attempt removed it, only the caller's `target` is known.
+    let removed = removed.parts().0;
+    let (id, name, notes) = match removed {
+        Some(removed) => (removed.id.to_string(), removed.name, removed.notes),
+        None => (String::new(), target, Vec::new()),
+    };
+    tracing::info!(id, name, force, "volume removed");
+    Ok(Response::new(wire::RemoveVolumeResponse { volume_id: id, name, notes }))
+}
+
+/// Makes a node's copy of a volume or bind mount the one that tasks use.
+pub(in crate::api) async fn choose(
+    api: &ControlService,
+    request: Request<wire::UseVolumeRequest>,
+) -> RpcResult<wire::UseVolumeResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("use volume");
+    let (scope, this) = (Scope::current(), api.members.this_node());
+    let choose = |state: &State| {
+        let node = node::find(state, &request.node, this)?;
+        let decision = data_choice::choose(state, &scope, &node, &request, api.now())?;
+        request_context::set_summary(data_choice::summary(&request, &decision.outcome));
+        Ok(decision)
+    };
+    let response =
+        match api.transact_idempotent(id, Consistency::Linearizable, choose).await?.parts() {
+            (Some(response), _) => response,
+            // An earlier attempt stored the choice.
+            (None, Some(view)) => {
+                let node = node::find(&view, &request.node, this)?;
+                wire::UseVolumeResponse {
+                    node_id: node.id.to_string(),
+                    hostname: node.description.hostname.clone(),
+                    ..wire::UseVolumeResponse::default()
+                }
+            }
+            (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+        };
+    tracing::info!(source = request.source, node = response.hostname, "copy chosen");
+    Ok(Response::new(response))
+}

@@ -1,0 +1,95 @@
+//! Handles the RPCs that start, cancel and list volume jobs.
+
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::volume::job;
+use crate::auth::request_context;
+use crate::auth::request_context::Scope;
+use crate::consensus::propose::retry::{Consistency, Decision};
+use crate::store::State;
+use crate::volumes::jobs::Planner;
+use crate::volumes::{current_copies, jobs, mounts_volume};
+use std::time::Duration;
+use tonic::{Request, Response};
+use weft_proto::{VolumeJobId, wire};
+
+/// Starts a job.
+pub(in crate::api) async fn start(
+    api: &ControlService,
+    request: Request<wire::StartVolumeJobRequest>,
+) -> RpcResult<wire::StartVolumeJobResponse> {
+    let request = request.into_inner();
+    let bits = RequestId::read(&request.request_id)?.object("start volume job", || api.bits());
+    let (id, scope) = (VolumeJobId::from_entropy(bits), Scope::current());
+    if matches!(request.action.as_str(), "backup" | "move") {
+        wait_for_first_report(api, &request.volumes).await?;
+    }
+    let start = |state: &State| {
+        let planner = Planner { state, id, now: api.now() };
+        let decision = job::start(planner, &scope, api.members.this_node(), &request)?;
+        let trial = if request.dry_run { "dry run of the " } else { "" };
+        let (job, dumps) = (&decision.outcome, jobs::audited_dumps(state, &decision.outcome));
+        request_context::set_summary(format!("started the {trial}{}{dumps}", job.describe()));
+        let outcome = job::listing(state, &scope, &decision.outcome, planner.now);
+        Ok(Decision { changes: decision.changes, outcome })
+    };
+    let job = Some(api.transact(start).await?.outcome);
+    Ok(Response::new(wire::StartVolumeJobResponse { job }))
+}
+
+/// Gives the node of a volume a moment to report its first write, for scripts that fill and then copy it.
+async fn wait_for_first_report(api: &ControlService, names: &[String]) -> Result<(), ApiError> {
+    const INTERVAL: Duration = Duration::from_millis(250);
+    for _ in 0..32 {
+        let view = api.view().await?;
+        let is_unwritten = |name: &String| {
+            current_copies(&view, name).is_empty()
+                && view.tasks().any(|task| task.is_wanted() && mounts_volume(&view, task, name))
+        };
+        if !names.iter().any(is_unwritten) {
+            break;
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+    Ok(())
+}
+
+/// Cancels a job.
+pub(in crate::api) async fn cancel(
+    api: &ControlService,
+    request: Request<wire::CancelVolumeJobRequest>,
+) -> RpcResult<wire::CancelVolumeJobResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("cancel volume job");
+    let scope = Scope::current();
+    let cancel = |state: &State| -> Result<_, ApiError> {
+        let job = job::find(state, &scope, &request.target)?;
+        let Decision { changes, outcome: warnings } =
+            job::cancel(state, job, &request.target, api.now())?;
+        request_context::set_summary(match warnings.as_slice() {
+            [] => format!("cancelled the {}", job.describe()),
+            given_up => format!("cancelled a restore: {}", given_up.join("; ")),
+        });
+        Ok(Decision {
+            changes,
+            outcome: wire::CancelVolumeJobResponse { job_id: job.id.to_string(), warnings },
+        })
+    };
+    let (response, _) =
+        api.transact_idempotent(id, Consistency::Linearizable, cancel).await?.parts();
+    Ok(Response::new(response.unwrap_or_default()))
+}
+
+/// Lists jobs, or returns one.
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListVolumeJobsRequest>,
+) -> RpcResult<wire::ListVolumeJobsResponse> {
+    let (view, scope) = (api.view().await?, Scope::current());
+    let jobs = match request.get_ref().job_id.as_str() {
+        "" => job::list(&view, &scope, api.now()),
+        id => vec![job::listing(&view, &scope, job::find(&view, &scope, id)?, api.now())],
+    };
+    Ok(Response::new(wire::ListVolumeJobsResponse { jobs }))
+}

@@ -1,0 +1,86 @@
+//! Defines the errors of user management, and maps them to gRPC status codes.
+
+use crate::auth::users::MAX_USERS;
+use crate::compat::TooNew;
+use crate::consensus::propose::ProposeError;
+use tonic::Status;
+use weft_pki::IssueError;
+use weft_proto::Name;
+use weft_proto::convert::ConvertError;
+
+/// Describes a rejected request. Nothing has changed, except after [`ProposeError::NoLeader`], when
+/// the outcome is unknown, and after [`ProposeError::Unseen`].
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UserError {
+    #[error(transparent)]
+    Field(#[from] ConvertError),
+    #[error(
+        "user {0} already exists: change it with \"weft user update\", create another bundle with \
+         \"weft user renew {0}\", or remove it first (weft user rm {0})"
+    )]
+    NameTaken(Name),
+    #[error(transparent)]
+    TooNew(#[from] TooNew),
+    #[error("there is no user {0:?}: \"weft user ls\" shows all")]
+    NotFound(String),
+    #[error("there are {MAX_USERS} users already: remove unused ones")]
+    TooMany,
+    #[error(
+        "an admin cannot be limited to a stack, since admins may change nodes and users: use the \
+         role operator or viewer"
+    )]
+    AdminOfAStack,
+    #[error(
+        "--allow makes exceptions for operators who are limited to a stack: add --stack, or omit it"
+    )]
+    NothingToAllow,
+    #[error(
+        "the request is for another key than that of user {0}: renew with the key in the bundle, \
+         or have an admin create another bundle (weft user renew {0})"
+    )]
+    OtherKey(Name),
+    #[error("wrong username or password")]
+    WrongPassword,
+    #[error("user {user} has no session {id:?}: \"weft user sessions\" shows all")]
+    NoSession { user: Name, id: String },
+    #[error("an earlier attempt of this request created the user, who was removed since")]
+    MadeAndGone,
+    #[error("cannot issue a certificate for this request: {0}")]
+    Issue(#[from] IssueError),
+    #[error("cannot read the certificate that was issued")]
+    Certificate(#[from] weft_pki::IdentityError),
+    #[error("the cluster has no state yet: run `weft cluster init` first")]
+    NoCluster,
+    #[error("cannot read the cluster's root CA: restore the managers from a backup")]
+    Authority(#[source] weft_pki::AuthorityError),
+    #[error(transparent)]
+    Propose(#[from] ProposeError),
+}
+
+impl From<UserError> for Status {
+    fn from(error: UserError) -> Status {
+        let text = error.to_string();
+        match error {
+            UserError::Field(_)
+            | UserError::AdminOfAStack
+            | UserError::NothingToAllow
+            | UserError::OtherKey(_) => Status::invalid_argument(text),
+            UserError::NameTaken(_) => Status::already_exists(text),
+            UserError::NotFound(_) | UserError::NoSession { .. } | UserError::MadeAndGone => {
+                Status::not_found(text)
+            }
+            UserError::WrongPassword => Status::unauthenticated(text),
+            UserError::TooMany => Status::resource_exhausted(text),
+            UserError::NoCluster | UserError::TooNew(_) => Status::failed_precondition(text),
+            UserError::Issue(
+                IssueError::RequestTooLong { .. }
+                | IssueError::BadRequest(_)
+                | IssueError::UnsupportedKey,
+            ) => Status::invalid_argument(text),
+            UserError::Issue(_) | UserError::Certificate(_) | UserError::Authority(_) => {
+                Status::internal(text)
+            }
+            UserError::Propose(error) => error.into(),
+        }
+    }
+}

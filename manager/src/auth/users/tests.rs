@@ -1,0 +1,239 @@
+use crate::auth::users::{MAX_USERS, UserService};
+use crate::ca::{BootstrapParams, bootstrap};
+use crate::consensus::propose::fake::FakeProposer;
+use crate::fixture;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tonic::{Code, Status};
+use weft_pki::{CertificateChain, PrivateKey, UserProof, certificate_request, key_digest};
+use weft_proto::command::Change;
+use weft_proto::object::{KeyDigest, User, UserRole};
+use weft_proto::time::Clock;
+use weft_proto::{CommandId, UserId, defaults, wire};
+
+#[derive(Debug)]
+struct Stopped;
+
+impl Clock for Stopped {
+    fn now(&self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_secs(1_795_184_566)
+    }
+}
+
+fn harness() -> (Arc<FakeProposer>, UserService) {
+    let fake = Arc::new(FakeProposer::default());
+    let founded = bootstrap(BootstrapParams {
+        settings: defaults::settings(),
+        description: fixture::node(1).description,
+        data_addr: fixture::node(1).data_addr,
+        advertise_addr: "192.0.2.1:2377".parse().unwrap(),
+        now: Stopped.now(),
+        cluster: 1,
+        node: 1,
+        unlock_key: None,
+    });
+    fake.write(founded.unwrap().changes);
+    let next = AtomicU64::new(1000);
+    let ids = move || u128::from(next.fetch_add(1, Ordering::Relaxed));
+    let users = UserService::new(fake.clone(), Arc::new(Stopped), Arc::new(ids));
+    (fake, users)
+}
+
+fn request(name: &str, role: wire::UserRole, key: &PrivateKey) -> wire::CreateUserRequest {
+    wire::CreateUserRequest {
+        name: name.to_owned(),
+        role: role.into(),
+        csr_der: certificate_request(key).unwrap(),
+        ..wire::CreateUserRequest::default()
+    }
+}
+
+fn key() -> PrivateKey {
+    PrivateKey::generate().unwrap()
+}
+
+#[track_caller]
+fn refused<T>(response: Result<T, Status>, code: Code, parts: &[&str]) {
+    let Err(status) = response else {
+        panic!("it was not refused");
+    };
+    assert_eq!(status.code(), code, "{status}");
+    for part in parts {
+        let text = status.message();
+        assert!(text.contains(part), "{text:?} does not say {part:?}");
+    }
+}
+
+fn digest(certificate: &wire::UserCertificate) -> KeyDigest {
+    let chain = CertificateChain::from_der(certificate.chain_der.clone()).unwrap();
+    key_digest(&chain.certificates()[0]).unwrap()
+}
+
+#[tokio::test]
+async fn user_gets_a_certificate_for_their_key_and_renews_it_with_the_same_key() {
+    let (fake, users) = harness();
+    let alices = key();
+    let wanted = request("alice", wire::UserRole::Operator, &alices);
+    let created = users.create(&wanted, None).await.unwrap();
+    let user = User::try_from(created.user.unwrap()).unwrap();
+    let certificate = created.certificate.unwrap();
+    assert_eq!((user.role, &user.stack), (UserRole::Operator, &None));
+    assert_eq!(digest(&certificate), user.key);
+    assert_eq!(certificate.manager_addrs, ["192.0.2.1:2377"]);
+    let month = Stopped.timestamp().after(Duration::from_secs(30 * 86_400));
+    assert_eq!(user.expires.as_millis() / 1000, month.as_millis() / 1000);
+    refused(users.create(&wanted, None).await, Code::AlreadyExists, &["alice", "weft user rm"]);
+    let proof = UserProof {
+        identity: weft_pki::UserIdentity {
+            cluster: fake.view().cluster().unwrap().id,
+            name: user.name.clone(),
+        },
+        key: user.key,
+    };
+    let again = users.renew(&proof, &wanted.csr_der).await.unwrap();
+    assert_eq!(digest(&again.certificate.unwrap()), user.key);
+    let others = certificate_request(&key()).unwrap();
+    refused(users.renew(&proof, &others).await, Code::InvalidArgument, &["another key", "alice"]);
+    // An admin replaces the user's key, which invalidates the old one.
+    let force = wire::UpdateUserRequest {
+        target: "alice".to_owned(),
+        csr_der: others.clone(),
+        ..wire::UpdateUserRequest::default()
+    };
+    let given = users.update(&force, None).await.unwrap();
+    let user = User::try_from(given.user.unwrap()).unwrap();
+    assert_eq!(digest(&given.certificate.unwrap()), user.key);
+    assert_ne!(user.key, proof.key);
+    assert_eq!(user.role, UserRole::Operator);
+    refused(
+        users.renew(&proof, &wanted.csr_der).await,
+        Code::InvalidArgument,
+        &["weft user renew alice"],
+    );
+    users.remove("alice").await.unwrap();
+    refused(users.renew(&proof, &wanted.csr_der).await, Code::NotFound, &["alice"]);
+    refused(users.remove("alice").await, Code::NotFound, &["weft user ls"]);
+}
+
+#[tokio::test]
+async fn retried_request_creates_one_user_and_each_response_has_a_certificate() {
+    let (fake, users) = harness();
+    let wanted = request("alice", wire::UserRole::Viewer, &key());
+    let named = Some((CommandId::from_entropy(5), 6));
+    let first = users.create(&wanted, named).await.unwrap();
+    let again = users.create(&wanted, named).await.unwrap();
+    assert_eq!(fake.view().users().count(), 1);
+    let key_of = |created: wire::CreateUserResponse| digest(&created.certificate.unwrap());
+    assert_eq!(key_of(first), key_of(again));
+}
+
+#[tokio::test]
+async fn invalid_user_is_rejected_with_the_field() {
+    let (fake, users) = harness();
+    let good = request("alice", wire::UserRole::Operator, &key());
+    let with = |change: &dyn Fn(&mut wire::CreateUserRequest)| {
+        let mut request = good.clone();
+        change(&mut request);
+        request
+    };
+    let long = "a".repeat(64);
+    for (bad, parts) in [
+        (with(&|r| r.name = String::new()), vec!["name"]),
+        (with(&|r| r.name = "Alice/../x".to_owned()), vec!["name", "lower-case"]),
+        (with(&|r| r.name.clone_from(&long)), vec!["name"]),
+        (with(&|r| r.role = 0), vec!["role"]),
+        (with(&|r| r.role = 77), vec!["role", "77"]),
+        (with(&|r| r.stack = "no stack".to_owned()), vec!["stack"]),
+        (with(&|r| r.ttl_ms = 1), vec!["ttl", "5m", "366d"]),
+        (with(&|r| r.ttl_ms = u64::MAX), vec!["ttl"]),
+        (with(&|r| r.csr_der = vec![7; 40]), vec!["damaged"]),
+        (with(&|r| r.csr_der = vec![7; 40_000]), vec!["40000 bytes"]),
+        (
+            with(&|r| {
+                r.role = wire::UserRole::Admin.into();
+                r.stack = "shop".to_owned();
+            }),
+            vec!["admin cannot be limited"],
+        ),
+    ] {
+        refused(users.create(&bad, None).await, Code::InvalidArgument, &parts);
+    }
+    assert_eq!(fake.view().users().count(), 0);
+}
+
+#[tokio::test]
+async fn permissions_can_be_changed_but_an_admin_cannot_be_limited_to_a_stack() {
+    let (_, users) = harness();
+    let mut wanted = request("carol", wire::UserRole::Operator, &key());
+    wanted.stack = "shop".to_owned();
+    users.create(&wanted, None).await.unwrap();
+    let update = |role: Option<wire::UserRole>, stack: Option<&str>| wire::UpdateUserRequest {
+        target: "carol".to_owned(),
+        role: role.map(Into::into),
+        stack: stack.map(str::to_owned),
+        ..wire::UpdateUserRequest::default()
+    };
+    let admin = Some(wire::UserRole::Admin);
+    refused(users.update(&update(admin, None), None).await, Code::InvalidArgument, &["limited"]);
+    let done = users.update(&update(admin, Some("")), None).await.unwrap();
+    let user = User::try_from(done.user.unwrap()).unwrap();
+    assert_eq!((user.role, user.stack), (UserRole::Admin, None));
+}
+
+#[tokio::test]
+async fn users_are_bounded() {
+    let (fake, users) = harness();
+    let user = |n: usize| User {
+        meta: weft_proto::object::Meta::default(),
+        id: UserId::from_entropy(n.try_into().unwrap()),
+        name: format!("u{n}").parse().unwrap(),
+        role: UserRole::Viewer,
+        stack: None,
+        certificate_ttl: Duration::from_secs(3600),
+        key: KeyDigest::from_bytes([1; 32]),
+        expires: Stopped.timestamp(),
+        issuer: None,
+        allow: Default::default(),
+        password: None,
+        sessions: Vec::new(),
+    };
+    fake.write((0..MAX_USERS).map(|n| Change::create(user(n))).collect());
+    let one_more = request("alice", wire::UserRole::Viewer, &key());
+    refused(users.create(&one_more, None).await, Code::ResourceExhausted, &["1000 users"]);
+}
+
+#[tokio::test]
+async fn routes_stay_confined_after_the_user_of_their_stack_is_gone() {
+    let (fake, users) = harness();
+    let mut service = crate::fixture::service(1, 1);
+    let labels = [("weft.stack", "shop"), ("weft.http.host", "*.test"), ("weft.http.port", "80")];
+    service.spec.labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    fake.write(vec![Change::create(service.clone())]);
+    let confined = || fake.view().service_routes(service.id).unwrap().context().owner.confined;
+    assert!(!confined());
+    let mut wanted = request("carol", wire::UserRole::Operator, &key());
+    wanted.stack = "shop".to_owned();
+    users.create(&wanted, None).await.unwrap();
+    assert!(confined());
+    users.remove("carol").await.unwrap();
+    assert!(confined());
+}
+
+#[tokio::test]
+async fn allowances_need_a_stack_and_do_not_move_to_another() {
+    let (_, users) = harness();
+    let mut wanted = request("carol", wire::UserRole::Operator, &key());
+    wanted.allow = vec!["port=443".to_owned()];
+    refused(users.create(&wanted, None).await, Code::InvalidArgument, &["--stack"]);
+    wanted.stack = "shop".to_owned();
+    assert_eq!(users.create(&wanted, None).await.unwrap().user.unwrap().allow, ["port=443"]);
+    let mut update = wire::UpdateUserRequest {
+        target: "carol".to_owned(),
+        allow: Some(wire::Words { words: vec!["everything".to_owned()] }),
+        ..wire::UpdateUserRequest::default()
+    };
+    refused(users.update(&update, None).await, Code::InvalidArgument, &["expected no-image"]);
+    (update.allow, update.stack) = (None, Some("blog".to_owned()));
+    assert!(users.update(&update, None).await.unwrap().user.unwrap().allow.is_empty());
+}

@@ -1,0 +1,6 @@
+//! Knows who is in the cluster: its managers and their quorum, nodes that leave, and recovery.
+
+pub mod managers;
+pub mod quorum;
+pub mod recovery;
+pub mod service;

@@ -1,0 +1,139 @@
+use super::*;
+use crate::consensus::propose::fake::FakeProposer;
+use crate::fixture::{cluster, node};
+use parking_lot::Mutex;
+use tonic::Code;
+use weft_pki::is_removed_status;
+
+/// A group of managers set by the test.
+#[derive(Default)]
+struct FakeMembers(Mutex<Vec<wire::ManagerMember>>);
+
+impl Members for FakeMembers {
+    fn this_node(&self) -> NodeId {
+        node(1).id
+    }
+    fn leader(&self) -> Option<NodeId> {
+        Some(node(1).id)
+    }
+    fn members(&self) -> Vec<wire::ManagerMember> {
+        self.0.lock().clone()
+    }
+}
+
+struct World {
+    fake: Arc<FakeProposer>,
+    members: Arc<FakeMembers>,
+    service: MembershipService,
+}
+
+fn manager(n: u16) -> Node {
+    let mut node = node(n);
+    node.spec.role = Role::Manager;
+    node.manager = Some(ManagerStatus {
+        raft_id: n.into(),
+        addr: format!("192.0.2.{n}:2377").parse().unwrap(),
+    });
+    node
+}
+
+fn member(n: u16, reachable: bool) -> wire::ManagerMember {
+    wire::ManagerMember {
+        node_id: node(n).id.to_string(),
+        raft_id: n.into(),
+        voter: true,
+        reachable,
+        agents: 0,
+        ..wire::ManagerMember::default()
+    }
+}
+
+fn world(nodes: Vec<Node>, members: Vec<wire::ManagerMember>) -> World {
+    let mut objects = vec![cluster().into()];
+    objects.extend(nodes.into_iter().map(Into::into));
+    let fake = Arc::new(FakeProposer::new(objects));
+    let fake_members = Arc::new(FakeMembers(Mutex::new(members)));
+    let service = MembershipService::new(fake.clone(), fake_members.clone());
+    World { fake, members: fake_members, service }
+}
+
+fn addr(text: &str) -> SocketAddr {
+    text.parse().unwrap()
+}
+
+/// The removal is delayed as an election would delay it: the response must wait for it.
+#[tokio::test]
+async fn leaving_manager_gets_its_response_only_when_it_no_longer_votes() {
+    let world = world(vec![manager(1), manager(2)], vec![member(1, true), member(2, true)]);
+    let service = world.service.clone();
+    let leaving = tokio::spawn(async move { service.remove_node(node(2).id, false).await });
+    sleep(POLL_INTERVAL * 20).await;
+    assert!(world.fake.view().node(node(2).id).is_none(), "it is written down at once");
+    assert!(!leaving.is_finished(), "its vote is still needed");
+    world.members.0.lock().pop();
+    leaving.await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn manager_needed_for_quorum_cannot_leave() {
+    let members = vec![member(1, true), member(2, true), member(3, false)];
+    let world = world(vec![manager(1), manager(2), manager(3)], members);
+    let refused = world.service.remove_node(node(2).id, false).await.unwrap_err();
+    assert_eq!(refused.code(), Code::FailedPrecondition);
+    assert!(refused.message().contains("without n2 there is no quorum"), "{refused}");
+    assert_eq!(world.fake.proposals(), 0);
+}
+
+/// The role of node 2 after it has announced its address.
+async fn announced(world: &World, at: SocketAddr) -> wire::Standing {
+    let response = world.service.announce(node(2).id, at).await.unwrap();
+    assert!(response.unlock_key.is_empty(), "nothing is locked");
+    response.standing.unwrap()
+}
+
+#[tokio::test]
+async fn promoted_node_gets_an_unused_raft_id_and_keeps_it() {
+    let mut chosen = node(2);
+    chosen.spec.role = Role::Manager;
+    let world = world(vec![manager(1), chosen], vec![member(1, true)]);
+    let at = addr("192.0.2.2:2377");
+    let first = announced(&world, at).await;
+    assert_eq!(first.raft_id, cluster().next_raft_id);
+    let again = announced(&world, at).await;
+    assert_eq!(again, first, "asked again, nothing changes");
+    let view = world.fake.view();
+    assert_eq!(view.cluster().unwrap().next_raft_id, first.raft_id + 1);
+    let moved = addr("192.0.2.22:2377");
+    let third = announced(&world, moved).await;
+    assert_eq!(third.raft_id, first.raft_id, "moved, and still the same");
+    assert!(third.version > first.version);
+    let manager = world.fake.view().node(node(2).id).unwrap().manager;
+    assert_eq!(manager.unwrap().addr, moved);
+}
+
+#[tokio::test]
+async fn node_cannot_promote_itself_or_take_the_address_of_another() {
+    let world = world(vec![manager(1), node(2)], vec![member(1, true)]);
+    let at = addr("192.0.2.2:2377");
+    let refused = world.service.announce(node(2).id, at).await.unwrap_err();
+    assert_eq!(refused.code(), Code::FailedPrecondition);
+    let taken = addr("192.0.2.1:2377");
+    let refused = world.service.announce(node(2).id, taken).await.unwrap_err();
+    assert_eq!(refused.code(), Code::AlreadyExists);
+    let nowhere = addr("0.0.0.0:2377");
+    let refused = world.service.announce(node(2).id, nowhere).await.unwrap_err();
+    assert_eq!(refused.code(), Code::InvalidArgument);
+    assert_eq!(world.fake.proposals(), 0);
+}
+
+#[tokio::test]
+async fn removed_node_gets_a_definitive_error_and_an_unknown_one_does_not() {
+    let world = world(vec![manager(1), node(2)], vec![member(1, true)]);
+    let two = Node::clone(world.fake.view().node(node(2).id).unwrap());
+    world.fake.write(vec![Change::remove(two)]);
+    let view = world.fake.view();
+    let removed = standing(&view, node(2).id).unwrap_err();
+    assert!(is_removed_status(&removed) && removed.message().contains("weft cluster join"));
+    let stranger = standing(&view, node(9).id).unwrap_err();
+    assert!(!is_removed_status(&stranger));
+}

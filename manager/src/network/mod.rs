@@ -1,0 +1,6 @@
+//! Decides what the data plane of the nodes needs: keys, drained connections, NAT, and attachments.
+
+pub mod attachments;
+pub mod drain;
+pub mod keys;
+pub(crate) mod nat;

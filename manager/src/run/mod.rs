@@ -1,0 +1,658 @@
+//! Assembles a manager from consensus, state, control loops and services, and shuts it down.
+
+mod announce_addr;
+mod autolock;
+mod bulk_channels;
+mod console_sessions;
+mod control_endpoint;
+mod downgrade_guard;
+mod host_names;
+mod manager_peers;
+mod presence_report;
+mod previous_root;
+mod rekey;
+mod revocation;
+
+pub use control_endpoint::ControlEndpoint;
+pub use presence_report::PresenceReporter;
+
+#[cfg(test)]
+mod tests;
+
+pub use crate::consensus::vault::{Vault, key_file};
+pub use weft_raft::KeyFileError;
+
+use crate::agents::access::{AccessBroker, ClusterAccess};
+use crate::agents::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
+use crate::agents::logs::{ClusterLogs, LogBroker};
+use crate::agents::sessions::SessionRegistry;
+use crate::agents::trace::{ClusterTraces, TraceBroker};
+use crate::api::{ControlService, ImageRegistries, Replica};
+use crate::auth::authz::{Authorize, AuthorizeLayer, Directory};
+use crate::auth::request_context::Grant;
+use crate::auth::users::UserService;
+use crate::ca::{CaService, CertifyError, certify, certify_host};
+use crate::consensus::peer::PeerService;
+use crate::consensus::propose::{ProposeError, Proposer};
+use crate::consensus::{ClusterProposer, ManagerDialer, StoreMachine, raft_config};
+use crate::entropy::Entropy;
+use crate::http_routing::acme::AuthorityClients;
+use crate::images::blobs::{BlobService, BlobStore, Blobs, BlobsConfig, DiskSpace, Upstream};
+use crate::leader::{
+    AgentBalancer, ControlLoops, Liveness, LoopCounts, MachineProbe, NetworkProbe, TcpProbe,
+};
+use crate::membership::service::MembershipService;
+use crate::metrics::{CallCounts, ManagerMetrics, count_leaders};
+use crate::notifications::sender::Notifier;
+use crate::run::autolock::LockFollowers;
+use crate::run::bulk_channels::BulkChannels;
+use crate::run::console_sessions::ConsoleSessions;
+use crate::run::host_names::host_names;
+use crate::run::manager_peers::ManagerPeers;
+use crate::store::{Claim, State, Store};
+use crate::volumes::jobs::service::VolumeJobService;
+use async_recursion::async_recursion as boxed;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tonic::transport::Channel;
+use tower::Layer;
+use weft_pki::host_certificate::HostCertificate;
+use weft_pki::{Credentials, LiveCredentials, PeerIdentity, UserProof};
+use weft_proto::command::Change;
+use weft_proto::defaults::CONTROL_PORT;
+use weft_proto::metrics::{Counter, Registry};
+use weft_proto::object::ObjectKey;
+use weft_proto::time::Clock;
+use weft_proto::wire::blobs_server::BlobsServer;
+use weft_proto::wire::ca_server::CaServer;
+use weft_proto::wire::control_server::ControlServer;
+use weft_proto::wire::membership_server::MembershipServer;
+use weft_proto::wire::peer_server::PeerServer;
+use weft_proto::wire::volume_jobs_server::VolumeJobsServer;
+use weft_proto::{ClusterId, NodeId};
+use weft_raft::{Dialer, Member, RaftId, RaftNode};
+
+/// Maximum size of a message between managers: the largest command and its envelope.
+const MAX_MESSAGE: usize = 8 << 20;
+/// Time for agents to reconnect to other managers before this one stops; then their sessions are
+/// closed.
+const AGENT_HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Maximum size of a request to join or to renew: ten times what a regular one needs.
+const MAX_CA_MESSAGE: usize = 64 << 10;
+
+/// Holds the configuration of a manager.
+pub struct ManagerConfig {
+    /// This node.
+    pub node: NodeId,
+    /// Its cluster.
+    pub cluster: ClusterId,
+    /// Its Raft ID.
+    pub raft_id: u64,
+    /// Advertise address.
+    pub addr: SocketAddr,
+    /// Directory of the Raft log and snapshots.
+    pub dir: PathBuf,
+    /// Directory of the data of stored images.
+    pub image_dir: PathBuf,
+    /// Encryption keys of the log.
+    pub vault: Arc<Vault>,
+    /// Certificate and key of the node.
+    pub credentials: Arc<LiveCredentials>,
+    /// Listener of the control port.
+    pub listener: TcpListener,
+    /// Clock for timestamps.
+    pub clock: Arc<dyn Clock>,
+    /// Random source for IDs.
+    pub entropy: Arc<dyn Entropy>,
+    /// Resolves image digests; with `None`, images are run by tag.
+    pub images: Option<Arc<dyn ImageRegistries>>,
+    /// Downloads images for the cache; with `None`, nodes pull from the registries.
+    pub upstream: Option<Arc<dyn Upstream>>,
+    /// Connects to the CA of HTTP routes, the API of the DNS provider, and the receivers of
+    /// notifications.
+    pub authorities: Arc<dyn AuthorityClients>,
+    /// The parts of the daemon that have metrics.
+    pub metrics: Registry,
+    /// The nodes across NAT whose machines have just responded through the tunnel.
+    pub answering: watch::Receiver<BTreeSet<NodeId>>,
+}
+
+impl std::fmt::Debug for ManagerConfig {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ManagerConfig")
+            .field("node", &self.node)
+            .field("addr", &self.addr)
+            .field("dir", &self.dir)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Explains why a manager did not start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The log is corrupt: votes and entries that it had acknowledged may be missing.
+    #[error(
+        "the Raft log in {dir} is corrupt; this manager can no longer vote. To make it a manager \
+         again, run \"weft node demote {node}\" and then \"weft node promote {node}\" on another \
+         manager; its tasks keep running. If it was the only manager, restore a backup"
+    )]
+    Damaged {
+        /// Log directory.
+        dir: PathBuf,
+        /// This node.
+        node: NodeId,
+        /// The cause.
+        #[source]
+        source: Box<weft_raft::StartError>,
+    },
+    /// The log's keys are not usable.
+    #[error(
+        "cannot decrypt the Raft log in {dir}. If its key is lost, run \"weft node demote {node}\" \
+         and then \"weft node promote {node}\" on another manager to make this node a manager \
+         again; its tasks keep running. If it was the only manager, restore a backup"
+    )]
+    Keys {
+        /// Log directory.
+        dir: PathBuf,
+        /// This node.
+        node: NodeId,
+        /// The cause.
+        #[source]
+        source: weft_raft::KeyFileError,
+    },
+    /// The log is not usable.
+    #[error("the log in {dir} cannot be used")]
+    Raft {
+        /// Log directory.
+        dir: PathBuf,
+        /// The cause.
+        #[source]
+        source: Box<weft_raft::StartError>,
+    },
+}
+
+impl StartError {
+    /// Returns true if this node can only come back as a new manager. It can continue as a worker.
+    pub fn must_rejoin(&self) -> bool {
+        match self {
+            StartError::Damaged { .. } => true,
+            StartError::Keys { source, .. } => {
+                matches!(source, weft_raft::KeyFileError::Missing { .. })
+            }
+            StartError::Raft { .. } => false,
+        }
+    }
+}
+
+/// Explains why the cluster was not created.
+#[derive(Debug, thiserror::Error)]
+pub enum BootstrapError {
+    /// The log has entries already.
+    #[error(transparent)]
+    Bootstrap(#[from] weft_raft::BootstrapError),
+    /// The first transaction was not committed.
+    #[error(transparent)]
+    Propose(#[from] ProposeError),
+}
+
+/// Handle to a running manager. Clones share everything.
+#[derive(Clone)]
+pub struct Manager {
+    raft: RaftNode,
+    proposer: Arc<ClusterProposer>,
+    presence: Arc<SessionRegistry>,
+    control: ControlEndpoint,
+    authorize: AuthorizeLayer,
+    authorize_console: AuthorizeLayer,
+    stop: CancellationToken,
+    locked: watch::Receiver<u64>,
+    tasks: Arc<Mutex<JoinSet<()>>>,
+}
+
+impl std::fmt::Debug for Manager {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Manager").field("raft", &self.raft).finish_non_exhaustive()
+    }
+}
+
+impl Manager {
+    /// Starts all parts. The manager takes part in consensus immediately after a restart, after
+    /// [`Manager::bootstrap`], or when the leader adds it.
+    #[expect(
+        clippy::too_many_lines,
+        reason = "wires all components together, with a few lines for each"
+    )]
+    #[boxed]
+    pub async fn start(config: ManagerConfig) -> Result<Manager, StartError> {
+        let store = Arc::new(Store::default());
+        let dialer = Arc::new(ManagerDialer(config.credentials.clone()));
+        let raft = consensus(&config, &store, dialer.clone()).await?;
+        let stop = CancellationToken::new();
+        let (proposer, proposals) = ClusterProposer::new(
+            raft.clone(),
+            store.clone(),
+            dialer.clone(),
+            config.clock.clone(),
+            config.entropy.clone(),
+        );
+        let presence = Arc::new(SessionRegistry::default());
+        let broker = Arc::new(LogBroker::new(store.clone(), presence.clone()));
+        let traces = TraceBroker::new(presence.clone());
+        let access = AccessBroker::new(presence.clone());
+        let liveness = Arc::new(Liveness::default());
+        let balance = Arc::new(AgentBalancer::new(store.clone()));
+        let peers = Arc::new(ManagerPeers::new(raft.clone(), store.clone(), liveness.clone()));
+        let channels = Arc::new(BulkChannels::new(raft.clone(), proposer.clone(), dialer.clone()));
+        let dispatcher = Dispatcher::new(DispatcherConfig {
+            store: store.clone(),
+            proposer: proposer.clone(),
+            clock: config.clock.clone(),
+            logs: broker.clone(),
+            traces: traces.clone(),
+            access: access.clone(),
+            sessions: presence.clone(),
+            shutdown: stop.clone(),
+            timings: SessionTimings::default(),
+        });
+        let control = ControlService::new(
+            proposer.clone(),
+            config.entropy.clone(),
+            config.clock.clone(),
+            Arc::new(ClusterLogs::new(broker.clone(), channels.clone())),
+            peers.clone(),
+            Replica::new(&store, &stop),
+        );
+        let (clock, entropy) = (config.clock.clone(), config.entropy.clone());
+        let users = UserService::new(proposer.clone(), clock.clone(), entropy.clone());
+        let tracing = ClusterTraces::new(traces.clone(), channels.clone());
+        let control =
+            control.with_users(users).with_tracing(tracing).with_images(config.images.clone());
+        let (followed, locked_at) = watch::channel(0);
+        let control = control.with_locks(Arc::new(LockFollowers {
+            raft: raft.clone(),
+            proposer: proposer.clone(),
+            locked_at: locked_at.clone(),
+        }));
+        let control = control.with_access(ClusterAccess::new(access.clone(), channels.clone()));
+        let blobs = Blobs::new(BlobsConfig {
+            store: BlobStore::new(config.image_dir, DiskSpace::of),
+            proposer: proposer.clone(),
+            // A large copy would otherwise delay the keystrokes of `weft exec`.
+            peers: Arc::new(BulkChannels::new(raft.clone(), proposer.clone(), dialer.clone())),
+            upstream: config.upstream,
+            clock: clock.clone(),
+            stop: stop.clone(),
+        });
+        let control = control.with_http_clients(config.authorities.clone());
+        let control = Arc::new(control.with_blobs(blobs.clone()));
+        let follow_tags = control.clone().follow_tags(stop.clone());
+        let control = ControlServer::from_arc(control);
+        let peer = PeerService::new(
+            raft.clone(),
+            proposer.clone(),
+            liveness.clone(),
+            balance.clone(),
+            broker,
+        )
+        .with_traces(traces)
+        .with_locks(locked_at)
+        .with_access(access);
+        let volume_jobs = VolumeJobService::new(proposer.clone(), clock.clone(), entropy.clone());
+        let ca = CaService::new(proposer.clone(), clock, entropy)
+            .with_node(config.node)
+            .with_probe(|addr| TcpProbe { port: addr.port() }.answers(addr.ip()));
+        let metrics = ManagerMetrics {
+            raft: raft.clone(),
+            store: store.clone(),
+            members: peers.clone(),
+            sessions: presence.clone(),
+            leaders: Counter::default(),
+            loops: LoopCounts::default(),
+            calls: CallCounts::default(),
+            clock: config.clock.clone(),
+        };
+        let (calls, loop_counts) = (metrics.calls.clone(), metrics.loops.clone());
+        let membership =
+            MembershipService::new(proposer.clone(), peers.clone()).with_blobs(blobs.clone());
+        let announced = membership.clone();
+        let incoming = weft_pki::serve_incoming(
+            config.listener,
+            config.credentials.clone(),
+            stop.clone().cancelled_owned(),
+        );
+        let authorize = AuthorizeLayer::tls(store.clone());
+        let sessions = ConsoleSessions { store: store.clone(), clock: config.clock.clone() };
+        let serving = weft_pki::server()
+            .layer(calls.clone())
+            .layer(authorize.clone())
+            .add_service(raft.service())
+            .add_service(peer_server(peer))
+            .add_service(dispatcher.service())
+            .add_service(BlobsServer::new(BlobService(blobs.clone())))
+            .add_service(VolumeJobsServer::from_arc(volume_jobs.clone()))
+            .add_service(CaServer::new(ca).max_decoding_message_size(MAX_CA_MESSAGE))
+            .add_service(MembershipServer::new(membership))
+            .add_service(control.clone())
+            .serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
+
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move {
+            if let Err(err) = serving.await {
+                tracing::error!(%err, "the control port's server exited");
+            }
+        });
+        tasks.spawn(proposals.run(stop.clone()));
+        tasks.spawn(blobs.run());
+        tasks.spawn(follow_tags);
+        let status = raft.status();
+        let is_leader = move || status.borrow().is_leader;
+        let notifier = Notifier {
+            me: config.node,
+            proposer: proposer.clone(),
+            is_leader: Box::new(is_leader.clone()),
+            peers: channels,
+            clients: config.authorities.clone(),
+            clock: config.clock.clone(),
+            entropy: config.entropy.clone(),
+        };
+        tasks.spawn(notifier.run(stop.clone()));
+        tasks.spawn(volume_jobs.lead(store.subscribe(), is_leader, stop.clone()));
+        tasks.spawn(publish(metrics, config.metrics, stop.clone()));
+        tasks.spawn(async move { dispatcher.run().await });
+        let reporter =
+            PresenceReporter::new(&raft, &store, &proposer, &presence, &liveness, &balance);
+        let record = move |response| peers.record_report(response, Instant::now());
+        tasks.spawn(reporter.run(record, stop.clone()));
+        tasks.spawn(announce_addr::keep(
+            store.clone(),
+            raft.clone(),
+            announced,
+            dialer.clone(),
+            config.addr,
+            stop.clone(),
+        ));
+        let (locked, locked_seen) = watch::channel(0);
+        let (seen, held) = (store.clone(), config.vault.clone());
+        tasks.spawn(autolock::follow(seen, proposer.clone(), held, locked, followed, stop.clone()));
+        tasks.spawn(downgrade_guard::follow(store.clone(), config.dir.clone(), stop.clone()));
+        let retire = rekey::retire(config.dir, raft.clone(), config.vault, stop.clone());
+        tasks.spawn(retire);
+        tasks.spawn(revocation::follow(
+            store.clone(),
+            raft.clone(),
+            config.cluster,
+            config.credentials.clone(),
+            stop.clone(),
+        ));
+        let live = config.credentials;
+        tasks.spawn(previous_root::follow(store.clone(), live, stop.clone()));
+        let loops = ControlLoops {
+            raft: raft.clone(),
+            store,
+            liveness,
+            machines: Arc::new(NetworkProbe {
+                tcp: TcpProbe { port: CONTROL_PORT },
+                answering: config.answering,
+            }),
+            authorities: config.authorities,
+            clock: config.clock,
+            entropy: config.entropy,
+            counts: loop_counts,
+        };
+        tasks.spawn(loops.run(stop.clone()));
+        Ok(Manager {
+            raft,
+            proposer,
+            presence,
+            control: ControlEndpoint(calls.layer(control)),
+            authorize,
+            authorize_console: AuthorizeLayer::console(Arc::new(sessions)),
+            stop,
+            locked: locked_seen,
+            tasks: Arc::new(Mutex::new(tasks)),
+        })
+    }
+
+    /// Creates a cluster of this manager alone, with these first objects.
+    #[boxed]
+    pub async fn bootstrap(&self, changes: Vec<Change>) -> Result<(), BootstrapError> {
+        self.raft.bootstrap().await?;
+        self.proposer.propose(changes).await?;
+        Ok(())
+    }
+
+    /// Returns the control service, for the daemon's Unix socket.
+    pub fn control(&self) -> ControlEndpoint {
+        self.control.clone()
+    }
+
+    /// Returns the control service with the permissions of sessions, for the console's socket.
+    pub fn console_control(&self) -> Authorize<ControlEndpoint> {
+        self.authorize_console.layer(self.control.clone())
+    }
+
+    /// Connects to the control service on behalf of a client of another port of this manager. The
+    /// same permissions apply as on the control port.
+    pub fn channel_as(&self, peer: PeerIdentity) -> Channel {
+        let (control, authorize) = (self.control.clone(), self.authorize.clone());
+        weft_pki::channel_as(peer, move |stream| {
+            let mut server = weft_pki::server().layer(authorize.clone());
+            let one = tokio_stream::once(Ok::<_, std::io::Error>(stream));
+            let serving = server.add_service(control.clone()).serve_with_incoming(one);
+            tokio::spawn(async move {
+                if let Err(err) = serving.await {
+                    tracing::debug!(%err, "an in-process connection failed");
+                }
+            });
+        })
+    }
+
+    /// Issues a certificate for a port of this manager whose clients check host names: for the node's
+    /// addresses and host name, and these other names. `None` if the local state does not know the node.
+    ///
+    /// # Errors
+    /// Those of [`certify_host`](crate::ca::certify_host).
+    pub fn certify_host(
+        &self,
+        others: &[String],
+        now: SystemTime,
+    ) -> Result<Option<HostCertificate>, CertifyError> {
+        let view = self.proposer.local_view();
+        let me = self.raft.status().borrow().me.node_id;
+        let (Some(node), Some(cluster)) = (view.node(me), view.cluster()) else {
+            return Ok(None);
+        };
+        let hosts = host_names(node, others);
+        certify_host(cluster, &hosts, now).map(Some)
+    }
+
+    /// Returns the cluster's root certificate in the local state, DER.
+    pub fn root_certificate(&self) -> Option<Vec<u8>> {
+        let view = self.proposer.local_view();
+        view.cluster().map(|cluster| cluster.root_certificate.clone())
+    }
+
+    /// Returns a token that is cancelled when this manager stops.
+    pub fn stopping(&self) -> CancellationToken {
+        self.stop.child_token()
+    }
+
+    /// Issues a new certificate for this manager from the local state; `None` if that does not know
+    /// it as a manager.
+    ///
+    /// # Errors
+    /// The cluster's root CA is not usable, or this machine has no randomness.
+    pub fn certify(&self, now: SystemTime) -> Result<Option<Credentials>, CertifyError> {
+        let view = self.proposer.local_view();
+        let me = self.raft.status().borrow().me.node_id;
+        let manages = view.node(me).is_some_and(|node| node.manager.is_some());
+        let cluster = view.cluster().filter(|_| manages);
+        cluster.map(|cluster| certify(cluster, me, now)).transpose()
+    }
+
+    /// Returns the leader, as far as known here.
+    pub fn leader(&self) -> Option<Member> {
+        self.raft.status().borrow().leader
+    }
+
+    /// Checks that a majority of the managers is reachable. Waits for an election before it returns
+    /// false.
+    #[boxed]
+    pub async fn has_quorum(&self) -> bool {
+        self.proposer.fresh_view().await.is_ok()
+    }
+
+    /// Counts how often the vault was locked again with a rotated unlock key.
+    pub fn locked(&self) -> watch::Receiver<u64> {
+        self.locked.clone()
+    }
+
+    /// Returns the addresses of the other managers, as far as known here.
+    pub fn others(&self) -> Vec<SocketAddr> {
+        let status = self.raft.status().borrow().clone();
+        status
+            .members
+            .values()
+            .filter(|member| member.raft_id != status.me.raft_id)
+            .map(|member| member.addr)
+            .collect()
+    }
+
+    /// Returns the addresses of the other voting managers.
+    fn voters(&self) -> Vec<SocketAddr> {
+        let status = self.raft.status().borrow().clone();
+        status
+            .members
+            .values()
+            .filter(|member| member.raft_id != status.me.raft_id)
+            .filter(|member| status.voters.contains(&member.raft_id))
+            .map(|member| member.addr)
+            .collect()
+    }
+
+    /// Resolves with the reason if the manager cannot continue and the process must end.
+    #[boxed]
+    pub async fn failed(&self) -> String {
+        self.raft.failed().await
+    }
+
+    /// Shuts down gracefully: transfers leadership and hands the agents over to other managers,
+    /// then closes all sessions and releases the log.
+    #[boxed]
+    pub async fn shutdown(&self) {
+        self.transfer_leadership().await;
+        let others = self.voters();
+        if !others.is_empty() {
+            self.presence.hand_over(&others, AGENT_HANDOVER_TIMEOUT).await;
+        }
+        self.stop.cancel();
+        let mut tasks = std::mem::take(&mut *self.tasks.lock());
+        let ended = async { while tasks.join_next().await.is_some() {} };
+        // Open streams of users could last indefinitely, so they are closed.
+        drop(tokio::time::timeout(Duration::from_secs(1), ended).await);
+        tasks.abort_all();
+        self.raft.shutdown().await;
+    }
+
+    /// Transfers leadership, so that the others need no election.
+    async fn transfer_leadership(&self) {
+        let status = self.raft.status().borrow().clone();
+        if !status.is_leader {
+            return;
+        }
+        let best = status
+            .followers
+            .iter()
+            .filter(|(id, _)| status.voters.contains(id))
+            .max_by_key(|(_, follower)| (follower.matched, follower.last_ack));
+        if let Some((id, _)) = best
+            && let Err(err) = self.raft.transfer_leader(*id).await
+        {
+            tracing::info!(%err, "leadership transfer failed; the other managers will hold an \
+                                  election");
+        }
+    }
+}
+
+impl Directory for Store {
+    fn is_manager(&self, node: NodeId) -> bool {
+        let view = self.view();
+        view.node(node).is_none_or(|node| node.manager.is_some())
+    }
+
+    fn grant(&self, user: &UserProof) -> Option<Grant> {
+        current_grant(&self.view(), user)
+    }
+
+    fn grant_changed(&self, user: Arc<UserProof>, grant: Grant) -> BoxFuture<'static, ()> {
+        let mut views = self.subscribe();
+        Box::pin(async move {
+            let same = |view: &State| {
+                current_grant(view, &user).is_some_and(|now| now.same_permissions(&grant))
+            };
+            if views.wait_for(|view| !same(view)).await.is_err() {
+                // This manager is shutting down, which ends all streams anyway.
+                std::future::pending().await
+            }
+        })
+    }
+}
+
+/// Returns a user's current permissions, if the user still exists with the authenticated key.
+fn current_grant(state: &State, user: &UserProof) -> Option<Grant> {
+    if state.cluster()?.id != user.identity.cluster {
+        return None;
+    }
+    let ObjectKey::User(id) = state.holder(&Claim::UserName(user.identity.name.clone()))? else {
+        return None;
+    };
+    let known = state.user(id).filter(|known| known.key == user.key)?;
+    Some(Grant::of(known))
+}
+
+/// Publishes the metrics until `stop`.
+async fn publish(metrics: ManagerMetrics, registry: Registry, stop: CancellationToken) {
+    let leaders = count_leaders(metrics.raft.status(), metrics.leaders.clone());
+    let _published = registry.add("manager", Arc::new(metrics));
+    stop.run_until_cancelled(leaders).await;
+}
+
+/// The largest commands travel between managers.
+fn peer_server(service: PeerService) -> PeerServer<PeerService> {
+    PeerServer::new(service)
+        .max_decoding_message_size(MAX_MESSAGE)
+        .max_encoding_message_size(MAX_MESSAGE)
+}
+
+/// Starts the Raft node, which applies its log to `store`.
+async fn consensus(
+    config: &ManagerConfig,
+    store: &Arc<Store>,
+    dialer: Arc<dyn Dialer>,
+) -> Result<RaftNode, StartError> {
+    let me = Member { raft_id: RaftId(config.raft_id), node_id: config.node, addr: config.addr };
+    let raft = raft_config(me, config.cluster, &config.dir, &config.vault).map_err(|source| {
+        StartError::Keys { dir: config.dir.clone(), node: config.node, source }
+    })?;
+    let machine = Arc::new(StoreMachine::new(store.clone()));
+    RaftNode::start(raft, machine, dialer).await.map_err(|source| {
+        let (dir, source) = (config.dir.clone(), Box::new(source));
+        if source.is_damage() {
+            let node = config.node;
+            StartError::Damaged { dir, node, source }
+        } else {
+            StartError::Raft { dir, source }
+        }
+    })
+}
