@@ -1,8 +1,8 @@
 //! Sorts services so that each comes after those that it depends on.
 
-use crate::depends_on::Dependency;
 use crate::report::Report;
 use crate::service::Service;
+use crate::service::depends_on::Dependency;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Sorts by dependencies, and otherwise keeps the order of the file. Cycles are broken instead of

@@ -7,35 +7,20 @@
 #![forbid(unsafe_code)]
 
 mod binds;
-mod build;
-#[cfg(test)]
-mod build_tests;
 mod changes;
-mod command;
-mod container;
 mod dependency_order;
-mod depends_on;
-mod deploy;
 mod encoding;
-mod environment;
 mod field;
 #[cfg(test)]
 mod fixture;
-mod foreign_templates;
-mod gpus;
 mod labels;
 mod limits;
-mod links;
 mod load;
 mod merge;
-mod mounts;
-mod network_attachments;
 mod networks;
 mod object_name;
 mod paths;
-mod ports;
 mod preserve;
-mod process;
 mod project;
 mod report;
 mod scalars;
@@ -46,17 +31,16 @@ mod secrets_and_configs;
 mod service;
 mod stack;
 mod traefik_file;
-mod unsupported;
 mod validate;
 mod values;
 mod variables;
 mod volumes;
 mod yaml;
 
+pub use crate::service::build::{Build, Recipe};
+pub use crate::service::depends_on::{Condition, Dependency};
 pub use binds::{DataPlace, Here, NodeData, Placed, Surroundings};
-pub use build::{Build, Recipe};
 pub use changes::changes;
-pub use depends_on::{Condition, Dependency};
 pub use load::{LoadError, Selection};
 pub use networks::Network;
 pub use preserve::preserve_unmanaged_fields;

@@ -1,8 +1,8 @@
 //! Merges stack files as Docker Compose does: later files win, and lists are concatenated.
 
 use crate::report::Report;
+use crate::service::{mounts, ports};
 use crate::yaml::{Content, Entry, Merging, Node};
-use crate::{mounts, ports};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns what makes two items of a list the same.

@@ -1,8 +1,8 @@
 //! Makes the paths in merged files absolute, relative to the directory of the first file.
 
-use crate::build::is_remote;
-use crate::mounts;
 use crate::report::Place;
+use crate::service::build::is_remote;
+use crate::service::mounts;
 use crate::yaml::{Content, Entry, Node};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};

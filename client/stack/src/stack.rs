@@ -6,13 +6,13 @@ use crate::paths::Bind;
 use crate::report::{Problems, Report};
 use crate::scope::Scope;
 use crate::secrets_and_configs::File;
-use crate::service::Service;
+use crate::service::{Service, depends_on, foreign_templates, links};
 use crate::validate::check;
 use crate::values::Values;
 use crate::volumes::Volume;
 use crate::{
-    Project, Sources, dependency_order, depends_on, foreign_templates, links, networks,
-    object_name, secrets_and_configs, service, volumes,
+    Project, Sources, dependency_order, networks, object_name, secrets_and_configs, service,
+    volumes,
 };
 use std::collections::BTreeSet;
 use weft_proto::spec::SecretOrConfigKind;

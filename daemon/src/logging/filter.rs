@@ -43,7 +43,7 @@ mod tests {
             tracing::warn!(target: "openraft::replication", "no entries");
             tracing::error!(target: "openraft::replication::snapshot_transmitter", "no snapshot");
             tracing::error!(target: "openraft::core::raft_core", "the disk failed");
-            tracing::warn!(target: "weft_raft::peers", "another manager is not responding");
+            tracing::warn!(target: "weft_raft::transport::peers", "another manager is not responding");
         });
         lines.text()
     }

@@ -1,7 +1,7 @@
 //! Configures one member, and translates the settings for openraft.
 
+use crate::encryption::seal::Sealing;
 use crate::member::Member;
-use crate::seal::Sealing;
 use openraft::{SnapshotPolicy, StepDownPolicy};
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Converts between openraft's types and our protobuf messages. Nothing else encodes consensus
 //! data: openraft's own layouts change between releases.
 
-use crate::log_reversion::Watermarks;
+use crate::log::reversion::Watermarks;
 use crate::member::RaftId;
 use crate::types::{
     Command, Entry, LeaderId, LogId, Membership, Payload, Peer, SnapshotMeta, StoredMembership,

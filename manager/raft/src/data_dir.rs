@@ -8,13 +8,13 @@
 
 use crate::config::RaftConfig;
 use crate::disk::{Directory, sync_dir};
+use crate::encryption::seal::Sealing;
 use crate::error::{Damage, StartError};
-use crate::loaded_log::LoadedLog;
-use crate::log_engine::LogEngine;
-use crate::log_reversion;
-use crate::seal::Sealing;
+use crate::log::engine::LogEngine;
+use crate::log::loaded::LoadedLog;
+use crate::log::reversion;
+use crate::log::wal::{Sizes, Wal};
 use crate::snapshot::{CURRENT, SnapshotStore};
-use crate::wal::{Sizes, Wal};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -47,7 +47,7 @@ pub(crate) fn owner(config: &RaftConfig) -> wire::RaftIdentity {
 pub(crate) fn open_dir(config: &RaftConfig) -> Result<OpenedDir, StartError> {
     let dir = &config.dir;
     let lock = lock(dir).map_err(|source| StartError::OpenLog { dir: dir.clone(), source })?;
-    if log_reversion::is_marked_reverted(dir) {
+    if reversion::is_marked_reverted(dir) {
         return Err(StartError::Damaged {
             file: WAL_DIR.to_owned(),
             at: 0,

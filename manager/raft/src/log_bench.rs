@@ -2,13 +2,13 @@
 #![doc(hidden)]
 
 use crate::disk::{Directory, Disk};
+use crate::encryption::seal::Sealing;
 use crate::fatal_error::Fault;
-use crate::log_engine::Op;
+use crate::log::engine::Op;
+use crate::log::wal::{Sizes, Wal};
+use crate::log::writer::{Completion, Writer};
 use crate::records;
 use crate::records::Kind;
-use crate::seal::Sealing;
-use crate::wal::{Sizes, Wal};
-use crate::writer::{Completion, Writer};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;

@@ -1,25 +1,25 @@
 //! Starts, runs and stops one member of the cluster.
 
 use crate::background::{compaction, heartbeat_timer, watchdog};
-use crate::check_quorum::CheckQuorum;
 use crate::config::RaftConfig;
 use crate::data_dir::{OpenedDir, open_dir};
-use crate::election_pause::ElectionPause;
+use crate::election::check_quorum::CheckQuorum;
+use crate::election::fast;
+use crate::election::fast::BrokenStream;
+use crate::election::pause::ElectionPause;
 use crate::error::{BootstrapError, StartError};
-use crate::fast_election;
-use crate::fast_election::BrokenStream;
 use crate::fatal_error::Fault;
-use crate::log_reversion::WatermarkTracker;
-use crate::log_store::{LogReader, LogStore};
+use crate::log::reversion::WatermarkTracker;
+use crate::log::store::{LogReader, LogStore};
+use crate::log::writer::Writer;
 use crate::member::Member;
-use crate::network::Network;
-use crate::peers::{Dialer, Peers};
-use crate::server::{RaftService, ReversionCheck};
 use crate::snapshot::SnapshotStore;
 use crate::state_machine::{Adapter, StateMachine};
 use crate::status::{RaftStatus, Reporter};
+use crate::transport::network::Network;
+use crate::transport::peers::{Dialer, Peers};
+use crate::transport::server::{RaftService, ReversionCheck};
 use crate::types::{Peer, Raft, TypeConfig};
-use crate::writer::Writer;
 use async_recursion::async_recursion as boxed;
 use openraft::errors::{Fatal, InitializeError, RaftError};
 use parking_lot::Mutex;
@@ -213,12 +213,8 @@ impl RaftNode {
             config.timing.heartbeat,
         );
         inner.tasks.lock().spawn(heartbeat_timer);
-        let election = fast_election::run(
-            Arc::downgrade(&inner),
-            inner.broken.subscribe(),
-            config.timing,
-            dialer,
-        );
+        let election =
+            fast::run(Arc::downgrade(&inner), inner.broken.subscribe(), config.timing, dialer);
         inner.tasks.lock().spawn(election);
         tracing::info!(me = %config.me, cluster = %config.cluster, dir = %config.dir.display(), timing = ?config.timing, "consensus member started");
         Ok(RaftNode { inner })

@@ -11,7 +11,7 @@
 //! the wrong position fails the check.
 
 use crate::convert::ConvertError;
-use crate::seal::SealError;
+use crate::encryption::seal::SealError;
 use prost::Message;
 
 const HEAD: usize = 6;

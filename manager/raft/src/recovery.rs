@@ -3,8 +3,8 @@
 use crate::config::RaftConfig;
 use crate::data_dir::{OpenedDir, open_dir};
 use crate::error::StartError;
-use crate::log_engine::Op;
-use crate::record_codec;
+use crate::log::engine::Op;
+use crate::log::record_codec;
 use crate::types::{
     Entry, LeaderId, LogId, Membership, Payload, Peer, SnapshotMeta, StoredMembership, Vote,
 };

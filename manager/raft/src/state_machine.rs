@@ -1,7 +1,7 @@
 //! Applies committed commands to the application's state machine, and adapts it to openraft.
 
 use crate::blocking::blocking;
-use crate::log_reversion::{WatermarkTracker, Watermarks};
+use crate::log::reversion::{WatermarkTracker, Watermarks};
 use crate::snapshot::{SnapshotFile, SnapshotStore};
 use crate::types::{LogId, Payload, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use futures::{Stream, StreamExt};

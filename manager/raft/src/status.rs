@@ -2,7 +2,7 @@
 
 use crate::fatal_error::Fault;
 use crate::member::{Member, RaftId};
-use crate::peers::Peers;
+use crate::transport::peers::Peers;
 use crate::types::{Metrics, Raft, ServerMetrics};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;

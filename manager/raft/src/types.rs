@@ -1,6 +1,6 @@
 //! Instantiates openraft's type configuration, and gives short names to the types used here.
 
-use crate::log_reversion::Watermarks;
+use crate::log::reversion::Watermarks;
 use crate::member::{Member, RaftId};
 use crate::runtime::Runtime;
 use crate::snapshot::SnapshotFile;

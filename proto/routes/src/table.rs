@@ -3,8 +3,8 @@
 use crate::host_match::Hosts;
 use crate::host_routes::HostRoutes;
 use crate::lookup::Lookup;
+use crate::path_ambiguity;
 use crate::precedence::HostRule;
-use crate::readings;
 use crate::route::{Route, Scheme};
 use http::HeaderMap;
 use std::collections::{BTreeMap, HashSet};
@@ -119,8 +119,8 @@ impl<T> Table<T> {
     /// authentication and network restrictions.
     pub fn find(&self, request: &Request<'_>) -> &[Entry<T>] {
         let found = self.first(request);
-        let ambiguous =
-            readings::has_others(request.path) && self.other_reading(request, found).is_some();
+        let ambiguous = path_ambiguity::has_others(request.path)
+            && self.other_reading(request, found).is_some();
         if ambiguous { &[] } else { found }
     }
 

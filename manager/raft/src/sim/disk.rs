@@ -4,10 +4,10 @@
 //! them.
 
 use crate::disk::{Disk, DiskFile};
+use crate::encryption::seal::Sealing;
 use crate::error::StartError;
-use crate::log_engine::{Contents, LogEngine, Op};
-use crate::seal::Sealing;
-use crate::wal::{Sizes, Wal};
+use crate::log::engine::{Contents, LogEngine, Op};
+use crate::log::wal::{Sizes, Wal};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Writes a snapshot file, a piece at a time.
 
 use crate::disk::DiskFile;
-use crate::log_reversion::Watermarks;
-use crate::seal::Sealing;
+use crate::encryption::seal::Sealing;
+use crate::log::reversion::Watermarks;
 use crate::snapshot::{MAGIC, SnapshotFile, Unfinished, encode_end, part, piece_checksum};
 use crate::types::SnapshotMeta;
 use std::io;

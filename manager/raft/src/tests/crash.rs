@@ -2,9 +2,9 @@
 
 use super::disk::{NoPeers, config};
 use crate::data_dir::open_with;
-use crate::loaded_log::LoadedLog;
-use crate::log_engine::{Contents, LogEngine, Op};
-use crate::seal::Sealing;
+use crate::encryption::seal::Sealing;
+use crate::log::engine::{Contents, LogEngine, Op};
+use crate::log::loaded::LoadedLog;
 use crate::state_machine::{Capture, RestoreError, StateMachine};
 use crate::{RaftNode, Timing};
 use parking_lot::Mutex;

@@ -1,13 +1,14 @@
 //! Tests that corruption of acknowledged data is detected, wherever it is.
 
 use super::mem_disk::{DiskImage, MemDisk};
+use crate::encryption::seal::Sealing;
 use crate::error::{Damage, StartError};
-use crate::log_engine::{Contents, LogEngine, Op};
-use crate::seal::Sealing;
+use crate::log::engine::{Contents, LogEngine, Op};
+use crate::log::wal::{Sizes, Wal};
+use crate::log::{loaded, record_codec};
 use crate::tests::power_failure::{open, owner, sealed};
 use crate::types::{Entry, LeaderId, LogId, Payload, Vote};
-use crate::wal::{Sizes, Wal};
-use crate::{RaftId, RecordError, loaded_log, record_codec};
+use crate::{RaftId, RecordError};
 use std::sync::Arc;
 
 fn entry(index: u64) -> Op {
@@ -46,7 +47,7 @@ fn names(image: &DiskImage) -> Vec<String> {
 
 fn load(image: DiskImage, sealing: &Sealing) -> Result<Contents, StartError> {
     let (_, contents) = open(&MemDisk::of(image), sealing)?;
-    loaded_log::LoadedLog::load(&contents)?;
+    loaded::LoadedLog::load(&contents)?;
     Ok(contents)
 }
 
@@ -173,8 +174,9 @@ fn a_segment_of_another_log_or_member_is_refused() {
     // Even with corrected checksums, data sealed by another member does not open.
     let mut renamed = other(&stranger, [9; 16]);
     for (name, file) in &mut renamed {
-        let (head, begin) = crate::segment::decode(name[..8].parse().unwrap(), file).unwrap();
-        let head = crate::segment::encode(&crate::segment::Head { owner: owner(), ..head });
+        let (head, begin) = crate::log::segment::decode(name[..8].parse().unwrap(), file).unwrap();
+        let head =
+            crate::log::segment::encode(&crate::log::segment::Head { owner: owner(), ..head });
         assert_eq!(head.len(), begin);
         file[..begin].copy_from_slice(&head);
     }

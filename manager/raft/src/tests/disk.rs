@@ -1,11 +1,11 @@
 use super::suite::Nothing;
 use crate::data_dir::open_dir;
-use crate::log_engine::{LogEngine, Op};
-use crate::seal::{EncryptionContext, SealError, Sealer, Sealing};
+use crate::encryption::seal::{EncryptionContext, SealError, Sealer, Sealing};
+use crate::log::engine::{LogEngine, Op};
+use crate::log::record_codec;
 use crate::types::{Entry, LeaderId, LogId, Payload};
 use crate::{
     Damage, Dialer, Member, ProposeError, RaftConfig, RaftId, RaftNode, RecordError, StartError,
-    record_codec,
 };
 use std::io;
 use std::io::Read;

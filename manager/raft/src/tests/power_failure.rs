@@ -2,10 +2,10 @@
 //! there afterwards, and of the rest, a prefix.
 
 use super::mem_disk::{MemDisk, Survival, next_random};
+use crate::encryption::seal::{EncryptionContext, SealError, Sealer, Sealing};
 use crate::error::StartError;
-use crate::log_engine::{Contents, LogEngine, Meta, Op};
-use crate::seal::{EncryptionContext, SealError, Sealer, Sealing};
-use crate::wal::{Sizes, Wal};
+use crate::log::engine::{Contents, LogEngine, Meta, Op};
+use crate::log::wal::{Sizes, Wal};
 use crate::{DataKey, DataKeys};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

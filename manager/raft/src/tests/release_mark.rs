@@ -1,11 +1,12 @@
 //! Tests that older releases refuse a marked log, and that this one opens it.
 
 use super::mem_disk::MemDisk;
+use crate::RecordError;
 use crate::disk::{Disk, read_all};
-use crate::release_mark::{GENERATION, NUMBER, mark};
-use crate::seal::Sealing;
+use crate::encryption::seal::Sealing;
+use crate::log::release_mark::{GENERATION, NUMBER, mark};
+use crate::log::segment;
 use crate::tests::power_failure::open;
-use crate::{RecordError, segment};
 use weft_proto::feature::Release;
 
 #[test]

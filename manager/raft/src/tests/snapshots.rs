@@ -1,7 +1,7 @@
 //! Tests snapshot files: power failures while one replaces another, corruption, and memory use.
 
 use super::mem_disk::{DiskImage, MemDisk, Survival};
-use crate::seal::Sealing;
+use crate::encryption::seal::Sealing;
 use crate::snapshot::SnapshotStore;
 use crate::tests::power_failure::{owner, sealed};
 use crate::types::{LeaderId, LogId, SnapshotMeta};

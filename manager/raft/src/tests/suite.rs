@@ -1,10 +1,10 @@
 use super::disk::config;
 use crate::data_dir::{OpenedDir, open_dir};
 use crate::fatal_error::Fault;
-use crate::log_store::LogStore;
+use crate::log::store::LogStore;
+use crate::log::writer::Writer;
 use crate::state_machine::{Adapter, Capture, RestoreError, StateMachine};
 use crate::types::TypeConfig;
-use crate::writer::Writer;
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 use std::io::Read;

@@ -118,7 +118,7 @@ pub(crate) fn path(text: &str) -> Parsed<String> {
     }
     // Requests for such paths are rejected if a lenient server could mistake them for another
     // route's.
-    if crate::readings::has_others(&path) {
+    if crate::path_ambiguity::has_others(&path) {
         return Err("expected a path without ; and encoded slashes".to_owned());
     }
     Ok(path.into_owned())

@@ -3,8 +3,8 @@
 use crate::filter;
 use crate::proxy::auth_server::{AuthServer, Question};
 use crate::proxy::error::ProxyError;
-use crate::proxy::passage::{Passage, ResponseChange, cookie};
 use crate::proxy::request_context::{REQUEST_ID, RequestContext};
+use crate::proxy::request_state::{Passage, ResponseChange, cookie};
 use crate::proxy::response_body::Payload;
 use crate::proxy::steps::{Verdict, method, redirect_response};
 use bytes::Bytes;

@@ -3,7 +3,7 @@
 use crate::exchange::Exchange;
 use crate::proxy::client_connection::Client;
 use crate::proxy::forwarded_headers::Origin;
-use crate::proxy::passage::Passage;
+use crate::proxy::request_state::Passage;
 use crate::proxy::route_backend::RouteBackend;
 use crate::upstream::ActiveRequest;
 use http::header::HOST;

@@ -1,9 +1,9 @@
 //! Parses Weft's own labels, `weft.http.*`.
 
-pub(crate) mod beside;
+pub(crate) mod additions;
 mod forward;
 mod forward_auth;
-pub(crate) mod new_guards;
+pub(crate) mod older_routers;
 mod tls;
 
 use super::keys::{Keys, Label, Report};
@@ -125,7 +125,8 @@ const FORWARDING_KEYS: &[&str] = &[
 
 /// Parses the routes: `weft.http.KEY` for a single one, `weft.http.NAME.KEY` for several.
 pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
-    let whole = groups(labels).into_iter().filter(|(_, group)| !beside::is_addition(group, labels));
+    let whole =
+        groups(labels).into_iter().filter(|(_, group)| !additions::is_addition(group, labels));
     for (name, group) in whole {
         let report = Report::new(Dialect::Weft);
         let routes = with_keys(name, &group, &report, |keys| routes_of(name, keys, context));

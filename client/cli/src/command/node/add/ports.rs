@@ -15,7 +15,7 @@ use weft_proto::object::{DataPorts, ExternalAddrs, may_cross_nat};
 
 /// How long a port may stay silent before it counts as closed: 25 UDP packets, or three attempts
 /// of TCP.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A node, as other nodes reach it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -134,7 +134,9 @@ impl Probe {
     /// Waits for the expected events, and returns those that did not come.
     async fn missing(&mut self, mut expected: BTreeSet<Event>) -> anyhow::Result<BTreeSet<Event>> {
         while !expected.is_empty() {
-            let Ok(event) = timeout(PATIENCE, next_event(&mut self.lines)).await else { break };
+            let Ok(event) = timeout(PROBE_TIMEOUT, next_event(&mut self.lines)).await else {
+                break;
+            };
             expected.remove(&event.context("the connection ended")?);
         }
         Ok(expected)
