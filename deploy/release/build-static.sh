@@ -20,7 +20,7 @@ fi
 
 mkdir -p "$CARGO_TARGET_DIR/$target"
 built=$(cd "$CARGO_TARGET_DIR/$target" && pwd)
-"$cc" -O2 -fPIE -c -o "$built/static-nss.o" "$deploy/static-nss.c"
+"$cc" -O2 -fPIE -c -o "$built/static-nss.o" "$deploy/release/static-nss.c"
 cd "$deploy/.."
 env "CARGO_TARGET_$(echo "$target" | tr a-z- A-Z_)_LINKER=$cc" RUSTFLAGS="${RUSTFLAGS:-} -C target-feature=+crt-static" \
     "$CARGO" rustc --release --locked --package weft --bin weft --target "$target" \

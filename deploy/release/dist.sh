@@ -34,12 +34,12 @@ for architecture in "$@"; do
     arm64) binary=${WEFT_ARM64:-} ;;
     *) fail "the architecture must be amd64 or arm64, not \"$architecture\"" ;;
     esac
-    [ -n "$binary" ] || binary=$("$deploy/build-static.sh" "$architecture")
+    [ -n "$binary" ] || binary=$("$deploy/release/build-static.sh" "$architecture")
     found=$(architecture_of "$binary")
     [ "$found" = "$architecture" ] || fail "$binary is for $found, not for $architecture"
     is_static "$binary" || fail "$binary is not static: build it with deploy/release/build-static.sh $architecture"
     say "packaging $binary"
-    package=$("$deploy/package.sh" "$binary" "$work")
+    package=$("$deploy/release/package.sh" "$binary" "$work")
     # File names have Cargo's form of the version, since GitHub replaces a tilde.
     found=$(dpkg-deb --field "$package" Version | tr '~' -)
     [ "$found" = "${version:=$found}" ] || fail "the binaries have different versions: $version and $found"
@@ -50,7 +50,7 @@ done
 sed "s|^release_url=''\$|release_url='$url'|" "$deploy/install.sh" >"$release/install.sh"
 chmod 755 "$release/install.sh"
 # A package has these too, but a bare binary does not.
-{ cat "$deploy/../LICENSE" && echo && "$deploy/licences.sh" static; } >"$release/LICENSES.txt"
+{ cat "$deploy/../LICENSE" && echo && "$deploy/release/licences.sh" static; } >"$release/LICENSES.txt"
 (cd "$release" && sha256sum -- *) >"$work/SHA256SUMS"
 mv "$work/SHA256SUMS" "$release"
 rm -rf "$target"

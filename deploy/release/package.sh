@@ -58,7 +58,7 @@ gzip -9n "$share"/man/man1/*
 # Debian needs a tilde to sort 1.0.0-rc.1 before 1.0.0.
 version=$(weft --version | cut -d' ' -f2 | tr - '~')
 install -m 644 "$deploy/debian/copyright" "$doc/copyright"
-"$deploy/licences.sh" $linking >"$doc/licences"
+"$deploy/release/licences.sh" $linking >"$doc/licences"
 gzip -9n "$doc/licences"
 gzip -9n >"$doc/changelog.gz" <<CHANGES
 weft ($version) stable; urgency=medium
