@@ -55,7 +55,7 @@ dist: ## build a release for amd64 and arm64, in target/dist [RELEASE_URL=its fu
 	@CARGO="$(CARGO)" deploy/release/dist.sh target/dist amd64 arm64
 
 check: ## run the unit tests and the architecture rules, which need no root [ONLY=part of a name]
-	@deploy/install-deps.sh package
+	@deploy/install-deps.sh check
 	$(CARGO) nextest run --workspace --locked --lib --test architecture --test reference --profile check $(ONLY)
 
 test: deps ## install, build and run the tests; counts per ring at the end

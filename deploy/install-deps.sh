@@ -18,7 +18,7 @@ dpkg-shlibdeps dpkg-dev
 "
 
 # Building the Debian package needs nothing more. The demo runs these.
-[ "${1:-all}" = package ] || needs="$needs
+[ "${1:-all}" = package ] || [ "${1:-all}" = check ] || needs="$needs
 nginx         nginx-light
 haproxy       haproxy
 redis-server  redis-server
@@ -37,7 +37,7 @@ iperf3        iperf3
 
 # Tests start their own engines and registry, and use Docker's clients on Weft. The demo needs none of these.
 case ${1:-all} in
-demo | package) ;;
+demo | package | check) ;;
 *) needs="$needs
 dockerd       docker.io
 /usr/lib/python3/dist-packages/docker python3-docker
@@ -197,7 +197,7 @@ command -v cargo >/dev/null 2>&1 ||
     fail "Rust is not installed: install it with https://rustup.rs, then open a new shell"
 
 # Only the tests need nextest: `install-deps.sh demo`, `package` and `bench` leave it out.
-if [ "${1:-all}" = all ] && ! cargo nextest --version >/dev/null 2>&1; then
+if { [ "${1:-all}" = all ] || [ "${1:-all}" = check ]; } && ! cargo nextest --version >/dev/null 2>&1; then
     echo "install-deps: building cargo-nextest (once, a few minutes)"
     cargo install --locked cargo-nextest </dev/null
 fi

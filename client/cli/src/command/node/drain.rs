@@ -55,8 +55,8 @@ pub(crate) struct DrainNodesArgs {
     /// Node hostnames, IDs or unique ID prefixes; self is the node you are connected to
     #[arg(required = true, value_name = "NODE")]
     targets: Vec<String>,
-    /// First move the volumes that services use to other nodes, with their tasks; if one cannot
-    /// move, no node is drained
+    /// First move their volumes to other nodes, with the tasks that use them; if one cannot move, no
+    /// node is drained
     #[arg(long)]
     move_volumes: bool,
     /// Wait until the nodes are safe to reboot: no tasks remain on them, and enough other managers
