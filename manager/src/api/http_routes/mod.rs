@@ -125,7 +125,7 @@ fn check_secrets(
         if route.dialect.is_strict() && waits_for_certificate(state, route) {
             return Err(RouteError::NoOrders(route.address()));
         }
-        if route.dialect.is_strict() && super::certificates::lacks_dns_provider(state, route) {
+        if route.dialect.is_strict() && certificates::lacks_dns_provider(state, route) {
             return Err(RouteError::Labels(format!(
                 "label weft.http.tls: an automatic certificate for {} requires a full host name, or \
                  a DNS provider: set one with \"weft cluster update --acme-dns\"",

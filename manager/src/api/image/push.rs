@@ -75,7 +75,7 @@ impl Push {
         if configs.array_windows().any(|[a, b]| a.0.platform == b.0.platform) {
             return Err(invalid("configs", "two are for the same platform".to_owned()));
         }
-        let stack = super::image::stack(scope, &request.stack)?;
+        let stack = super::stack(scope, &request.stack)?;
         let uploader = Uploader(scope.only().cloned());
         let push = Push { name: name.short_name(), stack, uploader, configs };
         if push.diff_ids().len() > MAX_LAYERS {

@@ -295,11 +295,11 @@ fn read(
     let lookup = |target: &str| find_network(state, scope, held, target);
     host_network(&mut spec, |name| lookup(name).is_ok());
     let mut spec = resolve_networks(spec, lookup)?;
-    super::attached_run::drop_if_unsupported(state, &mut spec);
+    attached_run::drop_if_unsupported(state, &mut spec);
     feature_gate::check_task_options(state, &spec.task)?;
     feature_gate::check_service(state, &spec)?;
     follow_tag::check_label(state, &spec)?;
-    super::volume::check_mounts(state, &spec.task)?;
+    crate::api::volume::check_mounts(state, &spec.task)?;
     port_validation::check(state, &spec.ports, &spec.task.host_ports)?;
     mode_validation::check(&spec)?;
     file_refs::resolve_placeholders(state, &mut spec, None)?;

@@ -6,6 +6,7 @@ use crate::store::apply;
 use weft_proto::assignment::{Assignment, AssignmentKey};
 use weft_proto::command::Command;
 use weft_proto::object::Object;
+use weft_proto::task_state::DesiredState;
 use weft_proto::{CommandId, Role};
 
 const NOW: Timestamp = Timestamp::from_millis(1);

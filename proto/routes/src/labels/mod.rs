@@ -22,7 +22,7 @@ pub use extended_units::label_with_extended_units;
 pub use traefik::check_middlewares;
 
 pub(crate) use traefik::is_enabled as is_traefik_enabled;
-pub use weft::new_guards::label_with_new_guards;
+pub use weft::older_routers::label_with_new_guards;
 
 use crate::context::Context;
 use crate::route::{Action, Certificate, Route};
@@ -70,7 +70,7 @@ pub fn read(labels: &BTreeMap<String, String>, context: &Context) -> Reading {
     // In order of precedence.
     weft::read(labels, context, &mut reading);
     let given =
-        weft::beside::port(labels).map(|port| Context { ports: vec![port], ..context.clone() });
+        weft::additions::port(labels).map(|port| Context { ports: vec![port], ..context.clone() });
     let context = given.as_ref().unwrap_or(context);
     let ports = &context.ports;
     interlock::read(labels, ports, &mut reading);
@@ -78,7 +78,7 @@ pub fn read(labels: &BTreeMap<String, String>, context: &Context) -> Reading {
     docker_flow::read(labels, ports, &mut reading);
     traefik::read(labels, context, &mut reading);
     refusals::place(&mut reading);
-    weft::beside::apply(labels, context, &mut reading);
+    weft::additions::apply(labels, context, &mut reading);
     limits::check(&mut reading);
     overlaps::resolve(&mut reading);
     for route in &mut reading.routes {

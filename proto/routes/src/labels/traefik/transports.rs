@@ -25,7 +25,10 @@ impl Transports<'_> {
         let https = scheme.is_some_and(|label| label.value.trim().eq_ignore_ascii_case("https"));
         let rule = router.name("rule");
         let router = rule.split('.').nth(3).unwrap_or_default();
-        if !https || name == "default@internal" || weft::beside::has_protocol(self.labels, router) {
+        if !https
+            || name == "default@internal"
+            || weft::additions::has_protocol(self.labels, router)
+        {
             return false;
         }
         let setting = "serverstransport.insecureskipverify";

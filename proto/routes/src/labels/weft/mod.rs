@@ -162,7 +162,7 @@ fn with_keys<T>(
     read: impl FnOnce(&Keys<'_>) -> T,
 ) -> Option<T> {
     // The keys that came after 0.2.0 stay valid as names.
-    if let Some((key, label)) = group.first().filter(|_| new_guards::is_released(name)) {
+    if let Some((key, label)) = group.first().filter(|_| older_routers::is_released(name)) {
         let text = format!("the name of the route comes first: use {PREFIX}{key}.{name}");
         report.reject(label.name, text);
         return None;

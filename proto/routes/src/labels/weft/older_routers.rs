@@ -1,7 +1,7 @@
 //! Finds `weft.http.*` labels that release 0.2.0 cannot read. Its router would drop their route, but
 //! still serve the service's other routes, and so the same requests without a guard.
 
-use super::beside::{family, is_addition};
+use super::additions::{family, is_addition};
 use super::groups;
 use std::collections::BTreeMap;
 
