@@ -7,7 +7,7 @@ services:
   prometheus:
     image: prom/prometheus:v3.5.0
     # To open the socket, through which it finds the nodes.
-    user: root
+    user: "0"
     labels: {weft.node-access: "true"}
     volumes:
       - /var/run/docker.sock:/var/run/docker.sock:ro

@@ -2,6 +2,7 @@
 #
 #   printf 'DOMAIN=feeds.example.com\nDB_PASSWORD=%s\nADMIN_PASSWORD=%s\n' \
 #       "$(openssl rand -hex 16)" "$(openssl rand -hex 16)" > .env
+#   weft cluster update --acme-email YOUR_EMAIL
 #   weft backup target add offsite s3://bucket/site --credentials-stdin < s3.env > recovery.key
 #   weft stack deploy site
 

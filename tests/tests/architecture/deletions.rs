@@ -1,5 +1,5 @@
 //! Lists the places that delete data, spare copies or backups, so that none is added unnoticed. Without
-//! a user's command, only `volume_jobs::last_copy` may decide that.
+//! a user's command, only `volumes::jobs::last_copy` may decide that.
 
 use crate::tree::{assert_none, product_modules};
 
@@ -25,9 +25,9 @@ const DELETIONS: [(&str, &str, &[&str]); 6] = [
     // `weft volume rm`.
     ("manager", "volume_removals.insert", &["api::volume"]),
     // `weft volume discard`, and what `last_copy` finds needless.
-    ("manager", "discard(planner", &["api::volume_job", "volume_jobs::schedule"]),
+    ("manager", "discard(planner", &["api::volume::job", "volumes::jobs::schedule"]),
     // `weft backup rm`, and what `last_copy` finds expired.
-    ("manager", "answer.expired =", &["volume_jobs::report"]),
+    ("manager", "answer.expired =", &["volumes::jobs::report"]),
 ];
 
 #[test]

@@ -35,11 +35,8 @@ fn the_example_stacks_are_deployed_and_do_what_they_say() -> anyhow::Result<()> 
     }
     for image in ["prom/prometheus:v3.5.0", "prom/node-exporter:v1.9.1"] {
         // The exporter shares the node's ports with the router.
-        docker.import(
-            image,
-            &[],
-            &[r#"ENTRYPOINT ["/bin/sh","-c","exec /bin/sleep 1000000"]"#, "STOPSIGNAL SIGKILL"],
-        )?;
+        let idle = r#"ENTRYPOINT ["/bin/sh","-c","trap exit TERM; /bin/sleep 1000000 & wait"]"#;
+        docker.import(image, &[], &[idle])?;
     }
     node.stop_daemon()?;
     node.start_daemon_with(&["--container-engine", &docker.socket().display().to_string()])?;
@@ -59,6 +56,9 @@ fn the_example_stacks_are_deployed_and_do_what_they_say() -> anyhow::Result<()> 
         site.path().join(".env"),
         "DOMAIN=feeds.test\nDB_PASSWORD=hunter2\nADMIN_PASSWORD=x\n",
     )?;
+    // No certificate comes from there, so the site is asked without TLS.
+    let acme = "cluster update --acme-email ops@a.test --acme-directory https://127.0.0.1:1/dir";
+    weft(&acme.split(' ').collect::<Vec<_>>())?;
     weft(&["backup", "target", "add", "offsite", "node://n1"])?;
     deploy(site.path(), "site")?;
     serves("http://feeds.test/", "miniflux/miniflux:2.3.3")?;

@@ -38,6 +38,11 @@ fn cdi_file(gpus: usize) -> String {
     json!({ "cdiVersion": "0.6.0", "kind": "nvidia.com/gpu", "devices": devices }).to_string()
 }
 
+fn version(engine: &Docker) -> anyhow::Result<Vec<u32>> {
+    let version = engine.run(&["info", "--format", "{{.ServerVersion}}"])?;
+    Ok(version.split('.').map_while(|part| part.parse().ok()).collect())
+}
+
 struct Trial {
     cluster: Cluster,
     engine: Docker,
@@ -100,17 +105,12 @@ impl Trial {
         Ok(seen)
     }
 
-    fn has_cdi(&self) -> anyhow::Result<bool> {
-        let version = self.engine.run(&["info", "--format", "{{.ServerVersion}}"])?;
-        let numbers: Vec<u32> = version.split('.').map_while(|part| part.parse().ok()).collect();
-        Ok(numbers >= if self.engine.is_podman() { vec![5, 4] } else { vec![25] })
-    }
-
     fn run(self) -> anyhow::Result<()> {
         let create = "service create --image idle:1 --pull never --stop-signal SIGKILL";
         self.weft(&format!("{create} --detach --name three --gpus 3"))?;
         self.wait_for("service ps --no-trunc three", "1 without 3 GPUs in a CDI file")?;
-        if self.has_cdi()? {
+        let with_cdi = if self.engine.is_podman() { vec![5, 4] } else { vec![25] };
+        if version(&self.engine)? >= with_cdi {
             self.tasks_get_their_gpus(create)?;
         } else {
             self.weft(&format!("{create} --detach --name one --gpus 1"))?;
@@ -163,9 +163,13 @@ impl Trial {
 fn docker_gives_each_task_its_gpus_or_refuses_it() -> anyhow::Result<()> {
     let start = |cluster: &Cluster, worker: &Host| {
         let mut docker = Docker::start(&cluster.rig, worker)?;
-        // The default only since Docker 28.2.
-        fs::write(docker.socket().with_file_name("daemon.json"), r#"{"features": {"cdi": true}}"#)?;
-        docker.restart(&cluster.rig)?;
+        if (vec![25]..vec![28, 2]).contains(&version(&docker)?) {
+            fs::write(
+                docker.socket().with_file_name("daemon.json"),
+                r#"{"features": {"cdi": true}}"#,
+            )?;
+            docker.restart(&cluster.rig)?;
+        }
         Ok(docker)
     };
     Trial::start("gpus", start)?.run()

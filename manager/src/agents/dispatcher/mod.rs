@@ -100,7 +100,7 @@ impl Default for SessionTimings {
 
 #[cfg(test)]
 mod timing_tests {
-    use super::*;
+    use crate::agents::dispatcher::SessionTimings;
 
     #[test]
     fn progress_interval_grows_with_the_number_of_agents() {

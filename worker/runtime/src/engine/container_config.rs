@@ -295,7 +295,7 @@ fn engine_mount(mount: &Mount, container: &ImageLaunch) -> EngineMount {
             typ: Some(MountType::BIND),
             source: Some(bind.path.clone()),
             bind_options: Some(MountBindOptions {
-                propagation: Some(propagation(bind.propagation)),
+                propagation: propagation(bind.propagation),
                 ..MountBindOptions::default()
             }),
             ..common
@@ -344,15 +344,17 @@ pub(super) fn volume_name(volume: &VolumeSource, target: &str, slot: &str) -> St
     }
 }
 
-fn propagation(of: Propagation) -> MountBindOptionsPropagationEnum {
-    match of {
-        Propagation::Rprivate => MountBindOptionsPropagationEnum::RPRIVATE,
+fn propagation(of: Propagation) -> Option<MountBindOptionsPropagationEnum> {
+    Some(match of {
+        // Docker refuses to be told so for a source that contains its data directory, such as `/`.
+        // By default it uses rslave for those, and rprivate for all others.
+        Propagation::Rprivate => return None,
         Propagation::Private => MountBindOptionsPropagationEnum::PRIVATE,
         Propagation::Rshared => MountBindOptionsPropagationEnum::RSHARED,
         Propagation::Shared => MountBindOptionsPropagationEnum::SHARED,
         Propagation::Rslave => MountBindOptionsPropagationEnum::RSLAVE,
         Propagation::Slave => MountBindOptionsPropagationEnum::SLAVE,
-    }
+    })
 }
 
 fn signed(number: u64) -> i64 {
