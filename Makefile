@@ -22,7 +22,7 @@ export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/sbin:/sbin
 LIST := sh -c 'sed -n -e "s/^\#\# \(.*\)/\n\1:/p" -e "s/^\([a-z0-9-]*\):.*\#\# /\1\t/p" "$$0" | expand -t 20'
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-status demo-down up down package dist check test verify fix reference deps trials
+.PHONY: help demo demo-status demo-down up down package dist check test verify fix reference book deps trials
 
 demo: ## install, build, and start a five-node cluster on this machine
 	@deploy/install-deps.sh demo
@@ -78,6 +78,10 @@ fix: ## format the code, and apply clippy's fixes
 # Regenerates the command reference in docs/ from the help texts.
 reference:
 	WEFT_BLESS=1 $(CARGO) test --locked --workspace --test reference
+
+# Builds the manual as a searchable site, in target/book.
+book:
+	mdbook=$$(tests/scripts/fetch-conda.sh mdbook) && "$$mdbook" build
 
 # Installs what is missing on this machine (Debian packages, cargo-nextest).
 deps:

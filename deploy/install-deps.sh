@@ -53,6 +53,8 @@ pebble        pebble
 knotd         knot
 sshd          openssh-server
 ufw           ufw
+protoc        protobuf-compiler
+/usr/lib/python3/dist-packages/google/protobuf python3-protobuf
 /usr/lib/python3/dist-packages/h2 python3-h2
 /usr/lib/python3/dist-packages/grpc python3-grpcio
 /usr/lib/python3/dist-packages/websockets python3-websockets

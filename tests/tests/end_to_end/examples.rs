@@ -1,4 +1,4 @@
-//! Deploys the stacks in `examples/`, with stand-ins for their images.
+//! Runs what is in `examples/`. The stacks get stand-ins for their images.
 
 use anyhow::ensure;
 use std::fs;
@@ -78,5 +78,23 @@ fn the_example_stacks_are_deployed_and_do_what_they_say() -> anyhow::Result<()> 
     let config = examples.join("monitoring/prometheus.yml").display().to_string();
     let checked = node.sh(&["promtool", "check", "config", "--syntax-only", &config])?;
     ensure!(checked.success(), "{}", checked.combined());
+    cluster.down()
+}
+
+#[test]
+fn the_python_client_scales_a_service() -> anyhow::Result<()> {
+    let cluster = Cluster::start("api-client", 1, 0)?;
+    let node = cluster.first_manager();
+    node.weft_ok(&["service", "create", "--name", "web", "--", "sleep", "1000"])?;
+    let script = format!(
+        "cd '{EXAMPLES}/..' && export PYTHONPATH='{}' && \
+         protoc --proto_path=proto/proto --python_out=\"$PYTHONPATH\" proto/proto/weft/v1/*.proto && \
+         /usr/bin/python3 -B examples/api/scale.py '{}' web 3",
+        node.dir().display(),
+        node.socket().display()
+    );
+    let ran = node.sh(&["sh", "-c", &script])?;
+    ensure!(ran.success(), "{}", ran.combined());
+    cluster.wait_running("web", 3)?;
     cluster.down()
 }

@@ -1,10 +1,38 @@
-//! Reports progress on standard error: as a bar on a terminal, otherwise as a line per change.
+//! Reports progress on standard error: as a bar on a terminal, otherwise as a few lines.
 
 use crate::convergence::progress::Progress;
 use crate::render::unit::rounded_bytes;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::io::Write;
+use std::time::{Duration, Instant};
 use weft_client::terminal_text::one_line;
+
+/// Minimum time between two lines on the progress of a service. The logs of pipelines would otherwise
+/// list every step of every task.
+const LINE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Holds back the lines that follow another too soon. Pure.
+#[derive(Debug, Default)]
+struct Throttle {
+    passed: Option<(String, Instant)>,
+    /// The current line, unless it has passed.
+    held: Option<String>,
+}
+
+impl Throttle {
+    fn offer(&mut self, line: String, now: Instant) -> Option<String> {
+        self.held = None;
+        match &self.passed {
+            Some((last, _)) if *last == line => {}
+            Some((_, at)) if now < *at + LINE_INTERVAL => self.held = Some(line),
+            Some(_) | None => {
+                self.passed = Some((line.clone(), now));
+                return Some(line);
+            }
+        }
+        None
+    }
+}
 
 /// The terminal area that shows one progress bar per service.
 #[derive(Clone, Debug, Default)]
@@ -17,6 +45,7 @@ pub(crate) struct ProgressReporter {
     output: Output,
     /// The last message that was printed above the bar.
     printed: String,
+    throttle: Throttle,
 }
 
 #[derive(Debug)]
@@ -34,19 +63,28 @@ impl ProgressReporter {
             (true, Some(ProgressScreen(screen))) => Output::Bar(screen.add(bar(name))),
             (true, None) => Output::Lines(String::new()),
         };
-        ProgressReporter { name: name.to_owned(), output, printed: String::new() }
+        ProgressReporter {
+            name: name.to_owned(),
+            output,
+            printed: String::new(),
+            throttle: Throttle::default(),
+        }
     }
 
     pub(crate) fn show(&mut self, progress: &Progress) {
         if let Output::Bar(bar) = &self.output {
             bar.set_length(progress.total.try_into().unwrap_or(u64::MAX));
             bar.set_position(progress.done.len().try_into().unwrap_or(u64::MAX));
+            self.say(&progress.line());
+        } else if let Some(line) = self.throttle.offer(progress.line(), Instant::now()) {
+            self.say(&line);
         }
-        self.say(&progress.line());
     }
 
     /// Shows an error of the last poll.
     pub(crate) fn show_error(&mut self, reason: &str) {
+        // The next state is news again, even if it has not changed.
+        self.throttle = Throttle::default();
         self.say(reason);
     }
 
@@ -81,6 +119,9 @@ impl ProgressReporter {
 
     /// Leaves the last state on the screen.
     pub(crate) fn finish(&mut self) {
+        if let Some(line) = self.throttle.held.take() {
+            self.say(&line);
+        }
         if let Output::Bar(bar) = &self.output {
             bar.abandon();
         }
@@ -181,4 +222,20 @@ fn bar(name: &str) -> ProgressBar {
         bar.set_style(style.progress_chars("=> "));
     }
     bar.with_prefix(name.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pipeline_gets_the_first_state_and_then_one_every_few_seconds() {
+        let (mut throttle, start) = (Throttle::default(), Instant::now());
+        let offered = [(0, "a"), (1, "b"), (2, "c"), (5, "c"), (20, "c"), (21, "d"), (22, "e")];
+        let passed = offered.into_iter().filter_map(|(seconds, line)| {
+            throttle.offer(line.to_owned(), start + Duration::from_secs(seconds))
+        });
+        assert_eq!(passed.collect::<String>(), "acd");
+        assert_eq!(throttle.held.unwrap(), "e");
+    }
 }
