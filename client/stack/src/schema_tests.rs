@@ -16,7 +16,6 @@ fn what_is_empty_or_asks_for_the_default_is_not_given() {
         "userns_mode: host",
         "cgroup: private",
         "ipc: shareable",
-        "platform: amd64",
         "pids_limit: -5",
         "storage_opt: {size: ''}",
         "networks: {default: {aliases: [''], ipv4_address: '', ipv6_address: ''}}",
@@ -27,6 +26,11 @@ fn what_is_empty_or_asks_for_the_default_is_not_given() {
     for line in keys.chain(lists).chain(hooks).chain(others.map(str::to_owned)) {
         assert_eq!(service(&line), service(""), "{line}");
     }
+}
+
+#[test]
+fn a_platform_that_chooses_no_node_is_not_ignored_silently() {
+    assert!(service("platform: amd64").unwrap().1[0].contains("node.platform.arch"));
 }
 
 #[test]

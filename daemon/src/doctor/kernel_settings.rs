@@ -1,7 +1,9 @@
 //! Checks the kernel's settings that the daemon keeps, and how full its tables are.
 
 use weft_proto::finding::Finding;
-use weft_worker::network::kernel_settings::{Low, Need, SYSCTLS, low, visible_need};
+use weft_worker::network::kernel_settings::{
+    Low, Need, SYSCTLS, closed_interfaces, low, visible_need,
+};
 use weft_worker::network::kernel_tables::{PROC, TableUse, counted, inotify};
 
 /// The same share as in the alert `WeftKernelTableFull`.
@@ -14,7 +16,8 @@ pub(super) fn check() -> Vec<Finding> {
         .into_iter()
         .partition(|low| low.setting.need == Need::Machine);
     let tables = counted(proc).into_iter().chain(inotify(proc)).filter_map(table);
-    tables.chain(forwarding(&switches)).chain(low_limits(&limits)).collect()
+    let closed = closed_interfaces(sysctls).into_iter().map(|name| closed_interface(&name));
+    tables.chain(forwarding(&switches)).chain(closed).chain(low_limits(&limits)).collect()
 }
 
 fn list(low: &[Low], value: fn(&Low) -> u64) -> String {
@@ -29,6 +32,14 @@ fn remedy(low: &[Low]) -> String {
 fn forwarding(off: &[Low]) -> Option<Finding> {
     let says = format!("published ports do not work with {}", list(off, |low| low.found));
     (!off.is_empty()).then(|| Finding::problem("forwarding", says, remedy(off)))
+}
+
+fn closed_interface(name: &str) -> Finding {
+    let says = format!(
+        "forwarding is off on {name}: published ports do not answer there, and tasks get no replies from there"
+    );
+    // With slashes, since the name may have dots.
+    Finding::warning("forwarding", says, format!("sysctl -w net/ipv4/conf/{name}/forwarding=1"))
 }
 
 fn low_limits(low: &[Low]) -> Option<Finding> {

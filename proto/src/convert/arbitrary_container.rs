@@ -94,7 +94,7 @@ fn some_options() -> impl Strategy<Value = ContainerOptions> {
     let sizes = (limits, sysctls, any::<u32>(), any::<[u64; 2]>(), score);
     let names = (vec(ip(), 0..2), vec("[a-z]{1,4}", 0..2), vec(ip(), 0..2));
     let driver = option::of(("[a-z]{1,4}", labels()));
-    let around = (names, driver, labels(), vec("/dev/[a-z]{1,4}", 0..2));
+    let around = (names, driver, labels(), vec("(/dev/|a[.]com/gpu=)[a-z]{1,4}", 0..2));
     (switches, rights, sizes, around).prop_map(|(switches, rights, sizes, around)| {
         let texts = |texts: Vec<&str>| texts.into_iter().map(str::to_owned).collect();
         let (init, [tty, open_stdin, read_only, privileged, host_network]) = switches;

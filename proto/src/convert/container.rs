@@ -269,7 +269,8 @@ fn read_device(wire: wire::Device) -> Result<Device, ConvertError> {
         return Err(ConvertError::at("source", problem));
     }
     without_nul("target", &target)?;
-    if !target.is_empty() && !target.starts_with('/') {
+    // The default for a CDI name is that name, and specs are read again once they are stored.
+    if !target.is_empty() && !target.starts_with('/') && target != source {
         let problem = format!("{} is relative: start it with '/'", shown(&target));
         return Err(ConvertError::at("target", problem));
     }

@@ -11,9 +11,9 @@ pub const ALL_GPUS: &str = "all";
 /// A GPU of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gpu {
-    /// Its CDI name, as in `nvidia.com/gpu=0`.
+    /// The CDI name by which tasks get it: one that is not an index, if it has such a name.
     pub name: String,
-    /// Its other CDI names, such as the one with its UUID.
+    /// Its other CDI names, such as `nvidia.com/gpu=0`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<String>,
 }

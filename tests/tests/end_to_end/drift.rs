@@ -17,6 +17,10 @@ fn forwarding_that_another_program_turns_off_is_turned_on_and_logged() -> anyhow
         cluster.wait_for_responses(cluster.nodes(), 8000)?;
     }
 
+    node.sh_ok(&["sysctl", "-w", "net.ipv4.conf.eth0.forwarding=0"])?;
+    let said = node.weft(&["doctor"])?.combined();
+    assert!(said.contains("sysctl -w net/ipv4/conf/eth0/forwarding=1"), "{said}");
+
     node.stop_daemon()?;
     node.sh_ok(&["sysctl", "-w", "net.ipv4.ip_forward=0"])?;
     let said = node.weft(&["doctor"])?.combined();

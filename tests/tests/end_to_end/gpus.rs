@@ -6,6 +6,7 @@
 use anyhow::{Context, ensure};
 use serde_json::json;
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 use weft_rig::Host;
 use weft_tests::{Cluster, Docker};
@@ -27,14 +28,16 @@ services:
 "#;
 
 /// Describes each GPU by index and by UUID, and all of them together, as NVIDIA's tool does.
-fn cdi_file(gpus: usize) -> String {
+fn cdi_file(cards: Range<usize>) -> String {
     let node = |at: usize| json!({ "path": format!("/dev/gpu{at}"), "hostPath": "/dev/zero" });
     let device =
         |name: String, nodes| json!({ "name": name, "containerEdits": { "deviceNodes": nodes } });
-    let named =
-        |at: usize| [at.to_string(), format!("GPU-{at}")].map(|name| device(name, vec![node(at)]));
-    let all = device("all".to_owned(), (0..gpus).map(node).collect());
-    let devices: Vec<_> = (0..gpus).flat_map(named).chain([all]).collect();
+    let named = |at: usize| {
+        [(at - cards.start).to_string(), format!("GPU-{at}")]
+            .map(|name| device(name, vec![node(at)]))
+    };
+    let all = device("all".to_owned(), cards.clone().map(node).collect());
+    let devices: Vec<_> = cards.clone().flat_map(named).chain([all]).collect();
     json!({ "cdiVersion": "0.6.0", "kind": "nvidia.com/gpu", "devices": devices }).to_string()
 }
 
@@ -58,7 +61,7 @@ impl Trial {
         let worker = &cluster.workers[0];
         worker.stop_daemon()?;
         worker.mount_private(&worker.dir().join("cdi"), Path::new("/etc/cdi"))?;
-        fs::write(worker.dir().join("cdi/nvidia.json"), cdi_file(2))?;
+        fs::write(worker.dir().join("cdi/nvidia.json"), cdi_file(0..2))?;
         let engine = start_engine(&cluster, worker)?;
         engine.import("idle:1", &[], &["CMD [\"/bin/sleep\",\"1000\"]", "ENV PATH=/bin"])?;
         let trial = Trial { cluster, engine };
@@ -110,6 +113,7 @@ impl Trial {
         self.weft(&format!("{create} --detach --name three --gpus 3"))?;
         self.wait_for("service ps --no-trunc three", "1 without 3 GPUs in a CDI file")?;
         let with_cdi = if self.engine.is_podman() { vec![5, 4] } else { vec![25] };
+        self.weft(&format!("{create} --detach --replicas 0 --name off --device a.com/gpu=0"))?;
         if version(&self.engine)? >= with_cdi {
             self.tasks_get_their_gpus(create)?;
         } else {
@@ -140,11 +144,20 @@ impl Trial {
         assert_eq!(self.readable("ml_train")?, ["0", "1"]);
         assert_eq!(self.readable("late")?, [""; 0]);
 
-        fs::write(self.worker().dir().join("cdi/nvidia.json"), cdi_file(3))?;
+        fs::write(self.worker().dir().join("cdi/nvidia.json"), cdi_file(0..3))?;
         self.cluster.wait_running("late", 1)?;
         assert_eq!(self.readable("late")?, ["2"]);
         self.weft("service update --gpus none late")?;
         assert_eq!(self.readable("late")?, [""]);
+
+        // The first card drops out, so the index of the one that is free is that of a reserved one.
+        fs::write(self.worker().dir().join("cdi/nvidia.json"), cdi_file(1..3))?;
+        let inspect = format!("node inspect --pretty {}", self.worker().name());
+        self.wait_for(&inspect, "GPU-2 or nvidia.com/gpu=1")?;
+        self.weft("service update --gpus 1 late")?;
+        assert_eq!(self.readable("late")?, ["2"]);
+        self.weft(&format!("{create} --name by-name --device nvidia.com/gpu=GPU-1"))?;
+        assert_eq!(self.readable("by-name")?, ["1"]);
         Ok(())
     }
 

@@ -139,6 +139,19 @@ pub fn low(sysctls: &Path, need: Need) -> Vec<Low> {
         .collect()
 }
 
+/// Lists the interfaces that do not forward although the machine does. They are not changed, since
+/// that may be how an administrator keeps published ports off one network.
+pub fn closed_interfaces(sysctls: &Path) -> Vec<String> {
+    let links = fs::read_dir(sysctls.join("net/ipv4/conf")).into_iter().flatten().flatten();
+    let closed = links.filter(|link| read(&link.path(), "forwarding") == Some(0));
+    let mut names: Vec<String> =
+        closed.filter_map(|link| link.file_name().into_string().ok()).collect();
+    let is_in_use = visible_need(sysctls) == Need::Mesh && !names.iter().any(|name| name == "all");
+    names.retain(|name| is_in_use && name != "lo" && name != "default");
+    names.sort();
+    names
+}
+
 fn raise(sysctls: &Path, Low { setting, found }: Low) -> io::Result<()> {
     if setting.key == IPV6_FORWARDING {
         keep_router_advertisements(sysctls)?;

@@ -312,7 +312,7 @@ pub(crate) fn inspect(node: &Node, nodes: &[Node], managers: &Managers, now: Tim
     let labels = node.spec.labels.iter().map(|(key, value)| format!("{key}={value}"));
     let description = &node.description;
     let counted = description.generic.iter().map(|(name, count)| format!("{name}={count}"));
-    let gpus = description.gpus.iter().map(|gpu| gpu.name.as_str());
+    let gpus = description.gpus.iter().map(|gpu| Vec::from_iter(gpu.names().cloned()).join(" or "));
     let or_dash = |addr: Option<IpAddr>| addr.map_or_else(|| "-".to_owned(), |ip| ip.to_string());
     table::pairs(&[
         ("ID", node.id.to_string()),

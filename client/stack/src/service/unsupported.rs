@@ -32,7 +32,7 @@ const HINTS: &[(&str, &str)] = &[
     ("domainname", "write the fully qualified name in hostname"),
     ("mac_address", "the cluster assigns it"),
     ("mem_swappiness", "the node's setting applies"),
-    ("memswap_limit", "use deploy.resources.limits.memory"),
+    ("memswap_limit", "a task with a memory limit gets no swap"),
     ("oom_kill_disable", "use deploy.resources.limits.memory"),
     ("uts", "for the node's name, write hostname: \"{{.Node.Hostname}}\""),
 ];
@@ -85,11 +85,13 @@ pub(crate) fn read(fields: &mut Fields<'_>) {
         field.reject("isolation is for Windows: remove it");
     }
     if let Some(field) = fields.get("platform")
-        && field
-            .text()
-            .is_some_and(|platform| OTHER_SYSTEMS.iter().any(|os| platform.starts_with(os)))
+        && let Some(platform) = field.text()
     {
-        field.reject("nodes run Linux: expected linux/ARCHITECTURE");
+        if OTHER_SYSTEMS.iter().any(|os| platform.starts_with(os)) {
+            field.reject("nodes run Linux: expected linux/ARCHITECTURE");
+        } else if fields.get("build").is_none() {
+            field.hint("platform applies only to builds: to choose nodes, add a constraint on node.platform.arch");
+        }
     }
 }
 

@@ -20,6 +20,7 @@ services:
   second:
     <<: *server
     hostname: two
+    sysctls: {net.ipv4.conf.eth0.tag: 7}
     dns: ${UNSET:-}
   app:
     <<: *server
@@ -56,6 +57,7 @@ pub(crate) fn mean_what_they_do_in_compose(
     }
     assert_eq!(inside("app", "echo $TOPIC")?, "gateway/{{ .GatewayID }}");
     assert_eq!(inside("second", "cat /proc/1/comm")?, "httpd");
+    assert_eq!(inside("second", "cat /proc/sys/net/ipv4/conf/eth0/tag")?, "7");
     ensure!(inside("app", "cat /proc/[0-9]*/comm 2>/dev/null; true")?.contains("dockerd"));
     ensure!(inside("second", "timeout 2 wget -q -O - http://database/").is_err(), "not its link");
     for (from, addr) in

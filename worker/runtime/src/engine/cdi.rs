@@ -111,6 +111,8 @@ fn gpus(specs: Vec<Spec>) -> Vec<Gpu> {
         if devices.len() > 1 {
             devices.retain(|device| device.name != ALL_GPUS);
         }
+        // Indexes shift when a card drops out, and a reservation must not.
+        devices.sort_by_key(|device| device.name.chars().all(|c| c.is_ascii_digit() || c == ':'));
         for device in devices {
             let name = format!("{kind}={}", device.name);
             let nodes = device.container_edits.device_nodes.unwrap_or_default();
@@ -163,7 +165,7 @@ kind: nvidia.com/gpu
 
     #[test]
     fn a_gpu_with_several_names_or_in_several_files_counts_once() {
-        let expected = ["nvidia.com/gpu=0 nvidia.com/gpu=GPU-aa", "nvidia.com/gpu=1"];
+        let expected = ["nvidia.com/gpu=GPU-aa nvidia.com/gpu=0", "nvidia.com/gpu=1"];
         assert_eq!(scanned(&[("etc/nvidia.yaml", NVIDIA)]).0, expected);
         let edited = format!("\u{feff}{}", NVIDIA.replace('\n', "\r\n"));
         let twice = scanned(&[("etc/nvidia.yaml", &edited), ("run/nvidia.yaml", NVIDIA)]);

@@ -123,8 +123,10 @@ impl Shared {
         // A client's bytes are no log: they may be a dump of any size.
         let no_log = launch.attached.map(|_| log_limits::no_log());
         let log_driver = no_log.as_ref().or(container.options.log_driver.as_ref());
-        body.host_config.get_or_insert_default().log_config =
-            Some(log_limits::config(log_driver, &engine.info, &engine.log_options));
+        let host = body.host_config.get_or_insert_default();
+        let renamed = |(name, value)| (engine.info.sysctl_name(name), value);
+        host.sysctls = host.sysctls.take().map(|all| all.into_iter().map(renamed).collect());
+        host.log_config = Some(log_limits::config(log_driver, &engine.info, &engine.log_options));
         if let Some(drivers) = volume_drivers(container) {
             self.report_progress(task, cancel, format!("waiting for volume driver {drivers}"));
         }

@@ -93,6 +93,15 @@ impl EngineInfo {
         )
     }
 
+    /// Returns the name by which to ask for a kernel parameter. Docker 27 refuses those of `eth`
+    /// interfaces, which it believes to be its own, unless they are spelled with slashes.
+    pub(super) fn sysctl_name(&self, name: String) -> String {
+        let is_of_link = name.starts_with("net.")
+            && name.split('.').nth(3).is_some_and(|link| link.starts_with("eth"));
+        let is_refused = self.kind == EngineKind::Docker && release(&self.version) >= Some((27, 0));
+        if is_of_link && is_refused { name.replace('.', "/") } else { name }
+    }
+
     /// Refuses a container with an option that this engine would ignore.
     pub(super) fn check(&self, container: &ImageLaunch) -> Result<(), String> {
         let Self { kind, version, .. } = self;
