@@ -102,8 +102,9 @@ pub struct Cluster {
 /// Returns the binary under test, which is built next to the tests.
 pub fn weft_binary() -> anyhow::Result<PathBuf> {
     let me = std::env::current_exe().context("cannot find the test binary")?;
-    // Tests are in `deps`, and the benchmarks beside it.
-    let dir = me.ancestors().skip(1).find(|dir| !dir.ends_with("deps"));
+    // Tests are in `deps`, the programs of trials in `examples`, and the benchmarks beside it.
+    let dir =
+        me.ancestors().skip(1).find(|dir| !dir.ends_with("deps") && !dir.ends_with("examples"));
     let dir = dir.context("no target directory")?;
     let weft = dir.join("weft");
     ensure!(weft.exists(), "{} is not built: run cargo build --bin weft", weft.display());

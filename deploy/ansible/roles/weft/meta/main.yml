@@ -6,5 +6,6 @@ galaxy_info:
   min_ansible_version: "2.14"
   platforms:
     - name: Debian
-      versions: [bookworm, trixie]
+      # Also trixie, which the linter of Debian 12 does not know.
+      versions: [bookworm]
 dependencies: []
