@@ -2,7 +2,12 @@
 
 use crate::error::Interrupted;
 use std::io;
+use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::time::timeout;
+
+/// The runtime reports a signal only in its next turn, and so may report the death of a child first.
+const SIGNAL_DELAY: Duration = Duration::from_millis(50);
 
 /// Remembers a Ctrl-C from its creation on. From then on, Ctrl-C no longer ends the process.
 #[derive(Debug)]
@@ -19,11 +24,15 @@ impl Interrupt {
         note: &str,
         work: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<T> {
-        tokio::select! {
-            // A child process dies of the same signal, which is no failure of its own.
+        let failure = tokio::select! {
             biased;
-            _ = self.0.recv() => Err(Interrupted(format!("\nInterrupted: {note}")).into()),
-            result = work => result,
-        }
+            _ = self.0.recv() => None,
+            result = work => match result {
+                Ok(done) => return Ok(done),
+                // A child process dies of the same signal, which is no failure of its own.
+                Err(error) => timeout(SIGNAL_DELAY, self.0.recv()).await.is_err().then_some(error),
+            },
+        };
+        Err(failure.unwrap_or_else(|| Interrupted(format!("\nInterrupted: {note}")).into()))
     }
 }

@@ -65,6 +65,11 @@ impl Stacks {
             ports.extend(spec.ports.iter().chain(&task.host_ports).map(|port| port.target));
             let routed = spec.labels.iter().filter(|label| label.key.ends_with("port"));
             ports.extend(routed.filter_map(|label| label.value.parse::<u32>().ok()));
+            let words = task.health.iter().flat_map(|health| &health.command);
+            let checked = words.flat_map(|word| word.split(':').skip(1));
+            ports.extend(
+                checked.filter_map(|rest| rest.split(['/', ' ']).next()?.parse::<u32>().ok()),
+            );
             users.extend(task.user.split(':').next().filter(|user| !user.is_empty()));
             let check =
                 task.health.iter().map(|health| health.command.as_slice()).filter_map(|command| {

@@ -139,6 +139,8 @@ const PROXY_IS_READY: &[&str] = &[
     "curl -fsS -o /dev/null http://127.0.0.1:9000/",
     "--health-interval",
     "500ms",
+    "--health-start-period",
+    "2m",
 ];
 
 /// Configuration for running nginx as a task. The caller appends a server and closes `http`.

@@ -154,7 +154,9 @@ fn two_commands_turn_three_fresh_servers_into_a_shop_with_https() -> anyhow::Res
             server.addr()
         );
         let page = poll::until(TIMEOUT, || laptop.run(0, &get).ok());
-        assert_eq!(page.with_context(|| format!("{get}\n{}", ca.log()))?, "open\n");
+        // Before it are the errors of the attempts without a certificate.
+        let page = page.with_context(|| format!("{get}\n{}", ca.log()))?;
+        assert_eq!(page.lines().last(), Some("open"), "{page}");
     }
     Ok(())
 }
