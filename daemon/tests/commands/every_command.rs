@@ -238,8 +238,12 @@ fn only_a_few_files_write_to_the_terminal_directly() {
     }
     let mut found = BTreeSet::new();
     visit(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../client/cli/src"), &mut found);
-    let filtering =
-        ["convergence/progress_reporter.rs", "output/mod.rs", "print_macros.rs", "command/top.rs"];
+    let filtering = [
+        "convergence/progress_reporter.rs",
+        "output/mod.rs",
+        "print_macros.rs",
+        "command/top/mod.rs",
+    ];
     let raw = [
         "command/cluster/backup_restore.rs",
         "command/cp.rs",
