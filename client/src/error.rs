@@ -7,6 +7,7 @@ use std::time::Duration;
 use tonic::{Code, Status};
 use weft_proto::Name;
 use weft_proto::error_chain::sources;
+use weft_proto::reason::UsedBy;
 
 /// Timeout of a request to the local daemon. A join waits for managers and everything else is much
 /// faster, so a daemon that takes longer is hung.
@@ -80,6 +81,7 @@ pub struct RequestError {
     code: Code,
     message: String,
     broken: bool,
+    used_by: Option<UsedBy>,
 }
 
 impl RequestError {
@@ -144,6 +146,11 @@ impl RequestError {
         self.code == Code::Unimplemented
     }
 
+    /// Reports whether a removal will succeed once a task has stopped.
+    pub fn waits_for_task(&self) -> bool {
+        self.used_by == Some(UsedBy::StoppingTask)
+    }
+
     /// Reports whether the object does not exist.
     pub fn is_not_found(&self) -> bool {
         self.code == Code::NotFound
@@ -154,7 +161,7 @@ impl From<Status> for RequestError {
     fn from(status: Status) -> Self {
         let code = status.code();
         if let Some(why) = weft_pki::explain(&status) {
-            return RequestError { code, message: why, broken: true };
+            return RequestError { code, message: why, broken: true, used_by: None };
         }
         let broken = BROKEN.contains(&status.message());
         let message = match (code, status.message()) {
@@ -170,7 +177,7 @@ impl From<Status> for RequestError {
             ),
             (_, message) => message.to_owned(),
         };
-        RequestError { code, message, broken }
+        RequestError { code, message, broken, used_by: UsedBy::of(&status) }
     }
 }
 

@@ -27,16 +27,11 @@ pub fn set_image(task: &mut wire::TaskSpec, reference: &ImageRef) {
     image.digest.clear();
 }
 
-/// Returns a warning if no manager could resolve the image's digest, unless one of the manager's
-/// `warnings` gives the reason. Also says where the image comes from, if that is no registry.
-/// `before` is the image that it replaces.
-pub fn image_notes(
-    image: Option<&Image>,
-    before: Option<&Image>,
-    warnings: &[String],
-) -> Vec<String> {
-    let changed = image.filter(|_| image != before);
-    let unexplained = changed.filter(|image| !is_explained(image, warnings));
+/// Returns a warning if no manager could resolve the image's digest, unless the manager has said
+/// why it was `refused`. Also says where the image comes from, if that is no registry. `before` is
+/// the image that it replaces.
+pub fn image_notes(image: Option<&Image>, before: Option<&Image>, refused: bool) -> Vec<String> {
+    let unexplained = image.filter(|_| image != before && !refused);
     let warning = unexplained.and_then(unresolved_warning).map(|text| format!("Warning: {text}"));
     let is_new = |image: &&Image| {
         before.is_none_or(|it| (&it.reference, &it.digest) != (&image.reference, &image.digest))
@@ -58,12 +53,6 @@ fn source_note(image: &Image) -> Option<String> {
         )),
         _ => None,
     }
-}
-
-fn is_explained(image: &Image, warnings: &[String]) -> bool {
-    let reference = &image.reference;
-    let names = [format!("image {reference}"), format!("registry {}", reference.registry())];
-    warnings.iter().any(|warning| names.iter().all(|name| warning.contains(name)))
 }
 
 fn unresolved_warning(image: &Image) -> Option<String> {

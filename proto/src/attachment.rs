@@ -26,9 +26,6 @@ pub const START_PATH: &str = "/weft/attach";
 /// Label of such containers, which need Weft's OCI runtime.
 pub const CONTAINER_LABEL: &str = KnownLabel::Standalone.key();
 
-/// What to do about a container that keeps a network from being removed.
-pub const REMOVAL_REMEDY: &str = "stop that container, or disconnect it";
-
 /// A container that a user started on a node's engine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StandaloneContainer {

@@ -137,6 +137,7 @@ pub fn node(n: u16) -> Node {
             data: Default::default(),
         },
         status: NodeStatus {
+            away: false,
             state: NodeState::Ready,
             message: String::new(),
             since: Timestamp::default(),

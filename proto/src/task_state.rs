@@ -104,6 +104,12 @@ impl TaskState {
         self >= TaskState::Complete
     }
 
+    /// Shortens a status message for a place that shows the state anyway.
+    pub fn strip_from(self, message: &str) -> &str {
+        let rest = message.strip_prefix(&self.to_string());
+        rest.filter(|rest| !rest.starts_with(' ')).unwrap_or(message).trim_start_matches(", ")
+    }
+
     /// The number on the wire.
     pub fn number(self) -> u32 {
         u32::from(self as u16)

@@ -36,15 +36,7 @@ pub(crate) fn task(n: u32) -> Task {
 }
 
 pub(crate) fn status(state: TaskState) -> TaskStatus {
-    TaskStatus {
-        state,
-        at: Timestamp::default(),
-        message: String::new(),
-        error: String::new(),
-        exit_code: None,
-        image_port: None,
-        container: None,
-    }
+    TaskStatus::new(state, Timestamp::default(), "")
 }
 
 pub(crate) fn desired(revision: u64, tasks: impl IntoIterator<Item = Task>) -> Desired {

@@ -193,7 +193,7 @@ fn update_node(
     if let (Some(spec), Some(availability)) = (&mut node.spec, request.availability) {
         spec.availability = availability;
     }
-    Ok(wire::UpdateNodeResponse { node: Some(node), notes: Vec::new() })
+    Ok(wire::UpdateNodeResponse { node: Some(node), notes: Vec::new(), volumes_can_move: false })
 }
 
 fn get_ca(state: &mut State, _: wire::GetCaRequest) -> Result<wire::GetCaResponse, Status> {

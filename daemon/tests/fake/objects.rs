@@ -41,6 +41,7 @@ pub(super) fn node() -> wire::Node {
             state: wire::NodeState::Ready.into(),
             message: String::new(),
             since_ms: NOW,
+            away: false,
         }),
         number: 1,
         data_addr: "192.0.2.1".to_owned(),

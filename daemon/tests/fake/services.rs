@@ -78,7 +78,11 @@ fn create_service(
         ..wire::Service::default()
     };
     state.services.push(service.clone());
-    Ok(wire::CreateServiceResponse { service: Some(service), warnings: Vec::new() })
+    Ok(wire::CreateServiceResponse {
+        service: Some(service),
+        warnings: Vec::new(),
+        image_refused: false,
+    })
 }
 
 fn create_stopped_service(
@@ -87,7 +91,11 @@ fn create_stopped_service(
 ) -> Result<wire::CreateServiceResponse, Status> {
     let created = create_service(state, request)?.service.unwrap();
     let service = set_stopped(state, &created.id, true)?;
-    Ok(wire::CreateServiceResponse { service: Some(service), warnings: Vec::new() })
+    Ok(wire::CreateServiceResponse {
+        service: Some(service),
+        warnings: Vec::new(),
+        image_refused: false,
+    })
 }
 
 fn update_service(
@@ -106,7 +114,7 @@ fn update_service(
     service.meta = Some(meta(version));
     let service = Some(service.clone());
     let moving = 0;
-    Ok(wire::UpdateServiceResponse { service, moving, warnings: Vec::new() })
+    Ok(wire::UpdateServiceResponse { service, moving, warnings: Vec::new(), image_refused: false })
 }
 
 fn remove_service(
@@ -115,7 +123,11 @@ fn remove_service(
 ) -> Result<wire::RemoveServiceResponse, Status> {
     let target = request.target;
     state.services.retain(|service| !is_named(service, &target));
-    Ok(wire::RemoveServiceResponse { service_id: target, warnings: Vec::new() })
+    Ok(wire::RemoveServiceResponse {
+        service_id: target,
+        warnings: Vec::new(),
+        warned_service_ids: Vec::new(),
+    })
 }
 
 fn stop_service(

@@ -48,10 +48,18 @@ impl Fake {
             &wire::ListServicesResponse { services, ..Default::default() },
         );
         let (written, warnings) = (Some(service.clone()), vec![text()]);
-        let created =
-            wire::CreateServiceResponse { service: written.clone(), warnings: warnings.clone() };
+        let created = wire::CreateServiceResponse {
+            service: written.clone(),
+            warnings: warnings.clone(),
+            image_refused: false,
+        };
         fake.set_response("CreateService", &created);
-        let updated = wire::UpdateServiceResponse { service: written, warnings, moving: 0 };
+        let updated = wire::UpdateServiceResponse {
+            service: written,
+            warnings,
+            moving: 0,
+            image_refused: false,
+        };
         fake.set_response("UpdateService", &updated);
         let mut tasks = tasks(&service);
         for status in tasks.iter_mut().filter_map(|task| task.status.as_mut()) {
@@ -63,7 +71,11 @@ impl Fake {
         let (members, self_node_id) = (vec![member()], node_id());
         let listed = wire::ListNodesResponse { nodes, members, self_node_id, ..Default::default() };
         fake.set_response("ListNodes", &listed);
-        let updated = wire::UpdateNodeResponse { node: Some(node.clone()), notes: vec![text()] };
+        let updated = wire::UpdateNodeResponse {
+            node: Some(node.clone()),
+            notes: vec![text()],
+            volumes_can_move: false,
+        };
         fake.set_response("UpdateNode", &updated);
         let mut network = wire::Network::from(&fixture::network(1));
         network.spec.as_mut().unwrap().labels = labels();

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, Network, ObjectKey, Service, Task};
+use weft_proto::reason::TaskReason;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
@@ -218,13 +219,13 @@ impl Allocator {
                 task.addresses = addresses;
                 task.status.state = TaskState::Pending;
                 task.status.at = now;
-                task.status.message = "waiting for a node".to_owned();
+                task.status.set_message(TaskReason::Queued.with("waiting for a node"));
                 Some(task)
             }
             Err(Wait::Growth) => None,
             Err(Wait::Because(reason)) if reason == task.status.message => None,
             Err(Wait::Because(reason)) => {
-                task.status.message = reason;
+                task.status.set_message(reason);
                 Some(task)
             }
         }

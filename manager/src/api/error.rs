@@ -22,6 +22,7 @@ use tonic::Status;
 use weft_pki::root_rotation::RotationError;
 use weft_proto::convert::{ConvertError, MAX_SPEC_BYTES};
 use weft_proto::object::NodeState;
+use weft_proto::reason::UsedBy;
 use weft_proto::spec::Protocol;
 use weft_proto::{Name, NetworkId};
 
@@ -100,7 +101,7 @@ pub(super) enum ApiError {
     )]
     MeshAcrossNat { node: String, peer: String },
     #[error("network {network} cannot be removed: it is used by {user}; {remedy}")]
-    NetworkUsed { network: Name, user: String, remedy: &'static str },
+    NetworkUsed { network: Name, by: UsedBy, user: String, remedy: &'static str },
     #[error(
         "port {port}/{protocol} cannot be published: the cluster itself uses it on every node; \
          choose another one"
@@ -296,8 +297,8 @@ impl From<ApiError> for Status {
             | ApiError::Refused(
                 Refusal::ForeignHost(_) | Refusal::AnyHost(_) | Refusal::VolumeTaken { .. },
             ) => Status::already_exists(text),
-            ApiError::NetworkUsed { .. }
-            | ApiError::CannotGrow { .. }
+            ApiError::NetworkUsed { by, .. } => by.status(text),
+            ApiError::CannotGrow { .. }
             | ApiError::TooNew(_)
             | ApiError::LoginRefused { .. }
             | ApiError::CannotEncrypt(_)

@@ -169,6 +169,7 @@ pub(crate) fn new_node(
         },
         description,
         status: NodeStatus {
+            away: false,
             state: NodeState::Unknown,
             message: "joined; its agent has not connected yet".to_owned(),
             since: now,

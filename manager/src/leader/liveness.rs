@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use weft_proto::command::Change;
-use weft_proto::object::{AGENT_AWAY, Node, NodeState};
+use weft_proto::object::{Node, NodeState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, wire};
 
@@ -59,6 +59,7 @@ impl Progress {
     }
 }
 
+const AGENT_AWAY: &str = "its daemon does not answer, but its machine does: its tasks stay";
 /// Status message of a node with a duplicate identity.
 const DUPLICATE_IDENTITY: &str = "another machine has its identity and was refused: unless it was copied on \
      purpose, its key was stolen (weft node revoke)";
@@ -217,6 +218,7 @@ impl Liveness {
                 AgentPresence::Heard if marked => DUPLICATE_IDENTITY,
                 AgentPresence::Heard => "",
             };
+            let away = matches!(presence, AgentPresence::Away);
             let next = match (node.status.state, presence) {
                 (NodeState::Unknown | NodeState::Down, AgentPresence::Heard)
                     if seen.is_fresh(now) =>
@@ -232,6 +234,7 @@ impl Liveness {
                 }
                 (NodeState::Ready, _) if node.status.message != message => {
                     let mut node = Node::clone(node);
+                    node.status.away = away;
                     node.status.message = message.to_owned();
                     return Some(crate::store::status_update(state, node));
                 }
@@ -239,6 +242,7 @@ impl Liveness {
             };
             let mut node = Node::clone(node);
             node.status.state = next;
+            node.status.away = away;
             node.status.message = message.to_owned();
             node.status.since = at;
             Some(crate::store::status_update(state, node))
@@ -352,6 +356,7 @@ mod tests {
     fn a_daemon_that_comes_back_in_time_leaves_no_trace() {
         let mut away = node(1);
         away.status.message = AGENT_AWAY.to_owned();
+        away.status.away = true;
         let state = state(vec![away.into()]);
         let liveness = Liveness::default();
         let now = Instant::now();
@@ -365,6 +370,7 @@ mod tests {
     fn new_leader_does_not_mark_a_daemon_as_back_without_a_heartbeat() {
         let mut away = node(1);
         away.status.message = AGENT_AWAY.to_owned();
+        away.status.away = true;
         let state = state(vec![away.into()]);
         let liveness = Liveness::default();
         let start = Instant::now();

@@ -112,7 +112,8 @@ impl UpdateRig {
     pub(super) fn report(&self, task: &Task, state: TaskState) -> Change {
         let mut task = task.clone().state(state).at(self.now);
         if state == TaskState::Failed && task.spec.command[0] == REFUSED {
-            NOT_STARTED.clone_into(&mut task.status.message);
+            task.status
+                .set_message(weft_proto::reason::TaskReason::NotStarted.with("failed to start"));
         }
         Change::update(task)
     }

@@ -2,7 +2,7 @@
 //! old task may stop, and when the new one may start.
 
 use crate::orchestrator::eligible::{NodeEligibility, lost_with, node_eligibility};
-use crate::orchestrator::plan_builder::{NEW_TASK_MESSAGE, PlanBuilder};
+use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::replacement_order::exclusive_data;
 use crate::orchestrator::slot_history::{SlotHistory, may_have_run};
 use crate::store::State;
@@ -12,6 +12,7 @@ use std::time::Duration;
 use weft_proto::addr::IngressSlice;
 use weft_proto::ingress_pool::MAX_NODE_TASKS;
 use weft_proto::object::{Node, Task};
+use weft_proto::reason::TaskReason;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
@@ -56,10 +57,10 @@ pub(super) fn started(new: &Task, now: Timestamp) -> Task {
     let mut task = Task { replaces: None, ..new.clone() };
     // Its node does not report this state again.
     task.status.at = now;
-    task.status.message = match task.spec.health.as_ref().filter(|check| !check.is_off()) {
-        Some(_) => "starts, and runs once its health check succeeds".to_owned(),
-        None => "starting".to_owned(),
-    };
+    task.status.set_message(match task.spec.health.as_ref().filter(|check| !check.is_off()) {
+        Some(_) => "starts, and runs once its health check succeeds",
+        None => "starting",
+    });
     task
 }
 
@@ -78,7 +79,7 @@ pub(super) fn needs_address_of(state: &State, old: &Task, new: &Task) -> bool {
     let starved = || {
         if new.status.state == TaskState::New {
             // The allocator has written why it failed.
-            new.status.message != NEW_TASK_MESSAGE
+            new.status.reason != Some(TaskReason::Queued)
                 && new.spec.networks.iter().all(|net| old.addresses.contains_key(&net.id))
                 && state.nodes().any(fits)
         } else {

@@ -38,7 +38,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: ServiceId) {
         let mut task = Task::clone(task);
         task.status.state = TaskState::Orphaned;
         task.status.at = builder.now;
-        task.status.message = reason.to_owned();
+        task.status.set_message(reason);
         // However it terminated, its slot is free for another task.
         task.desired = task.desired.max(DesiredState::Shutdown);
         builder.put(task);

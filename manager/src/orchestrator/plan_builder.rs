@@ -6,13 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::command::Change;
 use weft_proto::object::{Service, Task, TaskStatus};
+use weft_proto::reason::TaskReason;
 use weft_proto::spec::ServiceSpec;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, ServiceId, TaskId};
-
-/// Message of a task that the allocator has not seen yet.
-pub(super) const NEW_TASK_MESSAGE: &str = "waiting for its addresses";
 
 #[derive(Debug)]
 enum Edit {
@@ -117,7 +115,7 @@ impl<'a> PlanBuilder<'a> {
         task.desired = desired;
         task.released = !self.takes_traffic(&task);
         if !reason.is_empty() && !task.status.state.is_terminal() {
-            task.status.message = reason.to_owned();
+            task.status.set_message(reason);
         }
         self.put(task);
     }
@@ -182,7 +180,11 @@ pub(super) fn new_task(
         slot: key.slot,
         iteration: key.iteration,
         node: key.node,
-        status: TaskStatus { at: now, message: NEW_TASK_MESSAGE.to_owned(), ..task.status },
+        status: TaskStatus::new(
+            TaskState::New,
+            now,
+            TaskReason::Queued.with("waiting for its addresses"),
+        ),
         ..task
     }
 }

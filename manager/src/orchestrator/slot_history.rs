@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::ServiceId;
-use weft_proto::object::{NOT_STARTED, Service, Task};
+use weft_proto::object::{Service, Task};
+use weft_proto::reason::TaskReason;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
@@ -118,7 +119,7 @@ impl SlotHistory {
 pub(super) fn may_have_run(task: &Task) -> bool {
     task.status.state >= TaskState::Assigned
         && task.replaces.is_none()
-        && task.status.message != NOT_STARTED
+        && task.status.reason != Some(TaskReason::NotStarted)
 }
 
 /// Returns true if the task has the service's current spec.

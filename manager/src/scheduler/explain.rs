@@ -99,7 +99,7 @@ pub(super) fn of_its_volume(
 }
 
 /// Prefix of the reason of a task that waits for the node with its volume.
-pub(super) const FOR_VOLUME: &str = "waiting for node ";
+const FOR_VOLUME: &str = "waiting for node ";
 
 /// Formats why a node cannot run a task as a predicate: `is down`.
 fn predicate(rejection: &FilterFailure, spec: &TaskSpec) -> String {

@@ -2,9 +2,9 @@
 //! reason that flaps must not fill the log.
 
 use crate::scheduler::explain;
-use crate::volumes::WAITING_FOR_DATA;
 use std::time::Duration;
 use weft_proto::object::Task;
+use weft_proto::reason::TaskReason;
 use weft_proto::time::Timestamp;
 
 /// Minimum time between two different reasons; longer when many tasks wait: `INTERVAL_PER_TASK` for each of
@@ -29,7 +29,7 @@ pub(super) fn due(task: &Task, reason: &str, waiting: usize) -> Due {
     if present == reason {
         return Due::Never;
     }
-    if !is_reason(present) {
+    if present.is_empty() || task.status.reason == Some(TaskReason::Queued) {
         return Due::Now;
     }
     let tasks_on_node =
@@ -42,12 +42,6 @@ pub(super) fn due(task: &Task, reason: &str, waiting: usize) -> Due {
     Due::At(task.meta.updated_at.after(pause.max(tasks_on_node)))
 }
 
-/// Returns true if the scheduler wrote the message, not an earlier stage.
-fn is_reason(message: &str) -> bool {
-    let beginnings = ["no suitable node: ", "its node ", explain::FOR_VOLUME, WAITING_FOR_DATA];
-    beginnings.iter().any(|text| message.starts_with(text))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -57,10 +51,10 @@ mod tests {
     fn a_new_reason_is_written_soon_and_new_numbers_late() {
         let mut waits = task(1, &service(1, 1));
         waits.meta.updated_at = Timestamp::from_millis(5_000);
-        waits.status.message = "waiting for a node".to_owned();
+        waits.status.set_message(TaskReason::Queued.with("waiting for a node"));
         let one = "no suitable node: 1 drained";
         assert_eq!(due(&waits, one, 1), Due::Now);
-        waits.status.message = one.to_owned();
+        waits.status.set_message(one);
         assert_eq!(due(&waits, one, 1), Due::Never);
         let at = |millis| Due::At(Timestamp::from_millis(millis));
         assert_eq!(due(&waits, "no suitable node: 2 drained", 1), at(65_000));

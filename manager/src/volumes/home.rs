@@ -12,12 +12,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::NodeId;
 use weft_proto::object::{Content, Feature, NodeState, Task};
+use weft_proto::reason::TaskMessage;
 use weft_proto::spec::DataSource;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
-
-/// Beginning of the message of a task that waits because of its data, not for a node.
-pub const WAITING_FOR_DATA: &str = "waiting for its data: ";
 
 /// How long a new task waits for the nodes to report on a bind mount. They usually need less than a
 /// second; one that does not respond is down after five.
@@ -58,15 +56,15 @@ impl Home {
 /// A task can run on no node for now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wait {
-    /// For users.
-    pub reason: String,
+    /// Why.
+    pub reason: TaskMessage,
     /// When to decide again even if nothing changes.
     pub until: Option<Timestamp>,
 }
 
 impl Wait {
     fn for_data(reason: &str) -> Self {
-        Wait { reason: format!("{WAITING_FOR_DATA}{reason}"), until: None }
+        Wait { reason: TaskMessage::waiting_for_data(reason), until: None }
     }
 }
 
@@ -319,5 +317,5 @@ fn apart(state: &State, sources: [(&DataSource, &BTreeSet<NodeId>); 2]) -> Wait 
         }
         _ => String::new(),
     };
-    Wait { reason: format!("no suitable node: {first}, {second}{remedy}"), until: None }
+    Wait { reason: format!("no suitable node: {first}, {second}{remedy}").into(), until: None }
 }

@@ -24,13 +24,13 @@ pub use crate::volumes::job_effects::{holding_job, mounts_volume, moving_job, sw
 pub use cleanup::{Loss, lost_with, tidy, without_node};
 pub use copies::SUPERSEDED;
 pub use current::{CurrentCopy, chosen_epoch, current_copies};
-pub use home::{Home, WAITING_FOR_DATA, Wait};
+pub use home::{Home, Wait};
 pub use location::VolumeTable;
 pub use lost::{
     advice, awaited, describe_lost, end_wait, fate, possibly_lost, set_lost, ways_back,
 };
 pub use start_check::{may_start, misplaced};
-pub use usage::users;
+pub use usage::{VolumeUser, users};
 
 use crate::store::State;
 use affinity::Kind;

@@ -3,26 +3,50 @@
 use crate::store::State;
 use crate::volumes::image_declared::owner;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::Arc;
-use weft_proto::NodeId;
 use weft_proto::object::{Node, NodeState, Service, Task};
 use weft_proto::spec::{Labels, MountSource, VolumeSource};
+use weft_proto::{Name, NodeId};
 
-/// Placeholders for users of a volume that the caller may not see.
-const SERVICE_ELSEWHERE: &str = "a service outside of your stack";
-const TASK_ELSEWHERE: &str = "a task outside of your stack";
+/// What uses a volume, as far as the caller may see it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum VolumeUser {
+    /// A service of another stack.
+    HiddenService,
+    /// A task of another stack.
+    HiddenTask,
+    /// A service.
+    Service(Name),
+    /// A task, by its name.
+    Task(String),
+}
+
+impl fmt::Display for VolumeUser {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::HiddenService => f.write_str("a service outside of your stack"),
+            Self::HiddenTask => f.write_str("a task outside of your stack"),
+            Self::Service(name) => write!(f, "service {name}"),
+            Self::Task(name) => write!(f, "task {name}"),
+        }
+    }
+}
 
 /// Returns the users of all volumes by name: services that mount them, in a slot that they have now, and
 /// other tasks that have not ended, like `task db.1`. Services are named if the caller `sees` their labels.
-pub fn users(state: &State, sees: impl Fn(&Labels) -> bool) -> BTreeMap<String, BTreeSet<String>> {
+pub fn users(
+    state: &State,
+    sees: impl Fn(&Labels) -> bool,
+) -> BTreeMap<String, BTreeSet<VolumeUser>> {
     let named = |service: &Service| {
         if sees(&service.spec.labels) {
-            format!("service {}", service.spec.name)
+            VolumeUser::Service(service.spec.name.clone())
         } else {
-            SERVICE_ELSEWHERE.to_owned()
+            VolumeUser::HiddenService
         }
     };
-    let mut users: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    let mut users: BTreeMap<String, BTreeSet<VolumeUser>> = BTreeMap::new();
     for service in state.services().filter(|service| mounts(service)) {
         let slots = slots(state, service).into_iter();
         for name in slots.flat_map(|slot| names(state, service, slot)) {
@@ -52,9 +76,9 @@ pub fn users(state: &State, sees: impl Fn(&Labels) -> bool) -> BTreeMap<String, 
         // The stack of a removed service's task is no longer known.
         let labels = service.map(|service| service.spec.labels.clone());
         let (service, own) = if sees(&labels.unwrap_or_default()) {
-            (format!("service {}", task.service_name), format!("task {}", task.name()))
+            (VolumeUser::Service(task.service_name.clone()), VolumeUser::Task(task.name()))
         } else {
-            (SERVICE_ELSEWHERE.to_owned(), TASK_ELSEWHERE.to_owned())
+            (VolumeUser::HiddenService, VolumeUser::HiddenTask)
         };
         for (name, _) in task.volumes(Some(place)) {
             let users = users.entry(name).or_default();

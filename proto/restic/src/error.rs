@@ -5,6 +5,7 @@ use serde::Deserialize;
 use std::io;
 use std::process::ExitStatus;
 use std::time::Duration;
+use weft_proto::reason::RESTIC_OUTPUT;
 
 /// Lines that are shown of restic's standard error.
 const TAIL_LINES: usize = 6;
@@ -13,7 +14,7 @@ const INCOMPLETE: i32 = 3;
 /// Exit code of a wrapper whose program does not exist.
 const NOT_FOUND: i32 = 127;
 
-/// Why a call of restic has failed. Its own words follow `restic: `.
+/// Why a call of restic has failed. Its own words follow [`RESTIC_OUTPUT`].
 #[derive(Debug, thiserror::Error)]
 pub enum ResticError {
     /// It is not installed.
@@ -34,10 +35,10 @@ pub enum ResticError {
     )]
     WrongKey,
     /// The repository does not exist, or cannot be reached.
-    #[error("cannot open the backups in the target: restic: {0}")]
+    #[error("cannot open the backups in the target: {RESTIC_OUTPUT}{0}")]
     NoRepository(String),
     /// The target does not respond.
-    #[error("the backup target does not respond within {} s; check that it is up and can be reached from here: restic: {said}", .after.as_secs())]
+    #[error("the backup target does not respond within {} s; check that it is up and can be reached from here: {RESTIC_OUTPUT}{said}", .after.as_secs())]
     Timeout {
         /// The time that it had.
         after: Duration,
@@ -45,7 +46,7 @@ pub enum ResticError {
         said: String,
     },
     /// It has neither read nor received anything for too long.
-    #[error("the backup target has stalled for {} minutes; check that it is up and can be reached from here: restic: {said}", .after.as_secs() / 60)]
+    #[error("the backup target has stalled for {} minutes; check that it is up and can be reached from here: {RESTIC_OUTPUT}{said}", .after.as_secs() / 60)]
     Stalled {
         /// The time without progress.
         after: Duration,
@@ -55,14 +56,14 @@ pub enum ResticError {
     /// Another restic works on the repository, or was killed.
     #[error(
         "the backups are locked by another restic; if that was killed, its lock ends after 30 minutes, or \
-         with \"restic unlock --remove-all\": restic: {0}"
+         with \"restic unlock --remove-all\": {RESTIC_OUTPUT}{0}"
     )]
     Locked(String),
     /// A backup lacks some files.
-    #[error("some files cannot be read: restic: {0}")]
+    #[error("some files cannot be read: {RESTIC_OUTPUT}{0}")]
     Incomplete(String),
     /// Any other failure.
-    #[error("restic: {0}")]
+    #[error("{RESTIC_OUTPUT}{0}")]
     Failed(String),
     /// The caller has ended it.
     #[error("it was cancelled")]

@@ -354,6 +354,7 @@ pub(super) fn node() -> impl Strategy<Value = Node> {
     let state = select(vec![NodeState::Unknown, NodeState::Ready, NodeState::Down]);
     let status = (state, text(), at()).prop_map(|(state, message, since)| NodeStatus {
         state,
+        away: message.is_empty(),
         message,
         since,
     });

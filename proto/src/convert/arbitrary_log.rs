@@ -34,6 +34,7 @@ pub(super) fn task_status() -> impl Strategy<Value = TaskStatus> {
             state,
             at,
             message,
+            reason: exit_code.map(|_| crate::reason::TaskReason::NotStarted),
             error,
             exit_code,
             image_port: exit_code.map(|_| 8080),

@@ -5,6 +5,7 @@ use crate::command::ConflictKind;
 use crate::convert::ConvertError;
 use crate::finding::Grade;
 use crate::object::{KeyPhase, NodeState, UpdateState, UserRole};
+use crate::reason::TaskReason;
 use crate::role::Role;
 use crate::spec::{
     Availability, EndpointMode, FailureAction, Protocol, PullPolicy, RestartCondition, Runtime,
@@ -52,6 +53,11 @@ same_variants!(
     wire::key_epoch::Phase,
     KeyPhase { Distributing, Active, Retired },
     "expected distributing, active or retired"
+);
+same_variants!(
+    wire::TaskReason,
+    TaskReason { Queued, WaitingForData, NotStarted, WrongArchitecture, NotListening },
+    "expected a reason"
 );
 same_variants!(wire::Protocol, Protocol { Tcp, Udp, Sctp }, "expected tcp, udp or sctp");
 same_variants!(wire::EndpointMode, EndpointMode { Vip, Dnsrr }, "expected vip or dnsrr");

@@ -36,6 +36,7 @@ mod mount;
 mod network;
 mod node;
 mod object;
+pub(crate) mod older_records;
 mod raw_fields;
 mod receiver;
 mod secret_or_config;

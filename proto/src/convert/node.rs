@@ -3,7 +3,7 @@
 use crate::addr::NodeNumber;
 use crate::convert::limits::MAX_ADDRS;
 use crate::convert::{
-    ConvertError, certificate, connectivity, data, field, key_ring, try_from_wire,
+    ConvertError, certificate, connectivity, data, field, key_ring, older_records, try_from_wire,
 };
 use crate::object::{
     Feature, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend, WireguardKind,
@@ -211,6 +211,7 @@ impl From<&NodeStatus> for wire::NodeStatus {
     fn from(status: &NodeStatus) -> Self {
         wire::NodeStatus {
             state: wire::NodeState::from(status.state).into(),
+            away: status.away && !older_records::is_away(&status.message),
             message: status.message.clone(),
             since_ms: status.since.as_millis(),
         }
@@ -220,6 +221,7 @@ impl From<&NodeStatus> for wire::NodeStatus {
 fn read_status(wire: wire::NodeStatus) -> Result<NodeStatus, ConvertError> {
     Ok(NodeStatus {
         state: field::enumeration::<wire::NodeState, NodeState>("state", wire.state)?,
+        away: wire.away || older_records::is_away(&wire.message),
         message: wire.message,
         since: Timestamp::from_millis(wire.since_ms),
     })

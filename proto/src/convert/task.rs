@@ -1,7 +1,8 @@
 //! Converts tasks.
 
-use crate::convert::{ConvertError, attachment, field, task_spec, try_from_wire};
+use crate::convert::{ConvertError, attachment, field, older_records, task_spec, try_from_wire};
 use crate::object::{ContainerId, ContainerStatus, DataEpoch, Task, TaskNaming, TaskStatus};
+use crate::reason::TaskReason;
 use crate::shared::Shared;
 use crate::spec::TaskSpec;
 use crate::task_state::{DesiredState, TaskState};
@@ -103,10 +104,13 @@ try_from_wire!(Task => Task, read, "task");
 impl From<&TaskStatus> for wire::TaskStatus {
     fn from(status: &TaskStatus) -> Self {
         let container = status.container.as_ref();
+        let implied = older_records::task_reason(&status.message, &status.error);
+        let reason = status.reason.filter(|reason| implied != Some(*reason));
         wire::TaskStatus {
             state: status.state.number(),
             at_ms: status.at.as_millis(),
             message: status.message.clone(),
+            reason: reason.map_or(wire::TaskReason::Unspecified, Into::into).into(),
             error: status.error.clone(),
             exit_code: status.exit_code,
             image_port: status.image_port.map_or(0, u32::from),
@@ -116,12 +120,21 @@ impl From<&TaskStatus> for wire::TaskStatus {
     }
 }
 
+impl wire::TaskStatus {
+    /// Returns the reason, also of a status without one in its field.
+    pub fn task_reason(&self) -> Option<TaskReason> {
+        let stated = TaskReason::try_from(self.reason()).ok();
+        stated.or_else(|| older_records::task_reason(&self.message, &self.error))
+    }
+}
+
 fn read_status(wire: wire::TaskStatus) -> Result<TaskStatus, ConvertError> {
     Ok(TaskStatus {
         state: TaskState::from_number(wire.state).ok_or_else(|| {
             ConvertError::at("state", format!("invalid task state {}", wire.state))
         })?,
         at: Timestamp::from_millis(wire.at_ms),
+        reason: wire.task_reason(),
         message: wire.message,
         error: wire.error,
         exit_code: wire.exit_code,

@@ -57,8 +57,7 @@ pub use join_token::{IssuedToken, PendingNode};
 pub use key_ring::{KeyBase, KeyEpoch, KeyPhase, KeyRing};
 pub use network::Network;
 pub use node::{
-    AGENT_AWAY, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend,
-    WireguardKind,
+    ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend, WireguardKind,
 };
 pub use path_problem::{PathProblem, UnreachablePeer, abbreviate_names, path_problems};
 pub use receiver::{DeliveryFailure, MessageFormat, Notification, NotificationStatus, Receiver};
@@ -69,7 +68,7 @@ pub use service::{
     UpdateStatus,
 };
 pub use stored_image::{Blob, ImageOrigin, StoredImage};
-pub use task::{NOT_STARTED, Task, TaskStatus};
+pub use task::{Task, TaskStatus};
 pub use task_container::{ContainerId, ContainerStatus, TaskNaming};
 pub use user::{KeyDigest, ParseUserRoleError, User, UserRole, UserSession};
 pub use volume::{Volume, VolumeCopy};

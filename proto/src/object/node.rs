@@ -205,16 +205,15 @@ impl fmt::Display for NodeState {
 pub struct NodeStatus {
     /// State.
     pub state: NodeState,
+    /// Its daemon is unresponsive while its machine is reachable. Its tasks keep running, and it gets
+    /// no new ones until the daemon is back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub away: bool,
     /// Reason.
     pub message: String,
     /// Time of the last change of state.
     pub since: Timestamp,
 }
-
-/// Status message of a ready node whose daemon is unresponsive while its machine is reachable. Its
-/// tasks keep running, and it gets no new ones until the daemon is back. Stored in the state and
-/// compared by [`Node::is_away`], so it must not change.
-pub const AGENT_AWAY: &str = "its daemon does not answer, but its machine does: its tasks stay";
 
 /// Raft membership of a manager.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -226,9 +225,9 @@ pub struct ManagerStatus {
 }
 
 impl Node {
-    /// Checks whether its daemon is away, see [`AGENT_AWAY`].
+    /// Checks whether its daemon is away, see [`NodeStatus::away`].
     pub fn is_away(&self) -> bool {
-        self.status.state == NodeState::Ready && self.status.message == AGENT_AWAY
+        self.status.state == NodeState::Ready && self.status.away
     }
 
     /// Returns true if the node reports its addresses and its data path address is not among them.

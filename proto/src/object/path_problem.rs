@@ -209,7 +209,7 @@ fn take(pairs: &mut Pairs, node: NodeId) -> BTreeSet<NodeId> {
 mod tests {
     use super::*;
     use crate::fixture;
-    use crate::object::{AGENT_AWAY, ManagerStatus};
+    use crate::object::ManagerStatus;
 
     /// Returns `all` nodes, of which the first are managers. Workers may be behind NAT.
     fn cluster(all: u16, managers: u16, nat: bool) -> Vec<Node> {
@@ -294,7 +294,7 @@ mod tests {
         let manager = nodes[0].id;
         nodes[1].description.peer_paths.insert(manager, PeerPath::Unreachable);
         assert_only(&nodes, "n2 cannot reach n1:");
-        nodes[1].status.message = AGENT_AWAY.to_owned();
+        nodes[1].status.away = true;
         assert!(lines(&nodes).is_empty());
     }
 

@@ -4,6 +4,7 @@ use crate::attachment::StandaloneContainer;
 use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::name::Name;
 use crate::object::{ContainerStatus, DataEpoch, Meta, TaskNaming};
+use crate::reason::{TaskMessage, TaskReason};
 use crate::shared::Shared;
 use crate::spec::TaskSpec;
 use crate::task_state::{DesiredState, TaskState};
@@ -80,15 +81,7 @@ impl Task {
             iteration: 0,
             node: None,
             spec,
-            status: TaskStatus {
-                state: TaskState::New,
-                at: Timestamp::default(),
-                message: String::new(),
-                error: String::new(),
-                exit_code: None,
-                image_port: None,
-                container: None,
-            },
+            status: TaskStatus::new(TaskState::New, Timestamp::default(), ""),
             desired: DesiredState::Running,
             addresses: BTreeMap::new(),
             ingress_addr: None,
@@ -113,10 +106,6 @@ impl Task {
     }
 }
 
-/// Status message of a task that failed before its command was executed, and so has touched no
-/// data. Stored in the state, so the text must not change.
-pub const NOT_STARTED: &str = "failed to start";
-
 /// Observed status of a task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskStatus {
@@ -126,6 +115,9 @@ pub struct TaskStatus {
     pub at: Timestamp,
     /// Current activity, or the reason for waiting.
     pub message: String,
+    /// What the message or the error means for decisions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<TaskReason>,
     /// Error; empty if there is none.
     pub error: String,
     /// Exit code of its command.
@@ -136,4 +128,26 @@ pub struct TaskStatus {
     /// Its container, once its node has created one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<ContainerStatus>,
+}
+
+impl TaskStatus {
+    /// Returns a status without an error or a container.
+    pub fn new(state: TaskState, at: Timestamp, message: impl Into<TaskMessage>) -> Self {
+        let TaskMessage { reason, text } = message.into();
+        TaskStatus {
+            state,
+            at,
+            message: text,
+            reason,
+            error: String::new(),
+            exit_code: None,
+            image_port: None,
+            container: None,
+        }
+    }
+
+    /// Replaces the message together with its reason.
+    pub fn set_message(&mut self, message: impl Into<TaskMessage>) {
+        TaskMessage { reason: self.reason, text: self.message } = message.into();
+    }
 }

@@ -1,10 +1,5 @@
 //! Matches the CPU architectures of nodes against those of images.
 
-/// Part of the error of a task whose image does not run on its node. Managers search for it, and
-/// then avoid other nodes with the same architecture. Agents of other releases send it too, so it
-/// must not change.
-pub const WRONG_ARCHITECTURE: &str = "is not made for this node's processor";
-
 /// Returns an architecture's name in images, as Go spells it: `amd64` for `x86_64`.
 pub fn image_architecture(arch: &str) -> &str {
     match arch {

@@ -27,7 +27,7 @@ mod task;
 mod update;
 mod volume;
 
-pub use architecture::{WRONG_ARCHITECTURE, image_architecture, runs_images_for};
+pub use architecture::{image_architecture, runs_images_for};
 pub use compose_options::{LINK_LABEL_PREFIX, TemplatePlace};
 pub use container::{
     ContainerOptions, Device, DnsOptions, ExtraHost, HOST_NETWORK, LogDriver, RUN_LABEL, Ulimit,

@@ -13,5 +13,6 @@ mod layers;
 mod links;
 mod manager_layers;
 mod portability;
+mod sentences;
 mod tree;
 mod worker_layers;

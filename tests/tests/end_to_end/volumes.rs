@@ -61,7 +61,9 @@ fn a_volume_keeps_its_data_and_its_task_through_every_failure() -> anyhow::Resul
     let drain = ["node", "update", "--availability", "drain", name];
     let output = manager.weft(&drain)?;
     assert!(
-        output.stderr.contains("db.1 stops and waits") && output.stderr.contains("data is in db"),
+        output.stderr.contains("db.1 stops and waits")
+            && output.stderr.contains("data is in db")
+            && output.stderr.contains("--move-volumes"),
         "{}",
         output.combined()
     );

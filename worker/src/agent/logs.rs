@@ -254,6 +254,7 @@ impl Source {
             stderr: line.stream == LogStream::Stderr,
             line: line.bytes.to_vec(),
             note: String::new(),
+            session_ended: false,
         }
     }
 

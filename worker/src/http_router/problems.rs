@@ -4,7 +4,7 @@
 use super::dir_below;
 use crate::desired::Desired;
 use crate::network::router_ports;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use tracing::{info, warn};
@@ -12,21 +12,21 @@ use weft_proto::finding::Finding;
 use weft_proto::spec::Protocol;
 use weft_proto::wire;
 
-/// File in the router's directory that lists the current problems, one per line.
+/// File in the router's directory that has the current problems with their remedies, as JSON.
 const FILE: &str = "problems";
 
 /// The problems that were reported and still exist.
 #[derive(Debug)]
 pub(super) struct Problems {
     dir: PathBuf,
-    known: BTreeSet<String>,
+    known: BTreeMap<String, &'static str>,
     /// The open ports, as last recorded.
     open: Option<BTreeSet<u16>>,
 }
 
 impl Problems {
     pub(super) fn new(dir: &Path) -> Self {
-        Self { dir: dir.to_owned(), known: BTreeSet::new(), open: None }
+        Self { dir: dir.to_owned(), known: BTreeMap::new(), open: None }
     }
 
     /// Updates the problems from a router report.
@@ -37,15 +37,16 @@ impl Problems {
         if now == self.known {
             return;
         }
-        for problem in now.difference(&self.known) {
+        for problem in now.keys().filter(|problem| !self.known.contains_key(*problem)) {
             warn!("{problem}");
         }
-        for problem in self.known.difference(&now) {
+        for problem in self.known.keys().filter(|problem| !now.contains_key(*problem)) {
             info!("resolved: {problem}");
         }
         self.known = now;
-        let lines: String = self.known.iter().map(|line| format!("{line}\n")).collect();
-        if let Err(error) = fs::write(self.dir.join(FILE), lines) {
+        if let Err(error) =
+            fs::write(self.dir.join(FILE), serde_json::json!(self.known).to_string())
+        {
             warn!(%error, "cannot save HTTP route problems for weft doctor");
         }
     }
@@ -71,11 +72,12 @@ impl Problems {
     }
 }
 
-/// Start of the problems that concern one service rather than a port.
-const OF_SERVICE: &str = "HTTP routes of service ";
+const PORT_REMEDY: &str =
+    "free the port, or choose others with weft cluster update --http-port and --https-port";
+const ROUTE_REMEDY: &str = "see \"weft route ls\" and \"weft route certificates\"";
 
-/// Lists the problems that prevent routes from being served on this node.
-fn problems(report: &wire::RouterReport, desired: &Desired) -> BTreeSet<String> {
+/// Lists the problems that prevent routes from being served on this node, with their remedies.
+fn problems(report: &wire::RouterReport, desired: &Desired) -> BTreeMap<String, &'static str> {
     let ports = report.ports.iter().filter_map(|state| {
         let port = u16::try_from(state.port).ok()?;
         if let Some(published) = desired.published.get(&(Protocol::Tcp, port)) {
@@ -91,23 +93,19 @@ fn problems(report: &wire::RouterReport, desired: &Desired) -> BTreeSet<String> 
         let id = &problem.service_id;
         let service = id.parse().ok().and_then(|id| desired.http_services.get(&id));
         let service = service.map_or(id.as_str(), |service| service.name.as_str());
-        format!("{OF_SERVICE}{service}: {}", problem.message)
+        (format!("HTTP routes of service {service}: {}", problem.message), ROUTE_REMEDY)
     });
-    ports.chain(routes).collect()
+    ports.map(|problem| (problem, PORT_REMEDY)).chain(routes).collect()
 }
 
 /// Returns a finding for each reason why this node cannot serve all HTTP routes.
 pub fn findings(run_dir: &Path) -> Vec<Finding> {
     let known = fs::read_to_string(dir_below(run_dir).join(FILE)).unwrap_or_default();
-    let finding = |problem: &str| {
-        let remedy = if problem.starts_with(OF_SERVICE) {
-            "see \"weft route ls\" and \"weft route certificates\""
-        } else {
-            "free the port, or choose others with weft cluster update --http-port and --https-port"
-        };
-        Finding::problem("http", problem, remedy)
-    };
-    known.lines().map(finding).collect()
+    let problems: BTreeMap<String, String> = serde_json::from_str(&known).unwrap_or_default();
+    problems
+        .into_iter()
+        .map(|(problem, remedy)| Finding::problem("http", problem, remedy))
+        .collect()
 }
 
 #[cfg(test)]
@@ -157,7 +155,7 @@ mod tests {
         };
         desired.published.insert((Protocol::Tcp, 80), published);
         let stderr = problems(&report(80, ""), &desired);
-        let stderr: Vec<_> = stderr.iter().map(String::as_str).collect();
+        let stderr: Vec<_> = stderr.keys().map(String::as_str).collect();
         let expected = "HTTP routes are not served on port 80: service traefik publishes it";
         assert_eq!(stderr, [expected]);
     }

@@ -435,10 +435,11 @@ impl<N: Network> Reconciler<N> {
                     return reports;
                 }
                 TaskStep::Wait | TaskStep::Prepare(_) | TaskStep::Start(_) => {
-                    let progress = self.config.runtime.progress(task.id);
+                    let progress = self.config.runtime.progress(task.id).map(Into::into);
                     let progress = progress.or_else(|| self.controller.data_wait(task.id));
-                    let clock = &*self.config.clock;
-                    let progress = progress.map(|message| waits(record.reported, message, clock));
+                    let now = self.config.clock.timestamp();
+                    let progress =
+                        progress.map(|message| TaskStatus::new(record.reported, now, message));
                     reports.extend(progress_report(&mut self.progress, task.id, progress));
                     return reports;
                 }
@@ -555,20 +556,7 @@ fn report_once(reported: &mut bool, task: &Task, status: TaskStatus) -> Option<T
 fn waits_for_file(reported: TaskState, what: &str, clock: &dyn Clock) -> TaskStatus {
     let message =
         format!("waiting for {what}: this node keeps no secrets on disk, a manager sends them");
-    waits(reported, message, clock)
-}
-
-/// Builds the status of a task that waits for something.
-fn waits(reported: TaskState, message: String, clock: &dyn Clock) -> TaskStatus {
-    TaskStatus {
-        state: reported,
-        at: clock.timestamp(),
-        message,
-        error: String::new(),
-        exit_code: None,
-        image_port: None,
-        container: None,
-    }
+    TaskStatus::new(reported, clock.timestamp(), message)
 }
 
 /// Stop policy of a task whose spec is unknown.

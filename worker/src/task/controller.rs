@@ -12,6 +12,8 @@ use tracing::{info, warn};
 use weft_proto::TaskId;
 use weft_proto::backoff::Backoff;
 use weft_proto::error_chain::error_chain;
+use weft_proto::reason::{TaskMessage, TaskReason};
+use weft_runtime::engine::EngineError;
 use weft_runtime::{Runtime, RuntimeError, StopPolicy, TaskLaunch};
 
 /// Backoff before a failed stop or removal is retried.
@@ -35,6 +37,8 @@ pub enum Job {
 pub struct JobFailure {
     /// Error message for users, with causes.
     pub error: String,
+    /// What the error means for decisions.
+    pub reason: Option<TaskReason>,
     /// True for a start that can never succeed.
     pub permanent: bool,
     /// True for a start; other jobs are retried.
@@ -50,7 +54,7 @@ pub struct JobFailure {
 pub struct Controller {
     runner: Runner,
     /// Why tasks wait for their data.
-    waits: watch::Receiver<BTreeMap<TaskId, String>>,
+    waits: watch::Receiver<BTreeMap<TaskId, TaskMessage>>,
     jobs: JoinSet<Result<(), RuntimeError>>,
     /// The current job of each task.
     busy: BTreeMap<TaskId, JobKind>,
@@ -117,7 +121,10 @@ impl Controller {
             }
             Err(error) => {
                 let text = format!("internal error: {error}");
-                self.record_result(error.id(), Err(JobError { text, permanent: false }));
+                self.record_result(
+                    error.id(),
+                    Err(JobError { text, reason: None, permanent: false }),
+                );
             }
         }
     }
@@ -128,7 +135,7 @@ impl Controller {
     }
 
     /// Returns why the job of a task waits for the task's data.
-    pub fn data_wait(&self, task: TaskId) -> Option<String> {
+    pub fn data_wait(&self, task: TaskId) -> Option<TaskMessage> {
         self.waits.borrow().get(&task).cloned()
     }
 
@@ -182,6 +189,7 @@ impl Controller {
         let pause = BACKOFF.delay(attempts);
         let failure = JobFailure {
             error: error.text,
+            reason: error.reason,
             permanent: error.permanent,
             start: kind == JobKind::Start,
             attempts: attempts.saturating_add(1),
@@ -193,13 +201,17 @@ impl Controller {
 
 struct JobError {
     text: String,
+    reason: Option<TaskReason>,
     permanent: bool,
 }
 
 impl From<&RuntimeError> for JobError {
     fn from(error: &RuntimeError) -> Self {
+        let is_foreign =
+            matches!(error, RuntimeError::Engine { why: EngineError::WrongArchitecture(_), .. });
         JobError {
             text: error_chain(error),
+            reason: is_foreign.then_some(TaskReason::WrongArchitecture),
             permanent: matches!(error, RuntimeError::Launch { .. }),
         }
     }
@@ -210,7 +222,7 @@ impl From<&RuntimeError> for JobError {
 struct Runner {
     runtime: Arc<dyn Runtime>,
     guard: Option<Arc<dyn DataGuard>>,
-    reasons: watch::Sender<BTreeMap<TaskId, String>>,
+    reasons: watch::Sender<BTreeMap<TaskId, TaskMessage>>,
 }
 
 impl Runner {

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::info;
 use weft_proto::TaskId;
+use weft_proto::reason::TaskMessage;
 use weft_proto::spec::DataSource;
 
 /// Delays a task until its data may be used. The methods that wait return `None` if the task is no
@@ -35,21 +36,21 @@ pub trait DataGuard: fmt::Debug + Send + Sync {
 #[derive(Debug)]
 pub struct Waiting {
     task: TaskId,
-    reasons: watch::Sender<BTreeMap<TaskId, String>>,
+    reasons: watch::Sender<BTreeMap<TaskId, TaskMessage>>,
 }
 
 impl Waiting {
     /// Publishes the reasons of a task in `reasons`.
-    pub fn new(task: TaskId, reasons: watch::Sender<BTreeMap<TaskId, String>>) -> Self {
+    pub fn new(task: TaskId, reasons: watch::Sender<BTreeMap<TaskId, TaskMessage>>) -> Self {
         Waiting { task, reasons }
     }
 
     /// Sets the reason.
-    pub fn show(&self, reason: String) {
+    pub fn show(&self, reason: TaskMessage) {
         self.reasons.send_if_modified(|reasons| {
             let changed = reasons.get(&self.task) != Some(&reason);
             if changed {
-                info!(task = %self.task, "{reason}");
+                info!(task = %self.task, "{}", reason.text);
                 reasons.insert(self.task, reason);
             }
             changed

@@ -3,7 +3,8 @@
 
 use crate::task::{JobFailure, TaskView};
 use nix::sys::signal::Signal;
-use weft_proto::object::{NOT_STARTED, TaskStatus};
+use weft_proto::object::TaskStatus;
+use weft_proto::reason::TaskReason;
 use weft_proto::spec::Resources;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -15,19 +16,16 @@ pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {
         return lost(exit.at.into());
     }
     if exit.is_success() {
-        return TaskStatus {
-            state: TaskState::Complete,
-            at: exit.at.into(),
-            message: "finished".to_owned(),
-            error: String::new(),
-            exit_code: Some(0),
-            image_port: None,
-            container: None,
-        };
+        let finished = TaskStatus::new(TaskState::Complete, exit.at.into(), "finished");
+        return TaskStatus { exit_code: Some(0), ..finished };
     }
     let own = reason(&exit.reason);
     if matches!(exit.reason, ExitReason::NotStarted(_)) {
-        return TaskStatus { message: NOT_STARTED.to_owned(), ..failed(own, exit.at.into()) };
+        let message = TaskReason::NotStarted.with("failed to start");
+        return TaskStatus {
+            error: own,
+            ..TaskStatus::new(TaskState::Failed, exit.at.into(), message)
+        };
     }
     let error = if !exit.oom_killed {
         own
@@ -48,28 +46,16 @@ pub(super) fn unhealthy(why: &str, exit: &Exit) -> TaskStatus {
 
 /// Builds the status of a task that was stopped as desired. Its exit code is not a failure.
 pub(super) fn shut_down(exit: &Exit) -> TaskStatus {
+    let message = format!("stopped: {}", reason(&exit.reason));
     TaskStatus {
-        state: TaskState::Shutdown,
-        at: exit.at.into(),
-        message: format!("stopped: {}", reason(&exit.reason)),
-        error: String::new(),
         exit_code: exit.shell_code(),
-        image_port: None,
-        container: None,
+        ..TaskStatus::new(TaskState::Shutdown, exit.at.into(), message)
     }
 }
 
 /// Builds the status of a task that was cancelled before it started.
 pub(super) fn never_started(now: Timestamp) -> TaskStatus {
-    TaskStatus {
-        state: TaskState::Shutdown,
-        at: now,
-        message: "stopped before it was started".to_owned(),
-        error: String::new(),
-        exit_code: None,
-        image_port: None,
-        container: None,
-    }
+    TaskStatus::new(TaskState::Shutdown, now, "stopped before it was started")
 }
 
 /// Builds the status of a task that was running when its node rebooted. This is not the task's
@@ -97,6 +83,7 @@ pub(super) fn no_network(reason: &str, now: Timestamp) -> TaskStatus {
 /// Builds the status of a task that failed to start, transiently or permanently.
 pub(super) fn start_failed(failure: &JobFailure, view: &TaskView<'_>) -> TaskStatus {
     let mut status = failed(failure.error.clone(), view.now);
+    status.reason = failure.reason;
     // A task can only be rejected before Starting: there is no such transition from Starting.
     if failure.permanent && view.reported <= TaskState::Preparing {
         status.state = TaskState::Rejected;
@@ -115,15 +102,7 @@ pub fn rejected(error: String, reported: TaskState, now: Timestamp) -> TaskStatu
 }
 
 fn failed(error: String, at: Timestamp) -> TaskStatus {
-    TaskStatus {
-        state: TaskState::Failed,
-        at,
-        message: "failed".to_owned(),
-        error,
-        exit_code: None,
-        image_port: None,
-        container: None,
-    }
+    TaskStatus { error, ..TaskStatus::new(TaskState::Failed, at, "failed") }
 }
 
 fn reason(reason: &ExitReason) -> String {

@@ -3,6 +3,7 @@
 use crate::task::{JobFailure, TaskHealth, final_status};
 use std::path::PathBuf;
 use weft_proto::object::{Task, TaskStatus};
+use weft_proto::reason::{TaskMessage, TaskReason};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_runtime::TaskObservation;
@@ -121,7 +122,7 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
         }
         Some(TaskObservation::Starting) => {
             if view.reported < TaskState::Starting {
-                report(view, TaskState::Starting, &starting(view))
+                report(view, TaskState::Starting, starting(view))
             } else {
                 TaskStep::Wait
             }
@@ -138,24 +139,24 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
 /// Decides about a task whose process runs. It is reported as running once it is ready: by its
 /// health check, or because it listens on its published ports.
 fn while_running(view: &TaskView<'_>, started: Timestamp) -> TaskStep {
-    let running = |at| TaskStep::Report(status(TaskState::Running, "running", at));
+    let running = |at| TaskStep::Report(TaskStatus::new(TaskState::Running, at, "running"));
     match view.health {
         TaskHealth::Unhealthy(_) => TaskStep::Stop,
         TaskHealth::Starting | TaskHealth::NotListening(_)
             if view.reported < TaskState::Starting =>
         {
-            report(view, TaskState::Starting, &starting(view))
+            report(view, TaskState::Starting, starting(view))
         }
         TaskHealth::SlowToListen(_)
             if view.reported < TaskState::Running && !view.slow_reported =>
         {
-            report(view, TaskState::Starting, &starting(view))
+            report(view, TaskState::Starting, starting(view))
         }
         TaskHealth::Unchecked if view.reported < TaskState::Running => running(started),
         TaskHealth::Healthy if view.reported < TaskState::Running => running(view.now),
         TaskHealth::NeverListened(ports) if view.reported < TaskState::Running => {
             let message = format!("running, though nothing in it listens on port {ports}");
-            report(view, TaskState::Running, &message)
+            report(view, TaskState::Running, TaskReason::NotListening.with(message))
         }
         TaskHealth::Unchecked
         | TaskHealth::Starting
@@ -180,7 +181,7 @@ fn unprepared(view: &TaskView<'_>) -> TaskStep {
 fn prepared(view: &TaskView<'_>) -> TaskStep {
     match ready(view) {
         Ok(_) if view.reported < TaskState::Starting => {
-            report(view, TaskState::Starting, &starting(view))
+            report(view, TaskState::Starting, starting(view))
         }
         Ok(_) if view.task.replaces.is_some() => TaskStep::Wait,
         Ok(netns) => TaskStep::Start(netns),
@@ -222,20 +223,8 @@ fn starting(view: &TaskView<'_>) -> String {
     }
 }
 
-fn report(view: &TaskView<'_>, state: TaskState, message: &str) -> TaskStep {
-    TaskStep::Report(status(state, message, view.now))
-}
-
-fn status(state: TaskState, message: &str, at: Timestamp) -> TaskStatus {
-    TaskStatus {
-        state,
-        at,
-        message: message.to_owned(),
-        error: String::new(),
-        exit_code: None,
-        image_port: None,
-        container: None,
-    }
+fn report(view: &TaskView<'_>, state: TaskState, message: impl Into<TaskMessage>) -> TaskStep {
+    TaskStep::Report(TaskStatus::new(state, view.now, message))
 }
 
 #[cfg(test)]

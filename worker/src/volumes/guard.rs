@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_proto::TaskId;
 use weft_proto::object::{Content, Task};
+use weft_proto::reason::TaskMessage;
 use weft_proto::spec::DataSource;
 
 /// Interval at which a waiting task's data is inspected again, if nothing else happens.
@@ -82,7 +83,7 @@ impl NodeData {
     }
 
     /// Returns the sources of a task that have data, or why it has to wait.
-    async fn sources_with_data(&self, task: &Task) -> Result<BTreeSet<DataSource>, String> {
+    async fn sources_with_data(&self, task: &Task) -> Result<BTreeSet<DataSource>, TaskMessage> {
         if !may_have_data(task) {
             return Ok(BTreeSet::new());
         }
@@ -97,7 +98,7 @@ impl NodeData {
 
     /// Makes a task the writer of its data, or returns why it has to wait. Returns the number of the
     /// report that the managers must have before it starts; 0: none.
-    async fn admit(&self, task: &Task) -> Result<u64, String> {
+    async fn admit(&self, task: &Task) -> Result<u64, TaskMessage> {
         if !may_have_data(task) {
             return Ok(0);
         }
@@ -112,13 +113,17 @@ impl NodeData {
         if let Some(source) = inventory.sources(task).keys().find(|source| is_held(source.as_str()))
         {
             let source = source.describe();
-            return Err(format!("waiting for its data: {source} is being moved or replaced"));
+            return Err(TaskMessage::waiting_for_data(&format!(
+                "{source} is being moved or replaced"
+            )));
         }
         let desired = Arc::clone(&self.desired.borrow());
         let seen = self.runtime.observe();
         if let Some((other, source)) = inventory.other_writer(task, &desired, &seen) {
             let source = source.describe();
-            return Err(format!("waiting for the previous {other} to stop: both use {source}"));
+            return Err(
+                format!("waiting for the previous {other} to stop: both use {source}").into()
+            );
         }
         // The previous task may have emptied a volume itself.
         inventory.update(&desired, &seen, false).await;
@@ -136,7 +141,7 @@ impl NodeData {
     }
 
     /// Inspects the data of a task, and returns why it must not be used.
-    async fn check(&self, inventory: &mut Inventory, task: &Task) -> Result<(), String> {
+    async fn check(&self, inventory: &mut Inventory, task: &Task) -> Result<(), TaskMessage> {
         inventory.survey.list(&*self.runtime).await;
         inventory.note_stops(&self.runtime.observe());
         let mut checked = Ok(());
@@ -153,12 +158,13 @@ impl NodeData {
                     (format!("{data} was removed and created again, with other files"), "")
                 }
                 Some(_) => continue,
-                None => return Err(format!("waiting for {data}, which cannot be inspected now")),
+                None => {
+                    return Err(format!("waiting for {data}, which cannot be inspected now").into());
+                }
             };
-            checked = Err(format!(
-                "waiting for its data: {problem}; `weft volume use {source} {node}{empty}` starts \
-                 with what is there now"
-            ));
+            checked = Err(TaskMessage::waiting_for_data(&format!(
+                "{problem}; `weft volume use {source} {node}{empty}` starts with what is there now"
+            )));
         }
         if checked.is_err() {
             self.publish(inventory);

@@ -88,7 +88,7 @@ impl Node {
         };
         tokio::select! {
             () = start => Ok(()),
-            reasons = shown.wait_for(|reasons| !reasons.is_empty()) => Err(reasons.unwrap()[&id].clone()),
+            reasons = shown.wait_for(|reasons| !reasons.is_empty()) => Err(reasons.unwrap()[&id].text.clone()),
         }
     }
 

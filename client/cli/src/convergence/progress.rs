@@ -1,10 +1,10 @@
 //! Evaluates how far a service has converged, from the tasks that a manager lists. Pure.
 
-use crate::render::task as render;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_client::terminal_text::one_line;
 use weft_proto::TaskId;
 use weft_proto::object::{Service, Task, UpdateState};
+use weft_proto::reason::TaskReason;
 use weft_proto::spec::{Mode, RestartCondition};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
@@ -246,7 +246,8 @@ fn evaluate_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: &mut
             if task.meta.created_at >= goal.since && !shows_readiness(service) {
                 progress.unproven.insert(task.id, task.status.at);
             }
-            if let Some(odd) = render::warning(task.status.state, &task.status.message) {
+            if task.status.reason == Some(TaskReason::NotListening) {
+                let odd = task.status.state.strip_from(&task.status.message);
                 progress.warnings.push(format!("{} runs, {}", task.name(), one_line(odd)));
             }
         } else {

@@ -93,8 +93,8 @@ impl ProgressReporter {
         match &mut self.output {
             Output::Silent => {}
             Output::Bar(bar) => {
-                // The bar would cut off the command that the user has to run.
-                if text.contains("`weft ") && text != self.printed {
+                // The bar would cut off a quoted command.
+                if text.contains('`') && text != self.printed {
                     bar.println(format!("{}: {text}", self.name));
                     self.printed.clone_from(&text);
                 }

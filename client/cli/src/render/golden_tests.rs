@@ -30,7 +30,12 @@ fn node(number: u32, manager: bool, state: wire::NodeState) -> Node {
             hostname: format!("n{number}"),
             ..wire::NodeDescription::default()
         }),
-        status: Some(wire::NodeStatus { state: state.into(), message: String::new(), since_ms: 0 }),
+        status: Some(wire::NodeStatus {
+            state: state.into(),
+            message: String::new(),
+            since_ms: 0,
+            away: false,
+        }),
         number,
         data_addr: format!("192.0.2.{number}"),
         manager: manager.then(|| wire::ManagerStatus {

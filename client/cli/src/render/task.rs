@@ -6,6 +6,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::object::{Node, NodeState, Task};
+use weft_proto::reason::TaskReason;
 use weft_proto::spec::ImageRef;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
@@ -42,6 +43,9 @@ pub(crate) struct TaskRow {
     /// End of the wait that the message describes, in milliseconds of Unix time; null if there is
     /// none, or it is unknown.
     pub(crate) waits_until: Option<Timestamp>,
+    /// The message is a warning about a running task.
+    #[serde(skip)]
+    pub(crate) warns: bool,
     /// The message is a reason for waiting.
     #[serde(skip)]
     pub(crate) waits: bool,
@@ -98,6 +102,7 @@ fn row(task: &Task, nodes: &NodeNames, past: bool) -> TaskRow {
         addresses: task.addresses.values().map(ToString::to_string).collect(),
         host_ports: task.spec.host_ports.iter().map(ToString::to_string).collect(),
         waits_until: None,
+        warns: task.status.reason == Some(TaskReason::NotListening),
         waits: false,
         past,
         whole: false,
@@ -165,15 +170,6 @@ fn node(row: &TaskRow) -> String {
     }
 }
 
-/// Status message of a task that is running normally.
-const RUNS: &str = "running";
-
-/// Returns the warning of a running task, such as nothing listening on its published port.
-pub(crate) fn warning(state: TaskState, message: &str) -> Option<&str> {
-    let odd = message.strip_prefix(RUNS)?.strip_prefix(", ")?;
-    (state == TaskState::Running).then_some(odd)
-}
-
 /// Formats the message column: the error, the reason for waiting or stopping, and what happens to
 /// the slot. Empty for a running task without a warning.
 fn remark(row: &TaskRow, now: Timestamp) -> String {
@@ -188,8 +184,7 @@ fn remark(row: &TaskRow, now: Timestamp) -> String {
     let says = if row.state.is_terminal() {
         !messages && !row.past
     } else {
-        let odd = warning(row.state, &row.message).is_some();
-        messages || odd || row.waits || row.state < TaskState::Running
+        messages || row.warns || row.waits || row.state < TaskState::Running
     };
     let left = row.waits_until.map(|until| until.since(now).as_secs());
     let message = match left.filter(|seconds| *seconds > 0) {

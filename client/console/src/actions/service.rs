@@ -104,7 +104,8 @@ async fn update(caller: Caller, target: String, edit: Edit) -> Result<Notes> {
 fn notes(old: wire::Service, response: wire::UpdateServiceResponse) -> Vec<String> {
     let (before, after) = (image_of(old), response.service.and_then(image_of));
     let mut notes = response.warnings;
-    let on_image = service_change::image_notes(after.as_ref(), before.as_ref(), &notes);
+    let on_image =
+        service_change::image_notes(after.as_ref(), before.as_ref(), response.image_refused);
     notes.extend(on_image);
     notes
 }

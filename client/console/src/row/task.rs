@@ -2,6 +2,7 @@
 
 use crate::row::{Health, START_TIMEOUT};
 use serde::Serialize;
+use weft_proto::reason::TaskReason;
 use weft_proto::task_state::{DesiredState, TASK_STATES, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -42,9 +43,6 @@ pub struct Address {
     pub addr: String,
 }
 
-/// Status message of a healthy task. A warning may follow after a comma.
-const RUNNING: &str = "running";
-
 /// Information about a task from the other lists.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TaskContext<'a> {
@@ -65,7 +63,7 @@ impl TaskRow {
         let wanted = task.desired_state == DesiredState::Running.number() && !is_over;
         let says = says(&status, state, wanted);
         let age = now.since(Timestamp::from_millis(status.at_ms));
-        let warning = status.message.starts_with("running, ");
+        let warning = status.task_reason() == Some(TaskReason::NotListening);
         let health = match (state.is_terminal(), wanted) {
             (true, false) => Health::Past,
             (true, true) if state == TaskState::Complete => Health::Past,
@@ -119,13 +117,7 @@ fn says(status: &wire::TaskStatus, state: TaskState, wanted: bool) -> String {
         ("", Some(code)) => format!("exit code {code}"),
         (error, _) => error.to_owned(),
     };
-    let message = match status.message.strip_prefix(RUNNING) {
-        Some("") => "",
-        Some(warning) if state == TaskState::Running => {
-            warning.trim_start_matches(", ").trim_start_matches("though ")
-        }
-        Some(_) | None => &status.message,
-    };
+    let message = TaskState::Running.strip_from(&status.message).trim_start_matches("though ");
     // The message of an old task describes its slot, not the task.
     let message = if state.is_terminal() && !wanted { "" } else { message };
     match (error.as_str(), message) {

@@ -98,6 +98,7 @@ fn a_node_that_is_down_is_listed_before_the_affected_services() {
         state: wire::NodeState::Down.into(),
         message: "no heartbeat".to_owned(),
         since_ms: 0,
+        away: false,
     };
     lists.nodes.as_mut().unwrap().nodes[0].status = Some(down);
     assert_eq!(titles(&lists), ["Node n1 is down", "web runs, with problems"]);

@@ -8,7 +8,7 @@ use crate::error::Result;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
-use weft_proto::attachment::REMOVAL_REMEDY;
+use weft_proto::reason::UsedBy;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 
@@ -33,7 +33,7 @@ pub(super) async fn remove(cluster: &Cluster, kind: Kind, target: &str) -> Resul
             return Ok(());
         };
         let in_use = error.code() == Code::FailedPrecondition;
-        let by_container = error.message().contains(REMOVAL_REMEDY);
+        let by_container = UsedBy::of(&error) == Some(UsedBy::Container);
         let timeout = if by_container { CONTAINER_TIMEOUT } else { TIMEOUT };
         if !in_use || start.elapsed() >= timeout || has_services(cluster, kind, target).await? {
             return Err(error.into());

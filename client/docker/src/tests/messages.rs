@@ -32,7 +32,11 @@ async fn messages_have_no_control_characters_but_labels_are_exact() {
         .returns("GetCa", &wire::GetCaResponse::default())
         .returns(
             "CreateService",
-            &wire::CreateServiceResponse { service: None, warnings: warnings.clone() },
+            &wire::CreateServiceResponse {
+                service: None,
+                warnings: warnings.clone(),
+                image_refused: false,
+            },
         )
         .returns("UpdateService", &wire::UpdateServiceResponse { warnings, ..Default::default() })
         .fails("RemoveService", Status::internal(TEXT));

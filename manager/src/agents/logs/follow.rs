@@ -1,7 +1,6 @@
 //! Follows logs (`--follow`): includes tasks that start later, and resumes when an agent moves to
 //! another manager.
 
-use crate::agents::logs::subscription::SESSION_ENDED;
 use crate::agents::logs::{LogLines, LogQuery, LogSource};
 use crate::store::{State, Store, View};
 use futures::stream::SelectAll;
@@ -154,7 +153,7 @@ impl Following {
         if !line.note.is_empty() {
             // The rest is read wherever the agent connects next.
             let known = self.told.get(&line.node_id) == Some(&line.note);
-            if known || line.note == SESSION_ENDED {
+            if known || line.session_ended {
                 return None;
             }
             self.told.insert(line.node_id.clone(), line.note.clone());
@@ -315,7 +314,7 @@ mod tests {
             agent.send(line(1, at, reported)).unwrap();
             assert_eq!(text(&mut lines).await, reported);
         }
-        agent.send(note(SESSION_ENDED)).unwrap();
+        agent.send(wire::LogLine { session_ended: true, ..note("ended") }).unwrap();
         drop(agent);
         let reading = tokio::spawn(async move {
             let read = [text(&mut lines).await, text(&mut lines).await];

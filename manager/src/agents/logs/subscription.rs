@@ -27,9 +27,6 @@ pub(super) const MAX_QUEUED_BYTES: usize = 32 << 20;
 /// Delay before a grant is retried when the agent's queue was full.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Note for a query whose session ended.
-pub(super) const SESSION_ENDED: &str = "the node's session ended: there may be more lines";
-
 type Lines = Vec<wire::LogLine>;
 
 /// Lines on their way to the reader, with their size in bytes.
@@ -160,8 +157,9 @@ impl Stream for Reader {
                 Poll::Ready(None) => return Poll::Ready(None),
                 Poll::Pending if ended => {
                     self.session_ended = None;
-                    let text = SESSION_ENDED.to_owned();
-                    return Poll::Ready(Some(note(self.node, text)));
+                    let text = "the node's session ended: there may be more lines".to_owned();
+                    let note = wire::LogLine { session_ended: true, ..note(self.node, text) };
+                    return Poll::Ready(Some(note));
                 }
                 Poll::Pending => {
                     self.grant(context);

@@ -17,9 +17,20 @@ pub(in crate::api) fn warnings(
     scope: &Scope,
     changed: Option<ServiceId>,
 ) -> Vec<String> {
+    affected(old, new, scope, changed).1
+}
+
+/// Returns those warnings, after the services that they name, in the same order.
+pub(in crate::api) fn affected(
+    old: Option<&State>,
+    new: Option<&State>,
+    scope: &Scope,
+    changed: Option<ServiceId>,
+) -> (Vec<ServiceId>, Vec<String>) {
     let Some((old, new)) = old.zip(new) else {
-        return Vec::new();
+        return Default::default();
     };
+    let mut services = Vec::new();
     let mut warnings = Vec::new();
     for id in new.changed_routes(old).filter(|id| Some(*id) != changed) {
         let (Some(service), Some(was), Some(is)) =
@@ -39,6 +50,7 @@ pub(in crate::api) fn warnings(
         lost.extend(unmapped.map(|name| format!("the entry point {name}")));
         // Nothing is refused if a chain has merely stopped naming a middleware.
         if !lost.is_empty() && !is.read().problems.is_empty() {
+            services.push(id);
             warnings.push(format!(
                 "service {} can no longer use {}: the routes that need it are refused; see \"weft \
                  route ls\"",
@@ -48,11 +60,12 @@ pub(in crate::api) fn warnings(
         }
     }
     let more = warnings.len().saturating_sub(MAX_LISTED);
+    services.truncate(MAX_LISTED);
     warnings.truncate(MAX_LISTED);
     if more > 0 {
         warnings.push(format!("the routes of {more} more services are affected"));
     }
-    warnings
+    (services, warnings)
 }
 
 fn used(context: &Context) -> BTreeSet<String> {

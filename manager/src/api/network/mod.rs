@@ -13,9 +13,9 @@ use crate::store::{Claim, State};
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use weft_proto::attachment::REMOVAL_REMEDY;
 use weft_proto::command::Change;
 use weft_proto::object::{Meta, Network, ObjectKey};
+use weft_proto::reason::UsedBy;
 use weft_proto::spec::NetworkSpec;
 use weft_proto::subnets::size;
 use weft_proto::{NetworkId, wire};
@@ -145,8 +145,8 @@ pub(super) fn remove(
     target: &str,
 ) -> Result<Decision<NetworkId>, ApiError> {
     let network = lookup::network(state, scope, target)?;
-    if let Some((user, remedy)) = user(state, scope, network.id) {
-        return Err(ApiError::NetworkUsed { network: network.spec.name.clone(), user, remedy });
+    if let Some((by, user, remedy)) = user(state, scope, network.id) {
+        return Err(ApiError::NetworkUsed { network: network.spec.name.clone(), by, user, remedy });
     }
     let change = if down_nodes_with_tasks(state, network.id).is_empty() {
         Change::remove(Network::clone(&network))
@@ -172,7 +172,12 @@ pub(super) fn restore(
     let restored = Network { spec: network.spec.clone(), ..Network::clone(hidden) };
     Ok(Decision {
         changes: vec![Change::update(restored)],
-        outcome: Some(ApiError::NetworkUsed { network: network.spec.name.clone(), user, remedy }),
+        outcome: Some(ApiError::NetworkUsed {
+            network: network.spec.name.clone(),
+            by: UsedBy::Service,
+            user,
+            remedy,
+        }),
     })
 }
 
@@ -189,9 +194,9 @@ fn down_nodes_with_tasks(state: &State, id: NetworkId) -> BTreeSet<String> {
 
 /// Finds what uses a network and suggests a fix. The store rejects the same cases, without the
 /// suggestion.
-fn user(state: &State, scope: &Scope, id: NetworkId) -> Option<(String, &'static str)> {
-    let task = || task_on(state, id);
-    service_on(state, scope, id).or_else(task)
+fn user(state: &State, scope: &Scope, id: NetworkId) -> Option<(UsedBy, String, &'static str)> {
+    let service = service_on(state, scope, id);
+    service.map(|(user, remedy)| (UsedBy::Service, user, remedy)).or_else(|| task_on(state, id))
 }
 
 /// Names the services on a network, as far as the caller may see them.
@@ -220,7 +225,7 @@ fn service_on(state: &State, scope: &Scope, id: NetworkId) -> Option<(String, &'
 }
 
 /// Finds a task that still runs on the network, unless its node is down.
-fn task_on(state: &State, id: NetworkId) -> Option<(String, &'static str)> {
+fn task_on(state: &State, id: NetworkId) -> Option<(UsedBy, String, &'static str)> {
     state
         .tasks()
         .filter(|task| !task.status.state.is_terminal())
@@ -230,9 +235,10 @@ fn task_on(state: &State, id: NetworkId) -> Option<(String, &'static str)> {
             if let Some(container) = &task.standalone {
                 let node = task.node.and_then(|node| state.node(node));
                 let node = node.map_or("a removed node", |node| &node.description.hostname);
-                return (format!("container {} on {node}", container.name), REMOVAL_REMEDY);
+                let user = format!("container {} on {node}", container.name);
+                return (UsedBy::Container, user, "stop that container, or disconnect it");
             }
             let user = format!("task {}, which is still stopping", task.name());
-            (user, "try again when it has stopped")
+            (UsedBy::StoppingTask, user, "try again when it has stopped")
         })
 }

@@ -50,11 +50,13 @@ pub(in crate::api) async fn update(
     }
     // Several nodes may share a host name, which only a linearizable read shows.
     let mut notes = Vec::new();
+    let mut volumes_can_move = false;
     let done = api
         .transact_idempotent(id, Consistency::Linearizable, |state| {
             let node = node::find(state, &request.target, this)?;
             node::check_version(&node, request.version)?;
             notes = if edit.drains() { node::drain_notes(state, &node) } else { Vec::new() };
+            volumes_can_move = edit.drains() && node::volumes_can_move(state, &node);
             if request.role() == wire::NodeRole::Manager {
                 notes.extend(node::promotion_note(&node));
             }
@@ -70,7 +72,11 @@ pub(in crate::api) async fn update(
         (None, Some(view)) => node::find(&view, &request.target, this)?,
         (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
-    Ok(Response::new(wire::UpdateNodeResponse { node: Some((&*node).into()), notes }))
+    Ok(Response::new(wire::UpdateNodeResponse {
+        node: Some((&*node).into()),
+        notes,
+        volumes_can_move,
+    }))
 }
 
 pub(in crate::api) async fn remove(

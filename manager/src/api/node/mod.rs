@@ -13,7 +13,7 @@ use crate::volumes;
 use std::sync::Arc;
 use weft_proto::command::Change;
 use weft_proto::convert::{ConvertError, labels};
-use weft_proto::object::{Content, Node, NodeState, is_private};
+use weft_proto::object::{Content, Node, NodeState, Task, is_private};
 use weft_proto::spec::{Availability, DataSource, Labels};
 use weft_proto::{NodeId, Role, wire};
 
@@ -224,6 +224,16 @@ pub(super) fn promotion_note(node: &Node) -> Option<String> {
          forward its ports and run \"weft cluster update-addr --advertise-addr {observed}\" on it, \
          or undo this with \"weft node demote {host}\""
     ))
+}
+
+/// Checks whether volumes, and no bind mounts, keep one of the node's tasks there.
+pub(super) fn volumes_can_move(state: &State, node: &Node) -> bool {
+    let moves =
+        |task: &Task| state.service(task.service).is_some_and(|it| it.spec.mode.slots().is_some());
+    state.tasks_of_node(node.id).filter(|task| task.is_wanted() && moves(task)).any(|task| {
+        let tied = volumes::pinning_volumes(state, task);
+        !tied.is_empty() && !tied.iter().any(|source| source.starts_with('/'))
+    })
 }
 
 /// Describes how draining this node affects the data of its tasks.

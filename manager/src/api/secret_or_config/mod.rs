@@ -20,6 +20,7 @@ use weft_proto::SecretOrConfigId;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use weft_proto::object::{Data, Meta, SecretOrConfig, SecretOrConfigVersion, Service, Task};
+use weft_proto::reason::UsedBy;
 use weft_proto::spec::{
     LOGIN_PREFIX, SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec, ServiceSpec,
 };
@@ -59,7 +60,13 @@ pub(super) enum SecretOrConfigError {
     #[error("cannot expand the template in the {0}")]
     TemplateFails(String),
     #[error("{kind} {name} cannot be removed: it is used by {users}; {remedy}")]
-    Used { kind: SecretOrConfigKind, name: SecretOrConfigName, users: String, remedy: &'static str },
+    Used {
+        kind: SecretOrConfigKind,
+        name: SecretOrConfigName,
+        by: UsedBy,
+        users: String,
+        remedy: &'static str,
+    },
     #[error(
         "{kind} {name} has {MAX_VERSIONS} versions that tasks still run with: wait until the \
          services that use it are up to date (weft service ls), then update it again"
@@ -95,8 +102,8 @@ impl From<SecretOrConfigError> for Status {
             | SecretOrConfigError::TemplateFails(_)
             | SecretOrConfigError::Unanswered { .. } => Status::invalid_argument(text),
             SecretOrConfigError::NameTaken { .. } => Status::already_exists(text),
-            SecretOrConfigError::Used { .. }
-            | SecretOrConfigError::TooManyVersions { .. }
+            SecretOrConfigError::Used { by, .. } => by.status(text),
+            SecretOrConfigError::TooManyVersions { .. }
             | SecretOrConfigError::VersionGone { .. }
             | SecretOrConfigError::RollbackImpossible { .. } => Status::failed_precondition(text),
         }
@@ -370,10 +377,11 @@ pub(super) fn remove(
         let name = secret_or_config.spec.name.to_string();
         return Err(crate::api::http_routes::certificates::CertificateError::IsDefault(name).into());
     }
-    if let Some((users, remedy)) = used(state, scope, secret_or_config.id) {
+    if let Some((by, users, remedy)) = used(state, scope, secret_or_config.id) {
         return Err(SecretOrConfigError::Used {
             kind,
             name: secret_or_config.spec.name.clone(),
+            by,
             users,
             remedy,
         }
@@ -398,11 +406,15 @@ fn live_users(state: &State, id: SecretOrConfigId) -> impl Iterator<Item = &Arc<
 }
 
 /// Finds what uses it and suggests a fix. The store rejects the same cases, without the suggestion.
-fn used(state: &State, scope: &Scope, id: SecretOrConfigId) -> Option<(String, &'static str)> {
+fn used(
+    state: &State,
+    scope: &Scope,
+    id: SecretOrConfigId,
+) -> Option<(UsedBy, String, &'static str)> {
     let mut names = names(state, scope, id);
     if names.is_empty() && users(state, id).next().is_some() {
         let user = "a service outside of your stack".to_owned();
-        return Some((user, "ask a user who is not limited to a stack"));
+        return Some((UsedBy::Service, user, "ask a user who is not limited to a stack"));
     }
     let more = names.len().saturating_sub(MAX_LISTED);
     let several = names.len() > 1;
@@ -414,12 +426,12 @@ fn used(state: &State, scope: &Scope, id: SecretOrConfigId) -> Option<(String, &
             0 => format!("{noun} {listed}"),
             more => format!("{noun} {listed} and {more} more"),
         };
-        return Some((users, "remove it from them, or remove them"));
+        return Some((UsedBy::Service, users, "remove it from them, or remove them"));
     }
     let task = live_users(state, id).find(|task| {
         // A daemon that is only temporarily away keeps its tasks and their files.
         lost_with(state, task).is_none_or(|node| node.is_away())
     })?;
     let user = format!("task {}, which is still stopping", task.name());
-    Some((user, "try again when it has stopped"))
+    Some((UsedBy::StoppingTask, user, "try again when it has stopped"))
 }

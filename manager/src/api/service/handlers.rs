@@ -75,6 +75,7 @@ async fn create_as(
     let warnings = view.map(|view| warnings(&view, &scope, &service, login.is_some()));
     Ok(Response::new(wire::CreateServiceResponse {
         service: Some((&*service).into()),
+        image_refused: unavailable.is_some(),
         warnings: warnings.into_iter().flatten().chain(lost).chain(unavailable).collect(),
     }))
 }
@@ -146,6 +147,7 @@ pub(in crate::api) async fn update(
     let mut warnings =
         view.map(|view| warnings(&view, &scope, &service, login.is_some())).unwrap_or_default();
     warnings.extend(lost);
+    let image_refused = unavailable.is_some();
     warnings.extend(unavailable);
     warnings.extend(kept_files);
     warnings.extend(service::stopped_warning(&service));
@@ -155,6 +157,7 @@ pub(in crate::api) async fn update(
         service: Some((&*service).into()),
         moving: u32::try_from(moving).unwrap_or(u32::MAX),
         warnings,
+        image_refused,
     }))
 }
 
@@ -306,8 +309,10 @@ pub(in crate::api) async fn remove(
         Idempotent::Applied(committed) => committed.view.as_deref(),
         Idempotent::Duplicate(_) => None,
     };
+    let (warned, warnings) = dependents::affected(before.as_ref(), after, &scope, None);
     Ok(Response::new(wire::RemoveServiceResponse {
-        warnings: dependents::warnings(before.as_ref(), after, &scope, None),
+        warnings,
+        warned_service_ids: warned.iter().map(ToString::to_string).collect(),
         service_id: removed_id(removed, "service", &target),
     }))
 }

@@ -68,7 +68,7 @@ fn set_messages(state: &State, tasks: &mut [Arc<Task>]) -> Waits {
     for task in tasks.iter_mut() {
         if let Some(note) = notes.remove(&task.id) {
             waits.insert(task.id, note.until);
-            Arc::make_mut(task).status.message = note.why;
+            Arc::make_mut(task).status.set_message(note.why);
         } else if let Some(node) = orchestrator::lost_with(state, task) {
             // Its last reported status is stale.
             let away = node.is_away();
@@ -80,7 +80,7 @@ fn set_messages(state: &State, tasks: &mut [Arc<Task>]) -> Waits {
                     format!("stops when its node {node} is back")
                 }
             };
-            Arc::make_mut(task).status.message = message;
+            Arc::make_mut(task).status.set_message(message);
         }
     }
     waits

@@ -5,7 +5,7 @@ use crate::fixture::*;
 use prost::Message;
 use tonic::{Code, Request, Status};
 use weft_proto::command::Change;
-use weft_proto::object::{AGENT_AWAY, AcmeAccount, AcmeRecord, Data, Node, NodeState, Service};
+use weft_proto::object::{AcmeAccount, AcmeRecord, Data, Node, NodeState, Service};
 use weft_proto::spec::{STACK_LABEL, SecretOrConfigKind, SecretOrConfigSpec};
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;
@@ -270,7 +270,7 @@ async fn a_certificate_of_a_route_cannot_be_removed() {
 #[tokio::test]
 async fn a_task_whose_daemon_is_only_away_keeps_its_secret() {
     let mut away = node(1);
-    away.status.message = AGENT_AWAY.to_owned();
+    away.status.away = true;
     let harness = harness(vec![away.clone().into()]);
     harness.secret("pw", "one").await.unwrap();
     harness.create(with_secret(1, "pw")).await.unwrap();

@@ -15,8 +15,8 @@ use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Decision;
 use crate::store::State;
 use crate::volumes;
-use crate::volumes::jobs;
 use crate::volumes::jobs::JobError;
+use crate::volumes::{VolumeUser, jobs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
@@ -172,15 +172,18 @@ fn listing(
     state: &State,
     scope: &Scope,
     source: &DataSource,
-    users: &BTreeMap<String, BTreeSet<String>>,
+    users: &BTreeMap<String, BTreeSet<VolumeUser>>,
 ) -> wire::VolumeListing {
-    let users = match source {
+    let users: Vec<VolumeUser> = match source {
         DataSource::Volume(name) => users.get(name).into_iter().flatten().cloned().collect(),
-        DataSource::Bind(_) => {
-            let names = mounted_by(state, scope, source).map(|service| &service.spec.name);
-            names.map(|name| format!("service {name}")).collect()
-        }
+        DataSource::Bind(_) => mounted_by(state, scope, source)
+            .map(|it| VolumeUser::Service(it.spec.name.clone()))
+            .collect(),
     };
+    let services = users.iter().filter_map(|user| match user {
+        VolumeUser::Service(name) => Some(name.to_string()),
+        VolumeUser::HiddenService | VolumeUser::HiddenTask | VolumeUser::Task(_) => None,
+    });
     let writes =
         |task: Task| task.data_mounts(None).iter().any(|it| it.source == *source && it.writable);
     let is_clusters = match source {
@@ -195,7 +198,8 @@ fn listing(
         source: source.to_string(),
         copies: copies.listings(scope),
         protection: no_backup.then(|| wire::VolumeProtection { no_backup, ..Default::default() }),
-        users,
+        services: services.collect(),
+        users: users.iter().map(ToString::to_string).collect(),
         ..wire::VolumeListing::default()
     }
 }
@@ -265,12 +269,11 @@ pub(super) fn remove(
     // Without the record, nothing would keep its backups from the caller.
     admission::check_volume_access(state, scope, name)?;
     jobs::check_not_switching(state, name)?;
-    let users: BTreeSet<String> =
-        volumes::users(state, |labels| scope.has(labels)).remove(name).unwrap_or_default();
+    let users = volumes::users(state, |labels| scope.has(labels)).remove(name).unwrap_or_default();
     if !users.is_empty() && !force {
         return Err(ApiError::VolumeUsed {
             volume: name.clone(),
-            users: users.into_iter().collect::<Vec<_>>().join(", "),
+            users: users.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
         });
     }
     let mut rest = Volume::clone(&volume);
@@ -316,7 +319,7 @@ pub(super) fn remove(
     } else if changes.is_empty() && volume.copies.keys().all(|id| rest.copies.contains_key(id)) {
         return Err(ApiError::VolumeInRunningTask {
             volume: name.clone(),
-            users: users.into_iter().collect::<Vec<_>>().join(", "),
+            users: users.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
         });
     } else {
         changes.push(Change::update(rest));

@@ -156,7 +156,10 @@ pub fn attach(
     let task = Task {
         meta: live.map(|task| task.meta).unwrap_or_default(),
         node: Some(node),
-        status: live.map_or_else(|| running(now), |task| task.status.clone()),
+        status: live.map_or_else(
+            || TaskStatus::new(TaskState::Running, now, ""),
+            |task| task.status.clone(),
+        ),
         addresses,
         standalone: Some(Box::new(spec.container.clone())),
         ..Task::new(id, service, name, task_spec.into())
@@ -203,18 +206,6 @@ fn service_id(state: &State, id: TaskId) -> Result<ServiceId, AttachError> {
             && state.tasks_of_service(*service).all(|task| task.id == id)
     };
     id.as_str().parse().ok().filter(unused).ok_or(AttachError::Foreign(id))
-}
-
-fn running(at: Timestamp) -> TaskStatus {
-    TaskStatus {
-        state: TaskState::Running,
-        at,
-        message: String::new(),
-        error: String::new(),
-        exit_code: None,
-        image_port: None,
-        container: None,
-    }
 }
 
 #[cfg(test)]

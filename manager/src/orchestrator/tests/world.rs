@@ -204,7 +204,7 @@ impl World {
         self.set(id, |task| {
             task.status.state = state;
             task.status.at = at;
-            task.status.message = String::new();
+            task.status.set_message("");
             task.status.exit_code = code;
         });
     }
@@ -243,12 +243,12 @@ impl World {
                     task.node = Some(node);
                     task.status.state = TaskState::Assigned;
                     task.status.at = at;
-                    task.status.message = String::new();
+                    task.status.set_message("");
                 }),
                 None if task.status.message == reason => continue,
                 None => self.set(task.id, |task| {
                     task.status.state = TaskState::Pending;
-                    task.status.message = reason.to_owned();
+                    task.status.set_message(reason);
                 }),
             }
             moved = true;

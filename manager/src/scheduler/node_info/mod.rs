@@ -13,9 +13,8 @@ use std::sync::Arc;
 use weft_proto::addr::IngressSlice;
 use weft_proto::ingress_pool::MAX_NODE_TASKS;
 use weft_proto::object::{Node, Task};
-use weft_proto::spec::{
-    GenericResources, Gpu, GpuRequest, Protocol, Resources, TaskSpec, WRONG_ARCHITECTURE,
-};
+use weft_proto::reason::TaskReason;
+use weft_proto::spec::{GenericResources, Gpu, GpuRequest, Protocol, Resources, TaskSpec};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{ServiceId, Shared, TaskId};
@@ -85,7 +84,7 @@ impl NodeInfo {
                 task: task.id,
                 spec: task.spec.clone(),
                 at: task.status.at,
-                wrong_architecture: task.status.error.contains(WRONG_ARCHITECTURE),
+                wrong_architecture: task.status.reason == Some(TaskReason::WrongArchitecture),
             });
         }
         if NodeInfo::holds(task) {

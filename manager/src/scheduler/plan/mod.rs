@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
 use weft_proto::object::{ObjectKey, Task, Volume};
+use weft_proto::reason::TaskMessage;
 use weft_proto::spec::MountSource;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
@@ -265,9 +266,9 @@ impl Round<'_> {
                 Some(placed) => self.assign(placed),
                 None => {
                     let reason = ranked.refusals.summary(&task.spec);
-                    self.wait(task, &reason);
+                    self.wait(task, reason.as_str());
                     for task in rest {
-                        self.wait(task, &reason);
+                        self.wait(task, reason.as_str());
                     }
                     return;
                 }
@@ -318,7 +319,7 @@ impl Round<'_> {
             Some(rejection) => {
                 let hostname = &info.node.description.hostname;
                 let reason = explain::of_its_node(hostname, &rejection, &task.spec);
-                self.wait(task, &reason);
+                self.wait(task, reason.as_str());
             }
             None => {
                 let task = assigned(task, info, self.now);
@@ -333,8 +334,9 @@ impl Round<'_> {
         task.spec.networks.iter().any(|network| self.encrypted.contains(&network.id))
     }
 
-    fn wait(&mut self, task: &Task, reason: &str) {
-        match message_throttle::due(task, reason, self.waiting) {
+    fn wait(&mut self, task: &Task, why: impl Into<TaskMessage>) {
+        let why = why.into();
+        match message_throttle::due(task, &why.text, self.waiting) {
             message_throttle::Due::Never => {}
             message_throttle::Due::At(at) if at > self.now => {
                 let earlier = self.placement.wake_at.map_or(at, |earlier| earlier.min(at));
@@ -342,7 +344,7 @@ impl Round<'_> {
             }
             message_throttle::Due::Now | message_throttle::Due::At(_) => {
                 let mut task = task.clone();
-                reason.clone_into(&mut task.status.message);
+                task.status.set_message(why);
                 self.placement.tasks.push(task);
             }
         }
@@ -356,7 +358,7 @@ fn assigned(task: &Task, info: &NodeInfo, now: Timestamp) -> Task {
     task.gpus = info.choose_gpus(&task.spec);
     task.status.state = TaskState::Assigned;
     task.status.at = now;
-    task.status.message = "waiting for its node's agent".to_owned();
+    task.status.set_message("waiting for its node's agent");
     task
 }
 

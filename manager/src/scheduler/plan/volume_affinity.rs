@@ -45,7 +45,7 @@ impl Round<'_> {
             refusals = ranked.refusals.summary(&task.spec);
         }
         let reason = self.why_not_at_home(task, home, refusals);
-        self.wait(task, &reason);
+        self.wait(task, reason);
     }
 
     fn why_not_at_home(&self, task: &Task, home: &Home, refusals: String) -> String {
@@ -77,7 +77,7 @@ impl Round<'_> {
     /// Makes a task wait for a report or a user's choice.
     pub(super) fn wait_for_data(&mut self, task: &Task, wait: &Wait) {
         self.placement.wake_at = [self.placement.wake_at, wait.until].into_iter().flatten().min();
-        self.wait(task, &wait.reason);
+        self.wait(task, wait.reason.clone());
     }
 
     /// Gives the tasks that this round has placed the epochs of their data.

@@ -102,7 +102,7 @@ fn one_failure_excludes_all_nodes_of_that_architecture() {
     let mut failed = task(9, &web);
     failed.node = Some(node_id(1));
     failed.status.state = TaskState::Failed;
-    failed.status.error = format!("image a:1 {WRONG_ARCHITECTURE}, amd64");
+    failed.status.reason = Some(weft_proto::reason::TaskReason::WrongArchitecture);
     let place = |web: &Service, arm: &Node| {
         let nodes = vec![runs_images(1).into(), runs_images(2).into(), arm.clone().into()];
         let tasks = [vec![failed.clone().into()], pending(web, 1)].concat();

@@ -6,7 +6,7 @@ use crate::volumes::jobs::group::{Names, hostname, is_down};
 use crate::volumes::jobs::{
     History, JobError, Planner, group, has_history, orders, restore, source, start,
 };
-use crate::volumes::{self, WAITING_FOR_DATA, chosen_epoch, current_copies, mounts_volume};
+use crate::volumes::{self, chosen_epoch, current_copies, mounts_volume};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::command::Change;
@@ -14,6 +14,7 @@ use weft_proto::object::{
     BackupRepository, Content, DataChoice, DataCopy, JobKind, JobPhase, JobProgress, JobVolume,
     Meta, Node, Task, Volume, VolumeJob,
 };
+use weft_proto::reason::TaskReason;
 use weft_proto::spec::{DUMP_LABEL, DataSource, Mode, STACK_LABEL, VolumeSpec};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -174,7 +175,8 @@ fn is_prepared(state: &State, job: &VolumeJob, now: Timestamp) -> Result<bool, J
                 refuse!("{} cannot start on its new node: {}", task.name(), status.message)
             }
             Some((task, status)) if task.is_wanted() => {
-                status.state == TaskState::Starting || status.message.starts_with(WAITING_FOR_DATA)
+                status.state == TaskState::Starting
+                    || status.reason == Some(TaskReason::WaitingForData)
             }
             // An update that is stuck has all of the service's parallelism.
             Some(_) | None => is_late,

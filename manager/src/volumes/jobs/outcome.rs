@@ -50,7 +50,7 @@ pub fn restart(state: &State, job: &VolumeJob, now: Timestamp) -> Restart {
         } else if task.node.is_some() {
             restart.starting.push(name);
         } else if let Err(wait) = table.check_jobs(task).and_then(|()| table.home(task, now)) {
-            restart.waiting.push(format!("task {name} does not start: {}", wait.reason));
+            restart.waiting.push(format!("task {name} does not start: {}", wait.reason.text));
         } else if now.since(job.since) > RESTART_TIME {
             restart.waiting.push(format!("task {name} has no node: {}", status.message));
         } else {

@@ -134,6 +134,9 @@ pub enum EngineError {
     /// It responded with an error.
     #[error("{0}")]
     Refused(String),
+    /// The image is not made for this node's processor.
+    #[error("{0}")]
+    WrongArchitecture(String),
     /// Its disk has no space for an image or a container.
     #[error("the disk of its node is full: {0}")]
     DiskFull(String),

@@ -119,7 +119,9 @@ pub(super) async fn start_container(
         }
         Err(error) if status(&error) == Some(NOT_FOUND) => return Ok(removed()),
         Err(error) => match EngineError::of(error, &engine.socket) {
-            EngineError::Refused(why) => return Ok(shared.not_started(why)),
+            EngineError::Refused(why) | EngineError::WrongArchitecture(why) => {
+                return Ok(shared.not_started(why));
+            }
             why @ EngineError::Unresponsive { .. } => Some(why),
             why @ (EngineError::Missing | EngineError::NotReady(_) | EngineError::DiskFull(_)) => {
                 return Err(why);

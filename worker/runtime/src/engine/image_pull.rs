@@ -2,7 +2,9 @@
 
 use crate::engine::client::{Engine, EngineError, status};
 use crate::engine::registry::pauses::Turn;
-use crate::engine::registry::{ARCHITECTURE_ADVICE, Failure, FailureKind, with_logins};
+use crate::engine::registry::{
+    ARCHITECTURE_ADVICE, Failure, FailureKind, WRONG_ARCHITECTURE, with_logins,
+};
 use crate::engine::state::health_check;
 use crate::engine::{ImageLaunch, Shared, cluster_images};
 use bollard::auth::DockerCredentials;
@@ -19,8 +21,7 @@ use tracing::warn;
 use weft_proto::TaskId;
 use weft_proto::login::Credentials;
 use weft_proto::spec::{
-    Digest, HealthCheck, Image, ImageRef, PullPolicy, WRONG_ARCHITECTURE, image_architecture,
-    runs_images_for,
+    Digest, HealthCheck, Image, ImageRef, PullPolicy, image_architecture, runs_images_for,
 };
 
 /// Status code for an image that the engine does not have.
@@ -74,7 +75,7 @@ pub(super) async fn ensure(
         match from_cache(shared, engine, task, image, &progress).await {
             Ok(Some(found)) => return Ok(found),
             Ok(None) => {}
-            Err(EngineError::Refused(why)) => {
+            Err(EngineError::Refused(why) | EngineError::WrongArchitecture(why)) => {
                 warn!(image = name, why, "the image cache failed; pulling from the registry");
             }
             Err(error) => return Err(error),
@@ -108,7 +109,9 @@ pub(super) async fn ensure(
         Ok(turn) => pull_with_logins(shared, engine, container, &turn, &progress).await,
         Err(paused) => Err(paused),
     };
-    if let (Err(EngineError::Refused(why)), Some(found)) = (&pulled, &here) {
+    if let (Err(EngineError::Refused(why) | EngineError::WrongArchitecture(why)), Some(found)) =
+        (&pulled, &here)
+    {
         warn!(image = name, why, "cannot pull; using the image that this node has");
         return facts(name, found.clone(), false);
     }
@@ -200,7 +203,7 @@ async fn wait_for_turn(
         let (end, why) = (end.format("%H:%M:%S UTC").to_string(), pause.why);
         if now >= deadline {
             let why = format!("{why}; this node does not try again before {end}");
-            return Err(EngineError::Refused(why));
+            return Err(refused(pause.kind, why));
         }
         if reported.replace(pause.until) != Some(pause.until) {
             progress(format!("waiting until {end} to pull again: {why}"));
@@ -246,7 +249,15 @@ async fn pull_with_logins(
         let asked = timeout(RETRY_AFTER_TIMEOUT, asked).await.ok().flatten();
         shared.pauses.lock().failed(turn, &refusal, asked, Instant::now());
     }
-    Err(EngineError::Refused(refusal.message))
+    Err(refused(refusal.kind, refusal.message))
+}
+
+fn refused(kind: FailureKind, why: String) -> EngineError {
+    if kind == FailureKind::Architecture {
+        EngineError::WrongArchitecture(why)
+    } else {
+        EngineError::Refused(why)
+    }
 }
 
 /// Tells a failure of the registry from an error of the engine itself.
@@ -363,7 +374,7 @@ fn facts(name: String, found: ImageInspect, pulled: bool) -> Result<ImageDetails
     let made_for = found.architecture.unwrap_or_default();
     if !made_for.is_empty() && !runs_images_for(ARCH, &made_for) && !emulates() {
         let own = image_architecture(ARCH);
-        return Err(EngineError::Refused(format!(
+        return Err(EngineError::WrongArchitecture(format!(
             "image {name} {WRONG_ARCHITECTURE}, {own}, but for {made_for}: {ARCHITECTURE_ADVICE}"
         )));
     }

@@ -26,9 +26,10 @@ const RUNC: &str = "runc";
 /// Files that release 0.2.0 mounts into each container, from the task's directory.
 const OWN_FILES: [&str; 2] = ["/etc/resolv.conf", "/etc/hosts"];
 
-/// Message for a start by hand.
-pub(super) const REFUSAL: &str =
-    "the container of a task is started only once, by the cluster: use \"weft service restart\"";
+/// Marks the refusal of a start by hand. The engine records nothing of it but this program's output.
+pub(super) const REFUSAL_CODE: &str = "[manual-start]";
+const REFUSAL: &str = "the container of a task is started only once, by the cluster: use \"weft service \
+                       restart\" [manual-start]";
 
 /// Runs the subcommand with the arguments of an OCI runtime. Returns only on failure.
 pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
@@ -234,6 +235,7 @@ mod tests {
         spec["mounts"][1] = json!({ "destination": GUARD_TARGET, "source": config });
         fs::write(&config, spec.to_string()).unwrap();
         assert_eq!(enter(&config).unwrap_err().to_string(), REFUSAL);
+        assert!(REFUSAL.ends_with(REFUSAL_CODE));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Translates the engine's description of a container into the observed state of its task. Pure.
 
-use crate::engine::oci::REFUSAL;
+use crate::engine::oci::REFUSAL_CODE;
 use crate::log::parse_time;
 use crate::{Exit, ExitReason, TaskObservation};
 use bollard::models::{ContainerState, ContainerStateStatusEnum as Status, HealthConfig};
@@ -53,7 +53,7 @@ fn exit(state: &ContainerState) -> Exit {
         reason: match (started, code - 128) {
             (None, _) if !error.is_empty() => ExitReason::NotStarted(error.to_owned()),
             // Docker records the failed start in place of the exit.
-            (Some(_), _) if error.contains(REFUSAL) => ExitReason::Lost(RESTARTED.to_owned()),
+            (Some(_), _) if error.contains(REFUSAL_CODE) => ExitReason::Lost(RESTARTED.to_owned()),
             (_, signal @ 1..=LAST_SIGNAL) => {
                 ExitReason::Signal(i32::try_from(signal).unwrap_or_default())
             }

@@ -98,7 +98,7 @@ async fn drain(context: &CliContext, client: &Client, args: &DrainNodesArgs) -> 
         for note in &response.notes {
             eprintln!("{note}");
         }
-        if !args.move_volumes && response.notes.iter().any(|note| waits_for_volume(note)) {
+        if !args.move_volumes && response.volumes_can_move {
             let host = &node.description.hostname;
             eprintln!("To move volumes with their tasks: weft node drain {host} --move-volumes");
         }
@@ -110,12 +110,6 @@ async fn drain(context: &CliContext, client: &Client, args: &DrainNodesArgs) -> 
         return error;
     }
     both(error, wait(client, args.timeout, &drained).await)
-}
-
-/// Checks whether a manager's note is about a task that only volumes keep on its node.
-fn waits_for_volume(note: &str) -> bool {
-    let sources = note.split_once("its data is in ");
-    sources.is_some_and(|(_, sources)| sources.split(", ").all(|it| !it.starts_with('/')))
 }
 
 /// Waits until the drained nodes are safe to reboot, and prints what is blocking them.
@@ -255,14 +249,6 @@ mod tests {
         assert!(is_transient(&error(Status::unavailable("no leader"))));
         assert!(!is_transient(&error(Status::permission_denied("no"))));
         assert!(!is_transient(&anyhow::anyhow!("invalid answer")));
-    }
-
-    #[test]
-    fn moving_is_suggested_for_volumes_but_not_for_bind_mounts() {
-        let note = "db.1 stops and waits until n1 is active again: its data is in";
-        assert!(waits_for_volume(&format!("{note} db, logs")));
-        assert!(!waits_for_volume(&format!("{note} /srv/db, logs")));
-        assert!(!waits_for_volume("db.1 moves without /data, which its image declares"));
     }
 
     #[test]

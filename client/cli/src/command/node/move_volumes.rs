@@ -79,7 +79,7 @@ async fn empty(
     let users: BTreeSet<String> = services
         .iter()
         .filter(|(service, _)| service.spec.mode.slots().is_some())
-        .map(|(service, _)| format!("service {}", service.spec.name))
+        .map(|(service, _)| service.spec.name.to_string())
         .collect();
     for node in nodes {
         // A node's report may lag behind a move.
@@ -108,7 +108,7 @@ fn holds(row: &VolumeRow, node: &str, users: &BTreeSet<String>) -> bool {
     let is_unused = row.used_by.is_empty() && row.options.is_empty();
     row.is_of_cluster()
         && row.scope == "local"
-        && (is_unused || row.used_by.iter().any(|user| users.contains(user)))
+        && (is_unused || row.services.iter().any(|user| users.contains(user)))
         && row.copies.iter().any(|copy| copy.node_id == node && copy.state == "current")
 }
 
@@ -129,7 +129,7 @@ mod tests {
             };
             let mut row = row(listing).unwrap();
             row.id = user.is_empty().then(|| weft_proto::VolumeId::from_entropy(1));
-            holds(&row, "n1", &BTreeSet::from(["service db".to_owned()]))
+            holds(&row, "n1", &BTreeSet::from(["db".to_owned()]))
         };
         assert!(moves("db", "service db", "n1", "current"));
         assert!(moves("db", "", "n1", "current"));

@@ -216,7 +216,7 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
     let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
     output::warnings(&response.warnings);
-    image::warn_if_unresolved(service.spec.task.image.as_ref(), None, &response.warnings);
+    image::warn_if_unresolved(service.spec.task.image.as_ref(), None, response.image_refused);
     if let Some(note) = render::first_run(&service, context.now()) {
         eprintln!("weft: {note}");
     }

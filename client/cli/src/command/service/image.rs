@@ -33,12 +33,8 @@ pub(super) async fn attach_login(
 
 /// Warns if nodes may run different versions of the image, and says where it comes from. `before`
 /// is the image that it replaces.
-pub(super) fn warn_if_unresolved(
-    image: Option<&Image>,
-    before: Option<&Image>,
-    warnings: &[String],
-) {
-    for note in service_change::image_notes(image, before, warnings) {
+pub(super) fn warn_if_unresolved(image: Option<&Image>, before: Option<&Image>, refused: bool) {
+    for note in service_change::image_notes(image, before, refused) {
         eprintln!("{note}");
     }
 }

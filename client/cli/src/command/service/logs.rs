@@ -252,6 +252,7 @@ mod tests {
             stderr: false,
             line: text.to_vec(),
             note: note.to_owned(),
+            session_ended: false,
         }
     }
 

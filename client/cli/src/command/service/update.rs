@@ -124,7 +124,7 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
     output::text(service.id.as_str())?;
     output::warnings(&response.warnings);
     let before = old.spec.task.image.as_ref();
-    image::warn_if_unresolved(service.spec.task.image.as_ref(), before, &response.warnings);
+    image::warn_if_unresolved(service.spec.task.image.as_ref(), before, response.image_refused);
     if rebalance {
         let name = &service.spec.name;
         let note = match response.moving {

@@ -150,7 +150,10 @@ impl Requests<'_> {
     }
 
     /// Removes a service, and returns warnings about the services that needed it.
-    pub(super) async fn remove_service(&self, service: &Service) -> anyhow::Result<Vec<String>> {
+    pub(super) async fn remove_service(
+        &self,
+        service: &Service,
+    ) -> anyhow::Result<wire::RemoveServiceResponse> {
         let request = wire::RemoveServiceRequest {
             target: service.id.to_string(),
             request_id: self.context.request_id(),
@@ -159,7 +162,7 @@ impl Requests<'_> {
             let request = request.clone();
             async move { control.remove_service(request).await }
         };
-        Ok(self.client.retry(remove).await?.warnings)
+        Ok(self.client.retry(remove).await?)
     }
 
     /// Removes a volume with its data, and returns the manager's notes about the data.

@@ -15,12 +15,9 @@ use tokio::time::{Instant, sleep};
 use weft_client::{Client, RequestError, is_denied};
 use weft_proto::object::{Network, SecretOrConfig, Service, Volume};
 use weft_proto::spec::{SecretOrConfigKind, stack_of};
-use weft_proto::{Name, NodeId};
+use weft_proto::{Name, NodeId, wire};
 
-/// Part of the managers' error for an object that is still used by stopping tasks.
-const STOPPING: &str = "still stopping";
-
-/// Delay between attempts to remove such an object.
+/// Delay between attempts to remove an object that stopping tasks still use.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Options of `weft stack rm`.
@@ -97,12 +94,14 @@ async fn remove(
 ) -> anyhow::Result<()> {
     let mut stopping = Vec::new();
     let leaving: Vec<String> =
-        members.services.iter().map(|service| format!("service {} ", service.spec.name)).collect();
+        members.services.iter().map(|service| service.id.to_string()).collect();
     for service in members.services {
         let (tasks, _) = fetch::tasks(requests.client, service.id.as_str()).await?;
         let nodes: BTreeSet<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
-        let mut warnings = requests.remove_service(&service).await?;
-        warnings.retain(|warning| !leaving.iter().any(|start| warning.starts_with(start)));
+        let wire::RemoveServiceResponse { mut warnings, warned_service_ids, .. } =
+            requests.remove_service(&service).await?;
+        let mut warned = warned_service_ids.iter();
+        warnings.retain(|_| warned.next().is_none_or(|id| !leaving.contains(id)));
         output::warnings(&warnings);
         output::text(&format!("remove service {}", service.spec.name))?;
         stopping.push((service, nodes));
@@ -169,6 +168,7 @@ async fn remove_objects(
     loop {
         let mut left = Vec::new();
         let mut reasons = Vec::new();
+        let mut stopping = false;
         for object in objects {
             match object.remove(requests).await {
                 Ok(notes) => {
@@ -177,11 +177,11 @@ async fn remove_objects(
                 }
                 Err(error) => {
                     reasons.push(format!("{}: {error}", object.name()));
+                    stopping |= error.waits_for_task();
                     left.push(object);
                 }
             }
         }
-        let stopping = reasons.iter().any(|reason| reason.contains(STOPPING));
         if !stopping || started.elapsed() >= limit {
             return Ok(reasons);
         }

@@ -15,15 +15,7 @@ use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
 fn status(state: TaskState) -> TaskStatus {
-    TaskStatus {
-        state,
-        at: Timestamp::default(),
-        message: "seen".to_owned(),
-        error: String::new(),
-        exit_code: None,
-        image_port: None,
-        container: None,
-    }
+    TaskStatus::new(state, Timestamp::default(), "seen")
 }
 
 fn wire_report(status: TaskStatus) -> wire::TaskReport {

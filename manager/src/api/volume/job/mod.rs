@@ -15,12 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, JobKind, JobPhase, SpareCopy, VolumeJob};
+use weft_proto::reason::RESTIC_OUTPUT;
 use weft_proto::spec::{STACK_LABEL, VolumeSpec, is_volume_name};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, wire};
-
-/// What nodes put before the output of restic, which may name the target's location.
-const RESTIC: &str = "restic: ";
 
 /// Checks whether the caller may see something of a stack, or of none.
 pub(in crate::api) fn sees(scope: &Scope, stack: Option<&String>) -> bool {
@@ -29,7 +27,7 @@ pub(in crate::api) fn sees(scope: &Scope, stack: Option<&String>) -> bool {
 
 /// Cuts from an error what only admins may read.
 pub(in crate::api) fn redacted(scope: &Scope, error: &str) -> String {
-    match error.split_once(RESTIC).filter(|_| !scope.is_admin()) {
+    match error.split_once(RESTIC_OUTPUT).filter(|_| !scope.is_admin()) {
         Some((start, _)) => format!("{start}restic failed; an admin can see why"),
         None => error.to_owned(),
     }

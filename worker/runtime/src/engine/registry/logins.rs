@@ -5,8 +5,9 @@ use crate::engine::registry::failure::{Failure, FailureKind};
 use std::env::consts::ARCH;
 use tracing::warn;
 use weft_proto::login::{Credentials, Login, LoginOwner, LoginScope};
-use weft_proto::spec::{ImageRef, WRONG_ARCHITECTURE, image_architecture};
+use weft_proto::spec::{ImageRef, image_architecture};
 
+pub(in crate::engine) const WRONG_ARCHITECTURE: &str = "is not made for this node's processor";
 /// Advice for an image that does not support the node's architecture.
 pub(in crate::engine) const ARCHITECTURE_ADVICE: &str = "the service only runs on nodes with another architecture; once there is an image for this \
      one too, run: weft service update --force";

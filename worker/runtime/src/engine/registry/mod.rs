@@ -7,7 +7,7 @@ pub(super) mod pauses;
 
 pub use credential_helper::CredentialHelpers;
 pub use failure::{Failure, FailureKind};
-pub(super) use logins::ARCHITECTURE_ADVICE;
+pub(super) use logins::{ARCHITECTURE_ADVICE, WRONG_ARCHITECTURE};
 pub use logins::{Refusal, with_logins};
 
 use futures::future::BoxFuture;

@@ -49,6 +49,7 @@ pub(in crate::engine) struct Pause {
     pub(in crate::engine) until: Instant,
     /// The failure that caused it.
     pub(in crate::engine) why: String,
+    pub(in crate::engine) kind: FailureKind,
     failures: u32,
 }
 
@@ -124,7 +125,10 @@ impl Pauses {
         let asked = retry_after.unwrap_or_default().min(RETRY_AFTER_MAX);
         let until = now + subject.backoff(failures).max(asked);
         let until = known.map_or(until, |pause| pause.until.max(until));
-        self.0.insert(subject.clone(), Pause { until, why: refusal.message.clone(), failures });
+        self.0.insert(
+            subject.clone(),
+            Pause { until, why: refusal.message.clone(), kind: refusal.kind, failures },
+        );
     }
 
     /// Ends a pause, unless a newer failure has caused it.

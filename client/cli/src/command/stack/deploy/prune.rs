@@ -25,7 +25,7 @@ impl Deployment<'_> {
                     self.remove_and_wait(service).await?;
                 }
                 None if self.announce("remove", "service", service.spec.name.as_str())? => {
-                    output::warnings(&self.requests.remove_service(service).await?);
+                    output::warnings(&self.requests.remove_service(service).await?.warnings);
                 }
                 Some(_) | None => {}
             }
@@ -48,7 +48,7 @@ impl Deployment<'_> {
         let (requests, args) = (self.requests, &self.args.wait);
         let (tasks, _) = fetch::tasks(requests.client, service.id.as_str()).await?;
         let nodes: BTreeSet<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
-        output::warnings(&requests.remove_service(service).await?);
+        output::warnings(&requests.remove_service(service).await?.warnings);
         wait::removed_everywhere(requests.context, requests.client, args, service, &nodes).await
     }
 }

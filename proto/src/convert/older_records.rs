@@ -1,0 +1,91 @@
+//! Derives reasons from the sentences of releases up to 0.3.0, which have no fields for them. This
+//! is the only place that reads Weft's own sentences.
+//!
+//! A stored record leaves out a reason that follows from its text. It then has the same bytes on
+//! managers of both kinds, so their state hashes are equal during an upgrade.
+
+use crate::reason::{TaskReason, UsedBy};
+use crate::wire;
+
+pub(super) fn task_reason(message: &str, error: &str) -> Option<TaskReason> {
+    Some(match message {
+        "waiting for its addresses" | "waiting for a node" => TaskReason::Queued,
+        "failed to start" => TaskReason::NotStarted,
+        _ if message.starts_with("waiting for its data: ") => TaskReason::WaitingForData,
+        _ if message.starts_with("running, ") => TaskReason::NotListening,
+        _ if error.contains("is not made for this node's processor") => {
+            TaskReason::WrongArchitecture
+        }
+        _ => return None,
+    })
+}
+
+pub(super) fn is_away(message: &str) -> bool {
+    message == "its daemon does not answer, but its machine does: its tasks stay"
+}
+
+pub(crate) fn used_by(error: &str) -> Option<UsedBy> {
+    if error.contains("stop that container, or disconnect it") {
+        return Some(UsedBy::Container);
+    }
+    error.contains("still stopping").then_some(UsedBy::StoppingTask)
+}
+
+impl wire::VolumeListing {
+    /// Returns the names of the services among its users.
+    pub fn service_names(&self) -> Vec<String> {
+        if !self.services.is_empty() {
+            return self.services.clone();
+        }
+        let names = self.users.iter().filter_map(|user| user.strip_prefix("service "));
+        names.map(str::to_owned).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::object::{NodeState, NodeStatus, TaskStatus};
+    use crate::reason::TaskMessage;
+    use crate::task_state::TaskState;
+    use crate::time::Timestamp;
+
+    fn status(message: TaskMessage) -> TaskStatus {
+        TaskStatus::new(TaskState::Failed, Timestamp::default(), message)
+    }
+
+    #[test]
+    fn the_sentence_of_an_older_release_has_its_reason_and_keeps_its_bytes() {
+        let old = wire::TaskStatus {
+            state: TaskState::Failed.number(),
+            message: "failed to start".to_owned(),
+            ..wire::TaskStatus::default()
+        };
+        let read = TaskStatus::try_from(old.clone()).unwrap();
+        assert_eq!(read.reason, Some(TaskReason::NotStarted));
+        assert_eq!(wire::TaskStatus::from(&read), old);
+    }
+
+    #[test]
+    fn a_reworded_message_keeps_its_reason() {
+        let task = status(TaskReason::NotStarted.with("could not be started"));
+        assert_eq!(TaskStatus::try_from(wire::TaskStatus::from(&task)).unwrap(), task);
+        let node = NodeStatus {
+            state: NodeState::Ready,
+            away: true,
+            message: "its daemon is away".to_owned(),
+            since: Timestamp::default(),
+        };
+        assert_eq!(NodeStatus::try_from(wire::NodeStatus::from(&node)).unwrap(), node);
+    }
+
+    #[test]
+    fn the_refusal_of_an_older_manager_says_what_uses_the_object() {
+        let of = |text| UsedBy::of(&tonic::Status::failed_precondition(text));
+        let stopping = "it is used by task web.1, which is still stopping; try again";
+        assert_eq!(of(stopping), Some(UsedBy::StoppingTask));
+        let container = "it is used by container c on n1; stop that container, or disconnect it";
+        assert_eq!(of(container), Some(UsedBy::Container));
+        assert_eq!(of("it is used by service web"), None);
+    }
+}
