@@ -108,8 +108,11 @@ fn missing_layers(push: &Push, layers: &Layers, uploads: &[Upload]) -> Vec<wire:
 /// so it needs another sign that the manager is alive.
 pub(in crate::api) async fn put_layer(
     api: &ControlService,
-    mut chunks: impl Stream<Item = Result<wire::PutLayerRequest, Status>> + Send + Unpin + 'static,
+    request: Request<
+        impl Stream<Item = Result<wire::PutLayerRequest, Status>> + Send + Unpin + 'static,
+    >,
 ) -> RpcResult<BoxStream<'static, Result<wire::PutLayerResponse, Status>>> {
+    let mut chunks = request.into_inner();
     feature_gate::check(&api.proposer.local_view(), Feature::StoredImages)?;
     let head = next(&mut chunks).await?;
     let layer = head.layer.ok_or(ApiError::Incomplete("layer"))?;
@@ -146,7 +149,10 @@ async fn next(
     chunk.ok_or_else(|| Status::unavailable("the upload broke off"))?
 }
 
-pub(in crate::api) async fn list(api: &ControlService) -> RpcResult<wire::ListImagesResponse> {
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    _: Request<wire::ListImagesRequest>,
+) -> RpcResult<wire::ListImagesResponse> {
     let view = api.view().await?;
     feature_gate::check(&view, Feature::StoredImages)?;
     let (copies, managers) = api.blobs()?.copies().await;

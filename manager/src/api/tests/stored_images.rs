@@ -74,7 +74,9 @@ impl Harness {
                     },
                 ];
                 let responses =
-                    put_layer(&self.control, stream::iter(chunks.map(Ok))).await.unwrap();
+                    put_layer(&self.control, tonic::Request::new(stream::iter(chunks.map(Ok))))
+                        .await
+                        .unwrap();
                 let responses: Vec<_> = responses.into_inner().try_collect().await.unwrap();
                 assert!(responses.last().unwrap().stored);
             }
