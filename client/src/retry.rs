@@ -42,15 +42,16 @@ impl Client {
 
     /// Sends an idempotent request as [`Client::retry`] does. If the manager is too old to implement
     /// the call, the error names that manager.
-    pub async fn send<Q: Clone, T, F>(
+    pub async fn send<Q: Clone, T>(
         &self,
         request: &Q,
-        call: impl Fn(Control, Q) -> F,
-    ) -> Result<T, RequestError>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        match self.retry(|control| call(control, request.clone())).await {
+        call: impl AsyncFn(&mut Control, Q) -> Result<Response<T>, Status>,
+    ) -> Result<T, RequestError> {
+        let call = &call;
+        match self
+            .retry(|mut control| async move { call(&mut control, request.clone()).await })
+            .await
+        {
             Err(error) if error.is_unimplemented() => {
                 Err(self.older_manager(Status::unimplemented(error.to_string())).await)
             }

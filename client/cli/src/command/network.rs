@@ -204,11 +204,7 @@ fn spec(args: CreateArgs) -> anyhow::Result<wire::NetworkSpec> {
 async fn create(context: &CliContext, spec: wire::NetworkSpec) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let request = wire::CreateNetworkRequest { spec: Some(spec), request_id: context.request_id() };
-    let create = |mut control: Control| {
-        let request = request.clone();
-        async move { control.create_network(request).await }
-    };
-    let network = client.retry(create).await?.network;
+    let network = client.send(&request, Control::create_network).await?.network;
     output::text(&network.unwrap_or_default().id)
 }
 
@@ -228,11 +224,7 @@ async fn update(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let add_subnets = args.subnet_add.iter().map(IpNet::to_string).collect();
     let request = wire::UpdateNetworkRequest { target: args.target, add_subnets };
-    let update = |mut control: Control| {
-        let request = request.clone();
-        async move { control.update_network(request).await }
-    };
-    let network = client.retry(update).await?.network;
+    let network = client.send(&request, Control::update_network).await?.network;
     output::text(&network.unwrap_or_default().id)
 }
 
@@ -243,11 +235,7 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
         let found = fetch::networks(&client, &target).await?;
         let target = found.first().map_or(target, |found| found.id.to_string());
         let request = wire::RemoveNetworkRequest { target, request_id: context.request_id() };
-        let remove = |mut control: Control| {
-            let request = request.clone();
-            async move { control.remove_network(request).await }
-        };
-        output::text(&client.retry(remove).await?.network_id)
+        output::text(&client.send(&request, Control::remove_network).await?.network_id)
     })
     .await
 }

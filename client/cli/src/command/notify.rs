@@ -6,7 +6,7 @@ use crate::render::receiver::{self as render, ReceiverRow};
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 use std::io::{self, IsTerminal, Read};
-use weft_client::{Client, text_file};
+use weft_client::{Client, Control, text_file};
 use weft_proto::object::MessageFormat;
 use weft_proto::wire;
 use zeroize::Zeroizing;
@@ -102,8 +102,7 @@ async fn add(context: &CliContext, client: &Client, args: AddArgs) -> anyhow::Re
         development_delay_ms: args.development_delay,
         request_id: context.request_id(),
     };
-    let sent = client
-        .send(&request, |mut control, request| async move { control.add_receiver(request).await });
+    let sent = client.send(&request, Control::add_receiver);
     sent.await?;
     eprintln!("Receiver {name} is added. To try it, run \"weft notify test {name}\".");
     output::lines(&[name])
@@ -132,9 +131,7 @@ async fn ls(context: &CliContext, client: &Client, args: &LsArgs) -> anyhow::Res
 
 async fn remove(context: &CliContext, client: &Client, name: String) -> anyhow::Result<()> {
     let request = wire::RemoveReceiverRequest { name, request_id: context.request_id() };
-    let sent = client.send(&request, |mut control, request| async move {
-        control.remove_receiver(request).await
-    });
+    let sent = client.send(&request, Control::remove_receiver);
     sent.await?;
     output::lines(&[&request.name])
 }

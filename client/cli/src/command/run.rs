@@ -201,11 +201,7 @@ async fn start(context: &CliContext, client: &Client, service: &Service) -> anyh
         target: service.id.to_string(),
         request_id: context.request_id(),
     };
-    let start = |mut control: Control| {
-        let request = request.clone();
-        async move { control.start_service(request).await }
-    };
-    client.retry(start).await?;
+    client.send(&request, Control::start_service).await?;
     Ok(())
 }
 
@@ -214,11 +210,7 @@ async fn remove(context: &CliContext, client: &Client, service: &Service) -> any
         target: service.id.to_string(),
         request_id: context.request_id(),
     };
-    let remove = |mut control: Control| {
-        let request = request.clone();
-        async move { control.remove_service(request).await }
-    };
-    client.retry(remove).await?;
+    client.send(&request, Control::remove_service).await?;
     Ok(())
 }
 

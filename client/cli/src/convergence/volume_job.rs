@@ -9,7 +9,7 @@ use crate::{fetch, output};
 use anyhow::{Context, bail};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use weft_client::Client;
+use weft_client::{Client, Control};
 use weft_proto::object::{JobPhase, VolumeJob};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -64,9 +64,7 @@ impl<'a> JobRunner<'a> {
         let starting = async {
             loop {
                 request.request_id = context.request_id();
-                let sent = client.send(&request, |mut control, request| async move {
-                    control.start_volume_job(request).await
-                });
+                let sent = client.send(&request, Control::start_volume_job);
                 match sent.await {
                     Err(busy) if busy.is_outdated() => reporter.say(&format!("waiting: {busy}")),
                     started => return anyhow::Ok(started?.job.unwrap_or_default()),

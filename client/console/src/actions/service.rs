@@ -8,7 +8,7 @@ use axum::Router;
 use axum::extract::Path;
 use axum::routing::post;
 use serde::Deserialize;
-use weft_client::service_change;
+use weft_client::{Control, service_change};
 use weft_proto::object::Service;
 use weft_proto::spec::{Image, ImageRef};
 use weft_proto::wire;
@@ -87,9 +87,7 @@ async fn update(caller: Caller, target: String, edit: Edit) -> Result<Notes> {
             resolve_image: matches!(edit, Edit::Image(_)),
             ..wire::UpdateServiceRequest::default()
         };
-        let sent = caller.client.send(&request, |mut control, request| async move {
-            control.update_service(request).await
-        });
+        let sent = caller.client.send(&request, Control::update_service);
         match sent.await {
             Ok(response) => return Ok(Json(notes(old, response))),
             Err(error) if error.is_outdated() && attempts < service_change::ATTEMPTS => {
@@ -153,18 +151,14 @@ async fn run(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
 
 async fn stop(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
     let request = wire::StopServiceRequest { target, request_id: caller.request_id() };
-    let sent = caller
-        .client
-        .send(&request, |mut control, request| async move { control.stop_service(request).await });
+    let sent = caller.client.send(&request, Control::stop_service);
     sent.await?;
     Ok(Json(Vec::new()))
 }
 
 async fn start(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
     let request = wire::StartServiceRequest { target, request_id: caller.request_id() };
-    let sent = caller
-        .client
-        .send(&request, |mut control, request| async move { control.start_service(request).await });
+    let sent = caller.client.send(&request, Control::start_service);
     sent.await?;
     Ok(Json(Vec::new()))
 }
@@ -172,16 +166,12 @@ async fn start(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
 async fn roll_back(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
     let request =
         wire::RollbackServiceRequest { target, version: 0, request_id: caller.request_id() };
-    let sent = caller.client.send(&request, |mut control, request| async move {
-        control.rollback_service(request).await
-    });
+    let sent = caller.client.send(&request, Control::rollback_service);
     Ok(Json(sent.await?.warnings))
 }
 
 async fn remove(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
     let request = wire::RemoveServiceRequest { target, request_id: caller.request_id() };
-    let sent = caller.client.send(&request, |mut control, request| async move {
-        control.remove_service(request).await
-    });
+    let sent = caller.client.send(&request, Control::remove_service);
     Ok(Json(sent.await?.warnings))
 }

@@ -8,6 +8,7 @@ use axum::Router;
 use axum::extract::Path;
 use axum::routing::post;
 use serde::Deserialize;
+use weft_client::Control;
 use weft_proto::wire;
 
 pub(super) fn routes() -> Router<Console> {
@@ -39,9 +40,7 @@ async fn back_up(
         request_id: caller.request_id(),
         ..wire::StartVolumeJobRequest::default()
     };
-    let sent = caller.client.send(&request, |mut control, request| async move {
-        control.start_volume_job(request).await
-    });
+    let sent = caller.client.send(&request, Control::start_volume_job);
     sent.await?;
     Ok(Json(Vec::new()))
 }
@@ -49,9 +48,7 @@ async fn back_up(
 async fn remove_volume(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
     let request =
         wire::RemoveVolumeRequest { target, force: false, request_id: caller.request_id() };
-    let sent = caller
-        .client
-        .send(&request, |mut control, request| async move { control.remove_volume(request).await });
+    let sent = caller.client.send(&request, Control::remove_volume);
     Ok(Json(sent.await?.notes))
 }
 
@@ -64,18 +61,14 @@ async fn remove_image(caller: Caller, Path(target): Path<String>) -> Result<Note
 
 async fn remove_secret(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
     let request = wire::RemoveMaterialRequest { target, request_id: caller.request_id() };
-    let sent = caller
-        .client
-        .send(&request, |mut control, request| async move { control.remove_secret(request).await });
+    let sent = caller.client.send(&request, Control::remove_secret);
     sent.await?;
     Ok(Json(Vec::new()))
 }
 
 async fn remove_config(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
     let request = wire::RemoveMaterialRequest { target, request_id: caller.request_id() };
-    let sent = caller
-        .client
-        .send(&request, |mut control, request| async move { control.remove_config(request).await });
+    let sent = caller.client.send(&request, Control::remove_config);
     sent.await?;
     Ok(Json(Vec::new()))
 }

@@ -9,7 +9,7 @@ use crate::output;
 use crate::value::credentials;
 use clap::Args;
 use std::path::PathBuf;
-use weft_client::Client;
+use weft_client::{Client, Control};
 use weft_proto::convert::wire_credentials;
 use weft_proto::wire;
 
@@ -78,9 +78,7 @@ pub(super) async fn add(
         append_only: args.append_only,
         request_id: context.request_id(),
     };
-    let sent = client.send(&request, |mut control, request| async move {
-        control.add_backup_target(request).await
-    });
+    let sent = client.send(&request, Control::add_backup_target);
     let added = sent.await?;
     let (what, note) = if key.is_some() {
         (

@@ -4,7 +4,7 @@ use crate::cli_context::CliContext;
 use crate::fetch;
 use crate::render::backup::TargetRow;
 use anyhow::ensure;
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control, RequestError};
 use weft_proto::wire::{self, UpdateBackupTargetRequest};
 
 /// Fetches a target.
@@ -30,9 +30,7 @@ pub(super) async fn remove(
 ) -> Result<String, RequestError> {
     let request =
         wire::RemoveBackupTargetRequest { target, force, request_id: context.request_id() };
-    let sent = client.send(&request, |mut control, request| async move {
-        control.remove_backup_target(request).await
-    });
+    let sent = client.send(&request, Control::remove_backup_target);
     Ok(sent.await?.name)
 }
 
@@ -48,8 +46,6 @@ pub(super) async fn send(
         request_id: context.request_id(),
         ..request
     };
-    let sent = client.send(&request, |mut control, request| async move {
-        control.update_backup_target(request).await
-    });
+    let sent = client.send(&request, Control::update_backup_target);
     Ok(sent.await.map(drop)?)
 }

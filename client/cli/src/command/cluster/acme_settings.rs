@@ -72,11 +72,7 @@ impl AcmeArgs {
                 version: cluster.meta.unwrap_or_default().version,
                 ..wire::UpdateClusterRequest::default()
             };
-            let update = |mut control: Control| {
-                let request = request.clone();
-                async move { control.update_cluster(request).await }
-            };
-            client.retry(update).await?;
+            client.send(&request, Control::update_cluster).await?;
             Ok(())
         })
         .await

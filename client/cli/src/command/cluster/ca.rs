@@ -55,11 +55,7 @@ pub(super) async fn run(context: &CliContext, args: &CaArgs) -> anyhow::Result<(
     }
     if args.rotate || args.abort {
         let request = request(context, args)?;
-        let rotate = |mut control: Control| {
-            let request = request.clone();
-            async move { control.rotate_ca(request).await }
-        };
-        client.retry(rotate).await?;
+        client.send(&request, Control::rotate_ca).await?;
         if !args.detach {
             wait(&client, args.wait_timeout).await?;
             if args.rotate {

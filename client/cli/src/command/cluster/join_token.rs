@@ -152,11 +152,7 @@ async fn default_token(
         role: wire::NodeRole::from(role).into(),
         rotate,
     };
-    let get = |mut control: Control| {
-        let request = request.clone();
-        async move { control.get_join_token(request).await }
-    };
-    let response = context.connect().await?.retry(get).await?;
+    let response = context.connect().await?.send(&request, Control::get_join_token).await?;
     if quiet {
         return output::text(&response.token);
     }

@@ -49,11 +49,7 @@ pub(super) async fn run(context: &CliContext, args: &KeysArgs) -> anyhow::Result
             rotation_ms: args.every,
             request_id: context.request_id(),
         };
-        let update = |mut control: Control| {
-            let request = request.clone();
-            async move { control.update_keys(request).await }
-        };
-        let wanted = client.retry(update).await?.epoch;
+        let wanted = client.send(&request, Control::update_keys).await?.epoch;
         if args.rotate && !args.detach {
             wait(&client, wanted).await?;
         }

@@ -74,11 +74,7 @@ pub(super) async fn apply(
         request_id: context.request_id(),
         ..wire::UpdateClusterRequest::default()
     };
-    let update = |mut control: Control| {
-        let request = request.clone();
-        async move { control.update_cluster(request).await }
-    };
-    let response = client.retry(update).await?;
+    let response = client.send(&request, Control::update_cluster).await?;
     ensure!(
         response.routes_applied,
         "this manager runs an older release, which does not support entry points and middlewares: \

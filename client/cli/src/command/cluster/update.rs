@@ -176,11 +176,7 @@ async fn update(
     request: wire::UpdateClusterRequest,
 ) -> anyhow::Result<()> {
     let request = wire::UpdateClusterRequest { request_id: context.request_id(), ..request };
-    let update = |mut control: Control| {
-        let request = request.clone();
-        async move { control.update_cluster(request).await }
-    };
-    client.retry(update).await?;
+    client.send(&request, Control::update_cluster).await?;
     Ok(())
 }
 

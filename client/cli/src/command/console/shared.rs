@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control, RequestError};
 use weft_console::Console;
 use weft_proto::defaults::{CONSOLE_DIR, CONSOLE_SOCKET_NAME, CONSOLE_VERSION_NAME, RUN_DIR};
 use weft_proto::object::{Feature, Service};
@@ -142,16 +142,12 @@ pub(super) async fn enable(context: &CliContext, args: &EnableArgs) -> anyhow::R
             request_id,
             ..Default::default()
         };
-        let sent = client.send(&request, |mut control, request| async move {
-            control.update_service(request).await
-        });
+        let sent = client.send(&request, Control::update_service);
         let response = sent.await?;
         (response.service, response.warnings)
     } else {
         let request = wire::CreateServiceRequest { spec, request_id };
-        let sent = client.send(&request, |mut control, request| async move {
-            control.create_service(request).await
-        });
+        let sent = client.send(&request, Control::create_service);
         let response = sent.await?;
         (response.service, response.warnings)
     };
@@ -172,9 +168,7 @@ pub(super) async fn disable(context: &CliContext) -> anyhow::Result<()> {
     };
     let request =
         wire::RemoveServiceRequest { target: service.id, request_id: context.request_id() };
-    let sent = client.send(&request, |mut control, request| async move {
-        control.remove_service(request).await
-    });
+    let sent = client.send(&request, Control::remove_service);
     output::warnings(&sent.await?.warnings);
     output::text("The console is disabled. Users keep their passwords.")
 }

@@ -258,11 +258,7 @@ async fn update(context: &CliContext, client: &Client, args: UpdateArgs) -> anyh
     let drain = args.drain;
     let request =
         wire::UpdateNodeRequest { request_id: context.request_id(), ..update_request(args)? };
-    let update = |mut control: Control| {
-        let request = request.clone();
-        async move { control.update_node(request).await }
-    };
-    let response = client.retry(update).await?;
+    let response = client.send(&request, Control::update_node).await?;
     let node = Node::try_from(response.node.unwrap_or_default())?;
     output::text(node.id.as_str())?;
     // Use standard error: scripts parse the ID.
@@ -302,11 +298,7 @@ async fn rm(
             revoke,
             request_id: context.request_id(),
         };
-        let remove = |mut control: Control| {
-            let request = request.clone();
-            async move { control.remove_node(request).await }
-        };
-        let response = client.retry(remove).await?;
+        let response = client.send(&request, Control::remove_node).await?;
         for volume in &response.lost_volumes {
             eprintln!("volume {volume} is lost with {target}");
         }

@@ -6,7 +6,7 @@ use crate::error::Interrupted;
 use crate::fetch;
 use crate::render::volume::VolumeRow;
 use std::collections::BTreeSet;
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control, RequestError};
 use weft_proto::object::Node;
 use weft_proto::wire;
 
@@ -23,9 +23,7 @@ pub(super) async fn set_availability(
         request_id: context.request_id(),
         ..wire::UpdateNodeRequest::default()
     };
-    client
-        .send(&request, |mut control, request| async move { control.update_node(request).await })
-        .await
+    client.send(&request, Control::update_node).await
 }
 
 /// Moves the volumes off the nodes, which are left paused.

@@ -114,11 +114,7 @@ async fn login(context: &CliContext, args: LoginArgs) -> anyhow::Result<()> {
         no_verify: args.no_verify,
         request_id: context.request_id(),
     };
-    let log_in = |mut control: Control| {
-        let request = request.clone();
-        async move { control.login_registry(request).await }
-    };
-    match client.retry(log_in).await {
+    match client.send(&request, Control::login_registry).await {
         Ok(response) => output::warnings(&response.warnings),
         Err(error) if error.is_unimplemented() => {
             if !scope.is_registry() || credentials.helper.is_some() {
@@ -154,11 +150,7 @@ async fn logout(context: &CliContext, registry: &str) -> anyhow::Result<()> {
             target: login.id.to_string(),
             request_id: context.request_id(),
         };
-        let remove = |mut control: Control| {
-            let request = request.clone();
-            async move { control.remove_secret(request).await }
-        };
-        client.retry(remove).await?;
+        client.send(&request, Control::remove_secret).await?;
     }
     output::text(registry)
 }

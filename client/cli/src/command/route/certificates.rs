@@ -69,11 +69,8 @@ pub(super) async fn renew(context: &CliContext, args: RenewArgs) -> anyhow::Resu
         host: args.host.unwrap_or_default(),
         request_id: context.request_id(),
     };
-    let renew = |mut control: Control| {
-        let request = request.clone();
-        async move { control.renew_certificates(request).await }
-    };
-    let hosts: BTreeSet<String> = client.retry(renew).await?.hosts.into_iter().collect();
+    let hosts: BTreeSet<String> =
+        client.send(&request, Control::renew_certificates).await?.hosts.into_iter().collect();
     if hosts.is_empty() {
         return output::text("No automatic certificate is missing or due.");
     }

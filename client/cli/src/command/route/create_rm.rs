@@ -201,11 +201,7 @@ async fn relabel(
             request_id: context.request_id(),
             ..wire::UpdateServiceRequest::default()
         };
-        let update = |mut control: Control| {
-            let request = request.clone();
-            async move { control.update_service(request).await }
-        };
-        Ok(client.retry(update).await?)
+        Ok(client.send(&request, Control::update_service).await?)
     })
     .await?;
     output::warnings(&response.warnings);

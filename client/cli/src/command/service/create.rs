@@ -208,11 +208,7 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
     crate::gpus::check(&client, &spec).await?;
     image::attach_login(&client, &mut spec, with_login).await?;
     let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
-    let create = |mut control: Control| {
-        let request = request.clone();
-        async move { control.create_service(request).await }
-    };
-    let response = client.retry(create).await?;
+    let response = client.send(&request, Control::create_service).await?;
     let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
     output::warnings(&response.warnings);

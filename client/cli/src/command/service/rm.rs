@@ -31,11 +31,7 @@ pub(super) async fn run(context: &CliContext, args: &RmArgs) -> anyhow::Result<(
             target: service.id.to_string(),
             request_id: context.request_id(),
         };
-        let remove = |mut control: Control| {
-            let request = request.clone();
-            async move { control.remove_service(request).await }
-        };
-        output::warnings(&client.retry(remove).await?.warnings);
+        output::warnings(&client.send(&request, Control::remove_service).await?.warnings);
         output::text(target)?;
         removed.push((service, nodes));
         Ok(())

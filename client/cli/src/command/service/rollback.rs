@@ -46,11 +46,7 @@ pub(super) async fn run(context: &CliContext, args: &RollbackArgs) -> anyhow::Re
         version: 0,
         request_id: context.request_id(),
     };
-    let rollback = |mut control: Control| {
-        let request = request.clone();
-        async move { control.rollback_service(request).await }
-    };
-    let response = client.retry(rollback).await?;
+    let response = client.send(&request, Control::rollback_service).await?;
     let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
     output::warnings(&response.warnings);

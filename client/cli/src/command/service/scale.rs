@@ -80,11 +80,7 @@ async fn one(context: &CliContext, client: &Client, scale: &Scale) -> anyhow::Re
         request_id: context.request_id(),
         ..wire::UpdateServiceRequest::default()
     };
-    let update = |mut control: Control| {
-        let request = request.clone();
-        async move { control.update_service(request).await }
-    };
-    let response = client.retry(update).await?;
+    let response = client.send(&request, Control::update_service).await?;
     output::warnings(&response.warnings);
     Ok(Service::try_from(response.service.unwrap_or_default())?)
 }

@@ -71,31 +71,19 @@ async fn restart(context: &CliContext, client: &Client, target: &str) -> anyhow:
         request_id: context.request_id(),
         ..wire::UpdateServiceRequest::default()
     };
-    let update = |mut control: Control| {
-        let request = request.clone();
-        async move { control.update_service(request).await }
-    };
-    read(client.retry(update).await?.service)
+    read(client.send(&request, Control::update_service).await?.service)
 }
 
 async fn stop(context: &CliContext, client: &Client, target: &str) -> anyhow::Result<Service> {
     let request =
         wire::StopServiceRequest { target: target.to_owned(), request_id: context.request_id() };
-    let stop = |mut control: Control| {
-        let request = request.clone();
-        async move { control.stop_service(request).await }
-    };
-    read(client.retry(stop).await?.service)
+    read(client.send(&request, Control::stop_service).await?.service)
 }
 
 async fn start(context: &CliContext, client: &Client, target: &str) -> anyhow::Result<Service> {
     let request =
         wire::StartServiceRequest { target: target.to_owned(), request_id: context.request_id() };
-    let start = |mut control: Control| {
-        let request = request.clone();
-        async move { control.start_service(request).await }
-    };
-    read(client.retry(start).await?.service)
+    read(client.send(&request, Control::start_service).await?.service)
 }
 
 fn read(service: Option<wire::Service>) -> anyhow::Result<Service> {

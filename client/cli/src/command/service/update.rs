@@ -159,11 +159,7 @@ async fn send(
         // Resolve even an unchanged name: the tag may point to a newer image.
         resolve_image: args.flags.has_image(),
     };
-    let update = |mut control: Control| {
-        let request = request.clone();
-        async move { control.update_service(request).await }
-    };
-    let response = client.retry(update).await;
+    let response = client.send(&request, Control::update_service).await;
     if !response.as_ref().is_err_and(RequestError::is_outdated) {
         warnings.0.iter().for_each(|warning| eprintln!("weft: {warning}"));
     }

@@ -21,11 +21,7 @@ impl Requests<'_> {
             spec: Some(spec.clone()),
             request_id: self.context.request_id(),
         };
-        let create = |mut control: Control| {
-            let request = request.clone();
-            async move { control.create_network(request).await }
-        };
-        self.client.retry(create).await?;
+        self.client.send(&request, Control::create_network).await?;
         Ok(())
     }
 
@@ -128,11 +124,7 @@ impl Requests<'_> {
             resolve_image,
             ..wire::UpdateServiceRequest::default()
         };
-        let update = |mut control: Control| {
-            let request = request.clone();
-            async move { control.update_service(request).await }
-        };
-        let created = self.client.retry(update).await?;
+        let created = self.client.send(&request, Control::update_service).await?;
         output::warnings(&created.warnings);
         Ok(Service::try_from(created.service.unwrap_or_default())?)
     }
@@ -142,11 +134,9 @@ impl Requests<'_> {
             target: service.id.to_string(),
             request_id: self.context.request_id(),
         };
-        let stop = |mut control: Control| {
-            let request = request.clone();
-            async move { control.stop_service(request).await }
-        };
-        Ok(Service::try_from(self.client.retry(stop).await?.service.unwrap_or_default())?)
+        Ok(Service::try_from(
+            self.client.send(&request, Control::stop_service).await?.service.unwrap_or_default(),
+        )?)
     }
 
     /// Removes a service, and returns warnings about the services that needed it.
@@ -158,11 +148,7 @@ impl Requests<'_> {
             target: service.id.to_string(),
             request_id: self.context.request_id(),
         };
-        let remove = |mut control: Control| {
-            let request = request.clone();
-            async move { control.remove_service(request).await }
-        };
-        Ok(self.client.retry(remove).await?)
+        Ok(self.client.send(&request, Control::remove_service).await?)
     }
 
     /// Removes a volume with its data, and returns the manager's notes about the data.
@@ -172,11 +158,7 @@ impl Requests<'_> {
             force: false,
             request_id: self.context.request_id(),
         };
-        let remove = |mut control: Control| {
-            let request = request.clone();
-            async move { control.remove_volume(request).await }
-        };
-        Ok(self.client.retry(remove).await?.notes)
+        Ok(self.client.send(&request, Control::remove_volume).await?.notes)
     }
 
     pub(super) async fn remove_network(&self, id: &str) -> Result<(), RequestError> {
@@ -184,10 +166,6 @@ impl Requests<'_> {
             target: id.to_owned(),
             request_id: self.context.request_id(),
         };
-        let remove = |mut control: Control| {
-            let request = request.clone();
-            async move { control.remove_network(request).await }
-        };
-        self.client.retry(remove).await.map(|_| ())
+        self.client.send(&request, Control::remove_network).await.map(|_| ())
     }
 }

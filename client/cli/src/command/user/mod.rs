@@ -178,11 +178,7 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
         request_id: context.request_id(),
     };
     let client = context.connect().await?;
-    let create = |mut control: Control| {
-        let request = request.clone();
-        async move { control.create_user(request).await }
-    };
-    let created = client.retry(create).await?;
+    let created = client.send(&request, Control::create_user).await?;
     let bundle = bundle(key, created.certificate.unwrap_or_default())?;
     write_bundle(context, &args.name, &path, &bundle)?;
     confirm_allowances(&request.allow, &created.user.unwrap_or_default())
@@ -341,11 +337,8 @@ pub(super) async fn renew_context(
     let key = old.credentials.key().clone();
     let request = wire::RenewUserRequest { csr_der: certificate_request(&key)? };
     let client = context.connect().await?;
-    let renew = |mut control: Control| {
-        let request = request.clone();
-        async move { control.renew_user(request).await }
-    };
-    let certificate = client.retry(renew).await?.certificate.unwrap_or_default();
+    let certificate =
+        client.send(&request, Control::renew_user).await?.certificate.unwrap_or_default();
     let new = bundle(key, certificate)?;
     context.contexts()?.store(&name, &new)?;
     Ok(Some((name, new.credentials.not_after().into())))

@@ -1,7 +1,7 @@
 //! The requests that several subcommands of `weft user` send.
 
 use crate::cli_context::CliContext;
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control, RequestError};
 use weft_proto::object::User;
 use weft_proto::wire;
 
@@ -19,7 +19,6 @@ pub(super) async fn send_update(
 ) -> anyhow::Result<wire::UpdateUserResponse> {
     let request = wire::UpdateUserRequest { request_id: context.request_id(), ..request };
     let client = context.connect().await?;
-    let sent = client
-        .send(&request, |mut control, request| async move { control.update_user(request).await });
+    let sent = client.send(&request, Control::update_user);
     Ok(sent.await?)
 }

@@ -5,6 +5,7 @@ use crate::output::FormatArgs;
 use crate::render::volume_job::{self as render, JobRow, ListedJob};
 use crate::{fetch, output};
 use clap::Args;
+use weft_client::Control;
 use weft_proto::wire;
 
 /// Options of `weft volume jobs`.
@@ -33,9 +34,7 @@ pub(super) async fn list(context: &CliContext, args: &JobsArgs) -> anyhow::Resul
 pub(super) async fn cancel(context: &CliContext, target: String) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let request = wire::CancelVolumeJobRequest { target, request_id: context.request_id() };
-    let sent = client.send(&request, |mut control, request| async move {
-        control.cancel_volume_job(request).await
-    });
+    let sent = client.send(&request, Control::cancel_volume_job);
     let cancelled = sent.await?;
     output::warnings(&cancelled.warnings);
     output::lines(&[cancelled.job_id])

@@ -181,11 +181,7 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let request =
         wire::CreateVolumeRequest { spec: Some(spec(args)), request_id: context.request_id() };
-    let create = |mut control: Control| {
-        let request = request.clone();
-        async move { control.create_volume(request).await }
-    };
-    let volume = client.retry(create).await?.volume.unwrap_or_default();
+    let volume = client.send(&request, Control::create_volume).await?.volume.unwrap_or_default();
     output::text(&volume.spec.unwrap_or_default().name)
 }
 
@@ -231,11 +227,7 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let force = args.force;
     each(args.targets, async |target| {
         let request = wire::RemoveVolumeRequest { target, force, request_id: context.request_id() };
-        let remove = |mut control: Control| {
-            let request = request.clone();
-            async move { control.remove_volume(request).await }
-        };
-        let response = client.retry(remove).await?;
+        let response = client.send(&request, Control::remove_volume).await?;
         // Use standard error: scripts parse the names.
         for note in &response.notes {
             eprintln!("{note}");

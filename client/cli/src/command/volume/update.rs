@@ -4,6 +4,7 @@ use crate::cli_context::CliContext;
 use crate::output;
 use crate::value::label::Label;
 use clap::Args;
+use weft_client::Control;
 use weft_proto::wire;
 
 const EXAMPLES: &str = "\
@@ -44,8 +45,7 @@ pub(super) async fn run(context: &CliContext, args: UpdateArgs) -> anyhow::Resul
         remove_labels: args.label_rm,
         request_id: context.request_id(),
     };
-    let sent = client
-        .send(&request, |mut control, request| async move { control.update_volume(request).await });
+    let sent = client.send(&request, Control::update_volume);
     let volume = sent.await?.volume.unwrap_or_default();
     output::lines(&[volume.spec.unwrap_or_default().name])
 }

@@ -3,7 +3,7 @@
 use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::requests::Requests;
 use anyhow::anyhow;
-use weft_client::RequestError;
+use weft_client::{Control, RequestError};
 use weft_proto::spec::{Labels, is_protection_label};
 use weft_proto::wire;
 use weft_stack::Volume;
@@ -60,14 +60,11 @@ async fn apply(
         spec.labels.retain(|label| !is_protection_label(&label.key));
         let request =
             wire::CreateVolumeRequest { spec: Some(spec), request_id: context.request_id() };
-        let sent = client.send(&request, |mut control, request| async move {
-            control.create_volume(request).await
-        });
+        let sent = client.send(&request, Control::create_volume);
         sent.await?;
     }
     update.request_id = context.request_id();
-    let sent = client
-        .send(&update, |mut control, request| async move { control.update_volume(request).await });
+    let sent = client.send(&update, Control::update_volume);
     sent.await.map(drop)
 }
 
