@@ -17,11 +17,6 @@ use x509_parser::prelude::FromDer;
 
 use crate::{EntropyError, NodeIdentity, Root, UserIdentity, timestamp};
 
-/// Default lifetime of a node certificate: 24 h. Short enough that a stolen one is soon useless,
-/// long enough that a cluster whose managers are down for a night still has valid nodes in the
-/// morning.
-pub const DEFAULT_CERTIFICATE_TTL: Duration = Duration::from_secs(24 * 3600);
-
 /// Certificates are backdated by 5 min, so that a node whose clock is slightly behind can use one
 /// immediately. Those with a lifetime under 20 min are backdated by only a quarter of it, so that
 /// the renewal at half-life stays in the future.

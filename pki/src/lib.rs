@@ -40,8 +40,8 @@ pub use credentials::{Credentials, CredentialsError, LiveCredentials};
 pub use entropy::EntropyError;
 pub use identity::{IdentityError, NodeIdentity};
 pub use issue::{
-    CLOCK_SKEW_ALLOWANCE, CertificateChain, ChainError, DEFAULT_CERTIFICATE_TTL, IssueError,
-    check_request, issue, issue_user, requested_key_bits,
+    CLOCK_SKEW_ALLOWANCE, CertificateChain, ChainError, IssueError, check_request, issue,
+    issue_user, requested_key_bits,
 };
 pub use key::{KeyError, PrivateKey};
 pub use keystore::{KeySeal, Keystore, KeystoreError};

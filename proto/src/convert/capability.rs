@@ -58,9 +58,3 @@ pub fn capability_name(text: &str) -> Option<&'static str> {
     let short = upper.strip_prefix("CAP_").unwrap_or(&upper);
     CAPABILITIES.into_iter().find(|name| name.strip_prefix("CAP_") == Some(short))
 }
-
-/// The number of a capability by its full name.
-pub fn capability_number(name: &str) -> Option<u8> {
-    let at = CAPABILITIES.into_iter().position(|known| known == name)?;
-    u8::try_from(at).ok()
-}

@@ -1,7 +1,7 @@
 //! Tests the validation of images, mounts and container options, and that specs without them are
 //! encoded as in the first release.
 
-use crate::convert::{capability_name, capability_number};
+use crate::convert::capability_name;
 use crate::spec::{HealthCheck, Image, MountSource, Runtime, TaskSpec};
 use crate::wire;
 use crate::wire::mount::Kind;
@@ -150,10 +150,8 @@ fn invalid_options_are_rejected() {
 }
 
 #[test]
-fn capabilities_have_the_numbers_of_linux() {
+fn capabilities_are_read_in_any_spelling() {
     assert_eq!(capability_name("net_admin"), Some("CAP_NET_ADMIN"));
     assert_eq!(capability_name("all"), Some("ALL"));
     assert_eq!(capability_name("CAP_"), None);
-    assert_eq!(capability_number("CAP_NET_ADMIN"), Some(12));
-    assert_eq!(capability_number("CAP_CHECKPOINT_RESTORE"), Some(40));
 }

@@ -75,7 +75,7 @@ mod validation_tests;
 
 pub use backup_target::{read_credentials, wire_credentials};
 pub use batch::{decode_entry, decode_results, encode_entry, encode_results};
-pub use capability::{ALL_CAPABILITIES, capability_name, capability_number};
+pub use capability::{ALL_CAPABILITIES, capability_name};
 pub use cluster::read_ingress_range;
 pub use command::{decode_result, encode_changes, encode_result};
 pub use error::ConvertError;

@@ -175,18 +175,13 @@ async fn neighbours_and_addresses_read_back_as_they_were_written() {
 }
 
 #[tokio::test]
-async fn the_path_to_a_destination_names_source_and_link() {
+async fn an_address_leads_to_its_link() {
     let bed = Testbed::new();
     let (netlink, device) = wired(&bed).await;
-    for (to, source) in [("10.9.0.7", "10.9.0.1"), ("fd09::7", "fd09::1")] {
-        let path = netlink.lookup_route(ip(to)).await.unwrap().unwrap();
-        assert_eq!((path.source, path.link), (Some(ip(source)), Some(device.index())));
-        assert_eq!(path.gateway, None);
+    for source in ["10.9.0.1", "fd09::1"] {
         let owner = netlink.owner_of(ip(source)).await.unwrap().unwrap();
         assert_eq!((owner.index, owner.mtu), (device.index(), 1500));
     }
-    assert_eq!(netlink.lookup_route(ip("8.8.8.8")).await.unwrap(), None);
-    assert_eq!(netlink.lookup_route(ip("2001:db8::1")).await.unwrap(), None);
 }
 
 #[tokio::test]

@@ -132,18 +132,6 @@ impl Device {
         .await
     }
 
-    /// Detaches the link from its bridge.
-    ///
-    /// # Errors
-    /// Fails if the link is gone.
-    pub async fn clear_master(&self) -> Result<(), NetlinkError> {
-        self.change(
-            || Operation::ClearMaster { link: self.name.clone() },
-            LinkMessageBuilder::nocontroller,
-        )
-        .await
-    }
-
     /// Renames the link and returns the handle under the new name. On kernels before 6.2 it must be
     /// down.
     ///

@@ -118,7 +118,6 @@ pub enum Operation {
     MarkOwned { link: IfName },
     DisableAddressGeneration { link: IfName },
     SetMaster { link: IfName, master: IfName },
-    ClearMaster { link: IfName },
     Rename { link: IfName, to: IfName },
     Move { link: IfName, to: NetnsLocation },
     SetPortFlags { link: IfName },
@@ -137,7 +136,6 @@ pub enum Operation {
     SetForwarding { link: IfName, mac: Mac },
     DeleteForwarding { link: IfName, mac: Mac },
     ListForwarding { link: IfName },
-    LookUpRoute { to: IpAddr },
     ReadLinkByIndex { index: LinkIndex },
 }
 
@@ -162,7 +160,6 @@ impl fmt::Display for Operation {
                 write!(f, "disable IPv6 address generation on link {link}")
             }
             Self::SetMaster { link, master } => write!(f, "attach link {link} to {master}"),
-            Self::ClearMaster { link } => write!(f, "detach link {link}"),
             Self::Rename { link, to } => write!(f, "rename link {link} to {to}"),
             Self::Move { link, to } => write!(f, "move link {link} to {to}"),
             Self::SetPortFlags { link } => write!(f, "set the bridge port flags of link {link}"),
@@ -185,7 +182,6 @@ impl fmt::Display for Operation {
                 write!(f, "delete forwarding of {mac} from {link}")
             }
             Self::ListForwarding { link } => write!(f, "list the forwarding entries of {link}"),
-            Self::LookUpRoute { to } => write!(f, "look up the path to {to}"),
         }
     }
 }

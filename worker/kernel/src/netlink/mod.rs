@@ -15,7 +15,6 @@ mod name;
 mod neighbour;
 mod observe;
 mod route;
-mod route_lookup;
 mod route_message;
 mod rule;
 
@@ -39,7 +38,6 @@ pub use name::{Alias, BadName, IfName, Mac, Vni};
 pub use neighbour::Neighbour;
 pub(crate) use neighbour::{read_ip, read_mac};
 pub use route::{Family, PROTOCOL_OURS, Route, RouteFilter, RouteKind, TABLE_LOCAL, TABLE_MAIN};
-pub use route_lookup::RouteLookup;
 pub use rule::Rule;
 
 /// A netlink connection to one namespace. Clones share the connection, which closes when the last

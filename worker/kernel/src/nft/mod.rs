@@ -71,12 +71,3 @@ pub fn commit(netns: Option<BorrowedFd<'_>>, batch: &Batch) -> Result<(), NftErr
         None => Nft::open()?.commit(batch),
     }
 }
-
-/// Runs [`commit`] on a blocking thread.
-pub async fn commit_async(netns: Option<OwnedFd>, batch: Batch) -> Result<(), NftError> {
-    let work = move || commit(netns.as_ref().map(AsFd::as_fd), &batch);
-    match tokio::task::spawn_blocking(work).await {
-        Ok(result) => result,
-        Err(source) => Err(NftError::Lost { source }),
-    }
-}

@@ -187,11 +187,3 @@ fn flushes_and_deletions_leave_what_they_should() {
         assert_eq!(net.listing(), "");
     }
 }
-
-#[tokio::test]
-async fn asynchronous_form_commits_in_the_given_namespace() {
-    let net = Net::new();
-    let fd = net.fd().try_clone_to_owned().unwrap();
-    weft_kernel::nft::commit_async(Some(fd), nat_rulesets::dns()).await.unwrap();
-    assert!(net.listing().contains("udp dport 53"));
-}
