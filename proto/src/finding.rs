@@ -1,26 +1,17 @@
 //! Defines diagnostic findings, as reported by `weft doctor` and `weft explain`.
 
+use crate::named_enum::named_enum;
 use serde::Serialize;
 
-/// Severity of a finding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Grade {
-    /// The check passed.
-    Ok,
-    /// Works now but may fail soon, or could not be checked.
-    Warning,
-    /// A fault that breaks something.
-    Problem,
-}
-
-impl std::fmt::Display for Grade {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(match self {
-            Grade::Ok => "ok",
-            Grade::Warning => "warning",
-            Grade::Problem => "problem",
-        })
+named_enum! {
+    /// Severity of a finding.
+    Grade {
+        /// The check passed.
+        Ok = "ok",
+        /// Works now but may fail soon, or could not be checked.
+        Warning = "warning",
+        /// A fault that breaks something.
+        Problem = "problem",
     }
 }
 

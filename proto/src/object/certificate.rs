@@ -1,6 +1,7 @@
 //! Defines the stored state of node certificates and of a root CA rotation.
 
 use crate::hex::Hex;
+use crate::named_enum::named_enum;
 use crate::secret_text::SecretText;
 use crate::time::Timestamp;
 use serde::de::Error;
@@ -28,17 +29,17 @@ pub struct NodeCertificate {
     pub not_after: Timestamp,
 }
 
-/// Stage of a root CA rotation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum RotationStage {
-    /// The new root is being added to the trust bundles of all nodes; the old one still issues.
-    Spreading,
-    /// The new root issues certificates; nodes trust both.
-    Issuing,
-    /// Aborted: the old root issues again; nodes trust both until no certificate of the new one is
-    /// in use.
-    Returning,
+named_enum! {
+    /// Stage of a root CA rotation.
+    RotationStage {
+        /// The new root is being added to the trust bundles of all nodes; the old one still issues.
+        Spreading = "spreading",
+        /// The new root issues certificates; nodes trust both.
+        Issuing = "issuing",
+        /// Aborted: the old root issues again; nodes trust both until no certificate of the new one is
+        /// in use.
+        Returning = "returning",
+    }
 }
 
 /// A root CA rotation in progress.
@@ -117,16 +118,6 @@ impl<'de> Deserialize<'de> for Fingerprint {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         text.parse().map_err(D::Error::custom)
-    }
-}
-
-impl fmt::Display for RotationStage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            RotationStage::Spreading => "spreading",
-            RotationStage::Issuing => "issuing",
-            RotationStage::Returning => "returning",
-        })
     }
 }
 

@@ -2,9 +2,9 @@
 //! nodes.
 
 use crate::key::SecretKey;
+use crate::named_enum::named_enum;
 use crate::object::{Fingerprint, Meta};
 use crate::time::Timestamp;
-use std::fmt;
 
 /// The master keys of the data plane, from which the pre-shared key of each pair of nodes is
 /// derived. It holds secrets, so it never leaves the managers and has no `Serialize`.
@@ -54,24 +54,15 @@ impl KeyEpoch {
     }
 }
 
-/// Phase of a key in a rotation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum KeyPhase {
-    /// Being distributed: nodes accept it from peers, but do not initiate handshakes with it.
-    Distributing,
-    /// Used for all new handshakes.
-    Active,
-    /// Still accepted, for peers that do not have its successor yet.
-    Retired,
-}
-
-impl fmt::Display for KeyPhase {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            KeyPhase::Distributing => "distributing",
-            KeyPhase::Active => "active",
-            KeyPhase::Retired => "retired",
-        })
+named_enum! {
+    /// Phase of a key in a rotation.
+    KeyPhase {
+        /// Being distributed: nodes accept it from peers, but do not initiate handshakes with it.
+        Distributing = "distributing",
+        /// Used for all new handshakes.
+        Active = "active",
+        /// Still accepted, for peers that do not have its successor yet.
+        Retired = "retired",
     }
 }
 

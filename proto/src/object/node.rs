@@ -5,6 +5,7 @@ use crate::addr::NodeNumber;
 use crate::feature::Feature;
 use crate::id::{NodeId, VolumeId};
 use crate::key::TunnelKey;
+use crate::named_enum::named_enum;
 use crate::object::{DataChoice, DataReport, ExternalAddrs, Meta, NodeCertificate, PeerPaths};
 use crate::spec::{
     Constraint, DataSource, GenericResources, NODE_IP, NodeSpec, Resources, Runtime,
@@ -13,7 +14,6 @@ use crate::time::Timestamp;
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 /// A node of the cluster.
@@ -178,25 +178,15 @@ impl WireguardKind {
     }
 }
 
-/// Availability of a node's agent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum NodeState {
-    /// Joined, but its agent has not connected yet.
-    Unknown,
-    /// Its agent has a session.
-    Ready,
-    /// Its agent missed its heartbeats.
-    Down,
-}
-
-impl fmt::Display for NodeState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            NodeState::Unknown => "unknown",
-            NodeState::Ready => "ready",
-            NodeState::Down => "down",
-        })
+named_enum! {
+    /// Availability of a node's agent.
+    NodeState {
+        /// Joined, but its agent has not connected yet.
+        Unknown = "unknown",
+        /// Its agent has a session.
+        Ready = "ready",
+        /// Its agent missed its heartbeats.
+        Down = "down",
     }
 }
 

@@ -1,29 +1,19 @@
 //! Defines the spec of a node: role, availability and labels.
 
+use crate::named_enum::named_enum;
 use crate::role::Role;
 use crate::spec::Labels;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
-/// Availability of a node for tasks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Availability {
-    /// Gets new tasks.
-    Active,
-    /// Keeps its tasks, but gets no new ones (cordoned).
-    Pause,
-    /// Drained: its tasks move to other nodes.
-    Drain,
-}
-
-impl fmt::Display for Availability {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Availability::Active => "active",
-            Availability::Pause => "pause",
-            Availability::Drain => "drain",
-        })
+named_enum! {
+    /// Availability of a node for tasks.
+    Availability {
+        /// Gets new tasks.
+        Active = "active",
+        /// Keeps its tasks, but gets no new ones (cordoned).
+        Pause = "pause",
+        /// Drained: its tasks move to other nodes.
+        Drain = "drain",
     }
 }
 

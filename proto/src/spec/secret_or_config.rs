@@ -1,28 +1,20 @@
 //! Defines the specs of secrets and configs, and the references by which tasks mount them as files.
 
 use crate::id::SecretOrConfigId;
+use crate::named_enum::named_enum;
 use crate::spec::Labels;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// Kind of the object: secret or config.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum SecretOrConfigKind {
-    /// Readable only by tasks: its data never appears in an API response or event, or on a worker's
-    /// disk.
-    Secret,
-    /// Readable by every user of the cluster.
-    Config,
-}
-
-impl fmt::Display for SecretOrConfigKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            SecretOrConfigKind::Secret => "secret",
-            SecretOrConfigKind::Config => "config",
-        })
+named_enum! {
+    /// Kind of the object: secret or config.
+    SecretOrConfigKind {
+        /// Readable only by tasks: its data never appears in an API response or event, or on a worker's
+        /// disk.
+        Secret = "secret",
+        /// Readable by every user of the cluster.
+        Config = "config",
     }
 }
 

@@ -1,37 +1,28 @@
 //! Defines the spec of a service: its tasks, mode, rolling updates, and published ports.
 
 use crate::name::Name;
+use crate::named_enum::named_enum;
 use crate::shared::Shared;
 use crate::spec::{Labels, Mode, Prefer, Schedule, TaskSpec, UpdateConfig};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A transport protocol of a published port.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Protocol {
-    /// TCP.
-    Tcp,
-    /// UDP.
-    Udp,
-    /// SCTP.
-    Sctp,
+named_enum! {
+    /// A transport protocol of a published port.
+    Protocol {
+        /// TCP.
+        Tcp = "tcp",
+        /// UDP.
+        Udp = "udp",
+        /// SCTP.
+        Sctp = "sctp",
+    }
 }
 
 impl Protocol {
     /// All of them.
     pub const ALL: [Protocol; 3] = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
-}
-
-impl fmt::Display for Protocol {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Protocol::Tcp => "tcp",
-            Protocol::Udp => "udp",
-            Protocol::Sctp => "sctp",
-        })
-    }
 }
 
 /// A port published in the routing mesh: every node accepts connections to it (ingress mode).
@@ -95,30 +86,20 @@ pub enum EndpointMode {
     Dnsrr,
 }
 
-/// Load balancing algorithm of a virtual IP, with the names of IPVS.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum VipScheduler {
-    /// Round robin.
-    #[default]
-    Rr,
-    /// Weighted round robin; all weights are equal today.
-    Wrr,
-    /// Least connections. Nodes that use nftables do not count connections, and fall back to round
-    /// robin.
-    Lc,
-    /// Source hashing: session affinity by client address.
-    Sh,
-}
-
-impl fmt::Display for VipScheduler {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Rr => "rr",
-            Self::Wrr => "wrr",
-            Self::Lc => "lc",
-            Self::Sh => "sh",
-        })
+named_enum! {
+    /// Load balancing algorithm of a virtual IP, with the names of IPVS.
+    #[derive(Default)]
+    VipScheduler {
+        /// Round robin.
+        #[default]
+        Rr = "rr",
+        /// Weighted round robin; all weights are equal today.
+        Wrr = "wrr",
+        /// Least connections. Nodes that use nftables do not count connections, and fall back to round
+        /// robin.
+        Lc = "lc",
+        /// Source hashing: session affinity by client address.
+        Sh = "sh",
     }
 }
 
