@@ -196,6 +196,9 @@ features! {
     /// Requests for GPUs, and the GPUs of nodes and tasks.
     Gpus = "gpus", V0_4, ManagersAndItsNodes,
         "GPUs";
+    /// The label `weft.withhold-ports`.
+    WithheldPorts = "withheld-ports", V0_4, Managers,
+        "the label weft.withhold-ports";
 }
 
 impl Feature {

@@ -37,7 +37,9 @@ labels! {
     FollowTag = "weft.follow-tag",
     /// Of a service: which tasks are near.
     Prefer = "weft.prefer",
-    /// Of a service: it leaves its ports to another program.
+    /// Of a service: it leaves its published ports to another program.
+    WithholdPorts = "weft.withhold-ports",
+    /// Of a service: the former name of `weft.withhold-ports`.
     ServiceStandby = "weft.standby",
     /// Of a service and its containers: the service that `weft run` has copied.
     Run = "weft.run",

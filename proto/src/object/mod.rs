@@ -65,7 +65,7 @@ pub use removed_node::RemovedNode;
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
 pub use service::{
     FOLLOW_TAG_LABEL, FollowedTag, JobRun, RoutesChange, STANDBY_LABEL, Service, UpdateState,
-    UpdateStatus,
+    UpdateStatus, WITHHOLD_PORTS_LABEL,
 };
 pub use stored_image::{Blob, ImageOrigin, StoredImage};
 pub use task::{Task, TaskStatus};

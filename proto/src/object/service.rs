@@ -14,6 +14,8 @@ use std::net::IpAddr;
 
 /// Label of a service whose tasks run while its ports stay with the program that has them. Any value
 /// but `false` sets it.
+pub const WITHHOLD_PORTS_LABEL: &str = KnownLabel::WithholdPorts.key();
+/// Its former name, which means something else on a volume.
 pub const STANDBY_LABEL: &str = KnownLabel::ServiceStandby.key();
 
 /// Label of a service that is updated when the tag of its image moves. Its value is the interval
@@ -85,15 +87,17 @@ impl Service {
             }
     }
 
-    /// Checks whether it has [`STANDBY_LABEL`].
-    pub fn is_on_standby(&self) -> bool {
-        self.spec.labels.get(STANDBY_LABEL).is_some_and(|value| value != "false")
+    /// Returns the label that withholds its ports.
+    pub fn withholding_label(&self) -> Option<&'static str> {
+        let is_set =
+            |label: &&str| self.spec.labels.get(*label).is_some_and(|value| value != "false");
+        [WITHHOLD_PORTS_LABEL, STANDBY_LABEL].into_iter().find(is_set)
     }
 
     /// Checks whether nodes send it the connections to its published ports. Otherwise they leave the
     /// ports alone, though no other service can publish them.
     pub fn takes_its_ports(&self) -> bool {
-        !self.stopped && !self.is_on_standby()
+        !self.stopped && self.withholding_label().is_none()
     }
 }
 

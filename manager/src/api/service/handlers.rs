@@ -151,7 +151,6 @@ pub(in crate::api) async fn update(
     warnings.extend(unavailable);
     warnings.extend(kept_files);
     warnings.extend(service::stopped_warning(&service));
-    warnings.extend(service::standby_warning(&service));
     let moving = if request.rebalance { rebalance(api, &service).await? } else { 0 };
     Ok(Response::new(wire::UpdateServiceResponse {
         service: Some((&*service).into()),
@@ -329,6 +328,7 @@ fn warnings(state: &State, scope: &Scope, service: &Service, sent_login: bool) -
     if http_routes::may_have_changed(service) {
         warnings.extend(http_routes::warnings(state, scope, service));
     }
+    warnings.extend(service::standby_warning(service));
     warnings.extend(update_order::warning(state, service));
     warnings.extend(port_validation::warning(&service.spec));
     warnings.extend(mount_changes::ignored_options(state, service));

@@ -179,15 +179,17 @@ pub(super) fn stopped_warning(service: &Service) -> Option<String> {
         .then(|| format!("service {name} is stopped: start it with \"weft service start {name}\""))
 }
 
-/// Returns a warning for users who update a service that is on standby.
+/// Returns a warning for users who write a service whose ports are withheld.
 pub(super) fn standby_warning(service: &Service) -> Option<String> {
-    let (name, label) = (&service.spec.name, weft_proto::object::STANDBY_LABEL);
-    service.is_on_standby().then(|| {
-        format!(
-            "service {name} is on standby: it takes its published ports with \"weft service update \
-             --label-rm {label} {name}\""
-        )
-    })
+    let name = &service.spec.name;
+    let label = service.withholding_label()?;
+    let is_interval = service.spec.labels.get(label)?.starts_with(|c: char| c.is_ascii_digit());
+    let misplaced =
+        if is_interval { " (a standby of its data is a label of the volume)" } else { "" };
+    Some(format!(
+        "service {name} is on standby{misplaced}: it takes its published ports with \"weft service \
+         update --label-rm {label} {name}\""
+    ))
 }
 
 /// Finds a service and checks that it has the version that the caller saw.

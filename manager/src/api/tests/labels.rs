@@ -36,7 +36,9 @@ fn decide(label: KnownLabel) -> Unreadable {
         L::TraefikRoutes => OnService("traefik.enable", &[]),
         L::InterlockRoutes => OnService("com.docker.lb.port", &[("com.docker.lb.hosts", "a.test")]),
         L::DockerFlowRoutes => OnService("com.df.notify", &[("com.df.port", "80")]),
-        L::ServiceStandby => Cautious(|service| service::standby_warning(service).is_some()),
+        L::WithholdPorts | L::ServiceStandby => {
+            Cautious(|service| service::standby_warning(service).is_some())
+        }
         L::NodeAccess | L::DockerSocket | L::IgnoreData => OnContainer,
         L::BackupTarget | L::BackupSchedule | L::BackupKeep => OnVolume,
         L::CopyMode | L::CopyMaxPause | L::VolumeStandby => OnVolume,

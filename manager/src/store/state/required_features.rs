@@ -10,6 +10,7 @@ use weft_proto::feature::{Downgrade, Needs, Release};
 use weft_proto::name::PlainName;
 use weft_proto::object::{
     Data, FOLLOW_TAG_LABEL, Feature, HttpSettings, STANDBY_LABEL, Service, User, UserRole,
+    WITHHOLD_PORTS_LABEL,
 };
 use weft_proto::spec::{Constraint, NODE_IP, NetworkSpec, ServiceSpec, TaskSpec};
 use weft_proto::template::{Template, TemplateContext};
@@ -203,6 +204,9 @@ impl State {
                 self.uses_compose_options()
                     || services().any(|spec| spec.labels.contains_key(STANDBY_LABEL))
             }
+            Feature::WithheldPorts => {
+                services().any(|spec| spec.labels.contains_key(WITHHOLD_PORTS_LABEL))
+            }
             Feature::DataHistory => self.uses_data_history(),
             Feature::AddressConstraints => {
                 services().any(|spec| address_constraint(&spec.task).is_some())
@@ -321,6 +325,9 @@ mod tests {
         let mut standby = fixture::service(1, 1);
         standby.spec.labels.insert(STANDBY_LABEL.to_owned(), "true".to_owned());
         assert_eq!(lacked(vec![standby.into()]), [None, Some(Feature::ComposeOptions)]);
+        let mut withheld = fixture::service(1, 1);
+        withheld.spec.labels.insert(WITHHOLD_PORTS_LABEL.to_owned(), "true".to_owned());
+        assert_eq!(lacked(vec![withheld.into()])[1], Some(Feature::WithheldPorts));
 
         named.id = fixture::service_id(2);
         let state = fixture::state(vec![contained.into(), named.into()]);

@@ -4,7 +4,7 @@ use crate::objects::import::swarm::{Service, Swarm};
 use crate::objects::import::{Import, Outcome};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use weft_proto::object::STANDBY_LABEL;
+use weft_proto::object::WITHHOLD_PORTS_LABEL;
 
 /// A constraint that no node meets. Swarm has no other way to stop a global service and keep it.
 pub(super) const STOP_CONSTRAINT: &str = "node.labels.keep-in-swarm==true";
@@ -90,7 +90,7 @@ fn ports(service: &Service) -> Option<String> {
     (!ports.is_empty()).then(|| {
         format!(
             "Swarm has its ports ({}): start it on standby, and remove the label when it is ready: \
-             weft service update --label-add {STANDBY_LABEL}=true {}",
+             weft service update --label-add {WITHHOLD_PORTS_LABEL}=true {}",
             ports.join(", "),
             service.name()
         )

@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use tonic::{Code, Status};
 use weft_proto::defaults::{JOB_RESTART, SECRETS_DIR};
-use weft_proto::object::STANDBY_LABEL;
+use weft_proto::object::{STANDBY_LABEL, WITHHOLD_PORTS_LABEL};
 use weft_proto::{spec, wire};
 
 const KIND: &str = "service";
@@ -214,7 +214,8 @@ fn translate(
     let mut spec = sent.apply_to(old, warnings)?;
     let restarts = old.task.as_ref().map_or(0, |task| task.force_update);
     spec.task.get_or_insert_default().force_update = restarts;
-    let standby = |label: &&wire::Label| label.key == STANDBY_LABEL;
+    let standby =
+        |label: &&wire::Label| [WITHHOLD_PORTS_LABEL, STANDBY_LABEL].contains(&label.key.as_str());
     if !spec.labels.iter().any(|label| standby(&label)) {
         spec.labels.extend(old.labels.iter().find(standby).cloned());
     }

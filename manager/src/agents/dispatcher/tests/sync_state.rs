@@ -14,7 +14,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
 use weft_proto::command::{Change, Command};
-use weft_proto::object::*;
+use weft_proto::object::{WITHHOLD_PORTS_LABEL, *};
 use weft_proto::spec::{
     CONTAINER_NAME_LABEL, Image, Labels, NetworkRef, Port, Prefer, Protocol, STACK_LABEL,
 };
@@ -573,12 +573,16 @@ fn a_service_that_is_stopped_or_on_standby_leaves_its_ports_alone_until_it_takes
     let (mut agent, snapshot) = world.agent(node_id(1));
     let mut known = BTreeMap::new();
     apply(&mut known, snapshot);
-    for (stopped, standby, taken) in
-        [(false, "true", false), (false, "false", true), (true, "false", false)]
-    {
+    for (stopped, label, value, taken) in [
+        (false, STANDBY_LABEL, "true", false),
+        (false, STANDBY_LABEL, "false", true),
+        (false, WITHHOLD_PORTS_LABEL, "true", false),
+        (false, WITHHOLD_PORTS_LABEL, "false", true),
+        (true, WITHHOLD_PORTS_LABEL, "false", false),
+    ] {
         let mut proxy = Service::clone(world.seen.service(service_id(1)).unwrap());
         proxy.stopped = stopped;
-        proxy.spec.labels.insert(STANDBY_LABEL.to_owned(), standby.to_owned());
+        proxy.spec.labels.insert(label.to_owned(), value.to_owned());
         write(&world.store, vec![Change::update(proxy)]);
         world.step();
         apply(&mut known, world.look(&mut agent, true).unwrap());

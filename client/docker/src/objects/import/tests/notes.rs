@@ -42,7 +42,7 @@ async fn what_cannot_move_alone_is_named_even_if_only_a_part_is_imported() {
     let expected = [
         ("backend", "keep edge_traefik, shop_web running"),
         ("backend", "(0123456789ab on n2)"),
-        ("edge_traefik", "--label-add weft.standby=true edge_traefik"),
+        ("edge_traefik", "--label-add weft.withhold-ports=true edge_traefik"),
         ("edge_traefik", "mounts /run/docker.sock"),
         ("edge_traefik", "it is global"),
     ];
