@@ -32,7 +32,7 @@ mod service;
 mod stack;
 mod traefik_file;
 mod validate;
-mod values;
+mod variable_lookup;
 mod variables;
 mod volumes;
 mod yaml;

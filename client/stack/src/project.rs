@@ -3,7 +3,7 @@
 use crate::load::{Loaded, Loader};
 use crate::paths::Bind;
 use crate::report::{Place, Problems, Report};
-use crate::values::Defaults;
+use crate::variable_lookup::Defaults;
 use crate::variables::{Lookup, Variables};
 use crate::yaml::{Content, Node};
 use crate::{paths, yaml};

@@ -3,7 +3,7 @@
 use crate::networks::Networks;
 use crate::report::Report;
 use crate::secrets_and_configs::Files;
-use crate::values::Values;
+use crate::variable_lookup::Values;
 use crate::volumes::Volumes;
 use std::collections::BTreeSet;
 

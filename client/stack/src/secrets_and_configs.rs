@@ -4,7 +4,7 @@ use crate::field::{Field, amount, nearest};
 use crate::labels;
 use crate::object_name::named;
 use crate::report::Place;
-use crate::values::Values;
+use crate::variable_lookup::Values;
 use crate::yaml::Content;
 use std::collections::BTreeMap;
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;

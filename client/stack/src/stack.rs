@@ -8,7 +8,7 @@ use crate::scope::Scope;
 use crate::secrets_and_configs::File;
 use crate::service::{Service, depends_on, foreign_templates, links};
 use crate::validate::check;
-use crate::values::Values;
+use crate::variable_lookup::Values;
 use crate::volumes::Volume;
 use crate::{
     Project, Sources, dependency_order, networks, object_name, secrets_and_configs, service,

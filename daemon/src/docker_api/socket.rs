@@ -19,7 +19,7 @@ use weft_docker::{Cluster, Engine, TaskContainers};
 use weft_proto::defaults::CALLER_PREFIX;
 use weft_proto::time::Clock;
 use weft_runtime::engine::EngineChoice;
-use weft_runtime::stale_mounts;
+use weft_runtime::socket_remount;
 use weft_worker::attachments::Attachments;
 
 /// How long the daemon's start waits for the repair of mounts, which a hung file system can block.
@@ -50,7 +50,7 @@ impl DockerSocket {
             let engine = find_engine(&socket.engine_choice, &path);
             admit(&path, group.access(engine.as_deref()).unwrap_or(Access::ROOT));
             let repair = spawn_blocking(move || {
-                if let Err(err) = stale_mounts::repair(&path) {
+                if let Err(err) = socket_remount::repair(&path) {
                     tracing::warn!(%err, "cannot look for mounts of the previous Docker API socket");
                 }
             });

@@ -9,8 +9,8 @@ mod certificate;
 mod daemon;
 mod disk;
 mod firewall;
+mod ingress_capacity;
 mod ingress_pool;
-mod ingress_room;
 mod kernel;
 mod kernel_settings;
 mod managers;
@@ -113,7 +113,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
             found.extend(quorum::observe(client).await.map(quorum::evaluate));
             found.extend(strict_data::observe(client).await.and_then(strict_data::evaluate));
             found.extend(strict_access::observe(client).await.and_then(strict_access::evaluate));
-            found.extend(ingress_room::check(client).await);
+            found.extend(ingress_capacity::check(client).await);
             let (backups, receivers) =
                 tokio::join!(backups::observe(client, info), notifications::observe(client));
             found.extend(backups::evaluate(&backups, facts.now));

@@ -3,10 +3,10 @@
 use crate::background::{compaction, heartbeat_timer, watchdog};
 use crate::config::RaftConfig;
 use crate::data_dir::{OpenedDir, open_dir};
+use crate::election::backoff::ElectionPause;
 use crate::election::check_quorum::CheckQuorum;
 use crate::election::fast;
 use crate::election::fast::BrokenStream;
-use crate::election::pause::ElectionPause;
 use crate::error::{BootstrapError, StartError};
 use crate::fatal_error::Fault;
 use crate::log::reversion::WatermarkTracker;

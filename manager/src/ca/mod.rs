@@ -8,22 +8,22 @@
 
 mod addr;
 mod bootstrap;
-mod certify;
 mod enroll;
 mod error;
 mod join_token;
+mod nat_check;
+mod offline_issue;
 mod pending;
 mod rate_limit;
-mod reachability;
 mod reattest;
 mod server;
 
 #[cfg(test)]
 mod tests;
 
+pub use crate::ca::offline_issue::{CertifyError, certify, certify_host};
 pub(crate) use addr::check_advertise;
 pub use bootstrap::{BootstrapError, BootstrapParams, BootstrappedCluster, bootstrap};
-pub use certify::{CertifyError, certify, certify_host};
 pub(crate) use enroll::new_node;
 pub use error::AddressError;
 pub(crate) use error::CaError;

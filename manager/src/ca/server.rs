@@ -5,10 +5,10 @@ use crate::auth::request_context::LogLimiter;
 use crate::ca::enroll::JoiningNode;
 use crate::ca::error::CaError;
 use crate::ca::join_token::{Admission, admit};
+use crate::ca::nat_check::Probe;
 use crate::ca::rate_limit::{JOINS, RENEWALS, RateLimiter};
-use crate::ca::reachability::Probe;
 use crate::ca::reattest::reattest;
-use crate::ca::{enroll, pending, reachability};
+use crate::ca::{enroll, nat_check, pending};
 use crate::consensus::propose::Proposer;
 use crate::consensus::propose::retry::{Decision, transact};
 use crate::entropy::Entropy;
@@ -165,8 +165,8 @@ impl CaService {
         }
         // Only the holder of a token may make this manager connect somewhere.
         self.check_admission(&view, token, request)?;
-        for (addr, refusal) in reachability::required(&view, &joining) {
-            if reachability::is_of_another(&view, &joining, addr) || !probe(addr).await {
+        for (addr, refusal) in nat_check::required(&view, &joining) {
+            if nat_check::is_of_another(&view, &joining, addr) || !probe(addr).await {
                 return Err(refusal);
             }
         }

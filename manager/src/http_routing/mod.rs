@@ -6,10 +6,10 @@
 
 pub mod acme;
 mod certificates;
-mod offered;
+mod names_to_order;
 mod router_nodes;
 mod secrets;
-mod wanted;
+mod usable_certificates;
 
 #[cfg(test)]
 mod tests;
@@ -18,9 +18,11 @@ pub use crate::http_routing::certificates::{
     INTERNAL_SECRET_PREFIX, account_secret, certificate_secret, challenges, dns_secret,
     find_account, find_certificate, find_dns, issued, ordered_by, users_of_certificate,
 };
-pub use offered::{certified_names, interim_secrets, is_ordered, offered};
+pub use crate::http_routing::names_to_order::{Wanted, has_default, wanted};
+pub use crate::http_routing::usable_certificates::{
+    certified_names, interim_secrets, is_ordered, offered,
+};
 pub use router_nodes::{
     NODE_LABEL, ServiceCluster, called_by, cluster_of_router, clusters_of, router_nodes,
 };
 pub use secrets::{certified_by, default_secret, find_secret, named_secrets, users_of_secret};
-pub use wanted::{Wanted, has_default, wanted};

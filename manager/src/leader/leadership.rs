@@ -3,7 +3,7 @@
 
 use crate::leader::batch::{Batch, Batches};
 use crate::leader::control_loops::ControlLoops;
-use crate::leader::rejected::{RejectedChanges, Rejection};
+use crate::leader::rejected_changes::{RejectedChanges, Rejection};
 use crate::leader::submit::{BatchResult, Log, submit_all};
 use crate::store::State;
 use std::time::Duration;

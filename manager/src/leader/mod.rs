@@ -19,7 +19,7 @@ mod loop_counts;
 mod machine_probe;
 mod membership;
 mod planner;
-mod rejected;
+mod rejected_changes;
 mod root_rotation_loop;
 mod session_balance;
 mod submit;

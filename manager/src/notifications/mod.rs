@@ -8,24 +8,26 @@
 //! reported and the messages that wait. A message enters the outbox in the transaction that marks its
 //! problem as reported, so a new leader neither repeats nor loses one.
 
+mod escape;
 mod outbox;
+mod problem_delay;
 mod problems;
+mod receivers;
 mod request;
 pub(crate) mod sender;
 mod services;
-mod stored;
 #[cfg(test)]
 mod tests;
-mod text;
-mod timeline;
 
+pub(crate) use crate::notifications::problem_delay::Timeline;
+pub(crate) use crate::notifications::receivers::{
+    MAX_NAME, new_secret, receiver, receivers, update,
+};
 pub(crate) use outbox::{enqueue, record_attempt, retry_delay};
 pub(crate) use problems::problems;
 #[cfg(test)]
 pub(crate) use problems::reported_titles;
 pub(crate) use request::{Webhook, check_url};
-pub(crate) use stored::{MAX_NAME, new_secret, receiver, receivers, update};
-pub(crate) use timeline::Timeline;
 
 use std::time::Duration;
 

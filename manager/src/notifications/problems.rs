@@ -2,9 +2,9 @@
 //! `services`.
 
 use crate::http_routing::acme::Schedule;
-use crate::http_routing::{users_of_certificate, wanted};
+use crate::http_routing::{names_to_order, users_of_certificate};
+use crate::notifications::escape;
 use crate::notifications::services::{self, Stranded};
-use crate::notifications::text;
 use crate::store::State;
 use crate::volumes::jobs::History;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,10 +35,10 @@ pub(crate) struct Problem {
 impl Problem {
     pub(super) fn new(key: String, title: &str, lines: &[String]) -> Problem {
         let lines: Vec<String> =
-            lines.iter().filter(|line| !line.is_empty()).map(|line| text::line(line)).collect();
+            lines.iter().filter(|line| !line.is_empty()).map(|line| escape::line(line)).collect();
         Problem {
             key,
-            title: text::line(title),
+            title: escape::line(title),
             text: lines.join("\n"),
             stacks: BTreeSet::new(),
             for_cluster: true,

@@ -1,6 +1,6 @@
 //! Checks the URLs of receivers, and builds the request of a message in each format.
 
-use crate::notifications::text::{escape, line};
+use crate::notifications::escape::{escape, line};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, SecondsFormat};

@@ -7,33 +7,33 @@
 //! that has data, waits for a user's choice if several have, and otherwise starts on any node.
 //! Global services have a task, and data, on each node.
 
-mod affinity;
 mod cleanup;
 mod copies;
+mod copy_affinity;
 mod current;
-mod home;
 mod image_declared;
 mod job_effects;
 pub mod jobs;
-mod location;
 mod lost;
-mod start_check;
+mod placement_recheck;
+mod scheduling_table;
+mod task_placement;
 mod usage;
 
 pub use crate::volumes::job_effects::{holding_job, mounts_volume, moving_job, switching_job};
+pub use crate::volumes::placement_recheck::{may_start, misplaced};
+pub use crate::volumes::scheduling_table::VolumeTable;
+pub use crate::volumes::task_placement::{Home, Wait};
 pub use cleanup::{Loss, lost_with, tidy, without_node};
 pub use copies::SUPERSEDED;
 pub use current::{CurrentCopy, chosen_epoch, current_copies};
-pub use home::{Home, Wait};
-pub use location::VolumeTable;
 pub use lost::{
     advice, awaited, describe_lost, end_wait, fate, possibly_lost, set_lost, ways_back,
 };
-pub use start_check::{may_start, misplaced};
 pub use usage::{VolumeUser, users};
 
 use crate::store::State;
-use affinity::Kind;
+use crate::volumes::copy_affinity::Kind;
 use std::collections::BTreeMap;
 use weft_proto::NodeId;
 use weft_proto::command::Change;

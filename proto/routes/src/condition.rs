@@ -1,7 +1,7 @@
 //! Defines the conditions of a route that the table does not index, and evaluates them.
 
 use crate::describe;
-use crate::expression::Expression;
+use crate::regexes::Expression;
 use crate::route::{HeaderPattern, HostPattern, PathPattern};
 use crate::table::Request;
 use ipnet::IpNet;

@@ -1,7 +1,7 @@
 //! Finds routes that match the same requests or connections.
 
-use crate::precedence::{HostRule, Rule};
 use crate::route::{Action, Route};
+use crate::rule_precedence::{HostRule, Rule};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Name of a service cluster.

@@ -3,8 +3,8 @@
 use crate::condition::Condition;
 use crate::labels::Address;
 use crate::normalize;
-use crate::precedence::{Rule, has_cookie};
 use crate::route::{Route, Scheme};
+use crate::rule_precedence::{Rule, has_cookie};
 use crate::table::{Entry, Request, Table};
 use http::HeaderMap;
 use std::cmp::Reverse;

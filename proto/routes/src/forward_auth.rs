@@ -1,8 +1,8 @@
 //! Defines forward authentication: another server decides whether a request may pass.
 
 use crate::context::Context;
-use crate::expression::Expression;
 use crate::normalize;
+use crate::regexes::Expression;
 use crate::route::Scheme;
 use http::uri::PathAndQuery;
 use http::{HeaderName, HeaderValue, StatusCode, Uri};

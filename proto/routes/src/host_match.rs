@@ -1,6 +1,6 @@
 //! Maps host patterns to values. Lookups try the exact name first, then the longest wildcard.
 
-use crate::precedence::HostRule;
+use crate::rule_precedence::HostRule;
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -1,12 +1,12 @@
 //! Indexes the routes of one host pattern.
 
 use crate::condition::Condition;
-use crate::expression::Expression;
 use crate::path_match::Paths;
-use crate::precedence::{HostRule, Rule};
-use crate::rank::Guard;
+use crate::regexes::Expression;
 use crate::route::{Route, Scheme};
+use crate::rule_precedence::{HostRule, Rule};
 use crate::table::{Entry, Request};
+use crate::traefik_priority::Guard;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

@@ -2,8 +2,8 @@
 
 use crate::acme::certificate_name;
 use crate::context::Owner;
-use crate::rank::Guard;
 use crate::route::{Action, Route, Scheme};
+use crate::traefik_priority::Guard;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the cluster's default certificate among a service's secrets. No user's secret has a

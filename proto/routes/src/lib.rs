@@ -15,7 +15,6 @@ mod conflicts;
 mod context;
 mod describe;
 mod explain;
-mod expression;
 #[cfg(test)]
 mod fixture;
 #[cfg(test)]
@@ -30,15 +29,18 @@ mod lookup;
 pub mod normalize;
 mod path_ambiguity;
 mod path_match;
-mod precedence;
-mod proxied;
-mod rank;
+mod regexes;
 mod route;
+mod rule_precedence;
 pub mod shared;
 mod step;
 mod substitution;
 mod table;
+mod traefik_priority;
+mod trusted_proxy;
 
+pub use crate::regexes::Expression;
+pub use crate::traefik_priority::{Guard, Rank};
 pub use acme::{
     ACME_SECRET_PREFIX, acme_hosts, acme_orders, acme_secret_name, certificate_name,
     covering_names, key_secret_name,
@@ -47,7 +49,6 @@ pub use condition::Condition;
 pub use conflicts::{Conflict, conflict};
 pub use context::{Context, EntryPoint, EntryPointError, Owner, PLACEHOLDER_PORT};
 pub use explain::{Explanation, Reason, Target, explain};
-pub use expression::Expression;
 pub use forward_auth::{AuthAddress, ForwardAuth, Forwarded, SignInPage};
 pub use host_ownership::{HostOverlap, RoutedHost, host_overlaps, host_patterns};
 pub use https::{DEFAULT_SECRET_NAME, DefaultCertificate, HttpsSettings};
@@ -55,7 +56,6 @@ pub use labels::{
     Problem, Reading, check_middlewares, is_route_label, label_with_extended_units,
     label_with_new_guards, ports, read, secrets,
 };
-pub use rank::{Guard, Rank};
 pub use route::*;
 pub use step::*;
 pub use substitution::{Substitution, TooLong};

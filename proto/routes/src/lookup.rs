@@ -5,9 +5,9 @@
 
 use crate::host_match::Hosts;
 use crate::host_routes::HostRoutes;
-use crate::rank::Guard;
 use crate::route::{Action, Route, Scheme};
 use crate::table::{Entry, Request};
+use crate::traefik_priority::Guard;
 
 /// A search for the routes of one host name.
 pub(crate) struct Lookup<'t, 'h, T> {

@@ -4,8 +4,8 @@
 //! binary search finds the path's nearest neighbor, and the links lead from there to every prefix
 //! of the path. A lookup neither allocates nor visits unrelated rules.
 
-use crate::precedence::{Conditions, Rule};
 use crate::route::PathPattern;
+use crate::rule_precedence::{Conditions, Rule};
 use crate::table::Request;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

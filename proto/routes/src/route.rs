@@ -3,8 +3,8 @@
 use crate::condition::Condition;
 use crate::context::Owner;
 use crate::https::DefaultCertificate;
-use crate::rank::Rank;
 use crate::step::Step;
+use crate::traefik_priority::Rank;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Defines the steps that a request passes between its route and a task: Traefik's middlewares.
 
-use crate::expression::Expression;
 use crate::forward_auth::ForwardAuth;
+use crate::regexes::Expression;
 use crate::route::{Action, HeaderChange, RateLimit, Redirect, Route, Scheme, Users};
 use crate::substitution::Substitution;
 use http::{HeaderName, HeaderValue, StatusCode};

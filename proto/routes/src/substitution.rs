@@ -1,6 +1,6 @@
 //! Replaces the matches of regular expressions in middlewares, within limits on the work.
 
-use crate::expression::Expression;
+use crate::regexes::Expression;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -19,7 +19,7 @@ const DELETIONS: [(&str, &str, &[&str]); 6] = [
             "volume_jobs::restore",
             // Those that a job names, and work directories.
             "volume_jobs::switch",
-            "volume_jobs::sweep",
+            "volume_jobs::reclaim_space",
         ],
     ),
     // `weft volume rm`.

@@ -72,7 +72,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "http_routing",
             "auth::admission",
             "images::blobs",
-            "images::stored",
+            "images::lookup_and_expiry",
             "notifications",
             // Sends test messages.
             "notifications::sender",
@@ -219,15 +219,15 @@ pub(crate) const MANAGER: &[Layer] = &[
     // What a caller may write.
     layer(
         "auth::admission",
-        &["auth::request_context", "store", "images::registry_logins", "images::stored"],
+        &["auth::request_context", "store", "images::registry_logins", "images::lookup_and_expiry"],
         PURE,
     ),
     // Which stored image a name means, and who needs it.
-    layer("images::stored", &["store"], PURE),
+    layer("images::lookup_and_expiry", &["store"], PURE),
     // The data of those images, on this disk and on its way to others.
     layer(
         "images::blobs",
-        &["store", "consensus::propose", "images::registry_logins", "images::stored"],
+        &["store", "consensus::propose", "images::registry_logins", "images::lookup_and_expiry"],
         NO_ENGINE,
     ),
     // Where tasks have their data.

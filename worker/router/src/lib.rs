@@ -11,13 +11,13 @@
 mod accept;
 mod access_log;
 mod balance;
+mod completed_request;
 mod control;
 mod draining;
-mod exchange;
 mod filter;
 #[cfg(test)]
 mod fixture;
-mod handover;
+mod hot_restart;
 mod listeners;
 mod metrics;
 mod metrics_server;

@@ -1,7 +1,7 @@
 //! Counts requests and connections, and writes the counts in Prometheus' text format.
 
 use crate::accept::Shared;
-use crate::exchange::Exchange;
+use crate::completed_request::Exchange;
 use crate::state::RoutedService;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::{Display, Write};

@@ -1,7 +1,7 @@
 //! Records completed requests in the access log and the metrics.
 
 use crate::access_log::LineBuffer;
-use crate::exchange::{Exchange, Recorder};
+use crate::completed_request::{Exchange, Recorder};
 use crate::metrics::RequestCounts;
 
 /// The recorder of one thread.

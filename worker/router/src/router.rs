@@ -5,7 +5,7 @@ use crate::accept::Shared;
 use crate::access_log::AccessLog;
 use crate::control::Daemon;
 use crate::draining::Drains;
-use crate::handover::Predecessor;
+use crate::hot_restart::Predecessor;
 use crate::listeners::Ports;
 use crate::metrics::{Metrics, RequestCounts};
 use crate::process::Clock;
@@ -13,7 +13,7 @@ use crate::recorder::ThreadRecorder;
 use crate::services::{Changes, Services};
 use crate::state::State;
 use crate::threads::{Threads, grace};
-use crate::{handover, metrics_server};
+use crate::{hot_restart, metrics_server};
 use std::fs::{DirBuilder, Permissions};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -235,7 +235,7 @@ impl Router {
             return Ok(());
         }
         // Requests can be served from now on, so take over the listening sockets.
-        let taken = handover::take(&self.dir.join(HANDOVER)).await.unwrap_or_else(|error| {
+        let taken = hot_restart::take(&self.dir.join(HANDOVER)).await.unwrap_or_else(|error| {
             warn!(%error, "cannot get the sockets of the previous HTTP router");
             None
         });
@@ -316,7 +316,7 @@ impl Router {
 
     /// Passes the listening sockets to another process, which serves from then on.
     async fn hand_over(&mut self, next: &mut UnixStream) -> io::Result<()> {
-        handover::give(next, &self.ports.sockets()).await?;
+        hot_restart::give(next, &self.ports.sockets()).await?;
         // The daemon reaches the new process when it reconnects.
         self.daemon = None;
         Ok(())

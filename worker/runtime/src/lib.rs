@@ -45,7 +45,7 @@ mod port_forward;
 mod process;
 mod session_helper;
 pub mod shim;
-pub mod stale_mounts;
+pub mod socket_remount;
 mod task_dir;
 mod task_file;
 mod task_table;

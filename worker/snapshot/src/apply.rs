@@ -1,6 +1,6 @@
 //! Applies a pass to a copy. Applying the same pass again, as after a crash, has the same result.
 
-use crate::room::Room;
+use crate::free_space::Room;
 use crate::stream::{Key, Kind, Meta, Op, Verb, failed, invalid};
 use crate::walk::{DIRECTORY, MAX_DEPTH, open_root, xattrs};
 use rustix::fs::{

@@ -10,9 +10,9 @@
 
 mod apply;
 mod blocks;
+mod free_space;
 mod manifest;
 mod mapped;
-mod room;
 mod source;
 mod stream;
 mod survey;
@@ -20,10 +20,10 @@ mod survey;
 mod tests;
 mod walk;
 
+pub use crate::free_space::{Spool, check_room};
 pub use apply::{apply, sync};
 pub use manifest::Header;
 pub use mapped::mapped_inodes;
-pub use room::{Spool, check_room};
 pub use source::{Pass, PassStats, Source};
 pub use stream::copy_pass;
 pub use survey::{Listing, Survey, survey};

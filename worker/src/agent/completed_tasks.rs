@@ -1,7 +1,7 @@
 //! Keeps on disk which tasks have completed, until the managers know it. If the node rebooted before
 //! that, the tasks would count as lost, and a job would run twice.
 
-use crate::agent::outbox::Outbox;
+use crate::agent::status_outbox::Outbox;
 use crate::desired::Desired;
 use std::path::PathBuf;
 use std::{fs, io};

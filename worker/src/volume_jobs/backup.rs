@@ -4,7 +4,7 @@
 //! of the files that are being written, and references to the others. If one of those changes before
 //! restic is done, the snapshot is void, and the file is copied for the next one.
 
-use crate::volume_jobs::capture::{Copying, Fill, capture, is_trusted, live_pass, measure};
+use crate::volume_jobs::consistent_copy::{Copying, Fill, capture, is_trusted, live_pass, measure};
 use crate::volume_jobs::dump::dump;
 use crate::volume_jobs::job::Job;
 use crate::volume_jobs::remove_dir;

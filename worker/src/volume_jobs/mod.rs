@@ -5,28 +5,28 @@
 //! asks for it.
 
 mod backup;
-mod capture;
+mod consistent_copy;
 mod dump;
-mod duty;
 mod forget;
 mod job;
-mod link;
 mod list;
 mod managers;
+mod next_step;
+mod peer_connection;
 mod receive;
+mod reclaim_space;
 mod repository;
 mod rest_server;
 mod restore;
 mod send;
 mod state_backup;
-mod sweep;
 mod switch;
 mod verify;
 
 pub(crate) use managers::ManagerCalls;
 
+use crate::volume_jobs::next_step::Duty;
 use crate::volumes::{DataRequests, NodeData};
-use duty::Duty;
 use job::{Job, Order};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -91,7 +91,7 @@ impl JobRunner {
         // The digest for which the managers last had no orders.
         let mut idle_at = Some(0);
         let rounds = async {
-            sweep::after_crash(&self.setting.data).await;
+            reclaim_space::after_crash(&self.setting.data).await;
             loop {
                 let digest = requests.borrow_and_update().as_ref().map_or(0, |it| it.jobs);
                 let is_busy = idle_at != Some(digest)
@@ -184,7 +184,7 @@ impl JobRunner {
             return;
         }
         let (data, now) = (Arc::clone(&self.setting.data), self.setting.clock.timestamp());
-        self.sweep = Some(tokio::spawn(async move { sweep::sweep(&data, now).await }));
+        self.sweep = Some(tokio::spawn(async move { reclaim_space::sweep(&data, now).await }));
     }
 }
 

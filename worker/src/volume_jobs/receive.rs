@@ -4,8 +4,8 @@
 //! journal, and are applied once all of them are on disk.
 
 use crate::volume_jobs::job::Job;
-use crate::volume_jobs::link::{self, Link, Offer, Request};
-use crate::volume_jobs::remove_dir;
+use crate::volume_jobs::peer_connection::{Link, Offer, Request};
+use crate::volume_jobs::{peer_connection, remove_dir};
 use crate::volumes::{Role, Spare, SpareId};
 use std::fs::{self, File};
 use std::io::{self, BufReader, Write};
@@ -24,7 +24,9 @@ pub(super) fn run(job: &Job) -> io::Result<()> {
 fn serve(job: &Job) -> io::Result<()> {
     loop {
         match session(job) {
-            Err(error) if link::is_broken(&error) => job.sleep(link::RETRY_DELAY / 5)?,
+            Err(error) if peer_connection::is_broken(&error) => {
+                job.sleep(peer_connection::RETRY_DELAY / 5)?
+            }
             ended => return ended,
         }
     }

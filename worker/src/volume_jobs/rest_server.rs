@@ -3,9 +3,9 @@
 //! restic connects to a port on its own node's loopback, and each connection is relayed to the node with
 //! the disk. That serves only the job's repositories, and only to requests with the job's token.
 
-use crate::volume_jobs::JobSetting;
 use crate::volume_jobs::job::{Job, Order, Target};
-use crate::volume_jobs::link::{self, Connection};
+use crate::volume_jobs::peer_connection::Connection;
+use crate::volume_jobs::{JobSetting, peer_connection};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use http::{Method, Request, Response, StatusCode, header};
@@ -81,7 +81,7 @@ async fn connect(setting: &JobSetting, orders: &watch::Receiver<Arc<Order>>) -> 
         let order = Arc::clone(&orders.borrow());
         match Connection::open(setting, &order).await {
             Ok(connection) => return connection,
-            Err(_) => tokio::time::sleep(link::RETRY_DELAY).await,
+            Err(_) => tokio::time::sleep(peer_connection::RETRY_DELAY).await,
         }
     }
 }

@@ -1,8 +1,9 @@
 //! Sends volumes to another node, for a move or a standby.
 
-use crate::volume_jobs::capture::{Copying, capture, measure};
+use crate::volume_jobs::consistent_copy::{Copying, capture, measure};
 use crate::volume_jobs::job::{Job, new_token};
-use crate::volume_jobs::link::{self, Link, Offer, Request};
+use crate::volume_jobs::peer_connection;
+use crate::volume_jobs::peer_connection::{Link, Offer, Request};
 use crate::volumes::Located;
 use std::io;
 use weft_proto::object::{CopyMode, JobEvent, JobKind};
@@ -20,9 +21,9 @@ pub(super) fn run(job: &Job) -> io::Result<()> {
     }
     let token = loop {
         match session(job, &volumes, &sizes) {
-            Err(error) if link::is_broken(&error) => {
+            Err(error) if peer_connection::is_broken(&error) => {
                 job.step(format!("connecting to the other node: {error}"));
-                job.sleep(link::RETRY_DELAY)?;
+                job.sleep(peer_connection::RETRY_DELAY)?;
             }
             ended => break ended?,
         }

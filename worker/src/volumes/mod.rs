@@ -1,20 +1,20 @@
 //! Watches over the data on the node: reports what its volumes and bind mounts hold, keeps tasks
 //! from starting on lost data or beside another writer, and deletes removed volumes.
 
-mod directory;
-mod guard;
 mod inspect;
 mod inventory;
 mod ledger;
-mod pauses;
+mod pause_times;
+mod process_volumes;
 mod record;
+mod single_writer;
 mod spares;
+mod start_guard;
 mod survey;
 mod swap;
 mod sync;
 #[cfg(test)]
 mod tests;
-mod writers;
 
 pub(crate) use inspect::{read_id, remove_id};
 pub(crate) use spares::{Located, Role, Spare, SpareId};

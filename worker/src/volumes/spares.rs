@@ -3,7 +3,7 @@
 
 use crate::volumes::inspect::Found;
 use crate::volumes::inventory::Inventory;
-use crate::volumes::{NodeData, directory};
+use crate::volumes::{NodeData, process_volumes};
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -127,7 +127,7 @@ impl NodeData {
         let of_process = record
             .map_or_else(|| inventory.survey.is_only_of_processes(&source), |it| it.of_process);
         let path = match inventory.survey.storage(name) {
-            _ if of_process => Some(directory::data(&self.dir, name)),
+            _ if of_process => Some(process_volumes::data(&self.dir, name)),
             Some(VolumeStorage::Directory(path) | VolumeStorage::Device(path)) => {
                 Some(path.clone())
             }

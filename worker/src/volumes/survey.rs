@@ -1,8 +1,8 @@
 //! Finds where the node's volumes are, and inspects them and the sources of bind mounts without
 //! ever blocking for long.
 
-use crate::volumes::directory;
 use crate::volumes::inspect::{Found, Query, inspect};
+use crate::volumes::process_volumes;
 use crate::volumes::record::Record;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -45,7 +45,7 @@ impl Survey {
         if let Some(volumes) = &mut self.of_engine {
             volumes.retain(|name, _| !is_anonymous(name));
         }
-        self.of_processes = directory::list(&self.dir)
+        self.of_processes = process_volumes::list(&self.dir)
             .inspect_err(
                 |error| warn!(dir = %self.dir.display(), %error, "cannot list the volumes"),
             )
@@ -105,7 +105,7 @@ impl Survey {
         let as_volume = Query { volume: true, ..query };
         let of_engine = self.of_engine.as_ref().map(|volumes| volumes.get(name).cloned());
         if record.map_or_else(|| self.is_only_of_processes(source), |record| record.of_process) {
-            return self.inspect_path(directory::data(&self.dir, name), as_volume).await;
+            return self.inspect_path(process_volumes::data(&self.dir, name), as_volume).await;
         }
         let unmarked = Query { mark: None, ..as_volume };
         match (of_engine?, record.and_then(|record| record.device.clone())) {

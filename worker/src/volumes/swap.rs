@@ -6,7 +6,7 @@
 use crate::volumes::inventory::Inventory;
 use crate::volumes::record::Record;
 use crate::volumes::spares::{blocking, create_private};
-use crate::volumes::{NodeData, Role, SpareId, directory};
+use crate::volumes::{NodeData, Role, SpareId, process_volumes};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -131,7 +131,7 @@ impl NodeData {
         let spare = inventory.ledger.spares.get(&incoming).filter(|it| it.role != Role::Trash);
         let of_process = spare.ok_or("its copy was deleted")?.of_process;
         let path = match of_process {
-            true => directory::data(&self.dir, name),
+            true => process_volumes::data(&self.dir, name),
             false => self.engine_directory(name).await?,
         };
         // Files that were not inspected may be somebody's data.
@@ -257,7 +257,8 @@ impl NodeData {
             if inventory.is_vacant(&name) {
                 let removed = if inventory.survey.is_only_of_processes(&source) {
                     let (dir, name) = (self.dir.clone(), name.clone());
-                    let removed = blocking(move || directory::remove(&dir, VolumeId::FIRST, &name));
+                    let removed =
+                        blocking(move || process_volumes::remove(&dir, VolumeId::FIRST, &name));
                     removed.await.map_err(|error| error.to_string())
                 } else {
                     self.runtime.remove_volume(&name).await

@@ -2,7 +2,7 @@
 //! that the managers request.
 
 use crate::volumes::inventory::Inventory;
-use crate::volumes::{NodeData, VolumeRemovals, directory};
+use crate::volumes::{NodeData, VolumeRemovals, process_volumes};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
@@ -122,7 +122,7 @@ impl NodeData {
 
     async fn delete_one(&self, id: VolumeId, name: &str) -> Result<(), String> {
         let (dir, own) = (self.dir.clone(), name.to_owned());
-        let deleted = spawn_blocking(move || directory::remove(&dir, id, &own)).await;
+        let deleted = spawn_blocking(move || process_volumes::remove(&dir, id, &own)).await;
         deleted.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
         self.runtime.remove_volume(name).await?;
         let mut inventory = self.inventory.lock().await;

@@ -2,11 +2,11 @@
 
 use crate::Stack;
 use crate::binds::content::{Content, limits};
-use crate::binds::former::NodePath;
+use crate::binds::existing_node_path::NodePath;
 use crate::binds::names::Shape;
 use crate::binds::source::Source;
 use crate::binds::surroundings::Surroundings;
-use crate::binds::{former, names};
+use crate::binds::{existing_node_path, names};
 use crate::report::Report;
 use std::path::{Path, PathBuf};
 use weft_proto::spec::BIND_FILES_LABEL;
@@ -121,7 +121,7 @@ impl Planner<'_> {
             return None;
         }
         let of_other = |other: &Source<'_>| {
-            let theirs = former::find(other, self.stack, self.around)?;
+            let theirs = existing_node_path::find(other, self.stack, self.around)?;
             let path = match source.bind.path.strip_prefix(&other.bind.path) {
                 Ok(rest) => theirs.path.components().chain(rest.components()).collect(),
                 Err(_) => {
@@ -137,7 +137,7 @@ impl Planner<'_> {
             })
         };
         let follows = !has_volume && source.old_tree.is_none() && self.is_written(source);
-        former::find(source, self.stack, self.around)
+        existing_node_path::find(source, self.stack, self.around)
             .or_else(|| self.related(source).filter(|_| follows).find_map(of_other))
     }
 

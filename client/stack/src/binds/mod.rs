@@ -12,7 +12,7 @@
 mod apply;
 mod content;
 mod decide;
-mod former;
+mod existing_node_path;
 mod host_paths;
 mod names;
 mod source;

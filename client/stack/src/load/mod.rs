@@ -11,7 +11,7 @@ use crate::merge::{merge, settle};
 use crate::paths::Roots;
 use crate::project::SourceFile;
 use crate::report::{Place, Report};
-use crate::values::Defaults;
+use crate::variable_lookup::Defaults;
 use crate::variables::{EnvFile, Variables};
 use crate::yaml::Node;
 use crate::{Sources, encoding, paths, scalars, yaml};

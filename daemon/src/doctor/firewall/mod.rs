@@ -1,16 +1,17 @@
 //! Checks the machine's firewalls: ports that Weft needs must be open, the routing mesh must be
 //! forwarded, and a published port should not answer where the input rules deny it.
 
-mod needs;
-mod remedy;
+mod fix_commands;
+mod required_ports;
+
 #[cfg(test)]
 mod tests;
 
-pub(super) use needs::Needs;
+pub(super) use crate::doctor::firewall::required_ports::Needs;
 
+use crate::doctor::firewall::fix_commands::{BootFiles, Remedy};
+use crate::doctor::firewall::required_ports::{Callers, Listener, Published};
 use ipnet::IpNet;
-use needs::{Callers, Listener, Published};
-use remedy::{BootFiles, Remedy};
 use std::net::{IpAddr, Ipv4Addr};
 use weft_kernel::netlink::Family;
 use weft_proto::error_chain::error_chain;

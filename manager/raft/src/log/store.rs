@@ -2,7 +2,7 @@
 //! thread for the disk.
 
 use crate::config::APPEND_BYTES;
-use crate::election::pause::ElectionPause;
+use crate::election::backoff::ElectionPause;
 use crate::log::engine::Op;
 use crate::log::loaded::LoadedLog;
 use crate::log::record_codec;

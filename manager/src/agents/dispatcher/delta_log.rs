@@ -1,6 +1,6 @@
 //! Keeps the latest deltas in a ring buffer that all sessions share.
 
-use crate::agents::dispatcher::audience::Audience;
+use crate::agents::dispatcher::affected_nodes::Audience;
 use crate::agents::dispatcher::delta::AssignmentDelta;
 use crate::agents::dispatcher::encoded::Changes;
 use crate::agents::dispatcher::pacer::Pacer;

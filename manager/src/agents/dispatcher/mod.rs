@@ -4,9 +4,9 @@
 //! Runs on every manager, from its own replica. A session carries a snapshot, then deltas, each
 //! with its resulting revision. The agent sends heartbeats, task statuses, and requested logs.
 
+mod affected_nodes;
 mod assignment;
 mod attachment_calls;
-mod audience;
 mod certificates;
 mod data_requests;
 mod delta;
@@ -20,14 +20,14 @@ mod node_hello;
 mod node_role;
 mod offload;
 mod pacer;
-mod report;
-mod reporter;
 mod response_body;
 mod route_sync;
 mod server;
 mod session;
 mod snapshot;
+mod status_batcher;
 mod sync_state;
+mod task_status;
 mod volume_removals;
 mod zones;
 

@@ -3,9 +3,9 @@
 use crate::agents::access::{AccessBroker, Frames};
 use crate::agents::dispatcher::delta_log::DeltaLog;
 use crate::agents::dispatcher::offload::Offload;
-use crate::agents::dispatcher::reporter::Reporter;
 use crate::agents::dispatcher::response_body::DispatcherService;
 use crate::agents::dispatcher::session::removed;
+use crate::agents::dispatcher::status_batcher::Reporter;
 use crate::agents::dispatcher::{SessionTimings, attachment_calls, response_body, session};
 use crate::agents::logs::LogBroker;
 use crate::agents::sessions::SessionRegistry;

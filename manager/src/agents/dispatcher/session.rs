@@ -7,7 +7,7 @@ use crate::agents::dispatcher::feed::Feed;
 use crate::agents::dispatcher::node_hello::NodeHello;
 use crate::agents::dispatcher::response_body::Outbound;
 use crate::agents::dispatcher::server::Shared;
-use crate::agents::dispatcher::{certificates, needed_images, node_hello, report};
+use crate::agents::dispatcher::{certificates, needed_images, node_hello, task_status};
 use crate::agents::sessions::SessionHandle;
 use crate::store::State;
 use std::net::IpAddr;
@@ -242,7 +242,7 @@ impl Session<'_> {
         let now = self.shared.clock.timestamp();
         let sent = Some(reports.sent_at_ms).filter(|sent| *sent != 0).map(Timestamp::from_millis);
         let read = |one| {
-            let read = report::read(one, sent, now);
+            let read = task_status::read(one, sent, now);
             if read.is_none() {
                 tracing::warn!(node = %self.node, "malformed task status");
             }

@@ -10,7 +10,7 @@ use crate::api::error::ApiError;
 use crate::api::image::push::MAX_IMAGES;
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Decision;
-use crate::images::stored;
+use crate::images::lookup_and_expiry;
 use crate::store::{State, task_specs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -81,7 +81,7 @@ fn users(state: &State, scope: &Scope) -> BTreeMap<ImageId, BTreeSet<String>> {
     let mut users: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for service in state.services().filter(|service| scope.has(&service.spec.labels)) {
         let images = task_specs(service).filter_map(|spec| spec.image.as_ref());
-        for id in images.filter_map(stored::record_of) {
+        for id in images.filter_map(lookup_and_expiry::record_of) {
             users.entry(id).or_default().insert(service.spec.name.to_string());
         }
     }
@@ -117,7 +117,7 @@ pub(super) fn remove(
     now: Timestamp,
 ) -> Result<Decision<wire::RemoveImageResponse>, ApiError> {
     let selected = select(state, stack(scope, &request.stack)?.as_ref(), &request.target)?;
-    let used = stored::in_use(state);
+    let used = lookup_and_expiry::in_use(state);
     let (mut changes, mut outcome) = (Vec::new(), wire::RemoveImageResponse::default());
     let has_current = selected.iter().any(|image| image.is_current());
     for image in selected {

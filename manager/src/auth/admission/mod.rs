@@ -8,7 +8,6 @@
 //! to which an admin gave more, but cannot change what runs with it.
 
 mod access;
-mod hosts;
 mod images;
 mod names;
 mod networks;
@@ -16,6 +15,7 @@ mod node_access;
 mod ports;
 mod privileges;
 mod refusal;
+mod route_hosts;
 mod team;
 mod volumes;
 mod weft_files;

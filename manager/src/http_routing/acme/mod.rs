@@ -6,14 +6,14 @@
 //! Each record stands for one set of names. If some of them fail, the same attempt orders the rest,
 //! whose certificate gets a record of its own. The whole set is retried until it succeeds.
 
-mod allowance;
 mod backoff;
 pub mod dns;
 mod error;
-mod failure;
+mod failed_names;
 mod http_client;
 mod plan;
 mod protocol;
+mod rate_limits;
 mod record;
 mod renewal_info;
 mod retry_after;
@@ -24,9 +24,9 @@ mod renewal_tests;
 #[cfg(test)]
 mod tests;
 
-pub use allowance::count_order;
+pub use crate::http_routing::acme::failed_names::Failure;
+pub use crate::http_routing::acme::rate_limits::count_order;
 pub use error::{Challenge, OrderError};
-pub use failure::Failure;
 pub use http_client::{AuthorityClients, HttpsClients, NoAuthorities};
 pub(crate) use http_client::{Client, Purpose};
 pub use plan::{Plan, awaited, plan};

@@ -1,7 +1,7 @@
 //! Implements the client side of the ACME protocol.
 
 use crate::http_routing::acme::error::{Challenge, OrderError, validation_failed};
-use crate::http_routing::acme::failure::Failure;
+use crate::http_routing::acme::failed_names::Failure;
 use crate::http_routing::acme::renewal_info::identifier;
 use instant_acme::{
     Account, AuthorizationStatus, Error, HttpClient, Identifier, NewAccount, NewOrder, OrderStatus,

@@ -3,7 +3,7 @@
 
 use crate::http_routing::acme::backoff::{RATE_LIMIT_BACKOFF, retry_delay};
 use crate::http_routing::acme::error::OrderError;
-use crate::http_routing::acme::failure::Failure;
+use crate::http_routing::acme::failed_names::Failure;
 use crate::http_routing::acme::protocol::Issued;
 use crate::http_routing::{account_secret, certificate_secret, find_account, find_certificate};
 use crate::store::State;

@@ -1,7 +1,7 @@
 //! Decides when a certificate is ordered. Pure.
 
-use crate::http_routing::acme::allowance::allowed_at;
 use crate::http_routing::acme::backoff::PART_OF_LIFETIME;
+use crate::http_routing::acme::rate_limits::allowed_at;
 use crate::http_routing::acme::record::directory;
 use crate::http_routing::{find_account, issued};
 use crate::store::State;

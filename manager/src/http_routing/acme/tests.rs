@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixture::*;
-use crate::http_routing::{certificate_secret, wanted};
+use crate::http_routing::{certificate_secret, names_to_order};
 use crate::notifications::reported_titles;
 use crate::store::State;
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@
 use crate::consensus::propose::retry::{Decision, transact};
 use crate::images::blobs::replication::reason;
 use crate::images::blobs::{Blobs, POLL_TIMEOUT, POLL_WAIT, STALL_TIMEOUT};
-use crate::images::{registry_logins, stored};
+use crate::images::{lookup_and_expiry, registry_logins};
 use crate::store::State;
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -109,7 +109,7 @@ impl Blobs {
         let is_on = state.cluster()?.settings.image_cache
             && state.manager_without(Feature::StoredImages).is_none();
         let image = task.spec.image.as_ref().filter(|_| is_on)?;
-        let (id, name) = stored::cache_entry(image)?;
+        let (id, name) = lookup_and_expiry::cache_entry(image)?;
         Some(Wanted {
             id,
             name,

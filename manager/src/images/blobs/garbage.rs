@@ -3,7 +3,7 @@
 use crate::consensus::propose::retry::{Decision, transact};
 use crate::images::blobs::Blobs;
 use crate::images::blobs::disk::{BlobStore, entries};
-use crate::images::stored;
+use crate::images::lookup_and_expiry;
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,8 @@ impl Blobs {
     pub(super) async fn collect_garbage(&self) -> Result<(), Status> {
         let (proposer, clock) = (&*self.config.proposer, &self.config.clock);
         let remove = |state: &State| {
-            let expired = stored::expired(state, clock.timestamp()).into_iter().take(BATCH);
+            let expired =
+                lookup_and_expiry::expired(state, clock.timestamp()).into_iter().take(BATCH);
             let changes = expired.map(|image| Change::remove(StoredImage::clone(image))).collect();
             Ok::<_, Status>(Decision { changes, outcome: () })
         };

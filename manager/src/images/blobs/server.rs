@@ -1,7 +1,7 @@
 //! Implements `weft.v1.Blobs`, for nodes and for the other managers.
 
 use crate::images::blobs::Blobs;
-use crate::images::stored;
+use crate::images::lookup_and_expiry;
 use crate::store::{State, View};
 use futures::stream::BoxStream;
 use std::sync::Arc;
@@ -49,8 +49,9 @@ impl wire::blobs_server::Blobs for BlobService {
     ) -> Result<Response<Self::GetBlobStream>, Status> {
         let node = caller(&request)?;
         let digest: Digest = request.get_ref().digest.parse().map_err(invalid)?;
-        let may_read =
-            |state: &State| is_manager(state, node) || stored::node_may_read(state, node, &digest);
+        let may_read = |state: &State| {
+            is_manager(state, node) || lookup_and_expiry::node_may_read(state, node, &digest)
+        };
         if self.view_where(may_read).await?.is_none() {
             return Err(Status::permission_denied("no task of this node needs the blob"));
         }

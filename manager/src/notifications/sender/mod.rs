@@ -2,8 +2,8 @@
 //! heartbeats, and a manager without a leader reports that.
 
 mod delivery;
-mod majority;
 mod post;
+mod quorum_loss;
 
 pub(crate) use post::post;
 

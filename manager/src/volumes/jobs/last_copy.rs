@@ -3,7 +3,7 @@
 //! Nodes delete only what a job or a response names, and all that no user has named comes from here.
 //! Retention and expiry propose; [`is_redundant`] decides.
 
-use crate::volumes::jobs::present::{Lineage, Present};
+use crate::volumes::jobs::former_data::{Lineage, Present};
 use crate::volumes::jobs::{History, Settings, group};
 use std::time::Duration;
 use weft_proto::NodeId;

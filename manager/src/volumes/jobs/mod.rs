@@ -11,31 +11,32 @@
 //! No task starts on the new copy before its job is done, so a job can fail or be cancelled in every
 //! phase without losing a write.
 
-mod advance;
+mod backup_selection;
 mod catalog;
 mod cluster_restore;
 mod dump;
 mod error;
+mod former_data;
 mod group;
 mod history;
 mod last_copy;
 mod listing;
 mod orders;
 mod outcome;
-mod present;
+mod phases;
 mod report;
 mod restore;
 mod round;
 mod schedule;
 pub mod service;
 mod settings;
-mod source;
 mod start;
 mod status;
 #[cfg(test)]
 mod tests;
 
-pub use advance::{advance, cancel, release};
+pub use crate::volumes::jobs::former_data::Present;
+pub use crate::volumes::jobs::phases::{advance, cancel, release};
 pub use cluster_restore::{RestoreSource, from_backup, restore_everything};
 pub use dump::audited_dumps;
 pub use error::{JobError, check_not_switching};
@@ -44,7 +45,6 @@ pub use history::History;
 pub use listing::list;
 pub use orders::{digest, orders, participants, peer};
 pub use outcome::{Restart, restart, warnings};
-pub use present::Present;
 pub use report::{Answer, Report, record};
 pub use restore::{Replacement, discard, promote, recover, remove_backup, restore, verify};
 pub use round::round;

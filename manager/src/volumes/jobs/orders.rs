@@ -1,8 +1,8 @@
 //! Tells each node its part in the jobs.
 
 use crate::store::State;
+use crate::volumes::jobs::former_data::Lineage;
 use crate::volumes::jobs::group::{asks_managers, responds};
-use crate::volumes::jobs::present::Lineage;
 use crate::volumes::jobs::{Present, Settings, dump};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! Records what nodes report about their jobs, and tells them what to do with the backups they found.
 
 use crate::store::State;
-use crate::volumes::jobs::advance::{fail, switch};
+use crate::volumes::jobs::phases::{fail, switch};
 use crate::volumes::jobs::start::check_writable;
 use crate::volumes::jobs::{
-    History, JobError, catalog, has_history, listing, participants, source,
+    History, JobError, backup_selection, catalog, has_history, listing, participants,
 };
 use weft_proto::command::Change;
 use weft_proto::object::{
@@ -220,8 +220,11 @@ fn decide(
         answer.expired = expired.filter(|_| may_delete).map(|it| it.snapshot.clone()).collect();
     } else if report.opened && job.kind == JobKind::Restore {
         // With an older manager around, the question was asked when the job was planned.
-        answer.restore_at =
-            source::choose(&job.volumes, repositories, job.newest || !has_history(state))?;
+        answer.restore_at = backup_selection::choose(
+            &job.volumes,
+            repositories,
+            job.newest || !has_history(state),
+        )?;
     } else if report.opened && job.kind == JobKind::Discard {
         let backups = job.volumes.iter().zip(repositories).flat_map(|(volume, repository)| {
             repository.backups.iter().filter(|backup| Some(backup.at) == volume.at)

@@ -4,7 +4,9 @@ use crate::store::State;
 use crate::volumes::jobs::error::refuse;
 use crate::volumes::jobs::group::{Names, hostname};
 use crate::volumes::jobs::start::{check_plain, check_writable, has_standby};
-use crate::volumes::jobs::{History, JobError, Planner, group, has_history, relocate, source};
+use crate::volumes::jobs::{
+    History, JobError, Planner, backup_selection, group, has_history, relocate,
+};
 use weft_proto::NodeId;
 use weft_proto::object::{
     BackupRepository, JobKind, JobPhase, JobVolume, SpareCopy, SpareRole, VolumeJob,
@@ -52,7 +54,7 @@ pub fn restore(
     let (state, history) = (planner.state, History::of(planner.state));
     let mut repositories: Vec<BackupRepository> = Vec::new();
     for name in wanted.names {
-        let found = source::target_with(&history, planner, (name, wanted.at), target)?;
+        let found = backup_selection::target_with(&history, planner, (name, wanted.at), target)?;
         if repositories.first().is_some_and(|other| other.target != found.id) {
             refuse!(
                 "the volumes have their newest backups in different targets: restore them one by \
@@ -70,7 +72,7 @@ pub fn restore(
     if has_history(state) && group::asks_managers(state, job.to) {
         job.newest = wanted.newest;
     } else {
-        let times = source::choose(&job.volumes, &repositories, wanted.newest)?;
+        let times = backup_selection::choose(&job.volumes, &repositories, wanted.newest)?;
         job.volumes.iter_mut().zip(times).for_each(|(volume, at)| volume.at = Some(at));
     }
     check_together(state, &job)?;
@@ -264,7 +266,7 @@ pub fn verify(
 ) -> Result<VolumeJob, JobError> {
     let state = planner.state;
     let history = History::of(state);
-    let target = source::target_with(&history, planner, (name, None), target)?;
+    let target = backup_selection::target_with(&history, planner, (name, None), target)?;
     let copy = group::only_copy(state, name).and_then(|copy| group::readable(state, name, copy));
     let Some(node) = copy.ok().or_else(|| group::choose_node(state, &Names::new(), |_| true))
     else {

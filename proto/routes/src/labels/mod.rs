@@ -2,6 +2,7 @@
 
 mod address;
 mod cluster_https;
+mod dialect_switch;
 mod docker_flow;
 mod extended_units;
 mod interlock;
@@ -11,7 +12,6 @@ mod overlaps;
 mod refusals;
 mod route_builder;
 mod routing_mesh;
-mod switch;
 mod tls_domains;
 mod traefik;
 mod values;

@@ -3,8 +3,8 @@
 use super::{Problem, Reading};
 use crate::condition::Condition;
 use crate::conflict_index::ConflictIndex;
-use crate::rank::Guard;
 use crate::route::Route;
+use crate::traefik_priority::Guard;
 use std::collections::BTreeSet;
 
 /// Drops duplicate routes. If labels for several proxies name the same host, the first dialect

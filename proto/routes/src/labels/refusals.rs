@@ -4,10 +4,10 @@
 use super::{Problem, Reading, values};
 use crate::condition::Condition;
 use crate::context::Owner;
-use crate::rank::{Guard, Rank};
 use crate::route::{
     Action, Certificate, Dialect, HostPattern, Matches, Refusal, Route, Scheme, Tls,
 };
+use crate::traefik_priority::{Guard, Rank};
 use std::collections::BTreeSet;
 
 /// How a label affects which requests a route takes.

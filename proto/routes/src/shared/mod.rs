@@ -5,13 +5,13 @@
 //! parses a route.
 
 mod definitions;
-mod hidden;
+mod hide_secrets;
 mod resolver;
 #[cfg(test)]
 mod tests;
 
+pub use crate::shared::hide_secrets::hide_secrets;
 pub use definitions::defined_middlewares;
-pub use hidden::hide_secrets;
 pub use resolver::resolve;
 
 use crate::context::Owner;

@@ -4,7 +4,9 @@
 //! that the route is refused instead of being guarded by something else.
 
 use super::definitions::{ADDRESS, CHAIN, Options, Provider, Reference};
-use super::{Directory, Labels, Lookup, Peer, References, definitions, hidden, name_in_stack};
+use super::{
+    Directory, Labels, Lookup, Peer, References, definitions, hide_secrets, name_in_stack,
+};
 use crate::labels::Problem;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -224,7 +226,7 @@ impl<'a> Resolver<'a, '_> {
                         use the forward authentication of others: define it in this stack"
                 .to_owned());
         }
-        match hidden::secret_request_header(options) {
+        match hide_secrets::secret_request_header(options) {
             Some(name) => Err(format!(
                 "it sends the header {name} to the tasks, whose value a user who is limited to a \
                  stack may not learn: define a middleware in this stack"

@@ -3,7 +3,7 @@
 //! Written by hand, because a derived serializer accounted for a tenth of the instructions per
 //! request.
 
-use crate::exchange::Exchange;
+use crate::completed_request::Exchange;
 use serde::Serialize;
 use std::time::Duration;
 use weft_routes::normalize;

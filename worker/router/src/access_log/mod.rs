@@ -5,7 +5,7 @@
 
 mod line;
 
-use crate::exchange::Exchange;
+use crate::completed_request::Exchange;
 use crate::process::Clock;
 use chrono::{DateTime, SecondsFormat, Utc};
 use rustix::process::setpriority_process;

@@ -1,6 +1,6 @@
 //! Tracks a request up to the last byte of its response, and then reports it to the recorder.
 
-use crate::exchange::Exchange;
+use crate::completed_request::Exchange;
 use crate::proxy::client_connection::Client;
 use crate::proxy::forwarded_headers::Origin;
 use crate::proxy::request_state::Passage;

@@ -1,6 +1,6 @@
 //! Holds the state that the connections of one thread share.
 
-use crate::exchange::Recorder;
+use crate::completed_request::Recorder;
 use crate::filter::Clients;
 use crate::proxy::limits::Limits;
 use crate::proxy::retry::RetryBudget;

@@ -2,7 +2,7 @@
 
 use crate::engine::docker_setup::Setup;
 use crate::engine::info::EngineInfo;
-use crate::engine::{disk_space, image_store, log_limits};
+use crate::engine::{containerd_root, disk_space, log_limits};
 use bollard::errors::Error;
 use bollard::models::SystemInfo;
 use bollard::{API_DEFAULT_VERSION, Docker};
@@ -238,7 +238,7 @@ async fn agree(socket: &Path) -> Result<Engine, EngineError> {
         socket: socket.to_owned(),
         limits: if info.kind == EngineKind::Podman { lower_limits(socket) } else { Vec::new() },
         log_options: log_limits::configured(info.kind, socket),
-        image_dir: image_store::containerd_root(&system).or_else(|| info.root.clone()),
+        image_dir: containerd_root::containerd_root(&system).or_else(|| info.root.clone()),
         info: Arc::new(info),
     })
 }

@@ -7,8 +7,8 @@ use crate::engine::image_files::ImageFiles;
 use crate::engine::image_pull::ImageDetails;
 use crate::engine::task_entry::Entry;
 use crate::engine::{
-    ImageLaunch, Preparation, Shared, api_mounts, client, container_config, file_trees, image_pull,
-    log_limits, new_volumes, preflight,
+    ImageLaunch, Preparation, Shared, client, container_config, docker_socket, file_trees,
+    image_pull, log_limits, new_volumes, preflight,
 };
 use crate::{RuntimeError, TaskLaunch, TaskObservation};
 use bollard::errors::Error;
@@ -36,7 +36,7 @@ impl Shared {
         let task = launch.id;
         let cannot_start = |why| RuntimeError::CannotStart { task, why };
         let api = &self.config.api_socket;
-        let container = &api_mounts::redirect(container, engine.kind, &engine.socket, api)
+        let container = &docker_socket::redirect(container, engine.kind, &engine.socket, api)
             .map_err(cannot_start)?;
         let mounted = self.files.trees(task).mounted(launch, container);
         engine.info.check(&mounted).map_err(cannot_start)?;

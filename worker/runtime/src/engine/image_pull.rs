@@ -1,7 +1,7 @@
 //! Finds or pulls the image of a task.
 
 use crate::engine::client::{Engine, EngineError, status};
-use crate::engine::registry::pauses::Turn;
+use crate::engine::registry::pull_backoff::Turn;
 use crate::engine::registry::{
     ARCHITECTURE_ADVICE, Failure, FailureKind, WRONG_ARCHITECTURE, with_logins,
 };

@@ -10,7 +10,6 @@
 //! ```
 
 mod access;
-mod api_mounts;
 mod attach;
 mod attached;
 mod cdi;
@@ -19,27 +18,29 @@ mod cluster_images;
 mod container;
 mod container_config;
 mod container_files;
+mod containerd_root;
 mod create;
 mod daemon_json;
 mod data_dirs;
+mod dead_socket_stop;
 mod disk_space;
 mod docker_setup;
+mod docker_socket;
 #[cfg(test)]
 mod fake_engine;
 mod file_trees;
 mod health_check;
 mod image_files;
 mod image_gc;
-mod image_link;
 mod image_pull;
 #[cfg(test)]
 mod image_pull_tests;
-mod image_store;
 mod info;
 mod launch;
 mod log_limits;
 mod logs;
-mod new_sources;
+mod missing_bind_sources;
+mod needed_images;
 mod new_volumes;
 pub mod oci;
 mod oom;
@@ -47,7 +48,6 @@ mod output;
 mod preflight;
 mod pulled_images;
 pub mod registry;
-mod socket_mounts;
 mod standalone;
 mod state;
 mod support;
@@ -55,12 +55,12 @@ mod task_entry;
 mod volume;
 mod watch;
 
+pub use crate::engine::needed_images::{ImageAnswer, ImageLink, ImageQuestion};
 pub use client::{Engine, EngineChoice, EngineError, EngineKind};
 pub use cluster_images::{BlobData, ClusterImages};
 pub use disk_space::DiskSpace;
 pub use file_trees::has_only_deployed_files;
 pub use image_gc::ImageLimits;
-pub use image_link::{ImageAnswer, ImageLink, ImageQuestion};
 pub use launch::ImageLaunch;
 pub use support::ImageSupport;
 
@@ -72,7 +72,7 @@ use crate::engine::data_dirs::DataDirs;
 use crate::engine::docker_setup::SetupRecord;
 use crate::engine::health_check::CheckError;
 use crate::engine::pulled_images::PulledImages;
-use crate::engine::registry::pauses::Pauses;
+use crate::engine::registry::pull_backoff::Pauses;
 use crate::engine::registry::{Failure, RegistryConfig};
 use crate::engine::task_entry::Entry;
 use crate::process::open_ports;

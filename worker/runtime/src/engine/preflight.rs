@@ -7,7 +7,7 @@ use crate::TaskLaunch;
 use crate::engine::image_files::ImageFiles;
 use crate::engine::image_pull::ImageDetails;
 use crate::engine::info::has_cdi_device;
-use crate::engine::{ImageLaunch, new_sources};
+use crate::engine::{ImageLaunch, missing_bind_sources};
 use crate::shim::{DEFAULT_PATH, resolve_account};
 use bollard::models::ContainerConfig;
 use std::path::{Path, PathBuf};
@@ -50,7 +50,7 @@ pub(super) fn check_node(container: &ImageLaunch) -> Result<(), String> {
                     "mount source {path} does not exist on this node: create it there"
                 ));
             }
-            new_sources::create(Path::new(path))?;
+            missing_bind_sources::create(Path::new(path))?;
         }
     }
     Ok(())

@@ -11,7 +11,7 @@ use crate::engine::container_files::RunningRecord;
 use crate::engine::docker_setup::Setup;
 use crate::engine::state::{RESTARTED, health_check, is_second_run};
 use crate::engine::task_entry::Entry;
-use crate::engine::{Shared, docker_setup, socket_mounts};
+use crate::engine::{Shared, dead_socket_stop, docker_setup};
 use crate::log::parse_time;
 use crate::{Exit, ExitReason, TaskObservation};
 use bollard::errors::Error;
@@ -129,7 +129,7 @@ async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error 
     shared.set_state(EngineState::Ready(engine.clone(), setup));
     // Its volumes can be listed now, and may have changed.
     shared.tasks.notify();
-    let _stops = socket_mounts::stop_disconnected(shared, engine);
+    let _stops = dead_socket_stop::stop_disconnected(shared, engine);
     info!(socket = %engine.socket.display(), kind = ?engine.kind, "container engine ready");
     loop {
         let event = match timeout(PING_INTERVAL, events.next()).await {

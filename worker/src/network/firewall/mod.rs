@@ -13,7 +13,7 @@
 mod access;
 mod changes;
 mod iptables_save;
-mod keeper;
+mod keep_mesh_open;
 mod mesh_rules;
 mod nft_json;
 mod program;
@@ -22,8 +22,8 @@ mod ruleset;
 #[cfg(test)]
 mod tests;
 
+pub use crate::network::firewall::keep_mesh_open::{keep_mesh_open, remove_mesh_rules};
 pub use access::{Access, Flow, stranger};
-pub use keeper::{keep_mesh_open, remove_mesh_rules};
 pub use program::FirewallError;
 pub use ruleset::{Block, Firewall, Table, Tool};
 

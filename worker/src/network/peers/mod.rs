@@ -24,12 +24,12 @@ mod failure_detector;
 mod large_cluster_tests;
 mod neighbors;
 mod peer_health;
-mod preference;
+mod prefer_near;
 mod prober;
 mod traffic;
 
+pub use crate::network::peers::prefer_near::prefer_near;
 pub use ejection::{backend_nodes, eject};
 pub use neighbors::{Group, SMALL_CLUSTER, groups};
 pub use peer_health::{PeerHealth, PeerState};
-pub use preference::prefer_near;
 pub use prober::{Peer, Prober, Targets};

@@ -1,10 +1,10 @@
 //! `weft volume`.
 
 mod backup_restore;
-mod choose;
 mod jobs;
-mod relocate;
+mod move_promote;
 mod update;
+mod use_copy;
 
 use crate::cli_context::CliContext;
 use crate::multi_target::each;
@@ -34,17 +34,17 @@ pub(crate) enum VolumeCommand {
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
     /// Choose which node's copy of a volume or bind mount a service uses; nothing is deleted
-    Use(choose::UseArgs),
+    Use(use_copy::UseArgs),
     /// Change the labels of a volume, which set up its backups and its standby
     Update(update::UpdateArgs),
     /// Move a volume to another node, with the tasks that use it
-    Move(relocate::MoveArgs),
+    Move(move_promote::MoveArgs),
     /// Back up one or more volumes now
     Backup(backup_restore::BackupArgs),
     /// Restore one or more volumes from backups or spare copies
     Restore(backup_restore::RestoreArgs),
     /// Switch a volume and its tasks to the node of its standby
-    Promote(relocate::PromoteArgs),
+    Promote(move_promote::PromoteArgs),
     /// Delete the spare copies of a volume on a node
     Discard(backup_restore::DiscardArgs),
     /// List the moves, backups and restores that are running, and the last finished ones
@@ -152,12 +152,12 @@ pub(super) async fn run(context: &CliContext, command: VolumeCommand) -> anyhow:
         VolumeCommand::Ls(args) => ls(context, args).await,
         VolumeCommand::Inspect(args) => inspect(context, &args).await,
         VolumeCommand::Rm(args) => rm(context, args).await,
-        VolumeCommand::Use(args) => choose::run(context, args).await,
+        VolumeCommand::Use(args) => use_copy::run(context, args).await,
         VolumeCommand::Update(args) => update::run(context, args).await,
-        VolumeCommand::Move(args) => relocate::relocate(context, args).await,
+        VolumeCommand::Move(args) => move_promote::relocate(context, args).await,
         VolumeCommand::Backup(args) => backup_restore::backup(context, args).await,
         VolumeCommand::Restore(args) => backup_restore::restore(context, args).await,
-        VolumeCommand::Promote(args) => relocate::promote(context, args).await,
+        VolumeCommand::Promote(args) => move_promote::promote(context, args).await,
         VolumeCommand::Discard(args) => backup_restore::discard(context, args).await,
         VolumeCommand::Jobs(args) => jobs::list(context, &args).await,
         VolumeCommand::Cancel(args) => jobs::cancel(context, args.target).await,

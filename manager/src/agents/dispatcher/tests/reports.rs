@@ -2,8 +2,8 @@
 
 use super::support::Fake;
 use crate::agents::dispatcher::SessionTimings;
-use crate::agents::dispatcher::report::{Report, plan, read};
-use crate::agents::dispatcher::reporter::{Reporter, in_turn};
+use crate::agents::dispatcher::status_batcher::{Reporter, in_turn};
+use crate::agents::dispatcher::task_status::{Report, plan, read};
 use crate::agents::sessions::SessionRegistry;
 use crate::consensus::propose::ProposeError;
 use crate::fixture::*;

@@ -5,7 +5,7 @@ mod guards;
 mod matches;
 
 use super::keys::{Keys, Label, Report};
-use super::{Labels, Reading, switch, values};
+use super::{Labels, Reading, dialect_switch, values};
 use crate::context::Owner;
 use crate::route::{Action, Balance, Dialect, Passthrough, Route, Scheme, Timeouts, Tls};
 use std::collections::BTreeMap;
@@ -99,8 +99,9 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
         key.is_some_and(|key| ROUTE_KEYS.iter().any(|known| known.eq_ignore_ascii_case(key)))
     };
     if labels.keys().any(|key| names_route(key)) {
-        let notify = switch::position(labels, "com.df.notify").map(Option::unwrap_or_default);
-        switch::read(notify, Dialect::DockerFlow, reading, |reading| {
+        let notify =
+            dialect_switch::position(labels, "com.df.notify").map(Option::unwrap_or_default);
+        dialect_switch::read(notify, Dialect::DockerFlow, reading, |reading| {
             read_routes(labels, ports, reading);
         });
     }

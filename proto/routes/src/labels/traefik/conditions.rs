@@ -1,8 +1,8 @@
 //! Converts a router's rule into match conditions, one set per alternative.
 
-use super::grammar::Rule;
 use super::matchers::Syntax;
-use super::{grammar, matchers};
+use super::rule_parser::Rule;
+use super::{matchers, rule_parser};
 use crate::condition::Condition;
 use crate::labels::limits;
 use crate::labels::values::Parsed;
@@ -25,7 +25,7 @@ pub(crate) struct Alternatives {
 /// Parses a rule that has no errors.
 pub(crate) fn read(text: &str) -> Parsed<Vec<Matches>> {
     let Alternatives { matches, error, .. } =
-        Alternatives::of(grammar::parse(text), Syntax::Either);
+        Alternatives::of(rule_parser::parse(text), Syntax::Either);
     error.map_or(Ok(matches), Err)
 }
 

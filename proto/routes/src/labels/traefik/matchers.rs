@@ -1,9 +1,9 @@
 //! Parses the matchers that rules consist of, like ``Host(`a`)``.
 
 use crate::condition::Condition;
-use crate::expression::Expression;
 use crate::labels::values;
 use crate::labels::values::Parsed;
+use crate::regexes::Expression;
 use crate::route::{HeaderPattern, HostPattern, PathPattern};
 
 /// The syntax of a rule.

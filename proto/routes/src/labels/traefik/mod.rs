@@ -2,14 +2,14 @@
 
 mod conditions;
 mod entry_points;
-mod grammar;
 mod headers;
 mod matchers;
 mod middlewares;
-mod placement;
+mod ports_and_priority;
 mod redirects;
 mod route_builder;
 mod routers;
+mod rule_parser;
 mod services;
 mod tcp;
 mod transports;
@@ -18,7 +18,7 @@ mod version1;
 pub use middlewares::check_middlewares;
 
 use super::keys::{Label, Report, nearest};
-use super::{Labels, Problem, Reading, switch, values};
+use super::{Labels, Problem, Reading, dialect_switch, values};
 use crate::context::Context;
 use crate::route::Dialect;
 use crate::substitution::Expressions;
@@ -56,11 +56,11 @@ struct Definitions<'a> {
 /// # Errors
 /// The label that says so cannot be read.
 pub(crate) fn is_enabled(labels: &Labels) -> Result<bool, Problem> {
-    Ok(switch::position(labels, "traefik.enable")?.unwrap_or(true))
+    Ok(dialect_switch::position(labels, "traefik.enable")?.unwrap_or(true))
 }
 
 pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
-    switch::read(is_enabled(labels), Dialect::Traefik, reading, |reading| {
+    dialect_switch::read(is_enabled(labels), Dialect::Traefik, reading, |reading| {
         read_routes(labels, context, reading);
     });
 }

@@ -3,13 +3,13 @@
 use super::conditions::Alternatives;
 use super::entry_points::EntryPoints;
 use super::matchers::Syntax;
-use super::placement::{BOTH, Placement};
-use super::{Definitions, Part, grammar, middlewares, placement, services};
+use super::ports_and_priority::{BOTH, Placement};
+use super::{Definitions, Part, middlewares, ports_and_priority, rule_parser, services};
 use crate::labels::keys::{Keys, Report};
 use crate::labels::traefik::route_builder::RouteBuilder;
 use crate::labels::{Reading, values};
-use crate::rank::Guard;
 use crate::route::{Certificate, Dialect, Forward, HostPattern, Matches, Route, Scheme, Tls};
+use crate::traefik_priority::Guard;
 
 pub(super) const KEYS: &[&str] = &[
     "rule",
@@ -60,7 +60,7 @@ fn router(
         keys.reject("rule", "missing: set a rule, as in Host(`app.example.com`)");
     }
     let syntax = keys.read("rulesyntax", Syntax::parse).unwrap_or(Syntax::Either);
-    let rule = grammar::parse(keys.get("rule").map_or("", |label| label.value));
+    let rule = rule_parser::parse(keys.get("rule").map_or("", |label| label.value));
     let Alternatives { matches: alternatives, error, has_host_expression } =
         Alternatives::of(rule, syntax);
     keys.read("rule", |_| error.map_or(Ok(()), Err));
@@ -78,7 +78,7 @@ fn router(
         middlewares::apply(list, definitions, &mut builder, report);
     }
     check_options(keys);
-    let mut placement = place(name, keys, definitions, placement::guard(&builder), report);
+    let mut placement = place(name, keys, definitions, ports_and_priority::guard(&builder), report);
     placement.rank.has_host_expression = has_host_expression;
     let routes = placement.routes(&alternatives, &builder, report, |matches| tls(keys, matches));
     if nowhere && report.is_clean() && !builder.redirects() {
@@ -96,7 +96,7 @@ fn place<'a>(
     guard: Guard,
     report: &Report,
 ) -> Placement<'a> {
-    let mut rank = placement::rank(keys, "");
+    let mut rank = ports_and_priority::rank(keys, "");
     rank.guard = if keys.has("middlewares") { guard.max(Guard::Middlewares) } else { guard };
     let entry_points = EntryPoints::read(keys, "entrypoints", definitions.context);
     let on = keys.read("tls", values::flag);
@@ -126,7 +126,7 @@ fn place<'a>(
         }
         Some(_) | None => {}
     }
-    let lead = placement::lead(keys, rank);
+    let lead = ports_and_priority::lead(keys, rank);
     Placement { name, rank, lead, label: keys.name("entrypoints"), entry_points, schemes }
 }
 

@@ -1,6 +1,6 @@
 //! Parses TCP routers, `traefik.tcp.*`, which take TLS connections by their server name.
 
-use super::{Definitions, conditions, entry_points, placement, services};
+use super::{Definitions, conditions, entry_points, ports_and_priority, services};
 use crate::context::Owner;
 use crate::labels::keys::{Keys, Report};
 use crate::labels::{Problem, Reading, values};
@@ -87,7 +87,7 @@ fn router(
     };
     let alternatives = keys.read("rule", rule).unwrap_or_default();
     let priority = keys.read("priority", values::number::<i32>).unwrap_or_default();
-    let rank = placement::rank(keys, "");
+    let rank = ports_and_priority::rank(keys, "");
     let service = services::find(keys, definitions, "tcp", report);
     let passthrough = Passthrough {
         port: service.port("loadbalancer.server.port", ports),

@@ -2,24 +2,24 @@
 
 use super::conditions::Alternatives;
 use super::entry_points::EntryPoints;
-use super::grammar::Rule;
 use super::matchers::Syntax;
 use super::middlewares::users;
-use super::placement::{BOTH, Placement};
+use super::ports_and_priority::{BOTH, Placement};
+use super::rule_parser::Rule;
 use super::services::protocol;
-use super::{Part, entry_points, headers, placement, redirects};
+use super::{Part, entry_points, headers, ports_and_priority, redirects};
 use crate::context::Context;
 use crate::labels::keys::{Keys, Label, Report};
 use crate::labels::traefik::route_builder::RouteBuilder;
 use crate::labels::values::Parsed;
 use crate::labels::{Reading, values};
-use crate::rank::Rank;
 use crate::route::{
     Balance, Certificate, Dialect, Forward, HeaderChange, HostPattern, Matches, Protocol, Rewrite,
     Route, Scheme, StickyCookie, Tls, Users,
 };
 use crate::step::{AllowList, ClientAddress, Step};
 use crate::substitution::Expressions;
+use crate::traefik_priority::Rank;
 use http::StatusCode;
 use std::collections::BTreeMap;
 
@@ -183,7 +183,10 @@ fn segment(
     if entry_points.as_ref().is_some_and(EntryPoints::is_off) {
         report.discard();
     }
-    let rank = Rank { guard: placement::guard(&builder), ..placement::rank(keys, "frontend.") };
+    let rank = Rank {
+        guard: ports_and_priority::guard(&builder),
+        ..ports_and_priority::rank(keys, "frontend.")
+    };
     let label = keys.name(key);
     let placement = Placement { name, rank, lead: 0, label, entry_points, schemes: BOTH };
     placement.routes(&alternatives, &builder, report, |matches| {

@@ -1,6 +1,6 @@
 //! Test harness: a proxy with tasks and clients.
 
-use crate::exchange::{Exchange, Recorder};
+use crate::completed_request::{Exchange, Recorder};
 use crate::filter::Clients;
 use crate::proxy::limits::Limits;
 use crate::proxy::{Connection, Spawn, Worker, serve};

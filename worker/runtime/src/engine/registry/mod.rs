@@ -3,7 +3,7 @@
 mod credential_helper;
 mod failure;
 mod logins;
-pub(super) mod pauses;
+pub(super) mod pull_backoff;
 
 pub use credential_helper::CredentialHelpers;
 pub use failure::{Failure, FailureKind};

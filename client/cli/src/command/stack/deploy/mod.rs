@@ -2,8 +2,8 @@
 
 mod args;
 mod build;
-mod check;
 mod deployment;
+mod dry_run;
 mod logins;
 mod moved_tags;
 mod order;

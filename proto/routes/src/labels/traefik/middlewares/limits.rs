@@ -1,6 +1,6 @@
 //! Parses the middlewares that limit rates and sizes, and the one that compresses.
 
-use super::guards::client_address;
+use super::access_control::client_address;
 use crate::labels::keys::Keys;
 use crate::labels::values;
 use crate::route::{Forward, RateLimit};

@@ -1,14 +1,14 @@
 //! Finds the middlewares of a router, and turns them into the steps of its route.
 
+mod access_control;
 mod errors;
 mod forward_auth;
-mod guards;
 mod limits;
 mod paths;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use guards::users;
+pub(crate) use crate::labels::traefik::middlewares::access_control::users;
 
 use super::{Definitions, Part, headers, redirects};
 use crate::context::Context;
@@ -261,10 +261,10 @@ impl<'a> Scope<'a> {
         let steps = &mut forward.steps;
         steps.extend(redirects::scheme(keys));
         steps.extend(redirects::regex(keys, "redirectregex", self.patterns));
-        steps.extend(guards::allow_lists(keys));
+        steps.extend(access_control::allow_lists(keys));
         steps.extend(limits::rate_limit(keys));
         steps.extend(limits::in_flight_limit(keys));
-        steps.extend(guards::basic_auth(keys));
+        steps.extend(access_control::basic_auth(keys));
         steps.extend(forward_auth::read(keys, self));
         steps.extend(paths::read(keys, self.patterns));
         steps.extend(headers::read(keys, "headers", self.patterns));

@@ -2,9 +2,9 @@
 //! waits.
 
 use crate::store::State;
-use crate::volumes::affinity::{Affinity, Kind, Question, Undecided};
 use crate::volumes::copies::{Copies, Copy};
-use crate::volumes::location::VolumeTable;
+use crate::volumes::copy_affinity::{Affinity, Kind, Question, Undecided};
+use crate::volumes::scheduling_table::VolumeTable;
 use crate::volumes::{
     advice, describe_lost, is_kept, is_replicated, moving_job, switching_job, ways_back,
 };

@@ -386,5 +386,5 @@ fn merging(tag: Option<&Tag>) -> Merging {
 }
 
 #[cfg(test)]
-#[path = "compose_tests.rs"]
+#[path = "tree_builder_tests.rs"]
 mod tests;

@@ -4,9 +4,9 @@
 //! Rules sort by precedence: the first one that matches a request wins.
 
 use crate::condition::Condition;
-use crate::rank::Guard;
 use crate::route::{Certificate, HeaderPattern, HostPattern, Matches, PathPattern, Route, Scheme};
 use crate::table::Request;
+use crate::traefik_priority::Guard;
 use http::HeaderMap;
 use http::header::COOKIE;
 use ipnet::IpNet;

@@ -2,7 +2,7 @@
 
 use crate::agents::dispatcher::SessionTimings;
 use crate::agents::dispatcher::pacer::Pacer;
-use crate::agents::dispatcher::report::{Plan, Report, ReportKey, plan};
+use crate::agents::dispatcher::task_status::{Plan, Report, ReportKey, plan};
 use crate::agents::sessions::SessionRegistry;
 use crate::consensus::propose::{ProposeError, Proposer};
 use crate::store::Store;

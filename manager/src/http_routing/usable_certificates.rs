@@ -130,5 +130,5 @@ fn replaced_secrets<'a>(
 }
 
 #[cfg(test)]
-#[path = "offered_tests.rs"]
+#[path = "usable_certificates_tests.rs"]
 mod tests;

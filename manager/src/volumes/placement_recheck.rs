@@ -2,7 +2,7 @@
 
 use crate::store::State;
 use crate::volumes::is_replicated;
-use crate::volumes::location::VolumeTable;
+use crate::volumes::scheduling_table::VolumeTable;
 use weft_proto::object::Task;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;

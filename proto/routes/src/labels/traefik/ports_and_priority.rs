@@ -5,8 +5,8 @@ use super::route_builder::RouteBuilder;
 use crate::context::Owner;
 use crate::labels::keys::{Keys, Report};
 use crate::labels::values;
-use crate::rank::{Guard, Rank};
 use crate::route::{Action, Dialect, Forward, Matches, Route, Scheme, Tls};
+use crate::traefik_priority::{Guard, Rank};
 
 pub(crate) const BOTH: &[Scheme] = &[Scheme::Http, Scheme::Https];
 

@@ -2,12 +2,12 @@
 //!
 //! A restarted engine creates a new socket, while a bind mount keeps the deleted one. Without
 //! `live-restore`, the restart itself would have stopped these tasks. Mounts of Weft's own socket are
-//! [repaired](crate::stale_mounts) instead, and their tasks are stopped only if that has failed.
+//! [repaired](crate::socket_remount) instead, and their tasks are stopped only if that has failed.
 
 use crate::TaskObservation;
 use crate::engine::Shared;
 use crate::engine::client::Engine;
-use crate::stale_mounts::{Source, mount_table};
+use crate::socket_remount::{Source, mount_table};
 use bollard::query_parameters::StopContainerOptions;
 use std::fs;
 use std::path::Path;

@@ -4,7 +4,7 @@ use crate::store::State;
 use crate::volumes::jobs::error::refuse;
 use crate::volumes::jobs::group::{Names, hostname, is_down};
 use crate::volumes::jobs::{
-    History, JobError, Planner, group, has_history, orders, restore, source, start,
+    History, JobError, Planner, backup_selection, group, has_history, orders, restore, start,
 };
 use crate::volumes::{self, chosen_epoch, current_copies, mounts_volume};
 use std::collections::BTreeSet;
@@ -122,7 +122,12 @@ fn place(state: &State, job: &mut VolumeJob, now: Timestamp) {
 fn find_target(state: &State, job: &mut VolumeJob, now: Timestamp) -> bool {
     let Some(first) = job.volumes.first() else { return false };
     let planner = Planner { state, id: job.id, now };
-    match source::target_with(&History::of(state), planner, (&first.origin, first.at), None) {
+    match backup_selection::target_with(
+        &History::of(state),
+        planner,
+        (&first.origin, first.at),
+        None,
+    ) {
         Ok(target) => {
             job.target = Some(target.id);
             return true;

@@ -1,6 +1,6 @@
 //! Writes the commands that change a firewall, now and for the next boot.
 
-use super::needs::Port;
+use super::required_ports::Port;
 use ipnet::IpNet;
 use std::fs;
 use std::path::Path;

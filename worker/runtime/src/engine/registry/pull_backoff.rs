@@ -140,5 +140,5 @@ impl Pauses {
 }
 
 #[cfg(test)]
-#[path = "pauses_tests.rs"]
+#[path = "pull_backoff_tests.rs"]
 mod tests;
