@@ -6,7 +6,7 @@ IGNORED := $(CARGO) test --locked --workspace --test end_to_end -- --ignored --n
 comma := ,
 # The end-to-end tests of networking, except one that keeps four machines busy with certificates, keys and packet
 # captures: guests on one machine are too slow for it.
-GUESTS := binary(end_to_end) & test(/^(services|encryption|balancers|explain|doctor|drift)::/) \
+GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|explain|doctor|drift)::/) \
 	- test(requests_stay_encrypted)
 
 .PHONY: release-check test-matrix guests engines console check-deploy arm64 emulated first-evening upgrade \
@@ -136,7 +136,7 @@ nat: deps ## run clusters across clouds, home routers and relays [MACHINES=guest
 	$(BUILD_WEFT) --bin weft-rig-init
 	kernel=$$(tests/scripts/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel WEFT_MACHINES=$(MACHINES) IDLE=$(IDLE) \
 		WEFT_BINARY="$(abspath $(WEFT_BINARY))" $(CARGO) nextest run --workspace --locked --run-ignored all --no-capture \
-		-E 'binary(end_to_end) & test(/^nat::.*$(ONLY)/)'
+		-E 'binary(end_to_end) & test(/^[a-z]+::nat::.*$(ONLY)/)'
 
 cycles: ## create and remove networks, services and tasks [CYCLES=200] times, and check for leaks
 	$(CARGO) build --release --locked --bin weft

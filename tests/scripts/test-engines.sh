@@ -20,7 +20,7 @@ trap 'exit 1' INT TERM HUP
 
 # filter TESTS CALL: selects these tests, and the modules of end-to-end tests whose source has this call.
 filter() {
-    modules=$(cd tests/tests/end_to_end && grep -rlwE "$2" . | cut -d/ -f2 | sed 's/\.rs$//' | sort -u | paste -sd'|')
+    modules=$(cd tests/tests/end_to_end && grep -rlwE "$2" . | cut -d/ -f2,3 | sed 's/\.rs$//; s|/|::|' | sort -u | paste -sd'|')
     echo "($1 | (binary(end_to_end) & test(/^($modules)::/))) & test(/${ONLY:-.}/)"
 }
 

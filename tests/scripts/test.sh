@@ -88,7 +88,7 @@ ring() {
 # nextest calls a crate's own tests `crate::crate`, those of a test binary `crate::binary`.
 units='weft-[a-z]+::weft_[a-z]+\$|weft::|weft-(proto|pki|router)::|weft-tests::architecture|weft-bench::bin'
 storage='weft-(raft|manager|history|sim)::'
-guests='weft-(rig::guest\$|tests::(services_in_guests\$|end_to_end\$(guests|systemd)::)|worker::dataplane\$guest|kernel::guests\$)'
+guests='weft-(rig::guest\$|tests::(services_in_guests\$|end_to_end\$[a-z]+::(guests|systemd)::)|worker::dataplane\$guest|kernel::guests\$)'
 docker='weft-tests::services_in_docker'
 podman='weft-tests::services_in_podman'
 chaos='weft-chaos::soaks'

@@ -1,10 +1,10 @@
 //! Runs the service tests again, with every task in a Docker container.
 
-#[path = "end_to_end/faults.rs"]
+#[path = "end_to_end/tasks/faults.rs"]
 mod faults;
-#[path = "end_to_end/orchestration.rs"]
+#[path = "end_to_end/tasks/orchestration.rs"]
 mod orchestration;
-#[path = "end_to_end/secrets.rs"]
+#[path = "end_to_end/tasks/secrets.rs"]
 mod secrets;
-#[path = "end_to_end/services.rs"]
+#[path = "end_to_end/tasks/services.rs"]
 mod services;

@@ -1,4 +1,4 @@
 //! Runs the `services` tests again, on machines whose kernel has IPVS and WireGuard.
 
-#[path = "end_to_end/services.rs"]
+#[path = "end_to_end/tasks/services.rs"]
 mod services;

@@ -1,6 +1,6 @@
 //! Runs the most important service tests again, with every task in a Podman container.
 
-#[path = "end_to_end/secrets.rs"]
+#[path = "end_to_end/tasks/secrets.rs"]
 mod secrets;
-#[path = "end_to_end/services.rs"]
+#[path = "end_to_end/tasks/services.rs"]
 mod services;

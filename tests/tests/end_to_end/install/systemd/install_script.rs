@@ -41,7 +41,7 @@ fn the_script_installs_a_binary_and_then_the_package_and_a_second_run_changes_no
     let dir = machine.host.dir();
     debian_package(&dir)?;
     ensure!(Command::new("sh").args(["-euc", RELEASES]).current_dir(&dir).status()?.success());
-    fs::write(dir.join("install.sh"), include_str!("../../../../deploy/install.sh"))?;
+    fs::write(dir.join("install.sh"), include_str!("../../../../../deploy/install.sh"))?;
     let install = |release: &str| {
         machine.sh(&format!(
             "cd {}; sh install.sh --from {release} >/root/output; cat /root/output",
@@ -53,7 +53,7 @@ fn the_script_installs_a_binary_and_then_the_package_and_a_second_run_changes_no
     install("bare")?;
     assert_eq!(unit()?, "/etc/systemd/system/weft.service");
     let exemption = machine.sh("cat /etc/needrestart/conf.d/weft.conf")?;
-    assert_eq!(exemption, include_str!("../../../../deploy/needrestart.conf").trim());
+    assert_eq!(exemption, include_str!("../../../../../deploy/needrestart.conf").trim());
     machine.sh("weft cluster init")?;
     let first = machine.daemon()?;
     assert!(install("bare")?.contains("already installed"));

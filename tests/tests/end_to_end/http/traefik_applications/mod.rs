@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::{fs, thread};
 use weft_tests::{Cluster, Docker, http_request, self_signed_certificate};
 
-const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/traefik_applications");
+const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/http/traefik_applications");
 
 /// What the static configuration of Traefik would have: TLS, and entry points of unusual names.
 const SETTINGS: &str = "cluster update --http-tls example.pem \
@@ -57,7 +57,7 @@ fn the_labels_that_applications_recommend_work_or_are_refused_by_name() -> anyho
 fn start_docker(cluster: &Cluster) -> anyhow::Result<Docker> {
     let node = cluster.first_manager();
     let docker = Docker::start(&cluster.rig, node)?;
-    let files = [("stand-in", include_str!("traefik_applications/stand-in.sh"))];
+    let files = [("stand-in", include_str!("stand-in.sh"))];
     for port in [3000, 8080, 9000, 9091] {
         let (expose, command) = (format!("EXPOSE {port}"), format!(r#"CMD ["{port}"]"#));
         let changes = [r#"ENTRYPOINT ["/stand-in"]"#, "ENV PATH=/bin", &expose, &command];

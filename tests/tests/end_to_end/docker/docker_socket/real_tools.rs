@@ -7,7 +7,7 @@ use std::process::Command;
 use weft_tests::{DebianImage, get_from, weft_binary};
 
 const STACK: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/docker_socket/stack.yml");
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/docker/docker_socket/stack.yml");
 
 const SITE: &str = "#!/bin/sh\necho version $VERSION > /www/index.html\n\
                     echo site_version $VERSION > /www/metrics\nexec httpd -f -p 80 -h /www\n";

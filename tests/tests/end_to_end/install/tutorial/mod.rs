@@ -3,8 +3,8 @@
 mod images;
 mod page;
 
-use crate::ssh::laptop::Laptop;
-use crate::ssh::{self};
+use crate::install::ssh;
+use crate::install::ssh::laptop::Laptop;
 use anyhow::{Context, bail, ensure};
 use page::{LAPTOP, Step};
 use std::fs;

@@ -1,6 +1,6 @@
 //! `weft run` is a pipe: for tasks without an image, in Docker and in Podman.
 
-use crate::exec::a_terminal_follows_its_size;
+use crate::tasks::exec::a_terminal_follows_its_size;
 use anyhow::{Context, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;

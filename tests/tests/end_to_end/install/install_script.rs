@@ -21,7 +21,7 @@ impl Home {
     fn new() -> anyhow::Result<Self> {
         let home = Self(tempfile::tempdir()?);
         chown(home.0.path(), Some(NOBODY), Some(NOBODY))?;
-        home.write("install.sh", include_str!("../../../deploy/install.sh"))?;
+        home.write("install.sh", include_str!("../../../../deploy/install.sh"))?;
         home.set_processor("x86_64")?;
         home.publish("1.0.0", "")?;
         Ok(home)

@@ -1,0 +1,6 @@
+//! Volumes, their moves and backups, and recovery from disasters.
+
+pub(crate) mod disasters;
+pub(crate) mod volume_jobs;
+pub(crate) mod volume_trials;
+pub(crate) mod volumes;

@@ -1,0 +1,5 @@
+//! Docker's API, used by its own tools.
+
+pub(crate) mod docker_api;
+pub(crate) mod docker_objects;
+pub(crate) mod docker_socket;

@@ -1,0 +1,8 @@
+//! HTTP routes and their certificates.
+
+pub(crate) mod http_certificates;
+pub(crate) mod http_clients;
+pub(crate) mod http_load;
+pub(crate) mod http_routing;
+pub(crate) mod http_shared;
+pub(crate) mod traefik_applications;

@@ -1,0 +1,11 @@
+//! Installation, upgrades from releases, and the first steps of the manual.
+
+pub(crate) mod demo;
+pub(crate) mod examples;
+pub(crate) mod fetch_script;
+pub(crate) mod install_script;
+pub(crate) mod package;
+pub(crate) mod released;
+pub(crate) mod ssh;
+pub(crate) mod systemd;
+pub(crate) mod tutorial;

@@ -1,0 +1,8 @@
+//! The console, metrics, notifications and diagnosis.
+
+pub(crate) mod console;
+pub(crate) mod console_shared;
+pub(crate) mod doctor;
+pub(crate) mod metrics;
+pub(crate) mod notifications;
+pub(crate) mod stats;

@@ -1,0 +1,16 @@
+//! Overlay networks, load balancing, encryption and published ports.
+
+pub(crate) mod attachments;
+pub(crate) mod balancers;
+pub(crate) mod drift;
+pub(crate) mod encryption;
+pub(crate) mod explain;
+pub(crate) mod firewalls;
+pub(crate) mod guests;
+pub(crate) mod ingress_pool;
+pub(crate) mod keys;
+pub(crate) mod nat;
+pub(crate) mod network_growth;
+pub(crate) mod node_access;
+pub(crate) mod peer_failure;
+pub(crate) mod prefer_near;

@@ -1,0 +1,15 @@
+//! Services and their tasks, as processes and in containers.
+
+pub(crate) mod container_promises;
+pub(crate) mod containers;
+pub(crate) mod exec;
+pub(crate) mod faults;
+pub(crate) mod gpus;
+pub(crate) mod orchestration;
+pub(crate) mod prepared_updates;
+pub(crate) mod registries;
+pub(crate) mod run;
+pub(crate) mod secrets;
+pub(crate) mod services;
+pub(crate) mod starting_tasks;
+pub(crate) mod stored_images;
