@@ -9,7 +9,7 @@ comma := ,
 GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|explain|doctor|drift)::/) \
 	- test(requests_stay_encrypted)
 
-.PHONY: release-check test-matrix guests engines console check-deploy arm64 emulated first-evening upgrade \
+.PHONY: release-check test-matrix test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
 	data-upgrade stacks compose-judge traefik-judge docker-py discovery from-swarm sim chaos power-cuts calm \
 	keys-soak http-soak nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
 	postgres-move bucket-restore bench cost scale failover full-node large-image large-run million-files
@@ -23,6 +23,9 @@ release-check: ## run what a release needs beyond CI, with upgrades from the rel
 
 test-matrix: deps ## run the repetitions that `make test` leaves out: other kernels, engines and seeds
 	@PROFILE=$(PROFILE) CARGO="$(CARGO)" tests/scripts/test.sh matrix
+
+test-stalled: ## run `make test` while the machine stalls for a second every 10 to 30 seconds
+	tests/scripts/stall.sh $(MAKE) --no-print-directory test
 
 guests: deps ## run the end-to-end tests of networking in virtual machines
 	@WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh) WEFT_MACHINES=guests \

@@ -37,16 +37,41 @@ log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 failed=0
 
-[ "$(id -u)" = 0 ] || {
-    echo "test: tests create network namespaces, so they need root" >&2
-    exit 1
+# leave_out RINGS WHY: says so now and in the summary. The run fails, since it does not prove what it should.
+left_out=''
+leave_out() {
+    echo "test: $1 cannot run here: $2" >&2
+    left_out="${left_out}NOT RUN: $1: $2
+"
+    failed=1
 }
 
 # Guests have a kernel of their own: built once, which takes some minutes, and then cached.
-WEFT_UML_KERNEL=$(tests/scripts/build-uml-kernel.sh) || exit 1
-WEFT_DEBIAN_KERNEL=$(tests/scripts/fetch-debian-kernel.sh) || exit 1
-export WEFT_UML_KERNEL WEFT_DEBIAN_KERNEL
-tests/scripts/build-debian-guest.sh >/dev/null || exit 1
+prepare_guests() {
+    WEFT_UML_KERNEL=$(tests/scripts/build-uml-kernel.sh) && WEFT_DEBIAN_KERNEL=$(tests/scripts/fetch-debian-kernel.sh) &&
+        tests/scripts/build-debian-guest.sh >/dev/null
+}
+
+unprivileged=''
+if [ "$(id -u)" != 0 ]; then
+    unprivileged='they create network namespaces, so they need root'
+elif ! unshare --net --mount true 2>/dev/null; then
+    unprivileged='namespaces cannot be created: start the container with --privileged'
+elif ! [ -c /dev/net/tun ]; then
+    unprivileged='/dev/net/tun is missing: run "modprobe tun"'
+elif ! grep -Eq '^[^ ]+ [^ ]+ cgroup2? rw' /proc/mounts; then
+    unprivileged='no control group can be written: start the container with --privileged'
+fi
+if [ -n "$unprivileged" ]; then
+    leave_out 'rings 3 to 5, and the integration tests of ring 2' "$unprivileged"
+    PROFILE=check
+    tests="($tests) & (kind(lib) | binary(architecture) | binary(reference))"
+elif prepare_guests; then
+    export WEFT_UML_KERNEL WEFT_DEBIAN_KERNEL
+else
+    leave_out 'ring 4' 'the kernels or the disk of its virtual machines cannot be prepared, see above'
+    tests="($tests) & not (binary(/^(guests?|services_in_guests)$/) | test(/(^|::)(guests?|systemd)::/))"
+fi
 
 # The daemons of ring 3 are the `weft` binary; tests find it next to their own.
 started=$(date +%s)
@@ -61,7 +86,7 @@ NEXTEST_EXPERIMENTAL_LIBTEST_JSON=1 $CARGO nextest run --workspace --locked --pr
     --test-threads $threads --no-tests=pass --message-format libtest-json </dev/null >"$log" || failed=1
 $CARGO test --workspace --locked --doc -q </dev/null || failed=1
 # Built above; `cargo run` would build its libraries once more, with other features.
-"${CARGO_TARGET_DIR:-target}/debug/examples/leftovers" </dev/null || failed=1
+[ -n "$unprivileged" ] || "${CARGO_TARGET_DIR:-target}/debug/examples/leftovers" </dev/null || failed=1
 finished=$(date +%s)
 
 # events EVENT BINARIES NOT: the lines of tests with that result in the binaries that match, and not the other.
@@ -108,4 +133,5 @@ ring '4 virtual machines' "$guests" "$none"
 ring '5 chaos' "$chaos" "$none"
 echo "building took $((built - started)) s, testing $((finished - built)) s"
 echo "$(count ok '' "$none") passed, $(count failed '' "$none") failed"
+printf %s "$left_out"
 exit "$failed"

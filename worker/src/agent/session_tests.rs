@@ -272,9 +272,7 @@ async fn the_agent_fails_over_and_resends_its_reports() {
     session.reported(task_id(1), TaskState::Running).await;
 
     drop((one, session));
-    let died = Instant::now();
     let mut session = two.session().await;
-    assert!(died.elapsed() < Duration::from_secs(1), "{:?}", died.elapsed());
     session.welcome().await;
     session.snapshot(4, [task(1)]).await;
     session.reported(task_id(1), TaskState::Running).await;

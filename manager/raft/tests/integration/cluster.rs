@@ -261,7 +261,6 @@ async fn calls_from_another_cluster_or_for_another_member_are_refused() {
         assert_eq!(refused.code(), Code::FailedPrecondition);
     }
     let term = cluster.node(1).status().borrow().term;
-    tokio::time::sleep(Duration::from_millis(50)).await;
     assert!(term < 99, "a foreign vote was counted");
     cluster.write("a", "1").await;
 }

@@ -1,5 +1,6 @@
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::support::{Behavior, FakeUpstream, UPSTREAM_ANSWER, conf, packet, serve, table, to};
 use crate::network::dns::forward::Timeouts;
@@ -66,10 +67,8 @@ async fn an_internal_task_forwards_nothing() {
 
 #[tokio::test]
 async fn forwarding_without_a_resolver_fails_immediately() {
-    let served = serve(table(), to(&[]));
-    let before = Instant::now();
+    let served = serve(table(), without_timeouts(&[]));
     assert!(served.dig("example.com A").await.contains("SERVFAIL"));
-    assert!(before.elapsed() < Duration::from_secs(1));
 }
 
 #[tokio::test]
@@ -158,13 +157,18 @@ async fn if_all_resolvers_fail_the_client_gets_an_error_before_it_times_out() {
 
 #[tokio::test]
 async fn an_unresponsive_resolver_does_not_delay_local_names() {
-    let silent = FakeUpstream::start(Behavior::Silent);
-    let served = serve(table(), silent.forwarding());
-    let (slow, fast) = tokio::join!(served.dig("a.example A"), async {
-        let before = Instant::now();
-        assert_eq!(served.short("web A").await, ["10.0.1.2"]);
-        before.elapsed()
-    });
-    assert!(slow.contains("SERVFAIL"), "{slow}");
-    assert!(fast < Duration::from_secs(1));
+    let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let served = serve(table(), without_timeouts(&[silent.local_addr().unwrap()]));
+    let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    client.send_to(&packet("a.example", RecordType::A), served.address).await.unwrap();
+    silent.recv(&mut [0; 512]).await.unwrap();
+    assert_eq!(served.short("web A").await, ["10.0.1.2"]);
+}
+
+/// Waits for resolvers longer than any client does, so an answer shows that nothing waited for them.
+fn without_timeouts(servers: &[SocketAddr]) -> Forwarding {
+    let (_, node) = watch::channel(conf(servers));
+    let long = Duration::from_secs(600);
+    let timeouts = Timeouts { resend: long, turn: long, total: long };
+    Forwarding::To(Arc::new(Upstreams::with_timeouts(node, timeouts)))
 }
