@@ -140,7 +140,8 @@ nat: deps ## run clusters across clouds, home routers and relays [MACHINES=guest
 
 cycles: ## create and remove networks, services and tasks [CYCLES=200] times, and check for leaks
 	$(CARGO) build --release --locked --bin weft
-	$(CARGO) run --release --locked -q -p weft-chaos --example chaos -- cycles --cycles $(or $(CYCLES),200)
+	$(BUILD_WEFT) --example chaos
+	WEFT_BINARY=$(TARGET_DIR)/release/weft $(EXAMPLES)/chaos cycles --cycles $(or $(CYCLES),200)
 
 fuzz: ## fuzz the parsers of HTTP routing for [MINUTES=10] each [TARGET=labels]
 	@command -v cargo-fuzz >/dev/null || $(CARGO) install --locked cargo-fuzz
@@ -160,8 +161,7 @@ data-model: deps ## check containers' data after each of [STEPS=2000] random ste
 
 data-life: deps ## check every record after each of [STEPS=200] random backups, losses and recoveries [SEED=..] [WEFT_BINARY=..] [ARGS=--keep-going]
 	$(BUILD_WEFT) --example data
-	$(EXAMPLES)/data life $(if $(STEPS),--steps $(STEPS)) $(if $(SEED),--seed $(SEED)) \
-		$(if $(WEFT_BINARY),--weft "$(WEFT_BINARY)") $(ARGS)
+	$(EXAMPLES)/data life $(if $(STEPS),--steps $(STEPS)) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 data-life-planners: ## check every record after each of 100,000 random steps on the planners, with simulated nodes
 	$(CARGO) test --locked --workspace --lib data_life::no_record -- --ignored --nocapture
@@ -204,7 +204,8 @@ scale: ## measure three managers with [NODES=200,2000] simulated agents, with 50
 
 failover: ## kill the leader [KILLS=100] times and time the next write
 	$(CARGO) build --release --locked --bin weft
-	$(CARGO) run --release --locked -q -p weft-chaos --example chaos -- failover --kills $(or $(KILLS),100)
+	$(BUILD_WEFT) --example chaos
+	WEFT_BINARY=$(TARGET_DIR)/release/weft $(EXAMPLES)/chaos failover --kills $(or $(KILLS),100)
 
 full-node: ## run [TASKS=1000] on one node with default settings, and reach every one
 	$(CARGO) build --release --locked --bin weft

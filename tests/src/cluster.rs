@@ -42,7 +42,7 @@ impl Machines {
             Err(_) | Ok("" | "namespaces") => Ok(Machines::Namespaces),
             Ok("guests") => Machines::guests(),
             Ok("distribution") => {
-                let init = weft_binary()?.with_file_name(guest::INIT);
+                let init = built(guest::INIT)?;
                 Ok(Machines::Guests(GuestConfig::of_distribution(&init)?))
             }
             Ok(other) => {
@@ -53,7 +53,7 @@ impl Machines {
 
     /// Guests with the kernel that was built on this machine.
     pub fn guests() -> anyhow::Result<Machines> {
-        let init = weft_binary()?.with_file_name(guest::INIT);
+        let init = built(guest::INIT)?;
         Ok(Machines::Guests(GuestConfig::built(&init)?))
     }
 
@@ -99,16 +99,24 @@ pub struct Cluster {
     pub engine: Option<Docker>,
 }
 
-/// Returns the binary under test, which is built next to the tests.
+/// Returns the binary under test: the one that `WEFT_BINARY` names, or that of this build.
+#[expect(clippy::disallowed_methods, reason = "tests have no command line of their own")]
 pub fn weft_binary() -> anyhow::Result<PathBuf> {
+    match std::env::var_os("WEFT_BINARY").filter(|path| !path.is_empty()) {
+        Some(named) => fs::canonicalize(named).context("cannot find WEFT_BINARY"),
+        None => built("weft"),
+    }
+}
+
+/// Returns a program that was built together with the tests.
+pub fn built(name: &str) -> anyhow::Result<PathBuf> {
     let me = std::env::current_exe().context("cannot find the test binary")?;
     // Tests are in `deps`, the programs of trials in `examples`, and the benchmarks beside it.
     let dir =
         me.ancestors().skip(1).find(|dir| !dir.ends_with("deps") && !dir.ends_with("examples"));
-    let dir = dir.context("no target directory")?;
-    let weft = dir.join("weft");
-    ensure!(weft.exists(), "{} is not built: run cargo build --bin weft", weft.display());
-    Ok(weft)
+    let program = dir.context("no target directory")?.join(name);
+    ensure!(program.exists(), "{} is not built: run make test", program.display());
+    Ok(program)
 }
 
 impl Cluster {

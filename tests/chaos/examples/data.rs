@@ -16,9 +16,6 @@ use weft_chaos::upgrade::Binaries;
 struct Arguments {
     #[command(subcommand)]
     test: Test,
-    /// Binary under test [default: the one that was built with this program]
-    #[arg(long, global = true)]
-    weft: Option<PathBuf>,
     /// Directory for the logs of a failure [default: a new temporary directory]
     #[arg(long, global = true)]
     logs: Option<PathBuf>,
@@ -88,7 +85,7 @@ fn any_seed() -> u64 {
 }
 
 fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let weft = arguments.weft.map_or_else(weft_tests::weft_binary, Ok)?;
+    let weft = weft_tests::weft_binary()?;
     let temporary = || std::env::temp_dir().join(format!("weft-data-{}", std::process::id()));
     let logs = arguments.logs.unwrap_or_else(temporary);
     match arguments.test {

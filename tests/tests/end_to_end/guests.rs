@@ -231,7 +231,7 @@ fn a_machine_whose_kernel_has_no_ipv6_serves_over_ipv4() -> anyhow::Result<()> {
 fn a_published_sctp_port_responds_on_every_guest_and_the_task_sees_the_client() -> anyhow::Result<()>
 {
     let cluster = Cluster::start_on(&Machines::guests()?, "guestsctp", 1, 1, &[])?;
-    let program = weft_binary()?.with_file_name("examples").join("sctp").display().to_string();
+    let program = weft_tests::built("examples/sctp")?.display().to_string();
     let create = ["service", "create", "--name", "calls", "--publish", "9000:9000/sctp"];
     // Tasks have their own temporary directories, and the checkout may be in one.
     let mount = format!("type=bind,source={program},target=/opt/sctp,readonly");

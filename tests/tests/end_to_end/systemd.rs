@@ -40,7 +40,7 @@ struct Machine {
 
 impl Machine {
     fn start(rig: &Rig, name: &str) -> anyhow::Result<Self> {
-        let guest = GuestConfig::of_debian(&weft_binary()?.with_file_name(INIT))?;
+        let guest = GuestConfig::of_debian(&weft_tests::built(INIT)?)?;
         let host = rig.guest(name, &guest)?;
         Ok(Self { host })
     }

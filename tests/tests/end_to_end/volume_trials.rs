@@ -43,10 +43,6 @@ fn setting(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-fn binary() -> anyhow::Result<PathBuf> {
-    setting("WEFT_BINARY").map_or_else(weft_binary, |path| Ok(Path::new(&path).canonicalize()?))
-}
-
 /// Starts a cluster whose state is on a disk: other rigs keep it in /run, which is usually in memory.
 fn start_cluster(name: &str, managers: usize, workers: usize) -> anyhow::Result<Cluster> {
     teardown::sweep()?;
@@ -58,7 +54,7 @@ fn start_cluster(name: &str, managers: usize, workers: usize) -> anyhow::Result<
         creator: ProcessId::current(),
         subnet: subnet::DEFAULT,
         uplink: false,
-        weft: binary()?,
+        weft: weft_binary()?,
         hosts: Vec::new(),
     })?;
     Cluster::start_on_rig(rig, &Machines::Namespaces, managers, workers, &[])

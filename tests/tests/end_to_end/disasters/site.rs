@@ -26,7 +26,7 @@ pub(super) struct Site {
 
 impl Site {
     pub(super) fn start(name: &str, managers: usize, workers: usize) -> anyhow::Result<Self> {
-        let restic = QuickRestic::new(&binary()?)?;
+        let restic = QuickRestic::new(&weft_binary()?)?;
         let rig = Rig::new(name, &restic.weft())?;
         let cluster = Cluster::start_on_rig(rig, &Machines::Namespaces, managers, workers, &[])?;
         let mut site = Site { cluster, restic, rows: 0 };
@@ -137,11 +137,4 @@ impl Site {
         self.cluster.wait_for_nodes(self.cluster.nodes().count())?;
         self.cluster.wait_for_voters(self.cluster.managers.len())
     }
-}
-
-/// `WEFT_BINARY` shows where another release fails.
-#[expect(clippy::disallowed_methods, reason = "tests have no command line of their own")]
-fn binary() -> anyhow::Result<PathBuf> {
-    let named = std::env::var("WEFT_BINARY").ok().filter(|path| !path.is_empty());
-    named.map_or_else(weft_binary, |path| Ok(path.into()))
 }

@@ -94,10 +94,7 @@ pub(super) fn words(line: &str) -> Vec<&str> {
 impl Internet {
     /// Creates a machine with a daemon at each place.
     pub(super) fn build(name: &str, kind: &Machines, places: &[Place]) -> anyhow::Result<Self> {
-        let weft = match setting("WEFT_BINARY") {
-            Some(path) => Path::new(&path).canonicalize()?,
-            None => weft_binary()?,
-        };
+        let weft = weft_binary()?;
         let rig = Rig::internet(name, &weft)?;
         let cluster = Cluster {
             client: rig.client()?,

@@ -33,15 +33,6 @@ const COMPOSE: &str = "services:
         weft.http.tls: auto
 ";
 
-/// Returns the program that an environment variable names.
-fn binary_in(variable: &str) -> Option<PathBuf> {
-    std::env::var_os(variable).filter(|path| !path.is_empty()).map(PathBuf::from)
-}
-
-fn binary() -> anyhow::Result<PathBuf> {
-    Ok(binary_in("WEFT_BINARY").map_or_else(weft_binary, Ok)?.canonicalize()?)
-}
-
 fn sh(server: &Host, script: &str) -> anyhow::Result<String> {
     let mut shell = Command::new("sh");
     shell.args(["-euc", script]);
@@ -56,7 +47,7 @@ fn rent(rig: &Rig, laptop: &Laptop, name: &str) -> anyhow::Result<Host> {
     let disk = Command::new(script).args(["--cached", "--fresh"]).output()?;
     ensure!(disk.status.success(), "{}", String::from_utf8_lossy(&disk.stderr));
     let system = Some(String::from_utf8(disk.stdout)?.trim().into());
-    let guest = GuestConfig::built(&weft_binary()?.with_file_name(INIT))?;
+    let guest = GuestConfig::built(&weft_tests::built(INIT)?)?;
     let server = rig.guest(name, &GuestConfig { memory: 768, system, ..guest })?;
     let key = laptop.public_key()?;
     sh(&server, &format!("mkdir -p /root/.ssh; echo '{key}' >/root/.ssh/authorized_keys"))?;
@@ -105,7 +96,7 @@ fn stumble(laptop: &Laptop, [a, b, c]: &[Host; 3]) -> anyhow::Result<()> {
 #[ignore = "takes minutes: run make first-evening"]
 fn two_commands_turn_three_fresh_servers_into_a_shop_with_https() -> anyhow::Result<()> {
     let rig = Rig::new("evening", &weft_binary()?)?;
-    let laptop = Laptop::new(rig.client()?, &binary()?)?;
+    let laptop = Laptop::new(rig.client()?, &weft_binary()?)?;
     let servers = [rent(&rig, &laptop, "a")?, rent(&rig, &laptop, "b")?, rent(&rig, &laptop, "c")?];
     let dns = NameServer::start(&rig, &laptop.host, servers[0].addr())?;
     let (ports, resolver) = ((14000, 80), dns.addr());
@@ -164,11 +155,11 @@ fn two_commands_turn_three_fresh_servers_into_a_shop_with_https() -> anyhow::Res
 #[test]
 #[ignore = "takes minutes: run make first-evening"]
 fn one_command_upgrades_a_locked_cluster_of_the_last_release_in_order() -> anyhow::Result<()> {
-    let old = binary_in("WEFT_OLD_BINARY").context("WEFT_OLD_BINARY is not set")?;
+    let old = PathBuf::from(std::env::var_os("WEFT_OLD_BINARY").context("WEFT_OLD_BINARY is not set")?);
     let rig = Rig::new("morning", &weft_binary()?)?;
-    let laptop = Laptop::new(rig.client()?, &binary()?)?;
+    let laptop = Laptop::new(rig.client()?, &weft_binary()?)?;
     let package = release(&laptop, &old, "old")?;
-    release(&laptop, &binary()?, "new")?;
+    release(&laptop, &weft_binary()?, "new")?;
     let servers = [rent(&rig, &laptop, "a")?, rent(&rig, &laptop, "b")?, rent(&rig, &laptop, "c")?];
     for server in &servers {
         trust(&laptop, server)?;
