@@ -30,7 +30,9 @@ mod workstation;
 pub use authoritative_server::AuthoritativeServer;
 pub use busy_registry::BusyRegistry;
 pub use certificate_authority::{CertificateAuthority, NameServer};
-pub use cluster::{Cluster, GUEST_TIMEOUT, Machines, TIMEOUT, built, distinct, get_from, weft_binary};
+pub use cluster::{
+    Cluster, GUEST_TIMEOUT, Machines, TIMEOUT, built, distinct, get_from, weft_binary,
+};
 pub use debian_image::{DebianImage, postgres_dirs};
 pub use docker::Docker;
 pub use fake_agent::FakeAgent;

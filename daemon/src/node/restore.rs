@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use futures::StreamExt;
 use tonic::{Status, Streaming};
 use weft_manager::auth::request_context;
-use weft_manager::ca::offline_issue;
+use weft_manager::ca::certify;
 use weft_manager::membership::recovery::{
     RecoveredCluster, RecoveringNode, create_log, take_over, take_over_alone,
 };

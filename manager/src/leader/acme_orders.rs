@@ -3,7 +3,7 @@
 use crate::http_routing::acme::{
     AcmeClient, Challenge, Client, Failure, Issued, OrderError, Purpose, RetryAfter, Schedule,
 };
-use crate::http_routing::{acme, find_account, find_certificate, names_to_order};
+use crate::http_routing::{acme, find_account, find_certificate, wanted};
 use crate::leader::acme_renewal_info::NextChecks;
 use crate::leader::leadership::{LeaderTerm, Outcome};
 use instant_acme::HttpClient;

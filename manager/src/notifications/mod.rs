@@ -10,7 +10,7 @@
 
 mod escape;
 mod outbox;
-mod problem_delay;
+mod problem_times;
 mod problems;
 mod receivers;
 mod request;
@@ -19,7 +19,7 @@ mod services;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use crate::notifications::problem_delay::Timeline;
+pub(crate) use crate::notifications::problem_times::Timeline;
 pub(crate) use crate::notifications::receivers::{
     MAX_NAME, new_secret, receiver, receivers, update,
 };

@@ -1,6 +1,6 @@
 //! Decides what enters and leaves the outbox of a receiver.
 
-use crate::notifications::problem_delay::Timeline;
+use crate::notifications::problem_times::Timeline;
 use std::time::Duration;
 use weft_proto::backoff::Backoff;
 use weft_proto::object::{DeliveryFailure, Notification, NotificationStatus, Receiver};

@@ -2,7 +2,7 @@
 //! `services`.
 
 use crate::http_routing::acme::Schedule;
-use crate::http_routing::{names_to_order, users_of_certificate};
+use crate::http_routing::{users_of_certificate, wanted};
 use crate::notifications::escape;
 use crate::notifications::services::{self, Stranded};
 use crate::store::State;

@@ -31,7 +31,7 @@ use crate::api::{ControlService, ImageRegistries, Replica};
 use crate::auth::authz::{Authorize, AuthorizeLayer, Directory};
 use crate::auth::request_context::Grant;
 use crate::auth::users::UserService;
-use crate::ca::{CaService, CertifyError, certify_host, offline_issue};
+use crate::ca::{CaService, CertifyError, certify, certify_host};
 use crate::consensus::peer::PeerService;
 use crate::consensus::propose::{ProposeError, Proposer};
 use crate::consensus::{ClusterProposer, ManagerDialer, StoreMachine, raft_config};

@@ -1,5 +1,5 @@
 //! Lists the places that delete data, spare copies or backups, so that none is added unnoticed. Without
-//! a user's command, only `volumes::jobs::last_copy` may decide that.
+//! a user's command, only `volumes::jobs::retention` may decide that.
 
 use crate::tree::{assert_none, product_modules};
 
@@ -24,9 +24,9 @@ const DELETIONS: [(&str, &str, &[&str]); 6] = [
     ),
     // `weft volume rm`.
     ("manager", "volume_removals.insert", &["api::volume"]),
-    // `weft volume discard`, and what `last_copy` finds needless.
+    // `weft volume discard`, and what `retention` finds needless.
     ("manager", "discard(planner", &["api::volume::job", "volumes::jobs::schedule"]),
-    // `weft backup rm`, and what `last_copy` finds expired.
+    // `weft backup rm`, and what `retention` finds expired.
     ("manager", "answer.expired =", &["volumes::jobs::report"]),
 ];
 

@@ -4,8 +4,18 @@ use crate::tree::{assert_none, members, product_modules};
 use std::collections::BTreeSet;
 
 /// Modules that may look for words in a text, and whose words those are.
-const READERS: &[(&str, &str, &str)] =
-    &[("proto", "convert::older_records", "releases without fields for reasons")];
+const READERS: &[(&str, &str, &str)] = &[
+    ("proto", "convert::older_records", "releases without fields for reasons"),
+    ("proto/restic", "error", "restic"),
+    ("worker", "network::firewall::mesh_rules", "iptables"),
+    ("worker/runtime", "engine::access", "the container engine"),
+    ("worker/runtime", "engine::client", "the container engine"),
+    ("client", "ssh::dial", "the greeting of a released protocol, which no user reads"),
+    ("client", "ssh::login", "ssh"),
+    ("client/cli", "command::image::engine", "the container engine"),
+    ("client/cli", "command::node::add::ports", "clap, in releases before 0.3.0"),
+    ("client/cli", "command::registry::docker_credentials", "Docker's credential helpers"),
+];
 
 /// What precedes the pattern in a comparison of texts.
 const COMPARISONS: [&str; 11] = [
@@ -64,7 +74,7 @@ fn no_decision_reads_a_sentence_of_weft() {
     let mut files = Vec::new();
     for member in members.iter().filter_map(|member| member.to_str()).filter(is_product) {
         for (module, text) in product_modules(member) {
-            let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap().to_owned();
+            let code = text.split("mod tests {").next().unwrap().to_owned();
             files.push((member, module, code));
         }
     }

@@ -65,7 +65,8 @@ fn module_of(path: &Path) -> String {
 
 fn is_test_file(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    ["tests.rs", "fixture.rs", "golden.rs"].contains(&name.as_ref())
+    ["tests.rs", "golden.rs"].contains(&name.as_ref())
+        || name.starts_with("fixture")
         || name.starts_with("test_")
         || name.ends_with("_tests.rs")
         || path.iter().any(|part| part == "tests")

@@ -115,7 +115,7 @@ pub struct NodeData {
     link: VolumeLink,
     /// Held from a task's last check until it counts as a writer.
     inventory: Mutex<Inventory>,
-    pauses: pauses::Pauses,
+    pauses: pause_times::Pauses,
 }
 
 impl NodeData {
@@ -131,7 +131,7 @@ impl NodeData {
             desired,
             link,
             inventory: Mutex::new(inventory),
-            pauses: pauses::Pauses::default(),
+            pauses: pause_times::Pauses::default(),
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::agents::dispatcher::encoded::upserts;
 use crate::agents::dispatcher::zones::preference;
 use crate::http_routing::{
     ServiceCluster, called_by, challenges, cluster_of_router, clusters_of, find_secret,
-    named_secrets, usable_certificates,
+    named_secrets, offered,
 };
 use crate::store::{ServiceRoutes, State};
 use bytes::Bytes;

@@ -6,7 +6,7 @@ use crate::api::tests::{Harness, refused};
 use crate::auth::request_context::Scope;
 use crate::fixture::{TaskFixture, node, node_id, task, task_id};
 use crate::volumes::VolumeTable;
-use crate::volumes::jobs::{orders, phases};
+use crate::volumes::jobs::{advance, orders};
 use tonic::{Code, Status};
 use weft_proto::command::Change;
 use weft_proto::object::{

@@ -212,5 +212,5 @@ fn check_claims(
 ) -> Result<(), Refusal> {
     ports::check(team, old, spec)?;
     networks::check_dns_names(team, old, spec)?;
-    hosts::check(team, old, spec)
+    route_hosts::check(team, old, spec)
 }

@@ -12,12 +12,16 @@ const MAX_LISTED: usize = 4;
 
 /// Summarizes `changes` to `state`: `created service web`, `changed node n2: availability drain`.
 pub(super) fn of(state: &State, changes: &[Change]) -> String {
-    let mut summary_parts: Vec<String> =
-        changes.iter().filter_map(|one| step(state, one)).collect();
     // The cluster object's counters change along with other objects; that is only worth mentioning
     // alone.
-    if summary_parts.len() > 1 {
-        summary_parts.retain(|step| step != CLUSTER);
+    let changes_cluster = |change: &&Change| {
+        state.cluster().is_some()
+            && matches!(change, Change::Put { object, .. } if object.key() == ObjectKey::Cluster)
+    };
+    let others = changes.iter().filter(|change| !changes_cluster(change));
+    let mut summary_parts: Vec<String> = others.filter_map(|one| step(state, one)).collect();
+    if summary_parts.is_empty() {
+        summary_parts.extend(changes.iter().find_map(|one| step(state, one)));
     }
     let more = summary_parts.len().saturating_sub(MAX_LISTED);
     summary_parts.truncate(MAX_LISTED);
@@ -29,8 +33,6 @@ pub(super) fn of(state: &State, changes: &[Change]) -> String {
     summary
 }
 
-const CLUSTER: &str = "changed the cluster";
-
 fn step(state: &State, change: &Change) -> Option<String> {
     match change {
         Change::Guard { .. } => None,
@@ -41,8 +43,8 @@ fn step(state: &State, change: &Change) -> Option<String> {
         Change::Put { object, .. } => {
             let key = object.key();
             if key == ObjectKey::Cluster {
-                let known = state.cluster().is_some();
-                return Some(if known { CLUSTER } else { "created the cluster" }.to_owned());
+                let verb = if state.cluster().is_some() { "changed" } else { "created" };
+                return Some(format!("{verb} the cluster"));
             }
             let kind = kind(key);
             match state.item(key) {

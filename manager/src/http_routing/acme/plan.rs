@@ -3,7 +3,7 @@
 
 use crate::http_routing::acme::record::certificate_record;
 use crate::http_routing::acme::schedule::Schedule;
-use crate::http_routing::{cluster_of_router, names_to_order};
+use crate::http_routing::{cluster_of_router, wanted};
 use crate::store::State;
 use std::collections::BTreeMap;
 use weft_proto::command::Change;

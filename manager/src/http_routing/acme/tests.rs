@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixture::*;
-use crate::http_routing::{certificate_secret, names_to_order};
+use crate::http_routing::{certificate_secret, wanted};
 use crate::notifications::reported_titles;
 use crate::store::State;
 use std::collections::BTreeMap;
@@ -317,7 +317,7 @@ fn stacks_use_up_their_own_allowance_and_leave_room_for_the_cluster() {
     let mut orders = Vec::new();
     let place = |orders: &mut Vec<AcmeOrder>, stack: Option<&str>, now, new| {
         let before = orders.len();
-        while allowance::allowed_at(orders, &[], stack, new, at(now)) <= at(now) {
+        while rate_limits::allowed_at(orders, &[], stack, new, at(now)) <= at(now) {
             count_order(orders, stack, at(now));
             orders.last_mut().unwrap().new_certificate = new;
         }

@@ -2,7 +2,7 @@
 
 use crate::store::State;
 use crate::volumes::jobs::schedule::{expired, settled_losses};
-use crate::volumes::jobs::{History, due, phases};
+use crate::volumes::jobs::{History, advance, due};
 use weft_proto::command::Change;
 use weft_proto::object::Feature;
 use weft_proto::time::Timestamp;

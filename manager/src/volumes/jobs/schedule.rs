@@ -1,7 +1,7 @@
 //! Starts the jobs that are due, and deletes the records of old ones.
 
 use crate::store::State;
-use crate::volumes::jobs::last_copy::needless_spares;
+use crate::volumes::jobs::retention::needless_spares;
 use crate::volumes::jobs::settings::names_target;
 use crate::volumes::jobs::start::{backup_with, standby};
 use crate::volumes::jobs::status::STATE_INTERVAL;

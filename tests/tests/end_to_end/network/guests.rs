@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 use weft_rig::Host;
-use weft_tests::{Cluster, FixedPortClient, Machines, Whoami, datagram, weft_binary};
+use weft_tests::{Cluster, FixedPortClient, Machines, Whoami, datagram};
 
 #[test]
 fn a_cluster_of_guests_serves_and_a_node_returns_after_a_power_failure() -> anyhow::Result<()> {

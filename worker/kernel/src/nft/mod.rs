@@ -61,7 +61,7 @@ pub use object::{Chain, ChainType, Element, Family, Hook, HookSpec, Policy, Set,
 pub use step::Step;
 pub use value::Value;
 
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::BorrowedFd;
 
 /// Applies all changes of the batch in the namespace (`None`: the calling thread's), or none.
 /// Blocks; see [`Nft::commit`] for the errors.

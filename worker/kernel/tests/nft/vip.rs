@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::thread;
-use std::time::{Duration};
+use std::time::Duration;
 use weft_kernel::nft::{Batch, Element, Family, Table, Value};
 
 /// Response timeout, generous enough for a busy machine.

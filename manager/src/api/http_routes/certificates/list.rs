@@ -4,7 +4,7 @@ use crate::auth::request_context::Scope;
 use crate::http_routing::acme::Schedule;
 use crate::http_routing::{
     certified_by, certified_names, default_secret, find_certificate, find_secret, has_default,
-    interim_secrets, is_ordered, names_to_order,
+    interim_secrets, is_ordered, wanted,
 };
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};

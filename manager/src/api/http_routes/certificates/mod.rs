@@ -9,7 +9,7 @@ use crate::api::error::ApiError;
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Decision;
 use crate::http_routing::acme::{Schedule, certificate_record, request_attempt};
-use crate::http_routing::{certified_names, find_certificate, names_to_order};
+use crate::http_routing::{certified_names, find_certificate, wanted};
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use crate::fixture::{TaskFixture, cluster, node, node_id, service, task_id};
 use crate::leader;
 use crate::store::{Store, View};
 use crate::volumes::current_copies;
-use crate::volumes::jobs::{Answer, JobError, Planner, Report, cancel, phases, record};
+use crate::volumes::jobs::{Answer, JobError, Planner, Report, advance, cancel, record};
 use std::time::Duration;
 use weft_proto::command::{Change, Command};
 use weft_proto::object::{

@@ -1,7 +1,7 @@
 //! Destroys all machines of a cluster, and restores it on new ones from a real S3 server.
 
 use super::database::Database;
-use super::{JOB_TIMEOUT, binary, weft};
+use super::{JOB_TIMEOUT, weft};
 use anyhow::{Context, ensure};
 use serde_json::json;
 use std::fs::{self, File};
@@ -151,7 +151,7 @@ impl Bucket {
         let mut command = Command::new("sh");
         command
             .args(["-c", r#"echo "$0" | "$@""#, &credentials])
-            .arg(binary()?)
+            .arg(weft_tests::weft_binary()?)
             .args(contract::socket_option(&host.socket()))
             .args(line.split_whitespace())
             .arg("--credentials-stdin")

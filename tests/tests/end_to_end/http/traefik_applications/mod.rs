@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 use std::{fs, thread};
 use weft_tests::{Cluster, Docker, http_request, self_signed_certificate};
 
-const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/http/traefik_applications");
+const FILES: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/http/traefik_applications");
 
 /// What the static configuration of Traefik would have: TLS, and entry points of unusual names.
 const SETTINGS: &str = "cluster update --http-tls example.pem \

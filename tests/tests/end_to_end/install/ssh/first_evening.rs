@@ -155,7 +155,8 @@ fn two_commands_turn_three_fresh_servers_into_a_shop_with_https() -> anyhow::Res
 #[test]
 #[ignore = "takes minutes: run make first-evening"]
 fn one_command_upgrades_a_locked_cluster_of_the_last_release_in_order() -> anyhow::Result<()> {
-    let old = PathBuf::from(std::env::var_os("WEFT_OLD_BINARY").context("WEFT_OLD_BINARY is not set")?);
+    let old =
+        PathBuf::from(std::env::var_os("WEFT_OLD_BINARY").context("WEFT_OLD_BINARY is not set")?);
     let rig = Rig::new("morning", &weft_binary()?)?;
     let laptop = Laptop::new(rig.client()?, &weft_binary()?)?;
     let package = release(&laptop, &old, "old")?;

@@ -2,7 +2,6 @@
 
 use anyhow::{Context, ensure};
 use std::net::Ipv4Addr;
-use std::path::Path;
 use std::thread;
 use std::time::Instant;
 use weft_rig::{Host, Nat, Output, Rig, Router, contract, subnet};

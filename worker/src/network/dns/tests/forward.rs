@@ -38,11 +38,7 @@ async fn a_task_may_have_as_many_pending_queries_as_under_docker_and_further_one
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-    let (_, node) = watch::channel(conf(&[silent.local_addr().unwrap()]));
-    let long = Duration::from_secs(600);
-    let upstreams =
-        Upstreams::with_timeouts(node, Timeouts { resend: long, turn: long, total: long });
-    let served = serve(table(), Forwarding::To(Arc::new(upstreams)));
+    let served = serve(table(), without_timeouts(&[silent.local_addr().unwrap()]));
     let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let mut buffer = [0; 512];
     for number in 0..1_024 {
