@@ -100,7 +100,6 @@ pub struct Cluster {
 }
 
 /// Returns the binary under test: the one that `WEFT_BINARY` names, or that of this build.
-#[expect(clippy::disallowed_methods, reason = "tests have no command line of their own")]
 pub fn weft_binary() -> anyhow::Result<PathBuf> {
     match std::env::var_os("WEFT_BINARY").filter(|path| !path.is_empty()) {
         Some(named) => fs::canonicalize(named).context("cannot find WEFT_BINARY"),
