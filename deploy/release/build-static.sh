@@ -8,8 +8,14 @@ deploy=$(cd "$(dirname "$0")/.." && pwd)
 
 architecture=${1:-}
 cpu=$(cpu_of "$architecture")
-# jemalloc aborts on a kernel with larger pages than it was built for, such as that of a Raspberry Pi 5.
-[ "$architecture" != arm64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16
+flags='-C target-feature=+crt-static'
+if [ "$architecture" = arm64 ]; then
+    # jemalloc aborts on a kernel with larger pages than it was built for, such as that of a Raspberry Pi 5.
+    export JEMALLOC_SYS_WITH_LG_PAGE=16
+    # Debian's static libm reaches only 4,096 entries of the global offset table, which position-independent code
+    # can fill. Rust links a static binary for arm64 to a fixed address anyway.
+    flags="$flags -C relocation-model=static"
+fi
 target=$cpu-unknown-linux-gnu
 cc=$cpu-linux-gnu-gcc
 if ! command -v "$cc" >/dev/null 2>&1; then
@@ -22,7 +28,7 @@ mkdir -p "$CARGO_TARGET_DIR/$target"
 built=$(cd "$CARGO_TARGET_DIR/$target" && pwd)
 "$cc" -O2 -fPIE -c -o "$built/static-nss.o" "$deploy/release/static-nss.c"
 cd "$deploy/.."
-env "CARGO_TARGET_$(echo "$target" | tr a-z- A-Z_)_LINKER=$cc" RUSTFLAGS="${RUSTFLAGS:-} -C target-feature=+crt-static" \
+env "CARGO_TARGET_$(echo "$target" | tr a-z- A-Z_)_LINKER=$cc" RUSTFLAGS="${RUSTFLAGS:-} $flags" \
     "$CARGO" rustc --release --locked --package weft --bin weft --target "$target" \
     -- -C "link-arg=$built/static-nss.o" >&2
 echo "$built/release/weft"
