@@ -78,11 +78,14 @@ fn an_update_counts_tasks_that_still_serve() {
 fn a_port_without_a_listener_causes_a_warning() {
     let service = service(1);
     let mut mute = task(&service, 1, 1, TaskState::Running);
-    mute.status.message = "running, though nothing in it listens on port 80/tcp".to_owned();
+    mute.status.set_message(
+        weft_proto::reason::TaskReason::NotListening
+            .with("running, though nothing in it listens on port 80/tcp"),
+    );
     let progress = evaluate(&service, std::slice::from_ref(&mute));
     assert!(progress.is_complete());
     assert_eq!(progress.warnings, ["web.1 runs, though nothing in it listens on port 80/tcp"]);
-    mute.status.message = "running".to_owned();
+    mute.status.set_message("running");
     assert!(evaluate(&service, &[mute]).warnings.is_empty());
 }
 
