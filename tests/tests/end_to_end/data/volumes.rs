@@ -58,7 +58,7 @@ fn a_volume_keeps_its_data_and_its_task_through_every_failure() -> anyhow::Resul
     cluster.in_task_ok("db.1", &["touch", "/data/end"])?;
     data.holds(3, "a crash")?;
 
-    let drain = ["node", "update", "--availability", "drain", name];
+    let drain = ["node", "drain", name];
     let output = manager.weft(&drain)?;
     assert!(
         output.stderr.contains("db.1 stops and waits")
