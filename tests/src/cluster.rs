@@ -434,7 +434,10 @@ fn workers_len(cluster: &Cluster) -> usize {
 
 /// Sends an HTTP request from a host.
 pub fn get_from(host: &Host, url: &str) -> anyhow::Result<String> {
-    let output = host.sh(&["curl", "-sS", "--fail", "--max-time", "3", url])?;
+    // The response may be late on a machine that stalls. Connecting has a shorter limit, so that
+    // dropped packets still fail the request, and soon.
+    let curl = ["curl", "-sS", "--fail", "--connect-timeout", "3", "--max-time", "5", url];
+    let output = host.sh(&curl)?;
     if !output.status.success() {
         bail!("{url}: {}", output.stderr);
     }

@@ -463,8 +463,8 @@ fn a_node_whose_certificate_has_expired_comes_back_with_its_identity_and_its_tas
     assert!(again.stderr.contains("already"), "{}", again.combined());
 
     // A node that was removed in the meantime cannot rejoin with its old identity.
-    set_cert_ttl(&cluster, SHORTEST_TTL)?;
     let long = expires(worker).context("no certificate")?;
+    set_cert_ttl(&cluster, SHORTEST_TTL)?;
     cluster.wait("a short-lived certificate", || (expires(worker)? < long).then_some(()))?;
     worker.cut()?;
     cluster.wait("it has expired", || {
@@ -527,13 +527,14 @@ fn only_a_node_that_does_not_renew_is_disconnected_when_its_certificate_expires(
 fn managers_start_normally_after_all_their_certificates_expired_while_they_were_off()
 -> anyhow::Result<()> {
     let cluster = Cluster::start("all-expired", 3, 0)?;
+    // First, since a stall of the machine can outlast the time that is left for a renewal.
+    cluster.first_manager().weft_ok(&["network", "create", "before"])?;
     let long = expires(cluster.first_manager()).context("no certificate")?;
     set_cert_ttl(&cluster, SHORTEST_TTL)?;
     cluster.wait("short-lived certificates", || {
         let short = |host: &Host| expires(host).is_some_and(|at| at < long);
         cluster.nodes().all(short).then_some(())
     })?;
-    cluster.first_manager().weft_ok(&["network", "create", "before"])?;
     for host in cluster.nodes() {
         host.stop_daemon()?;
     }

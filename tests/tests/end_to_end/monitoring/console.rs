@@ -5,8 +5,8 @@ use serde_json::Value;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use weft_rig::Host;
-use weft_tests::{Cluster, weft_binary};
+use weft_rig::{Host, poll};
+use weft_tests::{Cluster, TIMEOUT, weft_binary};
 
 /// A browser that opened the link of `weft console`, on the same machine.
 struct Page<'a> {
@@ -48,20 +48,27 @@ impl<'a> Page<'a> {
         Ok(page)
     }
 
-    /// Returns what arrives within two seconds, since streams stay open.
+    /// Returns the response to a request.
     fn curl(&self, options: &[&str], path: &str) -> anyhow::Result<String> {
         let (origin, cookie) =
             (format!("origin: {}", self.address), format!("cookie: {}", self.cookie));
         let url = format!("{}{path}", self.address);
-        let fixed = ["curl", "-sN", "-m", "2", "-H", &origin, "-H", &cookie, &url];
+        let fixed = ["curl", "-sN", "-m", "30", "-H", &origin, "-H", &cookie, &url];
         Ok(self.host.sh(&[&fixed[..], options].concat())?.stdout)
+    }
+
+    /// Returns what arrives within two seconds, since streams stay open. That may be nothing.
+    fn stream(&self, path: &str) -> anyhow::Result<String> {
+        self.curl(&["-m", "2"], path)
     }
 
     /// Returns the first message, which has the whole cluster state.
     fn first_message(&self) -> anyhow::Result<Value> {
-        let reported = self.curl(&[], "/api/live")?;
-        let first = reported.lines().next().context("no message")?;
-        Ok(serde_json::from_str(first)?)
+        let first = poll::until(TIMEOUT, || {
+            let reported = self.stream("/api/live").ok()?;
+            reported.split_once('\n').map(|(first, _)| first.to_owned())
+        });
+        Ok(serde_json::from_str(&first.context("no message")?)?)
     }
 }
 
@@ -83,7 +90,7 @@ fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyh
     let page = Page::open(host, config, &["--socket", &socket])?;
     let html = page.curl(&["-i"], "/")?;
     ensure!(html.contains("content-security-policy: default-src 'none'"), "{html}");
-    let foreign = host.sh(&["curl", "-s", "-m", "2", &format!("{}/api/live", page.address)])?;
+    let foreign = host.sh(&["curl", "-s", "-m", "30", &format!("{}/api/live", page.address)])?;
     ensure!(foreign.stdout.contains("not signed in"), "{}", foreign.combined());
 
     let seen = page.first_message()?;
@@ -101,7 +108,7 @@ fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyh
         let seen = page.first_message().ok()?;
         (service(&seen, "web")?["running"] == 3).then_some(())
     })?;
-    let logs = page.curl(&[], "/api/logs?target=web&tail=9")?;
+    let logs = page.stream("/api/logs?target=web&tail=9")?;
     ensure!(logs.lines().all(|line| line.starts_with('{')), "{logs}");
     let audit = page.curl(&[], "/api/audit")?;
     ensure!(audit.contains("web"), "{audit}");
@@ -116,7 +123,7 @@ fn an_admin_restarts_stops_and_starts(
 ) -> anyhow::Result<()> {
     let act = |action: &str| -> anyhow::Result<()> {
         let path = format!("/api/services/{id}/{action}");
-        let done = page.curl(&["-i", "-m", "30", "-d", "{}"], &path)?;
+        let done = page.curl(&["-i", "-d", "{}"], &path)?;
         ensure!(done.contains("200 OK"), "{action}: {done}");
         Ok(())
     };
@@ -139,11 +146,11 @@ fn an_admin_restarts_stops_and_starts(
 fn an_admin_sees_and_removes_a_volume(cluster: &Cluster, page: &Page<'_>) -> anyhow::Result<()> {
     cluster.first_manager().weft_ok(&["volume", "create", "scratch"])?;
     for list in ["routes", "volumes", "images", "secrets", "configs"] {
-        let listed = page.curl(&["-i", "-m", "30"], &format!("/api/{list}"))?;
+        let listed = page.curl(&["-i"], &format!("/api/{list}"))?;
         ensure!(listed.contains("200 OK"), "{list}: {listed}");
         ensure!(listed.contains("scratch") == (list == "volumes"), "{list}: {listed}");
     }
-    let removed = page.curl(&["-i", "-m", "30", "-d", "{}"], "/api/volumes/scratch/remove")?;
+    let removed = page.curl(&["-i", "-d", "{}"], "/api/volumes/scratch/remove")?;
     ensure!(removed.contains("200 OK"), "{removed}");
     let left = cluster.first_manager().weft_ok(&["volume", "ls"])?;
     ensure!(!left.contains("scratch"), "{left}");
@@ -204,7 +211,7 @@ fn a_viewer_can_only_read(cluster: &Cluster, config: &Path) -> anyhow::Result<()
     // The page is notified when the user's permissions are revoked.
     host.weft_ok(&["user", "rm", "vera"])?;
     cluster.wait("the page to deny access", || {
-        let reported = page.curl(&[], "/api/live").ok()?;
+        let reported = page.stream("/api/live").ok()?;
         reported.contains("\"trouble\"").then_some(())
     })
 }

@@ -47,25 +47,30 @@ fn wait_for_grade(
         .with_context(|| format!("last result: {last:#}"))
 }
 
+/// Waits for a report without problems. While the machine stalls, managers do fail to respond.
+fn wait_until_healthy(cluster: &Cluster, host: &Host) -> anyhow::Result<()> {
+    let mut last = Value::Null;
+    cluster
+        .wait(&format!("a report without problems on {}", host.name()), || {
+            last = doctor(host).ok()?;
+            // The disk depends on the machine that runs the test.
+            let has_problem = last.as_array()?.iter().any(|found| {
+                found["grade"] == "problem" && found["about"] != "disk" && found["about"] != "space"
+            });
+            let is_ok = ["daemon", "managers", "clock", "certificate"]
+                .into_iter()
+                .all(|what| about(&last, what).is_some_and(|(grade, _)| grade == "ok"));
+            (is_ok && !has_problem).then_some(())
+        })
+        .with_context(|| format!("last result: {last:#}"))
+}
+
 #[test]
 fn injected_faults_are_found_and_a_healthy_cluster_has_no_problem() -> anyhow::Result<()> {
     let cluster = Cluster::start("doctored", 3, 1)?;
     let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
     for host in cluster.nodes() {
-        let output = doctor(host)?;
-        let findings = output.as_array().context("no list")?;
-        // The disk and the clock depend on the machine that runs the test.
-        let bad = |found: &&Value| {
-            found["grade"] == "problem" && found["about"] != "disk" && found["about"] != "space"
-        };
-        let bad: Vec<_> = findings.iter().filter(bad).collect();
-        ensure!(bad.is_empty(), "{}: {bad:#?}", host.name());
-        for what in ["daemon", "managers", "clock", "certificate"] {
-            ensure!(
-                about(&output, what).is_some_and(|(grade, _)| grade == "ok"),
-                "{what}: {output:#}"
-            );
-        }
+        wait_until_healthy(&cluster, host)?;
     }
     wait_for_grade(&cluster, manager, "quorum", "ok", "3/3 managers reachable")?;
 

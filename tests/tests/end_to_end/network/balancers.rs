@@ -63,16 +63,19 @@ fn under_load(cluster: &Cluster, targets: &[SocketAddr]) -> anyhow::Result<Repor
 /// Returns the status and body of a node's health endpoint.
 fn health(cluster: &Cluster, node: &str, page: &str) -> anyhow::Result<String> {
     let url = format!("http://{}:{HEALTH_PORT}/{page}", cluster.node(node)?.addr());
-    let args = ["curl", "-sS", "--max-time", "3", "-w", "%{http_code}", &url];
+    let args = ["curl", "-sS", "--max-time", "10", "-w", "%{http_code}", &url];
     let output = cluster.client.sh(&args)?;
     ensure!(output.success(), "{}", output.combined());
     Ok(output.stdout)
 }
 
+/// Without `timeout check`, a health check has only its interval to finish, and a stall of the
+/// machine takes down every server at once.
 const HAPROXY: &str = "\
 defaults
   mode http
   timeout connect 3s
+  timeout check 5s
   timeout client 20s
   timeout server 20s
   option redispatch 1

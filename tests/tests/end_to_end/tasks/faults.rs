@@ -117,7 +117,10 @@ fn tasks_resolve_names_while_their_daemon_is_down() -> anyhow::Result<()> {
     let ask = |name| {
         // A query that is lost at the moment of the crash is retried.
         let dig = ["dig", "+short", "+time=1", "+tries=5", name];
-        cluster.in_task_ok("web.1", &dig)
+        // Each try that times out leaves a comment in the output.
+        cluster.in_task_ok("web.1", &dig).map(|output| {
+            output.lines().filter(|line| !line.starts_with(';')).collect::<Vec<_>>().join("\n")
+        })
     };
     create("web")?;
     let known = ["web", "tasks.web", "web.1"].map(|name| (name, ask(name)));

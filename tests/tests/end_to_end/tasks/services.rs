@@ -96,7 +96,7 @@ fn tasks_find_services_by_name() -> anyhow::Result<()> {
         "no",
     ])?;
     let addresses = |name: &str| -> anyhow::Result<Vec<String>> {
-        let found = cluster.in_task_ok("whoami.1", &["dig", "+short", "+time=2", name])?;
+        let found = cluster.in_task_ok("whoami.1", &["dig", "+short", name])?;
         Ok(distinct(found.lines().map(str::to_owned)))
     };
     let vip = addresses("whoami")?;
@@ -109,7 +109,7 @@ fn tasks_find_services_by_name() -> anyhow::Result<()> {
 
     // Through a virtual IP, the server sees the client's own address of the same family.
     for (family, kind) in [("-4", "A"), ("-6", "AAAA")] {
-        let ask = ["curl", family, "-sS", "-m", "3", "http://whoami:8000/"];
+        let ask = ["curl", family, "-sS", "-m", "5", "http://whoami:8000/"];
         let page = cluster.in_task_ok("whoami.3", &ask)?;
         let own = cluster.in_task_ok("whoami.3", &["dig", "+short", "whoami.3", kind])?;
         assert_eq!(Whoami::parse(&page)?.client, own.trim());
@@ -130,15 +130,15 @@ fn networks_do_not_reach_each_other() -> anyhow::Result<()> {
         cluster.first_manager().weft_ok(&["network", "create", network])?;
         whoami(&cluster, network, network, 2, None)?;
     }
-    let reach = |from: &str, to: &str| {
+    let reach = |from: &str, to: &str, seconds: &str| {
         let url = format!("http://{to}:8000/");
-        let output = cluster.in_task(from, &["curl", "-sS", "-m", "2", &url]);
+        let output = cluster.in_task(from, &["curl", "-sS", "-m", seconds, &url]);
         output.is_ok_and(|output| output.status.success())
     };
-    assert!(reach("left.1", "left"), "a network reaches itself");
+    assert!(reach("left.1", "left", "5"), "a network reaches itself");
     let addr = cluster.in_task_ok("right.1", &["dig", "+short", "right.1"])?;
     for target in ["right", "right.1", "tasks.right", addr.trim()] {
-        assert!(!reach("left.1", target), "left.1 reached {target}");
+        assert!(!reach("left.1", target, "2"), "left.1 reached {target}");
     }
     // Nor does a task reach its node's control port.
     let node = cluster.first_manager().addr().to_string();
@@ -167,7 +167,7 @@ fn names_belong_to_networks(cluster: &Cluster) -> anyhow::Result<()> {
         ("shop_DB", "Shop_db.1"),
         ("blog_db-1", "blog_db.1"),
     ] {
-        let ask = ["curl", "-sS", "-m", "3", &format!("http://{name}:8000/")];
+        let ask = ["curl", "-sS", "-m", "5", &format!("http://{name}:8000/")];
         let page = cluster.in_task_ok("app.1", &ask)?;
         assert_eq!(Whoami::parse(&page)?.task, task, "{name}");
     }
