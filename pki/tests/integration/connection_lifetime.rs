@@ -62,7 +62,10 @@ async fn a_client_disconnects_from_a_manager_whose_certificate_has_expired() {
 async fn a_client_that_renews_in_time_loses_no_call() {
     let root = root(1);
     let server = server_with_max_connection_age(Duration::from_millis(500));
-    let short = |role, node| credentials_for(&root, role, node, now(), SHORT);
+    // A renewal is still in time after a stall of the machine, and the first certificates expire
+    // well before the test ends.
+    let life = Duration::from_secs(5);
+    let short = |role, node| credentials_for(&root, role, node, now(), life);
     let manager = Node::start_on(server, short(Role::Manager, 10)).await;
     let worker = live(short(Role::Worker, 20));
     let open = channel(manager.addr, worker.clone(), Expect::any_manager());

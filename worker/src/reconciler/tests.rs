@@ -278,7 +278,7 @@ async fn an_unwanted_task_is_stopped_and_removed_only_after_the_cluster_deletes_
     assert_eq!(world.runtime.take_calls().last(), Some(&Call::Remove(task_id(1))));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_task_with_a_broken_network_does_not_block_the_others() {
     let mut world = World::start();
     let broken = BTreeMap::from([(task_id(1), "no bridge".to_owned())]);
@@ -305,7 +305,7 @@ async fn a_slow_stop_keeps_its_network_and_does_not_block_other_tasks() {
     world.until(|w| !w.network.0.lock().active.contains(&task_id(1))).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_network_that_heals_in_time_lets_the_task_run() {
     let mut world = World::start();
     let broken = BTreeMap::from([(task_id(1), "no bridge".to_owned())]);
@@ -462,7 +462,7 @@ fn serving(n: u32) -> Task {
     task
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_task_with_published_ports_runs_once_it_listens() {
     let mut world = World::start();
     world.want(1, [serving(1)]);

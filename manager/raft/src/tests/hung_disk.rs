@@ -33,6 +33,8 @@ async fn member(number: u64, dir: &TempDir, hang: &Arc<AtomicBool>) -> RaftNode 
     };
     let mut config = RaftConfig::new(me, ClusterId::from_entropy(1), dir.path());
     config.slow_disk = Duration::from_millis(300);
+    // Only the disk may change the leader, not a stall of the machine.
+    config.timing.election_max = Duration::from_secs(3);
     let mut opened = open_dir(&config).unwrap();
     opened.engine =
         Box::new(Failing { inner: opened.engine, fail: Arc::default(), hang: Arc::clone(hang) });

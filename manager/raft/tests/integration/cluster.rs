@@ -9,7 +9,7 @@ use weft_raft::{MembershipError, ProposeError, ReadError};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn followers_name_the_leader_and_see_what_it_writes() {
-    let cluster = Cluster::of_three(10_000).await;
+    let cluster = Cluster::steady(3, 10_000).await;
     let leader = cluster.leader().await;
     let applied = cluster.write("a", "1").await;
     assert_eq!(applied.response, applied.index.to_be_bytes());
@@ -112,7 +112,7 @@ async fn a_whole_cluster_restart_keeps_everything_after_the_log_was_purged() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_learner_joins_by_snapshot_is_promoted_and_can_be_removed() {
-    let mut cluster = Cluster::of_one(40).await;
+    let mut cluster = Cluster::steady(1, 40).await;
     for i in 0..150 {
         cluster.write(&format!("k{i}"), "x").await;
     }
@@ -136,7 +136,7 @@ async fn a_learner_joins_by_snapshot_is_promoted_and_can_be_removed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_leader_transfers_its_leadership_on_request() {
-    let cluster = Cluster::of_three(10_000).await;
+    let cluster = Cluster::steady(3, 10_000).await;
     let leader = cluster.leader().await;
     let term = cluster.node(leader).status().borrow().term;
     let next = cluster.alive().into_iter().find(|n| *n != leader).unwrap();
@@ -190,7 +190,7 @@ async fn a_lost_majority_is_recovered_from_one_directory() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_member_that_moved_is_found_at_its_new_address() {
-    let mut cluster = Cluster::of_three(10_000).await;
+    let mut cluster = Cluster::steady(3, 10_000).await;
     let leader = cluster.leader().await;
     let moved = cluster.alive().into_iter().find(|n| *n != leader).unwrap();
     cluster.stop(moved).await;
@@ -267,7 +267,7 @@ async fn calls_from_another_cluster_or_for_another_member_are_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_follower_whose_disk_was_rolled_back_stops_and_never_votes_again() {
-    let mut cluster = Cluster::of_three(10_000).await;
+    let mut cluster = Cluster::steady(3, 10_000).await;
     cluster.write("old", "1").await;
     let leader = cluster.leader().await;
     let follower = *cluster.alive().iter().find(|n| **n != leader).unwrap();

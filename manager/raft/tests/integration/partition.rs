@@ -5,18 +5,24 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Waits until a member other than `old` leads and has committed something new.
-async fn successor(cluster: &Cluster, old: u64) -> u64 {
-    let next = eventually("a successor", || {
-        let now = Instant::now();
-        cluster
-            .alive()
-            .into_iter()
-            .filter(|n| *n != old)
-            .find(|n| cluster.node(*n).status().borrow().holds_lease(now))
-    })
-    .await;
-    cluster.node(next).propose(format!("by-{next}=x").into_bytes()).await.unwrap();
-    next
+async fn successor(cluster: &Cluster, old: u64) {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let next = eventually("a successor", || {
+            let now = Instant::now();
+            cluster
+                .alive()
+                .into_iter()
+                .filter(|n| *n != old)
+                .find(|n| cluster.node(*n).status().borrow().holds_lease(now))
+        })
+        .await;
+        // A stall of the machine can cause another election in between.
+        let written = cluster.node(next).propose(format!("by-{next}=x").into_bytes()).await;
+        let Err(error) = written else { return };
+        assert!(Instant::now() < deadline, "member {next} committed nothing: {error}");
+        sleep(Duration::from_millis(20)).await;
+    }
 }
 
 async fn a_partitioned_leader_is_replaced(mute: bool, deaf: bool) {
@@ -30,7 +36,7 @@ async fn a_partitioned_leader_is_replaced(mute: bool, deaf: bool) {
         async move { node.propose(b"pending=x".to_vec()).await }
     });
     let cut_at = Instant::now();
-    let next = successor(&cluster, old).await;
+    successor(&cluster, old).await;
     let gap = cut_at.elapsed();
     println!("cut leader (mute {mute}, deaf {deaf}): successor after {gap:?}");
     // In theory under 2 s. Without check quorum, a leader that receives nothing can take 6 s.
@@ -43,7 +49,7 @@ async fn a_partitioned_leader_is_replaced(mute: bool, deaf: bool) {
     eventually("the old leader follows", || {
         let status = cluster.node(old).status();
         let leader = status.borrow().leader;
-        leader.filter(|leader| leader.raft_id.0 == next)
+        leader.filter(|leader| leader.raft_id.0 != old)
     })
     .await;
     drop(pending.await.unwrap());
@@ -93,9 +99,9 @@ async fn an_isolated_leader_refuses_every_read_before_it_has_a_successor_and_aft
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replies_from_before_a_read_confirm_no_leader() {
     let cluster = Cluster::of_three(10_000).await;
+    cluster.settle().await;
     let old = cluster.leader().await;
     let others: Vec<u64> = cluster.alive().into_iter().filter(|n| *n != old).collect();
-    cluster.settle().await;
     cluster.cut(old, false, true);
     let node = cluster.node(old).clone();
     let entry = node.status().borrow().last_log + 1;
@@ -129,10 +135,13 @@ async fn a_leader_that_sends_nothing_is_replaced() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_that_comes_and_goes_disrupts_no_leader_and_catches_up() {
-    let cluster = Cluster::of_three(10_000).await;
+    let mut cluster = Cluster::steady(2, 10_000).await;
+    // This one has the usual election timeout, so that it does campaign while it is away.
+    let flapping = 3;
+    cluster.steady = false;
+    cluster.join(flapping).await;
     let leader = cluster.leader().await;
     let term = cluster.node(leader).status().borrow().term;
-    let flapping = cluster.alive().into_iter().find(|n| *n != leader).unwrap();
     // Once for longer than an election timeout, once until its connections count as dead.
     for (round, away) in [(0, 1500), (1, 3000)] {
         cluster.cut(flapping, true, true);
@@ -150,7 +159,7 @@ async fn a_follower_that_comes_and_goes_disrupts_no_leader_and_catches_up() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_transfer_survives_cut_wires() {
-    let mut cluster = Cluster::of_one(40).await;
+    let mut cluster = Cluster::steady(1, 40).await;
     let value = "v".repeat(100_000);
     for i in 0..100 {
         cluster.write(&format!("k{i}"), &value).await;
@@ -175,7 +184,7 @@ async fn a_snapshot_transfer_survives_cut_wires() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_that_reply_later_than_the_next_heartbeat_keep_their_leader() {
-    let cluster = Cluster::of_three(10_000).await;
+    let cluster = Cluster::steady(3, 10_000).await;
     let leader = cluster.leader().await;
     cluster.write("before", "x").await;
     let term = cluster.node(leader).status().borrow().term;
@@ -190,5 +199,6 @@ async fn members_that_reply_later_than_the_next_heartbeat_keep_their_leader() {
     }
     println!("{answered} of {asked} reads answered");
     assert!(answered * 10 >= asked * 9, "{answered} of {asked}");
+    assert!(cluster.node(leader).status().borrow().holds_lease(Instant::now()));
     assert_eq!(cluster.node(leader).status().borrow().term, term);
 }

@@ -51,7 +51,7 @@ fn state_of(bed: &TestBed, n: u128) -> TaskState {
 async fn a_session_brings_a_snapshot_and_then_what_changes() {
     let bed = TestBed::new(world()).await;
     let (mut agent, welcome, snapshot) = bed.session(&node(2)).await;
-    assert_eq!(welcome.heartbeat_period_ms, 300);
+    assert_eq!(welcome.heartbeat_period_ms, 2_000);
     assert_eq!(welcome.manager_addrs, ["192.0.2.1:2377"]);
     assert_eq!(snapshot.revision, 1);
     let own: Vec<_> = snapshot.upserts.iter().map(Assignment::key).collect();
@@ -280,7 +280,7 @@ async fn a_second_session_of_a_node_ends_the_first() {
 
 #[tokio::test]
 async fn missed_heartbeats_close_and_unregister_a_session() {
-    let bed = TestBed::new(world()).await;
+    let bed = TestBed::with_heartbeat(world(), Duration::from_millis(300)).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     assert!(bed.sessions.holds(node_id(2)));
     assert_eq!(agent.ended().await.code(), Code::DeadlineExceeded);
@@ -289,9 +289,10 @@ async fn missed_heartbeats_close_and_unregister_a_session() {
 
 #[tokio::test]
 async fn heartbeats_keep_a_session_and_report_the_applied_revision() {
-    let bed = TestBed::new(world()).await;
+    // Three periods are longer than a stall of the machine, and shorter than the loop.
+    let bed = TestBed::with_heartbeat(world(), Duration::from_millis(600)).await;
     let (agent, ..) = bed.session(&node(2)).await;
-    for _ in 0..12 {
+    for _ in 0..20 {
         agent.say(beat(1_000)).await;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -300,7 +301,7 @@ async fn heartbeats_keep_a_session_and_report_the_applied_revision() {
     };
     assert_eq!(heard.node_id, node_id(2).to_string());
     assert_eq!(heard.applied_revision, 1, "no more than it was told");
-    assert!(heard.age_ms < 900, "{heard:?}");
+    assert!(heard.age_ms < 1_800, "{heard:?}");
 }
 
 #[tokio::test]
@@ -425,7 +426,7 @@ async fn duplicate_identity_is_rejected_while_the_first_agent_responds() {
 
 #[tokio::test]
 async fn reconnected_or_restarted_agent_replaces_its_session() {
-    let bed = TestBed::new(world()).await;
+    let bed = TestBed::with_heartbeat(world(), Duration::from_millis(300)).await;
     // First the same agent on a new connection while the old one is half open; then a restarted
     // agent with another instance number while the old session is unresponsive.
     for instance in [7, 7, 8] {

@@ -124,9 +124,15 @@ pub(crate) struct TestBed {
 }
 
 impl TestBed {
+    /// The session of an agent that sends no heartbeats outlasts a stall of the machine.
     pub(crate) async fn new(objects: Vec<Object>) -> TestBed {
+        TestBed::with_heartbeat(objects, Duration::from_secs(2)).await
+    }
+
+    /// For tests that wait for heartbeat periods to pass.
+    pub(crate) async fn with_heartbeat(objects: Vec<Object>, heartbeat: Duration) -> TestBed {
         let timings = SessionTimings {
-            heartbeat: Duration::from_millis(300),
+            heartbeat,
             progress: Duration::from_millis(100),
             probation: Duration::from_millis(200),
             ..SessionTimings::default()

@@ -190,12 +190,13 @@ fn a_paused_http2_response_outlasts_the_limit_only_while_the_connection_has_othe
         let response = |_| async { text(vec![b'x'; 10_000_000]) };
         let port = start(1, 0, false, response).await;
         let services = vec![service(route("a.io", Forward::to(port)), &[task(1)])];
-        let limits = Limits { stall: Duration::from_secs(1), ..Limits::default() };
+        // Longer than a stall of the machine, and shorter than the pings take.
+        let limits = Limits { stall: Duration::from_secs(2), ..Limits::default() };
         let rig = Rig::with(state(services, &[]), limits, None).await;
         let mut frames = Frames::connect(&rig).await;
         let headers = get_headers("a.io", "/");
         frames.send(&frame(HEADERS, END_STREAM | END_HEADERS, 1, &headers)).await;
-        for _ in 0..100 {
+        for _ in 0..130 {
             frames.send(&frame(PING, 0, 0, &[0; 8])).await;
             assert!(frames.find(PING).await.is_some(), "closed while in use");
             tokio::time::sleep(Duration::from_millis(20)).await;

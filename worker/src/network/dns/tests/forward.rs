@@ -2,7 +2,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::support::{Behavior, FakeUpstream, UPSTREAM_ANSWER, conf, packet, serve, table, to};
+use super::support::{
+    Behavior, FakeUpstream, UPSTREAM_ANSWER, conf, giving_up_after, packet, serve, table, to,
+};
 use crate::network::dns::forward::Timeouts;
 use crate::network::dns::{Forwarding, Upstreams};
 use hickory_proto::rr::RecordType;
@@ -147,7 +149,7 @@ async fn queries_go_to_the_current_resolvers_of_the_node() {
 async fn if_all_resolvers_fail_the_client_gets_an_error_before_it_times_out() {
     let silent = FakeUpstream::start(Behavior::Silent);
     let servers = [silent.address; 5];
-    let served = serve(table(), to(&servers));
+    let served = serve(table(), giving_up_after(Duration::from_millis(950), &servers));
     assert!(served.dig("a.example A").await.contains("SERVFAIL"));
 }
 

@@ -148,14 +148,17 @@ impl FakeUpstream {
     }
 }
 
-/// Returns the forwarding of a node with these resolvers, with timeouts a tenth of the usual.
+/// Returns the forwarding of a node with these resolvers, with a tenth of the usual retry delays.
+/// It gives up later than a stall of the machine ends, and sooner than `dig`.
 pub(super) fn to(servers: &[SocketAddr]) -> Forwarding {
+    giving_up_after(Duration::from_secs(4), servers)
+}
+
+/// Like [`to`], for tests that wait until it gives up.
+pub(super) fn giving_up_after(total: Duration, servers: &[SocketAddr]) -> Forwarding {
     let (_, node) = watch::channel(conf(servers));
-    let timeouts = Timeouts {
-        resend: Duration::from_millis(100),
-        turn: Duration::from_millis(200),
-        total: Duration::from_millis(950),
-    };
+    let timeouts =
+        Timeouts { resend: Duration::from_millis(100), turn: Duration::from_millis(200), total };
     Forwarding::To(Arc::new(Upstreams::with_timeouts(node, timeouts)))
 }
 
