@@ -12,14 +12,14 @@ use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 use tower::service_fn;
-use weft_pki::user_channel;
+use weft_pki::{NEXT_MANAGER_AFTER, first_success, user_channel};
 use weft_proto::console_caller::ConsoleCaller;
 use weft_proto::wire::control_client::ControlClient;
 use weft_proto::wire::local_client::LocalClient;
 use weft_proto::{Name, defaults, wire};
 
-/// Timeout for probing a remote manager.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout for probing a remote manager: the 5 s of a handshake, and one call.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Maximum size of a response. Fits the largest cluster: 10,000 tasks of a few hundred bytes each.
 const MESSAGE_MAX: usize = 64 << 20;
@@ -75,16 +75,18 @@ impl Client {
 
     /// Connects to the first reachable manager of a bundle.
     pub async fn connect_remote(context: &Name, bundle: &Bundle) -> Result<Client, Unreachable> {
-        let mut reasons = Vec::new();
-        for addr in &bundle.managers {
-            let client = Client::new(user_channel(*addr, bundle.credentials.clone()));
-            match timeout(PROBE_TIMEOUT, client.probe()).await {
-                Ok(Ok(())) => return Ok(client),
-                Ok(Err(reason)) => reasons.push(reason),
-                Err(_) => reasons.push(format!("{addr} does not answer")),
+        let attempt = |&addr| {
+            let client = Client::new(user_channel(addr, bundle.credentials.clone()));
+            async move {
+                let probed = timeout(PROBE_TIMEOUT, client.probe()).await;
+                probed.unwrap_or_else(|_| Err(format!("{addr} does not answer"))).map(|()| client)
             }
-        }
-        Err(Unreachable::Managers { context: context.clone(), reason: reasons.join("; ") })
+        };
+        let attempts = bundle.managers.iter().map(attempt).collect();
+        first_success(attempts, NEXT_MANAGER_AFTER).await.map_err(|reasons| Unreachable::Managers {
+            context: context.clone(),
+            reason: reasons.join("; "),
+        })
     }
 
     /// Connects over SSH to the first machine that is a manager, of `cluster` if one is given.

@@ -52,10 +52,10 @@ pub use root::{Root, RootCert, RootDigest, RootError};
 pub use token::{JoinToken, ParseTokenError};
 pub use token_secret::{TokenSecret, TokenVerifier};
 pub use transport::{
-    AddressBook, Alternative, ConnectError, Expect, InProcessStream, PeerIdentity, ServerStream,
-    channel, channel_as, connect_error, enrol_channel, explain, is_removed_status, peer_of,
-    removed_status, serve_hosts, serve_incoming, server, server_with_max_connection_age,
-    source_network, user_channel, user_channel_to_any,
+    AddressBook, Alternative, ConnectError, Expect, InProcessStream, NEXT_MANAGER_AFTER,
+    PeerIdentity, ServerStream, channel, channel_as, connect_error, enrol_channel, explain,
+    first_success, is_removed_status, peer_of, removed_status, serve_hosts, serve_incoming, server,
+    server_with_max_connection_age, source_network, user_channel, user_channel_to_any,
 };
 pub use trust_bundle::{TrustBundle, TrustBundleError};
 pub use unlock_key::{ParseUnlockKeyError, UnlockKey};

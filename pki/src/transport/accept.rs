@@ -29,7 +29,7 @@ use crate::user::Holder;
 use crate::{LiveCredentials, NodeIdentity, PeerCertError, UserProof, tls};
 
 /// Timeout of a handshake, which takes two round trips and a few milliseconds of work.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of unfinished handshakes, about 40 KiB each. Beyond it, connections wait in the
 /// kernel's backlog.

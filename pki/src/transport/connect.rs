@@ -14,7 +14,6 @@ use rustls::pki_types::ServerName;
 use rustls::time_provider::{DefaultTimeProvider, TimeProvider};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -22,17 +21,20 @@ use tonic::transport::{Channel, Endpoint};
 use weft_proto::{NodeId, Role};
 
 use crate::transport::ConnectError;
+use crate::transport::accept::HANDSHAKE_TIMEOUT;
 use crate::transport::disconnect::Disconnect;
 use crate::transport::error::LATE_REFUSAL;
 use crate::transport::lifetime::time_left;
+use crate::transport::race::first_success;
 use crate::{
     Alternative, IdentityError, LiveCredentials, NodeIdentity, PeerCertError, RootDigest,
     UserCredentials, timestamp, tls,
 };
 
-/// Timeout for connecting, TCP and TLS together: enough for three round trips between continents,
-/// and short enough that a client with several managers soon tries the next.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Time for connecting, TCP and TLS together, before the next manager is tried: enough for three round
+/// trips between continents. Nodes then give up, since they retry. A user's command or a join has no
+/// second chance, and waits as long as the manager does, for [`HANDSHAKE_TIMEOUT`].
+pub const NEXT_MANAGER_AFTER: Duration = Duration::from_millis(1500);
 
 /// Head start of each address of a manager over the next one: the minimum that RFC 8305 recommends.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(100);
@@ -100,7 +102,7 @@ async fn reach_as_node(
     expect: Expect,
 ) -> Result<ClientStream, ConnectError> {
     let config = own_config(live, expect)?;
-    let mut stream = dial(addr, config).await?;
+    let mut stream = dial(addr, config, NEXT_MANAGER_AFTER).await?;
     stream.disconnect = Some(peer_disconnect(&stream.tls, addr, live)?);
     Ok(stream)
 }
@@ -115,26 +117,15 @@ async fn race(
 ) -> Result<ClientStream, ConnectError> {
     alternatives.insert(0, Alternative { addr: advertised, node: None, is_preferred: false });
     alternatives.sort_by_key(|alternative| !alternative.is_preferred);
-    let mut waiting = alternatives.into_iter();
-    // Dropping it ends the attempts that have lost.
-    let mut attempts = JoinSet::new();
-    let mut failure = ConnectError::Timeout { addr: advertised };
-    loop {
-        if let Some(Alternative { addr, node, .. }) = waiting.next() {
-            let (live, expect) = (live.clone(), Expect { node: expect.node.or(node), ..expect });
-            attempts.spawn(async move { (addr, reach_as_node(addr, &live, expect).await) });
-        }
-        let ended = tokio::select! {
-            ended = attempts.join_next() => ended,
-            () = sleep(ATTEMPT_DELAY), if !waiting.as_slice().is_empty() => continue,
-        };
-        match ended {
-            None => return Err(failure),
-            Some(Ok((_, Ok(stream)))) => return Ok(stream),
-            Some(Ok((addr, Err(error)))) if addr == advertised => failure = error,
-            Some(Ok(_) | Err(_)) => {}
-        }
-    }
+    let place = alternatives.iter().position(|it| it.addr == advertised).unwrap_or_default();
+    let attempt = |Alternative { addr, node, .. }| {
+        let (live, expect) = (live.clone(), Expect { node: expect.node.or(node), ..expect });
+        async move { reach_as_node(addr, &live, expect).await }
+    };
+    let attempts = alternatives.into_iter().map(attempt).collect();
+    first_success(attempts, ATTEMPT_DELAY).await.map_err(|errors| {
+        errors.into_iter().nth(place).unwrap_or(ConnectError::Timeout { addr: advertised })
+    })
 }
 
 /// Returns a channel for a node without a valid certificate, which only connects to a manager of
@@ -143,7 +134,7 @@ pub fn enrol_channel(addr: SocketAddr, root: RootDigest) -> Channel {
     lazy(addr, move || async move {
         let clock = Arc::new(DefaultTimeProvider);
         let config = tls::enrol_config(root, clock).map_err(ConnectError::Setup)?;
-        Ok(TokioIo::new(dial(addr, config).await?))
+        Ok(TokioIo::new(dial(addr, config, HANDSHAKE_TIMEOUT).await?))
     })
 }
 
@@ -162,23 +153,19 @@ pub fn user_channel_to_any(
     credentials: Arc<UserCredentials>,
 ) -> Channel {
     lazy(first, move || {
-        let (others, credentials) = (others.clone(), credentials.clone());
+        let attempt = |addr: &SocketAddr| reach_as_user(*addr, credentials.clone());
+        let attempts = [first].iter().chain(&others).map(attempt).collect();
         async move {
-            let mut reached = reach_as_user(first, &credentials).await;
-            for addr in others {
-                if reached.is_ok() {
-                    break;
-                }
-                reached = reach_as_user(addr, &credentials).await;
-            }
-            reached
+            first_success(attempts, NEXT_MANAGER_AFTER)
+                .await
+                .map_err(|mut errors| errors.pop().unwrap_or(ConnectError::Timeout { addr: first }))
         }
     })
 }
 
 async fn reach_as_user(
     addr: SocketAddr,
-    credentials: &UserCredentials,
+    credentials: Arc<UserCredentials>,
 ) -> Result<TokioIo<ClientStream>, ConnectError> {
     let clock = Arc::new(DefaultTimeProvider);
     let (not_after, now) = (credentials.not_after(), clock.current_time());
@@ -187,8 +174,8 @@ async fn reach_as_user(
     {
         return Err(ConnectError::UserCertificateExpired { now, not_after });
     }
-    let config = tls::user_config(credentials, clock).map_err(ConnectError::Setup)?;
-    let mut stream = dial(addr, config).await?;
+    let config = tls::user_config(&credentials, clock).map_err(ConnectError::Setup)?;
+    let mut stream = dial(addr, config, HANDSHAKE_TIMEOUT).await?;
     stream.wait_for_server().await?;
     Ok(TokioIo::new(stream))
 }
@@ -259,11 +246,13 @@ fn endpoint(addr: SocketAddr) -> Endpoint {
         .keep_alive_while_idle(true)
 }
 
-async fn dial(addr: SocketAddr, config: Arc<ClientConfig>) -> Result<ClientStream, ConnectError> {
+async fn dial(
+    addr: SocketAddr,
+    config: Arc<ClientConfig>,
+    limit: Duration,
+) -> Result<ClientStream, ConnectError> {
     // tonic's own timeout would not name the address.
-    timeout(CONNECT_TIMEOUT, handshake(addr, config))
-        .await
-        .map_err(|_| ConnectError::Timeout { addr })?
+    timeout(limit, handshake(addr, config)).await.map_err(|_| ConnectError::Timeout { addr })?
 }
 
 async fn handshake(

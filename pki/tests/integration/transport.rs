@@ -32,6 +32,22 @@ async fn a_joining_node_is_anonymous_but_verifies_the_server() {
 }
 
 #[tokio::test]
+async fn a_joining_node_waits_for_a_slow_manager() {
+    let root = root(1);
+    let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
+    let slow = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let channel = enrol_channel(slow.local_addr().unwrap(), root.cert().digest());
+    let target = manager.addr;
+    tokio::spawn(async move {
+        let (mut near, _) = slow.accept().await?;
+        tokio::time::sleep(weft_pki::NEXT_MANAGER_AFTER + Duration::from_millis(200)).await;
+        let mut far = tokio::net::TcpStream::connect(target).await?;
+        tokio::io::copy_bidirectional(&mut near, &mut far).await
+    });
+    assert_eq!(call(&channel).await.unwrap(), "nobody");
+}
+
+#[tokio::test]
 async fn a_joining_node_refuses_a_server_with_another_root() {
     let ours = root(1);
     let theirs = root(1);
