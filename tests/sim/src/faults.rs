@@ -1,4 +1,4 @@
-//! Injects faults: crashes, network partitions, slow and failing disks, clock skew.
+//! Injects faults: crashes, network partitions, slow and failing disks, stalls, clock skew.
 
 use crate::cluster::Cluster;
 use crate::manager::ManagerHost;
@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{advance, sleep};
 use weft_raft::RaftId;
 
 /// A kind of fault.
@@ -40,6 +40,8 @@ pub enum Fault {
     FailingDisk,
     /// Clock skew of up to a year.
     Clock,
+    /// All machines stop for a moment, as virtual machines on one host do.
+    Stall,
     /// Leadership transfer.
     Transfer,
     /// A manager takes a snapshot.
@@ -52,7 +54,7 @@ pub enum Fault {
     AgentCut,
 }
 
-const ALL: [Fault; 17] = [
+const ALL: [Fault; 18] = [
     Fault::Kill,
     Fault::KillLeader,
     Fault::KillAll,
@@ -65,6 +67,7 @@ const ALL: [Fault; 17] = [
     Fault::SlowDisks,
     Fault::FailingDisk,
     Fault::Clock,
+    Fault::Stall,
     Fault::Transfer,
     Fault::Snapshot,
     Fault::AgentKill,
@@ -156,6 +159,7 @@ impl FaultInjector {
                 };
                 self.cluster.with_host(some, set).await;
             }
+            Fault::Stall => advance(self.rng.millis(300, 1500)).await,
             Fault::Transfer => self.transfer(some).await,
             Fault::Snapshot => {
                 if let Some(running) = self.cluster.running(some) {

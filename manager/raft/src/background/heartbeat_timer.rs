@@ -35,6 +35,7 @@ pub(crate) async fn run(
         let Some(inner) = inner.upgrade() else {
             return;
         };
+        inner.peers.check_quorum.stalls.tick(Instant::now());
         let sends = inner.is_leader() && inner.peers.check_quorum.may_send(Instant::now());
         if sends && inner.raft.trigger().heartbeat().await.is_err() {
             return;

@@ -5,6 +5,7 @@
 //! while retries of unacknowledged entries keep renewing the leases. This suppresses both. It does
 //! so periodically, so that a leader notices when replies arrive again.
 
+use crate::election::stall::StallDetector;
 use crate::log::writer::disk_latency::DiskLatency;
 use crate::status::RaftStatus;
 use parking_lot::Mutex;
@@ -25,11 +26,13 @@ pub(crate) struct CheckQuorum {
     leading_since: Mutex<Option<(u64, Instant)>>,
     /// An estimate for the followers' disks.
     latency: DiskLatency,
+    pub(crate) stalls: StallDetector,
 }
 
 impl CheckQuorum {
     pub(crate) fn new(status: watch::Receiver<RaftStatus>, latency: DiskLatency) -> Self {
-        CheckQuorum { status, leading_since: Mutex::new(None), latency }
+        let stalls = StallDetector::new(status.borrow().lease);
+        CheckQuorum { status, leading_since: Mutex::new(None), latency, stalls }
     }
 
     pub(crate) fn may_send(&self, now: Instant) -> bool {
@@ -48,7 +51,9 @@ impl CheckQuorum {
         };
         let first = since + self.latency.slowest_write() * WRITES;
         let heard = status.quorum_acked.filter(|acked| *acked > since).unwrap_or(first);
-        sends_after(now.saturating_duration_since(heard), status.lease)
+        // A leader that had its quorum until it stalled has not asked for replies since.
+        self.stalls.recent(now).is_some_and(|began| began < heard + status.lease)
+            || sends_after(now.saturating_duration_since(heard), status.lease)
     }
 }
 

@@ -3,3 +3,4 @@
 pub(crate) mod backoff;
 pub(crate) mod check_quorum;
 pub(crate) mod fast;
+pub(crate) mod stall;

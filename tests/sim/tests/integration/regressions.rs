@@ -50,3 +50,18 @@ fn data_of_a_failed_sync_is_not_relied_on() {
         assert!(report.failed_disks > 0);
     }
 }
+
+/// After a stall, the leader had heard no reply for a lease and paused, while its followers had
+/// heard no heartbeat and campaigned.
+#[test]
+fn a_stall_of_all_machines_causes_no_election() {
+    for seed in [7, 8] {
+        let term = |faults| {
+            let plan = Plan { faults: Some(faults), ..Plan::of(seed) };
+            let report = simulate(plan).expect("a directory for snapshots");
+            assert_eq!(report.violations, [""; 0]);
+            report.term
+        };
+        assert_eq!(term(&[Fault::Stall]), term(&[Fault::Snapshot]), "seed {seed}");
+    }
+}

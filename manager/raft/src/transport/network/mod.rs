@@ -138,6 +138,9 @@ impl NetVote<TypeConfig> for Client {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        if self.peers.check_quorum.stalls.recent(Instant::now()).is_some() {
+            return Err(broken("this member was stalled, and waits for its leader first"));
+        }
         let mut client = self.connect(Purpose::Control)?;
         let request = self.vote_request(&rpc);
         let reply = self.unary(option.soft_ttl(), client.pre_vote(request)).await?;
