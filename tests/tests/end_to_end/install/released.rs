@@ -4,6 +4,10 @@ use anyhow::{Context, ensure};
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
+use tonic::transport::Endpoint;
+use weft_proto::wire;
+use weft_proto::wire::control_client::ControlClient;
+use weft_rig::poll::until;
 use weft_rig::{Host, Rig};
 use weft_tests::released::{Containers, Objects, Release, Script, Shell};
 use weft_tests::{TIMEOUT, weft_binary};
@@ -111,12 +115,39 @@ fn a_released_backup_is_restored_and_its_services_users_and_commands_work() -> a
     })
 }
 
+/// Waits until a restored cluster has decided on the volumes that were empty in its backup. That
+/// changes the cluster's version, which the recorded calls read and send back.
+fn wait_for_empty_volumes(manager: &Host) -> anyhow::Result<()> {
+    let socket = format!("unix://{}", manager.socket().display());
+    let is_settled = async || {
+        let mut control =
+            ControlClient::new(Endpoint::from_shared(socket.clone())?.connect().await?);
+        let kinds = vec![wire::ObjectKind::Cluster.into()];
+        let request = wire::WatchRequest { kinds, ..wire::WatchRequest::default() };
+        let event = control.watch(request).await?.into_inner().message().await?;
+        let Some(wire::watch_event::Kind::Snapshot(snapshot)) = event.and_then(|it| it.kind) else {
+            anyhow::bail!("the watch starts without a snapshot");
+        };
+        Ok(snapshot.objects.iter().any(|object| {
+            matches!(&object.kind, Some(wire::object::Kind::Cluster(cluster))
+                if cluster.lost_copies.iter().all(|lost| !lost.was_empty))
+        }))
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let settled = until(TIMEOUT, || match runtime.block_on(is_settled()) {
+        Ok(false) => None,
+        result => Some(result.map(drop)),
+    });
+    settled.context("the restored cluster still waits for empty volumes")?
+}
+
 #[test]
 fn the_engine_api_responds_with_the_released_status_codes_and_keys() -> anyhow::Result<()> {
     for_each_release("engine-api", |rig, release| {
         if release.has("engine-api.txt") {
             let manager = rig.host("n1")?;
             release.restore_backup(&manager)?;
+            wait_for_empty_volumes(&manager)?;
             let shell = Shell::new(&manager, &weft_binary()?, release)?;
             replay(&shell, release, "engine-api.txt")?;
         }
