@@ -6,11 +6,16 @@ use crate::node::ingress_pool;
 use crate::node::node_file::NodeFile;
 use anyhow::{Context, bail};
 use ipnet::IpNet;
+use std::time::Duration;
+use tokio::time::timeout;
 use weft_manager::ca::{BootstrapParams, bootstrap};
 use weft_pki::{LiveCredentials, UnlockKey};
 use weft_proto::object::ClusterSettings;
 use weft_proto::{defaults, wire};
 use weft_worker::network::host_network::HostNetwork;
+
+/// How long a new cluster waits for its node's container engine, which usually responds at once.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl NodeHandle {
     /// Creates a cluster with this node as its only manager.
@@ -72,8 +77,14 @@ impl NodeHandle {
         self.keystore.store(&founding.credentials)?;
         file.store(&self.config.paths.node_file())?;
         let identity = founding.credentials.identity();
+        let reported = manager.as_ref().map(|it| it.engine_reported(identity.node));
         *running = Some(self.start(file, live, manager).await?);
         self.note(String::new());
+        drop(running);
+        // Until then, a deployment would find no node that runs images.
+        if let Some(reported) = reported {
+            drop(timeout(REPORT_TIMEOUT, reported).await);
+        }
         Ok(wire::InitResponse {
             node_id: identity.node.to_string(),
             cluster_id: identity.cluster.to_string(),

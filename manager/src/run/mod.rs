@@ -71,7 +71,7 @@ use weft_pki::{Credentials, LiveCredentials, PeerIdentity, UserProof};
 use weft_proto::command::Change;
 use weft_proto::defaults::CONTROL_PORT;
 use weft_proto::metrics::{Counter, Registry};
-use weft_proto::object::ObjectKey;
+use weft_proto::object::{Node, ObjectKey};
 use weft_proto::time::Clock;
 use weft_proto::wire::blobs_server::BlobsServer;
 use weft_proto::wire::ca_server::CaServer;
@@ -210,6 +210,7 @@ pub enum BootstrapError {
 #[derive(Clone)]
 pub struct Manager {
     raft: RaftNode,
+    store: Arc<Store>,
     proposer: Arc<ClusterProposer>,
     presence: Arc<SessionRegistry>,
     control: ControlEndpoint,
@@ -399,7 +400,7 @@ impl Manager {
         tasks.spawn(previous_root::follow(store.clone(), live, stop.clone()));
         let loops = ControlLoops {
             raft: raft.clone(),
-            store,
+            store: store.clone(),
             liveness,
             machines: Arc::new(NetworkProbe {
                 tcp: TcpProbe { port: CONTROL_PORT },
@@ -413,6 +414,7 @@ impl Manager {
         tasks.spawn(loops.run(stop.clone()));
         Ok(Manager {
             raft,
+            store,
             proposer,
             presence,
             control: ControlEndpoint(calls.layer(control)),
@@ -481,6 +483,13 @@ impl Manager {
     pub fn root_certificate(&self) -> Option<Vec<u8>> {
         let view = self.proposer.local_view();
         view.cluster().map(|cluster| cluster.root_certificate.clone())
+    }
+
+    /// Completes when a node has reported whether it has a container engine.
+    pub fn engine_reported(&self, node: NodeId) -> impl Future<Output = ()> + use<> {
+        let mut views = self.store.subscribe();
+        let has_reported = |node: &Arc<Node>| !node.description.container_engine.is_empty();
+        async move { drop(views.wait_for(|view| view.node(node).is_some_and(has_reported)).await) }
     }
 
     /// Returns a token that is cancelled when this manager stops.

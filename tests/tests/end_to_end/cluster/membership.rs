@@ -1,7 +1,7 @@
 //! Nodes join, leave, change roles and are removed.
 
 use std::process::Command;
-use weft_rig::{Host, contract};
+use weft_rig::{Host, Rig, contract};
 use weft_tests::{Cluster, weft_binary};
 
 #[test]
@@ -355,4 +355,16 @@ fn a_manager_follows_its_machine_to_another_address() -> anyhow::Result<()> {
     assert!(!info.contains("update-addr"), "{info}");
     assert_eq!(cluster.processes(&tasks)?, alive, "no task of others was touched");
     cluster.down()
+}
+
+#[test]
+fn init_returns_once_the_cluster_knows_whether_its_node_runs_images() -> anyhow::Result<()> {
+    let rig = Rig::new("init", &weft_binary()?)?;
+    let host = rig.host("n1")?;
+    host.start_daemon()?;
+    host.wait_ready(weft_tests::TIMEOUT)?;
+    host.weft_ok(&["cluster", "init", "--advertise-addr", &host.addr().to_string()])?;
+    let node = host.weft_json(&["node", "inspect", "n1"])?.to_string();
+    anyhow::ensure!(node.contains(r#""container_engine":"none: "#), "{node}");
+    Ok(())
 }
