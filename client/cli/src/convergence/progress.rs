@@ -15,6 +15,9 @@ const FAILURE_LIMIT: usize = 3;
 /// Maximum number of reasons in a progress line.
 const MAX_REASONS: usize = 3;
 
+const NO_NODES: &str =
+    "no task runs: no active node has what it needs (constraints, engine, architecture, GPUs)";
+
 /// State to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Goal {
@@ -26,6 +29,8 @@ pub(crate) struct Goal {
     pub(crate) update: Option<UpdateState>,
     /// Wait for as long as the restart policy tries again, however often tasks fail.
     pub(crate) patient: bool,
+    /// Other services start once this one works.
+    pub(crate) is_dependency: bool,
 }
 
 impl Goal {
@@ -37,6 +42,7 @@ impl Goal {
             since: changed.meta.updated_at,
             update: update.filter(|state| !state.has_ended()),
             patient: false,
+            is_dependency: false,
         }
     }
 }
@@ -55,6 +61,8 @@ pub(crate) struct Progress {
     pub(crate) update_status: Option<String>,
     /// The run of a global job has not started, so its number of tasks is not known yet.
     pub(crate) not_started: bool,
+    /// The service is global, and no node may run it.
+    pub(crate) no_nodes: bool,
     /// Tasks that are up to date and running, or complete.
     pub(crate) done: BTreeSet<TaskId>,
     /// Start times of the `done` tasks that started after the change and are not yet known to work:
@@ -101,6 +109,7 @@ impl Progress {
                 format!("{serving}/{total} tasks {verb}, {done} updated")
             }
             (0, 0) if self.not_started => "starting the run".to_owned(),
+            (0, 0) if self.no_nodes => NO_NODES.to_owned(),
             (0, 0) => "all tasks stopped".to_owned(),
             (0, 1) => "1 task stopping".to_owned(),
             (0, surplus) => format!("{surplus} tasks stopping"),
@@ -168,12 +177,35 @@ pub(crate) fn evaluate(service: &Service, tasks: &[Task], goal: &Goal) -> Progre
     if let Some(towards) = goal.update {
         evaluate_update(service, towards, &mut progress);
     }
+    progress.no_nodes = service.spec.mode.is_global() && goal.wanted == 0 && !progress.not_started;
+    // A service may be meant for nodes that join later, but a job has not done its work.
+    if progress.no_nodes && (progress.is_job || goal.is_dependency) {
+        progress.failure = Some(NO_NODES.to_owned());
+    }
     if service.run.is_some_and(|run| run.closed) {
         // The change takes effect at the next scheduled time, so there is nothing to wait for.
         progress.total = progress.done.len();
         (progress.reasons, progress.failure) = (Vec::new(), None);
     }
     progress
+}
+
+/// Returns the commands that help with a service that cannot converge.
+pub(crate) fn advice(service: &Service, tasks: &[Task], goal: &Goal) -> String {
+    let name = &service.spec.name;
+    let has_run = |task: &Task| task.service == service.id && task.status.exit_code.is_some();
+    let output = if tasks.iter().any(has_run) {
+        format!("see its output with \"weft service logs {name}\", ")
+    } else {
+        String::new()
+    };
+    let otherwise = match goal.update.and(service.update.as_ref()).map(|status| status.state) {
+        Some(UpdateState::Paused) => format!(", or go back with \"weft service rollback {name}\""),
+        // Its old tasks still serve.
+        Some(_) => String::new(),
+        None => format!(", or remove it with \"weft service rm {name}\""),
+    };
+    format!("{output}change it with \"weft service update\"{otherwise}")
 }
 
 /// Applies the state of the rolling update, as the managers report it.

@@ -329,7 +329,34 @@ fn a_global_job_is_not_complete_before_its_run_has_started() {
         assert_eq!(progress.line(), "starting the run");
     }
     job.run = run(1);
-    assert!(evaluate(&job, &[]).is_complete(), "no node takes part");
+    let failure = evaluate(&job, &[]).failure.unwrap();
+    assert!(failure.starts_with("no task runs"), "no node takes part: {failure}");
+}
+
+#[test]
+fn a_global_service_without_nodes_says_so_and_satisfies_no_dependency() {
+    let mut service = service(1);
+    service.spec.mode = Mode::Global;
+    let alone = evaluate(&service, &[]);
+    assert!(alone.is_complete() && alone.failure.is_none());
+    assert!(alone.line().starts_with("no task runs"), "{}", alone.line());
+    let awaited = Goal { is_dependency: true, ..Goal::of(&service) };
+    assert!(super::evaluate(&service, &[], &awaited).failure.is_some());
+}
+
+#[test]
+fn advice_names_logs_only_if_a_task_ran_and_never_removes_a_service_that_serves() {
+    let new = service(1);
+    let mut task = failed(&new, 1, "cannot pull");
+    let advice = super::advice(&new, std::slice::from_ref(&task), &Goal::of(&new));
+    assert!(advice.contains("service rm") && !advice.contains("service logs"), "{advice}");
+    task.status.exit_code = Some(1);
+    assert!(super::advice(&new, &[task], &Goal::of(&new)).contains("service logs"));
+
+    let goal = Goal::of(&service_in_update(UpdateState::Updating, ""));
+    let after = |state| super::advice(&service_in_update(state, ""), &[], &goal);
+    assert!(after(UpdateState::Paused).ends_with("\"weft service rollback web\""));
+    assert_eq!(after(UpdateState::RollbackCompleted), "change it with \"weft service update\"");
 }
 
 #[test]

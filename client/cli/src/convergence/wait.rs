@@ -97,7 +97,8 @@ pub(crate) async fn dependency(
     args: &WaitArgs,
     service: &Service,
 ) -> anyhow::Result<()> {
-    let goal = Goal { patient: service.spec.mode.is_job(), ..Goal::of(service) };
+    let goal =
+        Goal { patient: service.spec.mode.is_job(), is_dependency: true, ..Goal::of(service) };
     reach(context, client, args, service, goal).await
 }
 
@@ -155,11 +156,8 @@ async fn watch(
                 }
                 progress_reporter.show(last);
                 if let Some(reason) = &last.failure {
-                    bail!(
-                        "service {name} cannot converge: {reason}; see its output with \"weft \
-                         service logs {name}\", change it with \"weft service update\", or remove \
-                         it with \"weft service rm {name}\""
-                    );
+                    let advice = progress::advice(&now.service, &now.tasks, &goal);
+                    bail!("service {name} cannot converge: {reason}; {advice}");
                 }
                 watched.retain(|task, _| last.unproven.contains_key(task));
                 for (task, started) in &last.unproven {
