@@ -133,7 +133,8 @@ fn collect(path: &str, value: Value, leaves: &mut BTreeMap<String, Value>) {
                         (target.unwrap_or_default().to_owned(), item.clone())
                     }
                 };
-                leaves.insert(format!("{}.{name}", key(path)), value);
+                let separator = if path == "task.files" { ": " } else { "." };
+                leaves.insert(format!("{}{separator}{name}", key(path)), value);
             }
         }
         Value::Bool(_)

@@ -13,6 +13,15 @@ pub(crate) fn check(service: &Service, report: &Report) {
     }
 }
 
+impl Service {
+    /// Returns why any cluster would refuse to create it. A deployment leaves that to the managers,
+    /// which tolerate some settings in a service that already has them.
+    pub fn infeasibility(&self) -> Option<String> {
+        let error = read(self).ok()?.check_feasible(None).err()?;
+        Some(format!("{}: service {}: {error}", self.place, self.name))
+    }
+}
+
 /// Converts the spec, with placeholder IDs in place of names.
 fn read(service: &Service) -> Result<ServiceSpec, ConvertError> {
     let mut spec = service.spec.clone();

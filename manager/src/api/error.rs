@@ -1,13 +1,12 @@
 //! Defines the errors of the API and maps them to gRPC status codes.
 
-use crate::allocator::AllocateError;
+use crate::allocator::{AllocateError, Shortage};
 use crate::api::http_routes::certificates::CertificateError;
 use crate::api::http_routes::route_settings::RouteSettingsError;
 use crate::api::http_routes::{RouteError, SettingsError};
 use crate::api::image::ImageError;
 use crate::api::lookup::TargetError;
 use crate::api::secret_or_config::SecretOrConfigError;
-use crate::api::service::unrunnable_specs::InfeasibleError;
 use crate::api::volume::data_choice::ChoiceError;
 use crate::auth::admission::Refusal;
 use crate::ca::CaError;
@@ -23,7 +22,7 @@ use weft_pki::root_rotation::RotationError;
 use weft_proto::convert::{ConvertError, MAX_SPEC_BYTES};
 use weft_proto::object::NodeState;
 use weft_proto::reason::UsedBy;
-use weft_proto::spec::Protocol;
+use weft_proto::spec::{InfeasibleError, Protocol};
 use weft_proto::{Name, NetworkId};
 
 fn node_has_volumes(node: &str, volumes: &[String], ways_back: &[String]) -> String {
@@ -118,8 +117,12 @@ pub(super) enum ApiError {
          serves it, in mode ingress every node does; choose one"
     )]
     PortInBothModes { port: u16, protocol: Protocol },
-    #[error("{what} is not supported in mode {mode}: {why}")]
-    UnsupportedInMode { what: &'static str, mode: String, why: &'static str },
+    #[error(
+        "network {} has {} addresses, and the service needs {} for its tasks and its virtual IP: \
+         {}",
+        .0.network, .0.room, .0.needed, .0.why
+    )]
+    Addresses(Box<Shortage>),
     #[error(
         "service {name} cannot change from mode {from} to {to}: remove it and create it again, or \
          create another service"
@@ -268,7 +271,7 @@ impl From<ApiError> for Status {
             | ApiError::PortReserved { .. }
             | ApiError::SshPort
             | ApiError::PortInBothModes { .. }
-            | ApiError::UnsupportedInMode { .. }
+            | ApiError::Addresses(_)
             | ApiError::ModeChange { .. }
             | ApiError::Rename(_)
             | ApiError::CertificateTtl(_)

@@ -7,6 +7,7 @@ mod container;
 mod cron;
 mod data;
 mod equivalence;
+mod feasibility;
 mod file_tree;
 mod gpu;
 mod health;
@@ -38,6 +39,7 @@ pub use data::{
     DataSource, IGNORE_DATA_LABEL, InvalidDataSource, TEMPORARY_DIRS, is_ignored_target,
     is_kept_image_volume,
 };
+pub use feasibility::InfeasibleError;
 pub use file_tree::{BIND_FILES_LABEL, BIND_PATH_LABEL, TREE_MODE};
 pub use gpu::{ALL_GPUS, Gpu, GpuRequest, GpuSelection};
 pub use health::HealthCheck;

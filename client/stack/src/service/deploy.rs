@@ -51,6 +51,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec, device
     }
     spec.update = fields.get("update_config").map(|f| update(f, &defaults::UPDATE));
     spec.rollback = fields.get("rollback_config").map(|f| update(f, &defaults::ROLLBACK));
+    let global = spec.global.is_some() || spec.global_job.is_some();
     let job = spec.replicated_job.is_some() || spec.global_job.is_some();
     let task = spec.task.get_or_insert_default();
     task.restart = match fields.get("restart_policy") {
@@ -67,6 +68,13 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec, device
     }
     if let Some(field) = fields.get("placement") {
         placement(field, task);
+        if global && (!task.preferences.is_empty() || task.max_per_node != 0) {
+            field.hint(
+                "a global service has one task on every node, so preferences and \
+                 max_replicas_per_node are ignored",
+            );
+            (task.preferences, task.max_per_node) = (Vec::new(), 0);
+        }
     }
     fields.finish();
 }

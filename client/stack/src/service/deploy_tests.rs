@@ -90,3 +90,13 @@ fn a_misspelled_key_is_rejected_with_a_suggestion() {
     let error = refusal("deploy:\n  replcas: 2");
     assert_eq!(error, "1.yml:5:7: unknown key \"replcas\" in deploy: did you mean replicas?");
 }
+
+#[test]
+fn a_global_service_ignores_what_spreads_replicas_as_in_swarm() {
+    let placement = "{preferences: [{spread: node.labels.zone}], max_replicas_per_node: 1}";
+    let (spec, hints) =
+        crate::fixture::service(&format!("deploy: {{mode: global, placement: {placement}}}"))
+            .unwrap();
+    let task = spec.task.unwrap();
+    assert_eq!((task.preferences.len(), task.max_per_node, hints.len()), (0, 0, 1));
+}

@@ -303,7 +303,6 @@ fn read(
     follow_tag::check_label(state, &spec)?;
     crate::api::volume::check_mounts(state, &spec.task)?;
     port_validation::check(state, &spec.ports, &spec.task.host_ports)?;
-    mode_validation::check(&spec)?;
     file_refs::resolve_placeholders(state, &mut spec, None)?;
     size_limit::service(&spec)?;
     Ok(spec)

@@ -1,9 +1,9 @@
-//! Validates a service spec against its mode (replicated, global, or a job).
+//! Applies the defaults of a mode (replicated, global, or a job), and keeps a service in its mode.
 
 use crate::api::error::ApiError;
 use std::mem::discriminant;
 use weft_proto::object::Service;
-use weft_proto::spec::{RestartCondition, ServiceSpec};
+use weft_proto::spec::ServiceSpec;
 use weft_proto::{defaults, wire};
 
 /// Defaults the restart condition of a job to on-failure: a task that exited successfully is done.
@@ -16,41 +16,6 @@ pub(in crate::api) fn set_defaults(spec: &mut wire::ServiceSpec) {
             restart.condition = default.condition;
         }
     }
-}
-
-/// Rejects options that have no meaning in the spec's mode.
-pub(in crate::api) fn check(spec: &ServiceSpec) -> Result<(), ApiError> {
-    let mode = spec.mode;
-    let meaningless = |what: &'static str, reason: &'static str| {
-        let mode = mode.to_string();
-        Err(ApiError::UnsupportedInMode { what, mode, why: reason })
-    };
-    if mode.is_job() && spec.task.restart.condition == RestartCondition::Any {
-        return meaningless(
-            "restart condition any",
-            "a job that exited successfully is done; use on-failure or none",
-        );
-    }
-    if mode.is_job() && !spec.ports.is_empty() {
-        return meaningless(
-            "a published port",
-            "its tasks exit, and then nothing serves the port; use a service of mode replicated \
-             or global",
-        );
-    }
-    if mode.is_global() && !spec.task.preferences.is_empty() {
-        return meaningless(
-            "a placement preference",
-            "it has one task on every node that may run it; use constraints",
-        );
-    }
-    if mode.is_global() && spec.task.max_per_node.is_some() {
-        return meaningless(
-            "a limit of tasks per node",
-            "it has one task on every node that may run it",
-        );
-    }
-    Ok(())
 }
 
 /// Rejects a change of mode: tasks of one mode cannot become tasks of another.

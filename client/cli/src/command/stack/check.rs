@@ -8,7 +8,7 @@ use crate::render::stack;
 use crate::render::stack::CheckRow;
 use anyhow::{Context as _, bail};
 use std::path::{Path, PathBuf};
-use weft_stack::Problems;
+use weft_stack::{Problems, Service};
 
 /// File extensions of stack files.
 const EXTENSIONS: [&str; 2] = ["yml", "yaml"];
@@ -30,8 +30,7 @@ pub(super) fn run(paths: &[PathBuf], format: Format) -> anyhow::Result<()> {
     match rows.iter().filter(|row| !row.problems.is_empty()).count() {
         0 => Ok(()),
         error => bail!(
-            "{error} of {} files cannot be deployed; run \"weft stack config -c FILE\" for \
-             details",
+            "{error} of {} files cannot be deployed; --format json lists every problem",
             rows.len()
         ),
     }
@@ -70,6 +69,7 @@ fn row(path: &Path) -> CheckRow {
             row.services = stack.services.len();
             row.networks = stack.networks.len();
             row.files = stack.files.len();
+            row.problems = stack.services.iter().filter_map(Service::infeasibility).collect();
             row.hints.extend(stack.hints);
         }
         Err(error) => match error.downcast::<Problems>() {
@@ -83,6 +83,21 @@ fn row(path: &Path) -> CheckRow {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_every_cluster_would_refuse_is_not_deployable() {
+        let dir = tempfile::tempdir().unwrap();
+        let problems = |keys: &str| {
+            let path = dir.path().join("a.yml");
+            std::fs::write(&path, format!("services: {{web: {{image: a, {keys}}}}}")).unwrap();
+            row(&path).problems.join("\n")
+        };
+        assert!(problems("mem_limit: 1M").contains("at least 4 MiB"));
+        assert!(
+            problems("ports: ['80:80'], deploy: {mode: global-job}").contains("published port")
+        );
+        assert_eq!(problems("deploy: {mode: global-job}"), "");
+    }
 
     #[test]
     fn a_directory_has_a_row_for_each_of_its_files() {

@@ -134,7 +134,7 @@ fn a_dry_run_lists_changes_without_creating_objects() {
     let ServiceChange::Update(_, update) = cluster.service(&spec) else {
         panic!("not updated");
     };
-    assert_eq!(update.keys, ["networks", "secrets and configs./run/secrets/pw"]);
+    assert_eq!(update.keys, ["networks", "secrets and configs: /run/secrets/pw"]);
 }
 
 #[test]
