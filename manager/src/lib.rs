@@ -10,6 +10,7 @@ pub mod ca;
 mod compat;
 pub mod consensus;
 pub mod entropy;
+mod grpc_status;
 pub mod http_routing;
 pub mod images;
 pub mod leader;
@@ -21,7 +22,6 @@ pub mod orchestrator;
 pub mod run;
 pub mod scheduler;
 pub mod secret_or_config;
-mod status;
 pub mod store;
 pub mod volumes;
 

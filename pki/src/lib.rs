@@ -23,7 +23,7 @@ pub mod renewal;
 mod request;
 mod revocation_list;
 mod root;
-pub mod root_rotation;
+pub mod root_rotation_stages;
 mod timestamp;
 mod tls;
 mod token;

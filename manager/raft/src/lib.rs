@@ -40,11 +40,11 @@ mod types;
 #[cfg(test)]
 mod tests;
 
-pub use crate::encryption::autolock::UnlockKeyWrap;
 pub use crate::encryption::cipher::{DataKey, DataKeys};
 pub use crate::encryption::key_file::{KeyFileError, KeySet, KeyWrap, PlainKeyWrap};
 pub use crate::encryption::key_use::keys_in_use;
 pub use crate::encryption::seal::{EncryptionContext, SealError, Sealer, Sealing};
+pub use crate::encryption::unlock_key_wrap::UnlockKeyWrap;
 pub use crate::log::release_mark::refuse_older_releases;
 pub use crate::transport::peers::Dialer;
 pub use crate::transport::server::RaftService;

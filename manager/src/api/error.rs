@@ -18,7 +18,7 @@ use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tonic::Status;
-use weft_pki::root_rotation::RotationError;
+use weft_pki::root_rotation_stages::RotationError;
 use weft_proto::convert::{ConvertError, MAX_SPEC_BYTES};
 use weft_proto::object::NodeState;
 use weft_proto::reason::UsedBy;

@@ -8,7 +8,7 @@ use crate::ca::join_token::{Admission, admit};
 use crate::ca::nat_check::Probe;
 use crate::ca::rate_limit::{JOINS, RENEWALS, RateLimiter};
 use crate::ca::reattest::reattest;
-use crate::ca::{enroll, nat_check, pending};
+use crate::ca::{enroll, join_approval, nat_check};
 use crate::consensus::propose::Proposer;
 use crate::consensus::propose::retry::{Decision, transact};
 use crate::entropy::Entropy;
@@ -160,7 +160,7 @@ impl CaService {
             return Ok(());
         }
         let view = self.proposer.fresh_view().await?;
-        if pending::accepted(&view, &request.csr_der)?.is_some() {
+        if join_approval::accepted(&view, &request.csr_der)?.is_some() {
             return Ok(());
         }
         // Only the holder of a token may make this manager connect somewhere.
@@ -181,7 +181,7 @@ impl CaService {
         request: &wire::IssueRequest,
     ) -> Result<(), CaError> {
         let cluster = enroll::cluster(state)?;
-        if pending::accepted(state, &request.csr_der)?.is_some() {
+        if join_approval::accepted(state, &request.csr_der)?.is_some() {
             return Ok(());
         }
         admit(state, &cluster, token, self.clock.now().into()).map(drop)
@@ -197,8 +197,8 @@ impl CaService {
         let Some(issued) = here.join_token(token.secret().id()) else {
             return Ok(None);
         };
-        let id = pending::id_of(&request.csr_der);
-        let place = id.and_then(|id| pending::find(issued, id));
+        let id = join_approval::id_of(&request.csr_der);
+        let place = id.and_then(|id| join_approval::find(issued, id));
         match place {
             None => Ok(None),
             Some(node) if node.rejected => Err(CaError::Rejected(node.id)),
@@ -219,7 +219,7 @@ impl CaService {
             return Ok(unchanged(waits));
         }
         let cluster = enroll::cluster(state)?;
-        if let Some(node) = pending::accepted(state, &request.csr_der)? {
+        if let Some(node) = join_approval::accepted(state, &request.csr_der)? {
             return self.certify(&cluster, node, request).map(unchanged);
         }
         let now = self.clock.now().into();
@@ -243,9 +243,9 @@ impl CaService {
         let Admission { role, issued } = &admission;
         if let Some(issued) = issued.as_ref().filter(|issued| issued.approve) {
             weft_pki::check_request(&request.csr_der)?;
-            joining.id = pending::id_of(&request.csr_der).unwrap_or(id);
+            joining.id = join_approval::id_of(&request.csr_der).unwrap_or(id);
             let (id, role) = (joining.id, *role);
-            let change = pending::add(state, &cluster, issued, joining, now)?;
+            let change = join_approval::add(state, &cluster, issued, joining, now)?;
             return Ok(Decision { changes: vec![change], outcome: Outcome::Pending { id, role } });
         }
         if let Some(issued) = issued {

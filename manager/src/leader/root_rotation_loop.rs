@@ -4,7 +4,7 @@ use crate::leader::leadership::{LeaderTerm, Outcome};
 use crate::store::State;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use weft_pki::root_rotation;
+use weft_pki::root_rotation_stages;
 use weft_proto::command::Change;
 
 /// Resync period: the loop runs again even without an event.
@@ -17,7 +17,7 @@ const MIN_PAUSE: Duration = Duration::from_millis(100);
 fn plan(state: &State) -> Option<Change> {
     let cluster = state.cluster()?;
     cluster.rotation.as_ref()?;
-    let next = root_rotation::step(cluster, state.nodes().map(|node| &**node))?;
+    let next = root_rotation_stages::step(cluster, state.nodes().map(|node| &**node))?;
     Some(Change::update(next))
 }
 

@@ -8,8 +8,8 @@
 //! reported and the messages that wait. A message enters the outbox in the transaction that marks its
 //! problem as reported, so a new leader neither repeats nor loses one.
 
+mod delay_and_outbox;
 mod escape;
-mod outbox;
 mod problem_times;
 mod problems;
 mod receivers;
@@ -19,11 +19,11 @@ mod services;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use crate::notifications::delay_and_outbox::{enqueue, record_attempt, retry_delay};
 pub(crate) use crate::notifications::problem_times::Timeline;
 pub(crate) use crate::notifications::receivers::{
     MAX_NAME, new_secret, receiver, receivers, update,
 };
-pub(crate) use outbox::{enqueue, record_attempt, retry_delay};
 pub(crate) use problems::problems;
 #[cfg(test)]
 pub(crate) use problems::reported_titles;

@@ -1,6 +1,6 @@
 //! Tests which problems are found, when they are reported, and how they are written.
 
-use super::outbox::MAX_WAITING;
+use super::delay_and_outbox::MAX_WAITING;
 use super::problems::Problem;
 use super::*;
 use crate::fixture::{self, TaskFixture};

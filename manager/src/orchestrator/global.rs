@@ -1,7 +1,7 @@
 //! Plans global services: one task on every eligible node (a DaemonSet). The slot is the node's
 //! number.
 
-use crate::orchestrator::eligible::{NodeEligibility, node_eligibility};
+use crate::orchestrator::node_eligibility::{NodeEligibility, node_eligibility};
 use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
 use crate::orchestrator::reconcile;
 use crate::orchestrator::replacement_order::supports_preparing;

@@ -1,7 +1,7 @@
 //! Hands a slot over to a replacement that is prepared first (`Task::replaces`): decides when the
 //! old task may stop, and when the new one may start.
 
-use crate::orchestrator::eligible::{NodeEligibility, lost_with, node_eligibility};
+use crate::orchestrator::node_eligibility::{NodeEligibility, lost_with, node_eligibility};
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::replacement_order::exclusive_data;
 use crate::orchestrator::slot_history::{SlotHistory, may_have_run};

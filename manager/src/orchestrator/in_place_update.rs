@@ -1,7 +1,7 @@
 //! Updates tasks in place, without a restart, if the new spec differs only in settings that their
 //! processes never see and their node still fits.
 
-use crate::orchestrator::eligible::spec_mismatch;
+use crate::orchestrator::node_eligibility::spec_mismatch;
 use crate::orchestrator::rolling_update::is_paused;
 use crate::orchestrator::slot_history::SlotHistory;
 use crate::store::State;

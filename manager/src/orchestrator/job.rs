@@ -1,9 +1,11 @@
 //! Plans jobs: runs each slot until a task exits with code 0, once or on a cron schedule.
 
 use crate::orchestrator::cron::{Tick, tick};
-use crate::orchestrator::eligible::{Eviction, NodeEligibility, eviction, is_up, node_eligibility};
 use crate::orchestrator::global::{histories_by_node, remove_tasks_of_removed_nodes, slot_key};
 use crate::orchestrator::in_place_update::update_in_place;
+use crate::orchestrator::node_eligibility::{
+    Eviction, NodeEligibility, eviction, is_up, node_eligibility,
+};
 use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
 use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::slot_history::{SlotHistory, task_histories};

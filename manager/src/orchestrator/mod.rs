@@ -22,16 +22,15 @@
 
 mod abandoned_run;
 mod cron;
-mod eligible;
 mod global;
 mod handover;
 mod in_place_update;
 mod incremental;
 mod job;
+mod node_eligibility;
 mod orphan;
 mod pending_reason;
 mod plan_builder;
-mod reap;
 mod reconcile;
 mod replacement_order;
 mod replica_count;
@@ -43,12 +42,13 @@ mod slot_history;
 mod slot_tasks;
 mod spec_change;
 mod stopped;
+mod task_reaper;
 mod work_queue;
 
 #[cfg(test)]
 mod tests;
 
-pub use eligible::{lost_with, may_run_on};
+pub use crate::orchestrator::node_eligibility::{lost_with, may_run_on};
 pub use incremental::Orchestrator;
 pub use pending_reason::{PendingReason, pending_reasons};
 pub use replacement_order::exclusive_data_of_service;
@@ -128,5 +128,5 @@ fn plan_service(builder: &mut PlanBuilder<'_>, id: ServiceId) {
         }
     }
     orphan::plan(builder, id);
-    reap::plan(builder, id);
+    task_reaper::plan(builder, id);
 }

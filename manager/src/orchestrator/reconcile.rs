@@ -1,8 +1,8 @@
 //! Reconciles the tasks of each service slot: restarts what exited, moves tasks off drained nodes,
 //! and performs rolling updates, limited by the update's parallelism.
 
-use crate::orchestrator::eligible::is_up;
 use crate::orchestrator::in_place_update::update_in_place;
+use crate::orchestrator::node_eligibility::is_up;
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::replacement_order::{FirstStep, exclusive_data, stops_first_note};
 use crate::orchestrator::restart::{Restart, decide};

@@ -1,6 +1,6 @@
 //! Chooses the order in which a task is stopped and its replacement is started.
 
-use crate::orchestrator::eligible::{NodeEligibility, is_up, node_eligibility};
+use crate::orchestrator::node_eligibility::{NodeEligibility, is_up, node_eligibility};
 use crate::orchestrator::plan_builder::{SlotKey, new_task};
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause};
 use crate::store::State;

@@ -1,6 +1,6 @@
 //! Counts the running and desired tasks of a service (the replicas column).
 
-use crate::orchestrator::eligible::{NodeEligibility, is_up, node_eligibility};
+use crate::orchestrator::node_eligibility::{NodeEligibility, is_up, node_eligibility};
 use crate::orchestrator::{global, job};
 use crate::store::State;
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! Holds the tasks of one slot, current and past.
 
-use crate::orchestrator::eligible::is_up;
+use crate::orchestrator::node_eligibility::is_up;
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::store::State;
 use crate::volumes;

@@ -1,7 +1,7 @@
 //! Classifies the tasks of one slot as current, outdated or surplus.
 
 use crate::auth::admission;
-use crate::orchestrator::eligible::{Eviction, eviction};
+use crate::orchestrator::node_eligibility::{Eviction, eviction};
 use crate::orchestrator::plan_builder::SlotKey;
 use crate::orchestrator::slot_history::{SlotHistory, is_current, may_have_run};
 use crate::store::State;

@@ -11,7 +11,7 @@ mod manager_peers;
 mod presence_report;
 mod previous_root;
 mod rekey;
-mod revocation;
+mod removed_nodes;
 
 pub use control_endpoint::ControlEndpoint;
 pub use presence_report::PresenceReporter;
@@ -389,7 +389,7 @@ impl Manager {
         tasks.spawn(downgrade_guard::follow(store.clone(), config.dir.clone(), stop.clone()));
         let retire = rekey::retire(config.dir, raft.clone(), config.vault, stop.clone());
         tasks.spawn(retire);
-        tasks.spawn(revocation::follow(
+        tasks.spawn(removed_nodes::follow(
             store.clone(),
             raft.clone(),
             config.cluster,

@@ -2,7 +2,7 @@
 
 use crate::store::State;
 use crate::volumes::copies::{Copies, Copy, SUPERSEDED};
-use crate::volumes::lost::spares;
+use crate::volumes::lost_copies::spares;
 use std::collections::BTreeSet;
 use weft_proto::NodeId;
 use weft_proto::object::{Content, DataEpoch, LostCopy, Node, NodeState, Replica, Task};

@@ -7,29 +7,29 @@
 //! that has data, waits for a user's choice if several have, and otherwise starts on any node.
 //! Global services have a task, and data, on each node.
 
-mod cleanup;
 mod copies;
 mod copy_affinity;
-mod current;
+mod current_copies;
 mod image_declared;
 mod job_effects;
 pub mod jobs;
-mod lost;
+mod lost_copies;
+mod node_and_service_removal;
 mod placement_recheck;
 mod scheduling_table;
 mod task_placement;
 mod usage;
 
+pub use crate::volumes::current_copies::{CurrentCopy, chosen_epoch, current_copies};
 pub use crate::volumes::job_effects::{holding_job, mounts_volume, moving_job, switching_job};
+pub use crate::volumes::lost_copies::{
+    advice, awaited, describe_lost, end_wait, fate, possibly_lost, set_lost, ways_back,
+};
+pub use crate::volumes::node_and_service_removal::{Loss, lost_with, tidy, without_node};
 pub use crate::volumes::placement_recheck::{may_start, misplaced};
 pub use crate::volumes::scheduling_table::VolumeTable;
 pub use crate::volumes::task_placement::{Home, Wait};
-pub use cleanup::{Loss, lost_with, tidy, without_node};
 pub use copies::SUPERSEDED;
-pub use current::{CurrentCopy, chosen_epoch, current_copies};
-pub use lost::{
-    advice, awaited, describe_lost, end_wait, fate, possibly_lost, set_lost, ways_back,
-};
 pub use usage::{VolumeUser, users};
 
 use crate::store::State;

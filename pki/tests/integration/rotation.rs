@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use weft_pki::proof::verify_proof;
 use weft_pki::renewal::{Policy, RenewalAction, renewal_action};
-use weft_pki::root_rotation::{PendingReason, RotationError};
+use weft_pki::root_rotation_stages::{PendingReason, RotationError};
 use weft_pki::{
     Authority, Credentials, Expect, JoinToken, NodeIdentity, PrivateKey, Root, RootCert,
-    RootDigest, TokenSecret, UserCredentials, UserIdentity, channel, enrol_channel, root_rotation,
-    user_channel, user_channel_to_any,
+    RootDigest, TokenSecret, UserCredentials, UserIdentity, channel, enrol_channel,
+    root_rotation_stages, user_channel, user_channel_to_any,
 };
 use weft_proto::object::{Cluster, Node, RotationStage};
 use weft_proto::{NodeId, Role, wire};
@@ -71,13 +71,13 @@ fn a_rotation_advances_only_when_every_node_is_ready_and_leaves_only_the_new_roo
     let (old, new) = (root(1), root(1));
     let cluster = cluster_of(&old);
     let before = [issued(&cluster, Role::Worker, 1), issued(&cluster, Role::Worker, 2)];
-    let spreading = root_rotation::begin(&cluster, &new, now()).unwrap();
+    let spreading = root_rotation_stages::begin(&cluster, &new, now()).unwrap();
     assert_eq!(stage(&spreading), Some(RotationStage::Spreading));
 
     let both = Authority::of(&spreading).unwrap().trust().clone();
     let trusting = before.each_ref().map(|one| one.with_trust(both.clone()).unwrap());
     let mut nodes = [node(1, Some(&trusting[0])), node(2, Some(&before[1])), node(3, None)];
-    let missing: Vec<_> = root_rotation::pending_nodes(&spreading, &nodes)
+    let missing: Vec<_> = root_rotation_stages::pending_nodes(&spreading, &nodes)
         .into_iter()
         .map(|waiting| (waiting.node.id, waiting.reason))
         .collect();
@@ -86,22 +86,22 @@ fn a_rotation_advances_only_when_every_node_is_ready_and_leaves_only_the_new_roo
         (nodes[2].id, PendingReason::NotReported),
     ];
     assert_eq!(missing, expected);
-    assert_eq!(root_rotation::step(&spreading, &nodes), None);
+    assert_eq!(root_rotation_stages::step(&spreading, &nodes), None);
     nodes[1] = node(2, Some(&trusting[1]));
-    assert_eq!(root_rotation::step(&spreading, &nodes), None, "one was never heard");
+    assert_eq!(root_rotation_stages::step(&spreading, &nodes), None, "one was never heard");
     let nodes = &mut nodes[..2];
 
-    let issuing = root_rotation::step(&spreading, &*nodes).unwrap();
+    let issuing = root_rotation_stages::step(&spreading, &*nodes).unwrap();
     assert_eq!(stage(&issuing), Some(RotationStage::Issuing));
-    assert_eq!(root_rotation::step(&issuing, &*nodes), None, "nobody has a new certificate");
+    assert_eq!(root_rotation_stages::step(&issuing, &*nodes), None, "nobody has a new certificate");
     nodes[0] = node(1, Some(&issued(&issuing, Role::Worker, 1)));
-    let waiting = root_rotation::pending_nodes(&issuing, &*nodes);
+    let waiting = root_rotation_stages::pending_nodes(&issuing, &*nodes);
     assert_eq!(waiting.len(), 1);
     assert_eq!(waiting[0].reason, PendingReason::OldCertificate);
-    assert_eq!(root_rotation::step(&issuing, &*nodes), None);
+    assert_eq!(root_rotation_stages::step(&issuing, &*nodes), None);
     nodes[1] = node(2, Some(&issued(&issuing, Role::Worker, 2)));
 
-    let done = root_rotation::step(&issuing, &*nodes).unwrap();
+    let done = root_rotation_stages::step(&issuing, &*nodes).unwrap();
     assert_eq!(done.rotation, None);
     assert_eq!(done.root_certificate, new.cert().der().to_vec());
     assert_eq!(done.root_key.expose(), new.key_pem().as_str());
@@ -115,29 +115,29 @@ fn a_rotation_advances_only_when_every_node_is_ready_and_leaves_only_the_new_roo
         assert_eq!(is.root(), new.cert().digest());
         assert!(was.verifier().verify(is.secret()), "the secret is the same");
     }
-    assert_eq!(root_rotation::step(&done, &*nodes), None);
+    assert_eq!(root_rotation_stages::step(&done, &*nodes), None);
 }
 
 #[test]
 fn an_aborted_rotation_returns_to_the_old_root_when_no_node_needs_the_new_one() {
     let (old, new) = (root(1), root(1));
     let cluster = cluster_of(&old);
-    let spreading = root_rotation::begin(&cluster, &new, now()).unwrap();
-    assert_eq!(root_rotation::abort(&spreading).unwrap(), cluster, "nothing was issued");
+    let spreading = root_rotation_stages::begin(&cluster, &new, now()).unwrap();
+    assert_eq!(root_rotation_stages::abort(&spreading).unwrap(), cluster, "nothing was issued");
 
     let ready = [node(1, Some(&issued(&spreading, Role::Worker, 1)))];
-    let issuing = root_rotation::step(&spreading, &ready).unwrap();
-    let returning = root_rotation::abort(&issuing).unwrap();
+    let issuing = root_rotation_stages::step(&spreading, &ready).unwrap();
+    let returning = root_rotation_stages::abort(&issuing).unwrap();
     assert_eq!(stage(&returning), Some(RotationStage::Returning));
-    assert_eq!(root_rotation::abort(&returning).unwrap(), returning);
+    assert_eq!(root_rotation_stages::abort(&returning).unwrap(), returning);
     let renewed = [node(1, Some(&issued(&issuing, Role::Worker, 1)))];
-    assert_eq!(root_rotation::step(&returning, &renewed), None);
+    assert_eq!(root_rotation_stages::step(&returning, &renewed), None);
     assert_eq!(
-        root_rotation::pending_nodes(&returning, &renewed)[0].reason,
+        root_rotation_stages::pending_nodes(&returning, &renewed)[0].reason,
         PendingReason::NewCertificate
     );
-    assert_eq!(root_rotation::step(&returning, &ready).unwrap(), cluster);
-    assert!(matches!(root_rotation::abort(&cluster), Err(RotationError::NotUnderWay)));
+    assert_eq!(root_rotation_stages::step(&returning, &ready).unwrap(), cluster);
+    assert!(matches!(root_rotation_stages::abort(&cluster), Err(RotationError::NotUnderWay)));
 }
 
 /// Connects every pair of credentials that two nodes can have while they are in adjacent stages.
@@ -145,10 +145,10 @@ fn an_aborted_rotation_returns_to_the_old_root_when_no_node_needs_the_new_one() 
 async fn neighbouring_stages_accept_each_other_in_both_directions() {
     let (old, new) = (root(1), root(1));
     let none = cluster_of(&old);
-    let spreading = root_rotation::begin(&none, &new, now()).unwrap();
-    let issuing = root_rotation::step(&spreading, &[]).unwrap();
-    let done = root_rotation::step(&issuing, &[]).unwrap();
-    let returning = root_rotation::abort(&issuing).unwrap();
+    let spreading = root_rotation_stages::begin(&none, &new, now()).unwrap();
+    let issuing = root_rotation_stages::step(&spreading, &[]).unwrap();
+    let done = root_rotation_stages::step(&issuing, &[]).unwrap();
+    let returning = root_rotation_stages::abort(&issuing).unwrap();
     for (one, other) in [
         (&none, &spreading),
         (&spreading, &issuing),
@@ -182,9 +182,9 @@ async fn only_users_of_the_previous_root_can_still_call_managers() {
     let chain = authority.issue_user(&request, &alice, now(), DAY).unwrap();
     let own = UserCredentials::new(key, chain, vec![old.cert().clone()]).unwrap();
     let own = Arc::new(own);
-    let spreading = root_rotation::begin(&before, &new, now()).unwrap();
-    let issuing = root_rotation::step(&spreading, &[]).unwrap();
-    let done = root_rotation::step(&issuing, &[]).unwrap();
+    let spreading = root_rotation_stages::begin(&before, &new, now()).unwrap();
+    let issuing = root_rotation_stages::step(&spreading, &[]).unwrap();
+    let done = root_rotation_stages::step(&issuing, &[]).unwrap();
 
     let manager = Listener::start(issued(&done, Role::Manager, 10)).await;
     let refused = call(&user_channel(manager.addr, own.clone())).await;
@@ -214,8 +214,9 @@ async fn only_users_of_the_previous_root_can_still_call_managers() {
     call(&channel).await.unwrap_err();
 
     // Another rotation retires that root.
-    let next = root_rotation::begin(&done, &root(1), now()).unwrap();
-    let next = root_rotation::step(&root_rotation::step(&next, &[]).unwrap(), &[]).unwrap();
+    let next = root_rotation_stages::begin(&done, &root(1), now()).unwrap();
+    let next =
+        root_rotation_stages::step(&root_rotation_stages::step(&next, &[]).unwrap(), &[]).unwrap();
     let manager = Listener::start(issued(&next, Role::Manager, 10)).await;
     call(&user_channel(manager.addr, own)).await.unwrap_err();
 }
@@ -223,8 +224,8 @@ async fn only_users_of_the_previous_root_can_still_call_managers() {
 #[tokio::test]
 async fn tokens_of_both_roots_find_a_manager_while_the_new_root_issues() {
     let (old, new) = (root(1), root(1));
-    let spreading = root_rotation::begin(&cluster_of(&old), &new, now()).unwrap();
-    let issuing = root_rotation::step(&spreading, &[]).unwrap();
+    let spreading = root_rotation_stages::begin(&cluster_of(&old), &new, now()).unwrap();
+    let issuing = root_rotation_stages::step(&spreading, &[]).unwrap();
     let manager = Listener::start(issued(&issuing, Role::Manager, 10)).await;
     for pinned in [&old, &new] {
         let joining = enrol_channel(manager.addr, pinned.cert().digest());
@@ -240,18 +241,19 @@ async fn tokens_of_both_roots_find_a_manager_while_the_new_root_issues() {
 #[test]
 fn an_unusable_root_is_rejected_before_the_rotation_starts() {
     let cluster = cluster_of(&root(1));
-    let refused = |new: &Root| root_rotation::begin(&cluster, new, now()).unwrap_err().to_string();
+    let refused =
+        |new: &Root| root_rotation_stages::begin(&cluster, new, now()).unwrap_err().to_string();
     assert!(refused(&root(2)).contains("must be URI:spiffe://"));
     let ended = Root::create(cluster.id, now() - 20 * 365 * DAY).unwrap();
     assert!(refused(&ended).contains("not valid now"));
-    let started = root_rotation::begin(&cluster, &root(1), now()).unwrap();
-    let again = root_rotation::begin(&started, &root(1), now()).unwrap_err();
+    let started = root_rotation_stages::begin(&cluster, &root(1), now()).unwrap();
+    let again = root_rotation_stages::begin(&started, &root(1), now()).unwrap_err();
     assert!(matches!(again, RotationError::UnderWay));
     let own = Root::from_pem(
         &weft_pki::TrustBundle::from_der([cluster.root_certificate.clone()]).unwrap().to_pem(),
         cluster.root_key.expose(),
     );
-    let same = root_rotation::begin(&cluster, &own.unwrap(), now()).unwrap_err();
+    let same = root_rotation_stages::begin(&cluster, &own.unwrap(), now()).unwrap_err();
     assert!(matches!(same, RotationError::SameRoot), "{same}");
 }
 
@@ -264,17 +266,20 @@ fn an_external_root_is_accepted_when_it_names_the_cluster() {
         params.distinguished_name.push(rcgen::DnType::OrganizationName, name);
         params.distinguished_name.push(rcgen::DnType::CommonName, "Root for Weft");
     });
-    let started = root_rotation::begin(&cluster, &key, now()).unwrap();
-    let issuing = root_rotation::step(&started, &[]).unwrap();
+    let started = root_rotation_stages::begin(&cluster, &key, now()).unwrap();
+    let issuing = root_rotation_stages::step(&started, &[]).unwrap();
     assert_eq!(issued(&issuing, Role::Worker, 1).issuer(), key.cert().digest().into());
     // Created a minute ago, as in the documentation.
     let fresh = rcgen_root(&cluster, |params| {
         params.not_before = (now() - Duration::from_secs(60)).into();
     });
-    let issuing = root_rotation::step(&root_rotation::begin(&cluster, &fresh, now()).unwrap(), &[]);
+    let issuing = root_rotation_stages::step(
+        &root_rotation_stages::begin(&cluster, &fresh, now()).unwrap(),
+        &[],
+    );
     issued(&issuing.unwrap(), Role::Worker, 1);
     let no_ca = rcgen_root(&cluster, |params| params.is_ca = rcgen::IsCa::NoCa);
-    let refused = root_rotation::begin(&cluster, &no_ca, now()).unwrap_err();
+    let refused = root_rotation_stages::begin(&cluster, &no_ca, now()).unwrap_err();
     assert!(matches!(refused, RotationError::NotAnAuthority), "{refused}");
 }
 
@@ -322,9 +327,9 @@ fn a_node_follows_the_certificate_policy() {
     let (old, new) = (root(1), root(1));
     let mut none = cluster_of(&old);
     none.settings.certificate_ttl = DAY;
-    let spreading = root_rotation::begin(&none, &new, now()).unwrap();
-    let issuing = root_rotation::step(&spreading, &[]).unwrap();
-    let done = root_rotation::step(&issuing, &[]).unwrap();
+    let spreading = root_rotation_stages::begin(&none, &new, now()).unwrap();
+    let issuing = root_rotation_stages::step(&spreading, &[]).unwrap();
+    let done = root_rotation_stages::step(&issuing, &[]).unwrap();
     let due = |held: &Credentials, cluster: &Cluster| {
         renewal_action(held, Some(&policy_of(cluster)), now(), 0.5)
     };
@@ -378,7 +383,7 @@ proptest! {
     #[test]
     fn no_order_of_events_strands_a_node(events in proptest::collection::vec(0..9_u8, 1..60)) {
         let (old, new) = (root(1), root(1));
-        let mut cluster = root_rotation::begin(&cluster_of(&old), &new, now()).unwrap();
+        let mut cluster = root_rotation_stages::begin(&cluster_of(&old), &new, now()).unwrap();
         let mut held: Vec<Credentials> = (0..3).map(|n| issued(&cluster_of(&old), Role::Worker, n)).collect();
         let nodes = |held: &[Credentials]| -> Vec<Node> {
             (0_u128..).zip(held).map(|(n, holds)| node(n, Some(holds))).collect()
@@ -408,9 +413,9 @@ proptest! {
                     held[n] = issued(&cluster, Role::Worker, n as u128);
                 }
                 6 | 7 => {
-                    cluster = root_rotation::step(&cluster, &nodes(&held)).unwrap_or(cluster);
+                    cluster = root_rotation_stages::step(&cluster, &nodes(&held)).unwrap_or(cluster);
                 }
-                _ => cluster = root_rotation::abort(&cluster).unwrap_or(cluster),
+                _ => cluster = root_rotation_stages::abort(&cluster).unwrap_or(cluster),
             }
             check(&held);
         }
@@ -419,7 +424,7 @@ proptest! {
                 *holds = issued(&cluster, Role::Worker, n);
             }
             check(&held);
-            cluster = root_rotation::step(&cluster, &nodes(&held)).unwrap_or(cluster);
+            cluster = root_rotation_stages::step(&cluster, &nodes(&held)).unwrap_or(cluster);
         }
         prop_assert_eq!(cluster.rotation, None);
     }

@@ -1,7 +1,7 @@
 //! Keeps on disk what the node remembers about its data.
 
 use crate::volumes::record::Record;
-use crate::volumes::spares::{Spare, SpareId};
+use crate::volumes::spare_dirs::{Spare, SpareId};
 use crate::volumes::swap::Swap;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

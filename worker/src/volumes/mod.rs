@@ -8,7 +8,7 @@ mod pause_times;
 mod process_volumes;
 mod record;
 mod single_writer;
-mod spares;
+mod spare_dirs;
 mod start_guard;
 mod survey;
 mod swap;
@@ -16,8 +16,8 @@ mod sync;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use crate::volumes::spare_dirs::{Located, Role, Spare, SpareId};
 pub(crate) use inspect::{read_id, remove_id};
-pub(crate) use spares::{Located, Role, Spare, SpareId};
 
 use crate::desired::Desired;
 use inventory::Inventory;

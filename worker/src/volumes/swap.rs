@@ -5,7 +5,7 @@
 
 use crate::volumes::inventory::Inventory;
 use crate::volumes::record::Record;
-use crate::volumes::spares::{blocking, create_private};
+use crate::volumes::spare_dirs::{blocking, create_private};
 use crate::volumes::{NodeData, Role, SpareId, process_volumes};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

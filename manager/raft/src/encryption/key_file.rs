@@ -9,9 +9,9 @@
 //! read the file can decrypt the log; or `locked-` and a fingerprint of the required unlock key.
 
 use crate::disk::sync_dir;
-use crate::encryption::autolock::LOCKED;
 use crate::encryption::cipher::{DataKey, DataKeys};
 use crate::encryption::seal::SealError;
+use crate::encryption::unlock_key_wrap::LOCKED;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs::OpenOptions;
@@ -282,7 +282,7 @@ fn unhex(text: &str) -> Option<Zeroizing<Vec<u8>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::encryption::autolock::UnlockKeyWrap;
+    use crate::encryption::unlock_key_wrap::UnlockKeyWrap;
     use std::os::unix::fs::PermissionsExt;
 
     fn bytes(keys: &KeySet) -> Vec<[u8; 32]> {

@@ -1,7 +1,7 @@
 //! Encrypts the data directory at rest, and keeps its keys.
 
-pub(crate) mod autolock;
 pub(crate) mod cipher;
 pub(crate) mod key_file;
 pub(crate) mod key_use;
 pub(crate) mod seal;
+pub(crate) mod unlock_key_wrap;

@@ -1,6 +1,6 @@
 use crate::ca::tests::{Harness, csr, harness, now, refused};
 use tonic::Code;
-use weft_pki::{CertificateChain, Credentials, PrivateKey, TrustBundle, root_rotation};
+use weft_pki::{CertificateChain, Credentials, PrivateKey, TrustBundle, root_rotation_stages};
 use weft_proto::command::Change;
 use weft_proto::object::Node;
 use weft_proto::{Role, wire};
@@ -74,9 +74,9 @@ async fn issued_certificates_follow_root_rotation() {
     let harness = harness();
     let was = joined(&harness).await;
     let new = weft_pki::Root::create(harness.cluster().id, now()).unwrap();
-    let spreading = root_rotation::begin(&harness.cluster(), &new, now()).unwrap();
-    let issuing = root_rotation::step(&spreading, &[]).unwrap();
-    let done = root_rotation::step(&issuing, &[]).unwrap();
+    let spreading = root_rotation_stages::begin(&harness.cluster(), &new, now()).unwrap();
+    let issuing = root_rotation_stages::step(&spreading, &[]).unwrap();
+    let done = root_rotation_stages::step(&issuing, &[]).unwrap();
     let old_token = harness.token(Role::Worker);
     for (n, (cluster, issuer)) in
         (3..).zip([(&spreading, was.issuer()), (&issuing, new.cert().digest().into())])
@@ -103,9 +103,9 @@ async fn issued_certificates_follow_root_rotation() {
 async fn join_during_a_rotation_step_gets_the_certificate_of_that_step() {
     let harness = harness();
     let new = weft_pki::Root::create(harness.cluster().id, now()).unwrap();
-    let spreading = root_rotation::begin(&harness.cluster(), &new, now()).unwrap();
+    let spreading = root_rotation_stages::begin(&harness.cluster(), &new, now()).unwrap();
     write(&harness, &spreading);
-    let issuing = root_rotation::step(&harness.cluster(), &[]).unwrap();
+    let issuing = root_rotation_stages::step(&harness.cluster(), &[]).unwrap();
     let key = PrivateKey::generate().unwrap();
     let mut request = harness.request(2, Role::Worker);
     request.csr_der = csr(&key);

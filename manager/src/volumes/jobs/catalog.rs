@@ -4,7 +4,7 @@
 //! or is another cluster's gets noticed.
 
 use crate::store::State;
-use crate::volumes::jobs::retention::expired_backups;
+use crate::volumes::jobs::backup_and_spare_expiry::expired_backups;
 use crate::volumes::jobs::{History, Present, Settings, has_history};
 use weft_proto::command::Change;
 use weft_proto::object::{

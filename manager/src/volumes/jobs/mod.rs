@@ -11,6 +11,7 @@
 //! No task starts on the new copy before its job is done, so a job can fail or be cancelled in every
 //! phase without losing a write.
 
+mod backup_and_spare_expiry;
 mod backup_selection;
 mod catalog;
 mod cluster_restore;
@@ -23,20 +24,21 @@ mod listing;
 mod orders;
 mod outcome;
 mod phases;
+mod protection_status;
 mod report;
 mod restore;
-mod retention;
 mod round;
 mod schedule;
 pub mod service;
-mod settings;
 mod start;
-mod status;
 #[cfg(test)]
 mod tests;
+mod volume_labels;
 
 pub use crate::volumes::jobs::former_data::Present;
 pub use crate::volumes::jobs::phases::{advance, cancel, release};
+pub use crate::volumes::jobs::protection_status::Protection;
+pub use crate::volumes::jobs::volume_labels::{Settings, check_labels};
 pub use cluster_restore::{RestoreSource, from_backup, restore_everything};
 pub use dump::audited_dumps;
 pub use error::{JobError, check_not_switching};
@@ -49,9 +51,7 @@ pub use report::{Answer, Report, record};
 pub use restore::{Replacement, discard, promote, recover, remove_backup, restore, verify};
 pub use round::round;
 pub use schedule::due;
-pub use settings::{Settings, check_labels};
 pub use start::{Planner, backup, cluster_backup, relocate};
-pub use status::Protection;
 
 use crate::store::State;
 use weft_proto::object::Feature;

@@ -1,10 +1,10 @@
 //! Starts the jobs that are due, and deletes the records of old ones.
 
 use crate::store::State;
-use crate::volumes::jobs::retention::needless_spares;
-use crate::volumes::jobs::settings::names_target;
+use crate::volumes::jobs::backup_and_spare_expiry::needless_spares;
+use crate::volumes::jobs::protection_status::STATE_INTERVAL;
 use crate::volumes::jobs::start::{backup_with, standby};
-use crate::volumes::jobs::status::STATE_INTERVAL;
+use crate::volumes::jobs::volume_labels::names_target;
 use crate::volumes::jobs::{History, Planner, Settings, cluster_backup, discard, group, listing};
 use crate::volumes::{awaited, set_lost, ways_back};
 use std::collections::BTreeSet;

@@ -3,7 +3,7 @@
 use crate::store::State;
 use crate::volumes::jobs::error::refuse;
 use crate::volumes::jobs::group::{Names, hostname};
-use crate::volumes::jobs::settings::no_target;
+use crate::volumes::jobs::volume_labels::no_target;
 use crate::volumes::jobs::{JobError, Settings, group, orders};
 use crate::volumes::{current_copies, mounts_volume, pinning_volumes};
 use std::time::Duration;

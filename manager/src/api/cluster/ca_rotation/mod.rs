@@ -7,7 +7,7 @@ use crate::api::error::ApiError;
 use crate::consensus::propose::retry::Decision;
 use crate::store::State;
 use std::time::{Duration, SystemTime};
-use weft_pki::{Root, RootDigest, root_rotation};
+use weft_pki::{Root, RootDigest, root_rotation_stages};
 use weft_proto::object::Cluster;
 use weft_proto::time::Timestamp;
 use weft_proto::wire::root_rotation::Stage;
@@ -35,14 +35,14 @@ pub(in crate::api) fn rotate(
     now: SystemTime,
 ) -> Result<Decision<()>, ApiError> {
     let old = cluster::get(state)?;
-    let started = root_rotation::begin(&old, new, now)?;
+    let started = root_rotation_stages::begin(&old, new, now)?;
     Ok(cluster::replace(&old, started))
 }
 
 /// Aborts the rotation in progress.
 pub(in crate::api) fn abort(state: &State) -> Result<Decision<()>, ApiError> {
     let old = cluster::get(state)?;
-    let aborted = root_rotation::abort(&old)?;
+    let aborted = root_rotation_stages::abort(&old)?;
     Ok(cluster::replace(&old, aborted))
 }
 
@@ -68,7 +68,7 @@ pub(in crate::api) fn show(state: &State) -> Result<wire::GetCaResponse, ApiErro
 
 fn progress(state: &State, cluster: &Cluster) -> Option<wire::RotationProgress> {
     let rotation = cluster.rotation.as_ref()?;
-    let waiting = root_rotation::pending_nodes(cluster, state.nodes().map(|node| &**node));
+    let waiting = root_rotation_stages::pending_nodes(cluster, state.nodes().map(|node| &**node));
     let waiting = waiting.iter().map(|waiting| wire::RotationWait {
         node_id: waiting.node.id.to_string(),
         hostname: waiting.node.description.hostname.clone(),

@@ -2,8 +2,8 @@
 
 use crate::volumes::jobs::catalog::describe_missing;
 use crate::volumes::jobs::history::Subject;
-use crate::volumes::jobs::settings::{check_schedule, names_target};
 use crate::volumes::jobs::start::{check_writable, standby};
+use crate::volumes::jobs::volume_labels::{check_schedule, names_target};
 use crate::volumes::jobs::{History, JobError, Planner, Settings, backup, group};
 use crate::volumes::{advice, awaited, current_copies, fate};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use crate::store::State;
 use crate::volumes::copies::SUPERSEDED;
 use crate::volumes::image_declared::adopt;
-use crate::volumes::lost::{exists, set_lost};
+use crate::volumes::lost_copies::{exists, set_lost};
 use crate::volumes::{VolumeTable, pinning_volumes, usage, ways_back};
 use std::collections::BTreeMap;
 use std::sync::Arc;
