@@ -62,7 +62,7 @@ fn new_leader_resumes_the_rotation_at_every_step() {
     let new = Root::create(cluster.id, now()).unwrap();
     let objects = nodes.into_iter().map(Into::into);
     let fake = FakeProposer::new(objects.collect());
-    put(&fake, root_rotation::begin(&cluster, &new, now()).unwrap());
+    put(&fake, root_rotation_stages::begin(&cluster, &new, now()).unwrap());
     let mut stages = Vec::new();
     while stage(&fake.view()).is_some() {
         stages.extend(stage(&fake.view()));
@@ -110,7 +110,7 @@ fn a_node_that_never_comes_back_is_waited_for_until_it_is_removed() {
     let (cluster, nodes) = founded();
     let new = Root::create(cluster.id, now()).unwrap();
     let fake = FakeProposer::new(nodes.into_iter().map(Into::into).collect());
-    put(&fake, root_rotation::begin(&cluster, &new, now()).unwrap());
+    put(&fake, root_rotation_stages::begin(&cluster, &new, now()).unwrap());
     comply(&fake, 1);
     comply(&fake, 2);
     assert_eq!(plan(&successor(&fake)), None);

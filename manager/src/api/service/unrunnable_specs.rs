@@ -48,7 +48,7 @@ fn is_likely_typo(state: &State, constraint: &Constraint) -> bool {
 mod tests {
     use super::*;
     use crate::fixture::*;
-    use weft_proto::spec::{Mode, NetworkRef, Resources};
+    use weft_proto::spec::{Mode, NetworkRef};
 
     fn net() -> NetworkRef {
         NetworkRef { id: network_id(1), aliases: Vec::new(), address: None }
@@ -70,8 +70,8 @@ mod tests {
         let cpu = refused(None, |spec| spec.task.reservations.nano_cpus = 100_000);
         assert!(cpu.starts_with("invalid CPU reservation 0.0001: "), "{cpu}");
         let least = refused(None, |spec| {
-            spec.task.limits.memory_bytes = MIN_MEMORY;
-            spec.task.limits.nano_cpus = MIN_NANO_CPUS;
+            spec.task.limits.memory_bytes = 4 << 20;
+            spec.task.limits.nano_cpus = 1_000_000;
         });
         assert_eq!(least, "");
         let job = refused(None, |spec| {
