@@ -285,7 +285,7 @@ fn a_service_that_cannot_work_is_reported_with_its_error() {
     let fake = Fake::start();
     let err = fails(&fake, "service create --name bad -- fail");
     assert!(err.contains("bad.1 ended 3 times: cannot start fail: no such file"), "{err}");
-    assert!(err.contains("weft service logs bad"), "{err}");
+    assert!(err.contains("weft service rm bad") && !err.contains("logs"), "it never ran: {err}");
     let err = fails(&fake, "service create --name slow --wait-timeout 500ms -- wait");
     assert!(err.contains("slow.1: no node has 1 TiB of memory free"), "{err}");
     assert!(err.contains("did not converge within 500ms"), "{err}");
