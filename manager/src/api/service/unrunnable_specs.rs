@@ -76,6 +76,7 @@ mod tests {
         assert_eq!(least, "");
         let job = refused(None, |spec| {
             spec.mode = Mode::GlobalJob;
+            spec.task.restart = weft_proto::defaults::JOB_RESTART;
             spec.schedule = Some("30 4 * * * *".parse().unwrap());
         });
         assert!(job.contains("expected five fields"), "{job}");
