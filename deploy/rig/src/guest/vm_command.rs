@@ -75,7 +75,9 @@ fn user_mode(program: &Path, vm: &VmOptions<'_>) -> Command {
         Some(system) => kernel.args([
             "root=/dev/ubda rw".to_owned(),
             // The guest's writes go to the first file, which is created if it is missing.
-            format!("ubd0={},{}", changes(vm.dir).display(), system.display()),
+            // `t` turns off zeroing in place: on a tmpfs it fails, and the driver then forgets
+            // writes to those sectors when the guest stops.
+            format!("ubd0t={},{}", changes(vm.dir).display(), system.display()),
             format!("weft.dir={dir} weft.init={init}"),
         ]),
     };
