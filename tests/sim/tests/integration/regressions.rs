@@ -43,12 +43,14 @@ fn leaders_are_replaced_while_all_disks_are_slower_than_the_vote_timeout() {
 #[test]
 fn data_of_a_failed_sync_is_not_relied_on() {
     const FAULTS: &[Fault] = &[Fault::FailingDisk, Fault::KillAll];
-    for seed in [5, 6] {
-        let plan = Plan { faults: Some(FAULTS), ..Plan::of(seed) };
+    let has_failed_disk = |seed: &u64| {
+        let plan = Plan { faults: Some(FAULTS), ..Plan::of(*seed) };
         let report = simulate(plan).expect("a directory for snapshots");
         assert_eq!(report.violations, [""; 0]);
-        assert!(report.failed_disks > 0);
-    }
+        report.failed_disks > 0
+    };
+    // In some runs, nothing is written while a disk fails.
+    assert_eq!((5..25).filter(has_failed_disk).take(2).count(), 2);
 }
 
 /// After a stall, the leader had heard no reply for a lease and paused, while its followers had
