@@ -46,7 +46,8 @@ pub fn unmount_below(dir: &Path) -> io::Result<()> {
             result = result.and(Err(io::Error::from(errno)));
         }
     }
-    result
+    // On a shared mount, one call also removes the copies that the table lists, and the next fails.
+    if below(dir)?.is_empty() { Ok(()) } else { result }
 }
 
 /// Reads the kernel's table.

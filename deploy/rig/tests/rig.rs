@@ -315,3 +315,24 @@ fn a_power_cut_leaves_only_the_files_of_a_host_and_its_private_directory() {
     rig.wait_for("n2 responds to n1", TIMEOUT, || connect(&n1, addr).ok()).unwrap();
     rig.down().unwrap();
 }
+
+/// `ip netns add` leaves `/run/netns` like this where `/run` is shared, as under systemd.
+#[test]
+fn a_mount_that_propagation_has_doubled_is_removed() {
+    use nix::mount::{MsFlags, mount};
+    let top = tempfile::tempdir().unwrap();
+    let (dir, point) = (top.path().join("netns"), top.path().join("netns/one"));
+    let bind = |path: &Path| mount(Some(path), path, None::<&str>, MsFlags::MS_BIND, None::<&str>);
+    std::fs::create_dir_all(&point).unwrap();
+    bind(top.path()).unwrap();
+    for flag in [MsFlags::MS_PRIVATE, MsFlags::MS_SHARED] {
+        mount(None::<&str>, top.path(), None::<&str>, flag, None::<&str>).unwrap();
+    }
+    bind(&dir).unwrap();
+    bind(&point).unwrap();
+    let listed = weft_rig::mounts::below(&point).unwrap().len();
+    let removed = weft_rig::mounts::unmount_below(&point);
+    weft_rig::mounts::unmount_below(top.path()).unwrap();
+    assert_eq!(listed, 2);
+    removed.unwrap();
+}
