@@ -9,11 +9,16 @@ mod checks;
 use anyhow::{Context, ensure};
 use checks::{ALONE, Check, HTTPS_ONLY, REFUSED, WORKING};
 use std::collections::BTreeMap;
+use std::process::Command;
+use std::time::Duration;
 use std::{fs, thread};
-use weft_tests::{Cluster, Docker, http_request, self_signed_certificate};
+use weft_tests::{Cluster, Docker, http_request, self_signed_certificate, weft_binary};
 
 const FILES: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/end_to_end/http/traefik_applications");
+
+/// All stacks are deployed at once, so one may wait for the containers of all others.
+const DEPLOY_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// What the static configuration of Traefik would have: TLS, and entry points of unusual names.
 const SETTINGS: &str = "cluster update --http-tls example.pem \
@@ -86,7 +91,10 @@ fn deploy_all(cluster: &Cluster) -> anyhow::Result<BTreeMap<String, String>> {
 
 fn deploy(cluster: &Cluster, name: &str) -> anyhow::Result<String> {
     let file = format!("{FILES}/{name}.yaml");
-    let output = cluster.first_manager().weft(&["stack", "deploy", "-c", &file, name])?;
+    let manager = cluster.first_manager();
+    let mut command = Command::new(weft_binary()?);
+    command.arg("--socket").arg(manager.socket()).args(["stack", "deploy", "-c", &file, name]);
+    let output = manager.run_within(DEPLOY_TIMEOUT, command)?;
     ensure!(output.success(), "{name}: {}", output.combined());
     Ok(output.combined())
 }
