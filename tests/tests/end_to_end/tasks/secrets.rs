@@ -1,6 +1,7 @@
 //! Secrets and configs, from the command line to the file in a task.
 
 use anyhow::Context;
+use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -33,7 +34,10 @@ fn find_leaks(dir: &Path, found: &mut Vec<PathBuf>) {
             continue;
         };
         if kind.is_dir() {
-            if device(&path) == device(dir) {
+            // It is a mount of its own only where `/run` is on a disk.
+            let is_in_memory = path.ends_with("run/containers")
+                && statfs(&path).is_ok_and(|it| it.filesystem_type() == TMPFS_MAGIC);
+            if device(&path) == device(dir) && !is_in_memory {
                 find_leaks(&path, found);
             }
         } else if kind.is_file() {
