@@ -121,6 +121,9 @@ fn build(layout: &Layout, weft: &Path, steps: &mut Steps<'_>) -> Result<Rig, Dem
         steps.run(None, "clean up after an interrupted start", HINT_MACHINE, || {
             crate::teardown::remove(&before, || {})
         })?;
+    } else if !layout.run.exists() {
+        // A reboot leaves the nodes' state, with which they would be in a cluster already.
+        crate::demo::down(layout)?;
     }
     let routes = subnet::machine_routes().map_err(|source| RigError::File {
         op: "read",

@@ -3,8 +3,10 @@
 use anyhow::Context;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
+use weft_rig::layout::Layout;
 use weft_tests::weft_binary;
 
 fn demo(args: &[&str]) -> anyhow::Result<Output> {
@@ -32,6 +34,10 @@ impl Drop for DemoGuard {
 fn the_demo_starts_responds_and_leaves_nothing_behind() -> anyhow::Result<()> {
     let before = kernel_objects()?;
     let down = DemoGuard;
+    // A reboot leaves state, but no record of the demo.
+    let left = Layout::demo().state.join("n1/state");
+    fs::create_dir_all(&left)?;
+    fs::write(left.join("node.json"), "of an earlier demo")?;
     ok(&["up"])?;
     let again = ok(&["up"])?;
     assert!(again.contains("already running"), "{again}");
