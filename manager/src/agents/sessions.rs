@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use weft_proto::backoff::Backoff;
 use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::{NodeId, wire};
 
@@ -18,6 +19,10 @@ const MAX_QUEUED: usize = 64;
 const REPORTED_FOR: Duration = Duration::from_secs(10);
 /// An agent that is still connected this long after a request to move has failed to move.
 const MOVE_RETRY_AFTER: Duration = Duration::from_secs(15);
+
+/// Delays between the requests of an isolated manager that an agent leave. Each costs another
+/// manager a handshake.
+const SEND_AWAY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// Poll period while agents move away.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -38,6 +43,8 @@ pub struct SessionRegistry {
 #[derive(Debug, Default)]
 struct Sessions {
     last: u64,
+    /// This manager has lost touch with the leader.
+    is_isolated: bool,
     active: BTreeMap<NodeId, Entry>,
     /// When a second agent of a node was last rejected.
     duplicates: BTreeMap<NodeId, Instant>,
@@ -55,6 +62,8 @@ struct Entry {
     replaced: CancellationToken,
     messages: mpsc::Sender<ToAgent>,
     asked: Option<Instant>,
+    /// How often it was asked to leave since this manager became isolated; `None`: it is not asked.
+    sent_away: Option<u32>,
     wake: Arc<Notify>,
     duplicate: CancellationToken,
     ended: CancellationToken,
@@ -152,6 +161,37 @@ impl SessionRegistry {
         for ((node, entry), addr) in free.zip(to) {
             tracing::info!(%node, to = addr, "asking this agent to move");
             entry.request_move(vec![addr.clone()], within);
+        }
+    }
+
+    /// Returns true while this manager sends its agents away.
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.sessions.lock().is_isolated
+    }
+
+    /// Asks the agents other than `own` to move to any of `to`, since this manager is isolated. To
+    /// be called repeatedly, until [`Self::end_isolation`].
+    pub fn send_away(&self, own: NodeId, to: &[SocketAddr], within: Duration) {
+        let mut sessions = self.sessions.lock();
+        if !std::mem::replace(&mut sessions.is_isolated, true) {
+            tracing::warn!("lost touch with the leader: asking agents to move to other managers");
+        }
+        for (_, entry) in sessions.active.iter_mut().filter(|(node, _)| **node != own) {
+            let Some(times) = entry.sent_away else { continue };
+            let last = entry.asked.zip(times.checked_sub(1));
+            if last.is_none_or(|(at, retries)| at.elapsed() >= SEND_AWAY.delay(retries)) {
+                entry.request_move(to.iter().map(ToString::to_string).collect(), within);
+                entry.sent_away = Some(times.saturating_add(1));
+            }
+        }
+    }
+
+    /// Records that this manager is in touch with the leader.
+    pub fn end_isolation(&self) {
+        let mut sessions = self.sessions.lock();
+        if std::mem::take(&mut sessions.is_isolated) {
+            tracing::info!("in touch with the leader again");
+            sessions.active.values_mut().for_each(|entry| entry.sent_away = Some(0));
         }
     }
 
@@ -261,6 +301,7 @@ impl SessionRegistry {
             replaced: replaced.clone(),
             messages: sender,
             asked: None,
+            sent_away: Some(0),
             wake: Arc::clone(&wake),
             duplicate: duplicate.clone(),
             ended: ended.clone(),
@@ -307,9 +348,14 @@ impl SessionHandle {
             }
         }
     }
-}
 
-impl SessionHandle {
+    /// Keeps an agent that another isolated manager may have sent here.
+    pub(crate) fn keep_while_isolated(&self) {
+        if let Some(entry) = self.registry.sessions.lock().active.get_mut(&self.node) {
+            entry.sent_away = None;
+        }
+    }
+
     /// Records the newest epoch of data-plane keys that the agent holds.
     pub(crate) fn holds_keys(&self, epoch: u64) {
         let mut sessions = self.registry.sessions.lock();

@@ -7,6 +7,7 @@ mod console_sessions;
 mod control_endpoint;
 mod downgrade_guard;
 mod host_names;
+mod isolation;
 mod manager_peers;
 mod presence_report;
 mod previous_root;

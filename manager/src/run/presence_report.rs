@@ -4,7 +4,9 @@
 use crate::agents::sessions::SessionRegistry;
 use crate::consensus::ClusterProposer;
 use crate::leader::{AgentBalancer, Liveness, Progress, RebalancePlan};
+use crate::run::isolation::{Isolation, TICK};
 use crate::store::Store;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -72,10 +74,41 @@ impl PresenceReporter {
     /// Reports the connected agents to the leader until `stop`, and moves those agents that it
     /// wants elsewhere. Each response goes to `record`.
     pub async fn run(self, record: impl Fn(wire::PresenceResponse), stop: CancellationToken) {
+        let isolation = Mutex::default();
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = self.keep_reporting(record, &isolation) => {}
+            () = self.send_away_while_isolated(&isolation) => {}
+        }
+    }
+
+    /// Runs beside the reports, each of which may take seconds to fail.
+    async fn send_away_while_isolated(&self, isolation: &Mutex<Isolation>) {
+        let status = self.raft.status();
+        loop {
+            sleep(TICK).await;
+            let (own, others) = {
+                let status = status.borrow();
+                let others =
+                    status.members.values().filter(|member| member.raft_id != status.me.raft_id);
+                (status.me.node_id, others.map(|member| member.addr).collect::<Vec<_>>())
+            };
+            if isolation.lock().tick(self.store.view().revision()) && !others.is_empty() {
+                self.presence.send_away(own, &others, SPREAD);
+            } else {
+                self.presence.end_isolation();
+            }
+        }
+    }
+
+    async fn keep_reporting(
+        &self,
+        record: impl Fn(wire::PresenceResponse),
+        isolation: &Mutex<Isolation>,
+    ) {
         loop {
             let started = Instant::now();
             tokio::select! {
-                () = stop.cancelled() => return,
                 () = sleep(PERIOD) => {}
                 () = self.progress_counts() => {}
             }
@@ -87,6 +120,10 @@ impl PresenceReporter {
             let own = status.me.node_id;
             let response = if status.is_leader {
                 let now = Instant::now();
+                // A leader that is cut off does not learn of its successor.
+                if status.holds_lease(now) {
+                    isolation.lock().reported(0);
+                }
                 self.liveness.heard(&heard, now);
                 self.presence.refuse(&self.liveness.refused(now));
                 let RebalancePlan { move_to, agents } = self.balance.hear(own, &heard, now);
@@ -110,6 +147,7 @@ impl PresenceReporter {
                     }
                     continue;
                 };
+                isolation.lock().reported(response.programmed);
                 let awaited = response.keys_awaited.iter().filter_map(|node| node.parse().ok());
                 self.liveness.await_keys(awaited.collect());
                 self.presence.refuse(&response.refused);

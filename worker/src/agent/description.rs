@@ -76,6 +76,7 @@ impl<'a> Description<'a> {
             tunnel_key: hello.tunnel_key.as_bytes().to_vec(),
             instance: hello.instance,
             volumes_listed,
+            is_handover: None,
             removed_volumes: volumes.removed.iter().map(ToString::to_string).collect(),
         }
     }

@@ -168,7 +168,8 @@ impl<'a> Session<'a> {
     async fn try_run(&mut self, addr: SocketAddr) -> Result<std::convert::Infallible, SessionEnd> {
         let (up, queue) = mpsc::channel(QUEUE);
         let mut description = Description::new(self.agent);
-        send(&up, Up::Hello(description.hello())).await?;
+        let is_handover = Some(self.successor.is_some());
+        send(&up, Up::Hello(wire::Hello { is_handover, ..description.hello() })).await?;
         let mut node_certificate = self.agent.certificate.clone();
         send(&up, certificate(&mut node_certificate)).await?;
         let channel = (self.agent.dial)(addr);

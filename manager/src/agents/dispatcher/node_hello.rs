@@ -46,6 +46,8 @@ pub(super) struct NodeHello {
     volumes_listed: bool,
     /// Random number that the agent picked at startup; 0 if it has none.
     pub(super) instance: u64,
+    /// Whether it has another session; `None` if its release does not say.
+    pub(super) is_handover: Option<bool>,
 }
 
 impl NodeHello {
@@ -109,6 +111,7 @@ impl NodeHello {
                 .collect(),
             volumes_listed: hello.volumes_listed,
             instance: hello.instance,
+            is_handover: hello.is_handover,
         })
     }
 
@@ -420,6 +423,7 @@ mod tests {
         let known = view.node(two.id).unwrap();
         let moved = |addr: IpAddr| {
             let reported = NodeHello {
+            is_handover: None,
                 description: two.description.clone(),
                 data_addr: addr,
                 tunnel_key: None,

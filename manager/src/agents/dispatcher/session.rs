@@ -58,6 +58,11 @@ async fn run_session(
     if let Err(refused) = hello.check_release(&shared.proposer.local_view()) {
         return refused;
     }
+    // Without a quorum all managers are isolated, and would pass their agents around.
+    let is_isolated = shared.sessions.is_isolated();
+    if is_isolated && hello.is_handover == Some(true) && !shared.sessions.holds(node) {
+        return Status::unavailable("this manager has lost touch with the leader");
+    }
     // Two heartbeat periods: one heartbeat may be late on a busy machine, and a second machine with
     // its identity would take over. An agent waits three periods for the welcome.
     let max_wait = shared.timings.heartbeat * 5 / 2;
@@ -67,6 +72,9 @@ async fn run_session(
     }
     node_hello::withdraw_features(&hello, &*shared.proposer, node, &shared.timings).await;
     let handle = shared.sessions.register(node, instance);
+    if is_isolated && hello.is_handover.is_none() {
+        handle.keep_while_isolated();
+    }
     tracing::info!(%node, session = handle.session, "session started");
     // First, so that the agent knows which managers there are.
     if outbound.send(Ok(welcome(shared).into())).await.is_err() {

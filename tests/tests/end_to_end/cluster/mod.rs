@@ -11,6 +11,7 @@ pub(crate) mod invalid_input;
 pub(crate) mod large_cluster;
 pub(crate) mod membership;
 pub(crate) mod recovery;
-pub(crate) mod tokens;
+pub(crate) mod sick_machines;
+mod tokens;
 pub(crate) mod users;
 pub(crate) mod worker_isolation;

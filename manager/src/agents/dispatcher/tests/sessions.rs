@@ -399,6 +399,28 @@ fn hello_of(node: &Node, instance: u64) -> FromAgent {
 }
 
 #[tokio::test]
+async fn an_isolated_manager_sends_agents_away_and_takes_only_those_without_a_session() {
+    let bed = TestBed::new(world()).await;
+    let to = ["192.0.2.9:2377".parse().unwrap()];
+    let send_away = || bed.sessions.send_away(node_id(1), &to, Duration::ZERO);
+    let connect = async |is_handover| {
+        let FromAgent::Hello(hello) = hello(&node(2)) else { panic!("no hello") };
+        let agent = bed.dial(Some(&node(2))).await.unwrap();
+        agent.say(FromAgent::Hello(wire::Hello { is_handover, ..hello })).await;
+        agent
+    };
+    send_away();
+    assert_eq!(connect(Some(true)).await.ended().await.code(), Code::Unavailable);
+
+    let mut agent = connect(Some(false)).await;
+    assert!(matches!(agent.hear().await, ToAgent::Welcome(_)));
+    send_away();
+    while !matches!(agent.hear().await, ToAgent::Move(_)) {}
+    let mut reopened = connect(Some(true)).await;
+    assert!(matches!(reopened.hear().await, ToAgent::Welcome(_)));
+}
+
+#[tokio::test]
 async fn duplicate_identity_is_rejected_while_the_first_agent_responds() {
     let bed = TestBed::new(world()).await;
     let mut first = bed.dial(Some(&node(2))).await.unwrap();
