@@ -82,15 +82,17 @@ impl TaskGroup {
     }
 }
 
-/// Score of a node; the lowest wins. Nodes where such tasks failed recently come last, and before
-/// them those that need an unavailable image; then fewest tasks of the service, smallest reserved
-/// share, fewest tasks; and the lowest number as tie-breaker, so that equal states give equal plans.
-type Rank = (bool, bool, usize, u64, usize, NodeNumber);
+/// Score of a node; the lowest wins. Nodes where such tasks failed recently come last, before them
+/// those that need an unavailable image, and those whose disk is nearly full; then fewest tasks of
+/// the service, smallest reserved share, fewest tasks; and the lowest number as tie-breaker, so that
+/// equal states give equal plans.
+type Rank = (bool, bool, bool, usize, u64, usize, NodeNumber);
 
 pub(super) fn rank(info: &NodeInfo, wanted: &TaskGroup) -> Rank {
     (
         wanted.is_backed_off(info),
         wanted.must_pull(info),
+        info.node.description.disk_nearly_full,
         wanted.staying(info),
         info.load(),
         info.total(),

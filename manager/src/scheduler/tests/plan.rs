@@ -30,6 +30,19 @@ fn pending(service: &Service, count: u32) -> Vec<Object> {
 }
 
 #[test]
+fn a_node_with_a_nearly_full_disk_gets_only_what_no_other_takes() {
+    let mut full = node(1);
+    full.description.disk_nearly_full = true;
+    let web = service(1, 2);
+    let nodes = |nodes: Vec<Object>| {
+        let tasks = placed([nodes, vec![web.clone().into()], pending(&web, 2)].concat());
+        tasks.iter().map(|task| task.node.unwrap()).collect::<Vec<_>>()
+    };
+    assert_eq!(nodes(vec![full.clone().into(), node(2).into()]), [node(2).id; 2]);
+    assert_eq!(nodes(vec![full.clone().into()]), [full.id; 2]);
+}
+
+#[test]
 fn replicas_spread_over_nodes() {
     let web = service(1, 5);
     let nodes: Vec<Object> = vec![node(1).into(), node(2).into(), node(3).into()];
