@@ -423,7 +423,7 @@ mod tests {
         let known = view.node(two.id).unwrap();
         let moved = |addr: IpAddr| {
             let reported = NodeHello {
-            is_handover: None,
+                is_handover: None,
                 description: two.description.clone(),
                 data_addr: addr,
                 tunnel_key: None,
