@@ -1,6 +1,8 @@
 //! Nodes join, leave, change roles and are removed.
 
+use std::os::unix::net::UnixListener;
 use std::process::Command;
+use std::time::Duration;
 use weft_rig::{Host, Rig, contract};
 use weft_tests::{Cluster, weft_binary};
 
@@ -361,7 +363,14 @@ fn a_manager_follows_its_machine_to_another_address() -> anyhow::Result<()> {
 fn init_returns_once_the_cluster_knows_whether_its_node_runs_images() -> anyhow::Result<()> {
     let rig = Rig::new("init", &weft_binary()?)?;
     let host = rig.host("n1")?;
-    host.start_daemon()?;
+    // An engine that takes a second to hang up; without any, the node would report at once.
+    let socket = host.dir().join("engine.sock");
+    let engine = UnixListener::bind(&socket)?;
+    std::thread::spawn(move || {
+        let _connection = engine.accept();
+        std::thread::sleep(Duration::from_secs(1));
+    });
+    host.start_daemon_with(&["--container-engine", &socket.display().to_string()])?;
     host.wait_ready(weft_tests::TIMEOUT)?;
     host.weft_ok(&["cluster", "init", "--advertise-addr", &host.addr().to_string()])?;
     let node = host.weft_json(&["node", "inspect", "n1"])?.to_string();
