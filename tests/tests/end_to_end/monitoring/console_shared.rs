@@ -57,7 +57,8 @@ impl Browser<'_> {
 
     fn scale(&self, service: &str) -> anyhow::Result<u16> {
         let path = format!("/api/services/{service}/scale");
-        Ok(self.send(&path, &["-d", r#"{"replicas": 2}"#])?.status)
+        // Over HTTP/2, curl fails if a refusal ends the stream before it has sent the body.
+        Ok(self.send(&path, &["--http1.1", "-d", r#"{"replicas": 2}"#])?.status)
     }
 
     fn sign_in(&self, user: &str, password: &str) -> anyhow::Result<Self> {
