@@ -2,6 +2,8 @@
 //! (re-attestation).
 
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use std::time::SystemTime;
+use weft_proto::wire;
 use x509_parser::parse_x509_certificate;
 
 use crate::issue::validity_of;
@@ -38,9 +40,18 @@ impl Credentials {
     pub fn prove(&self, request: &[u8]) -> Result<Vec<u8>, RequestError> {
         self.key().sign(&message(request))
     }
+
+    /// Returns that signature with the certificate, as a manager needs them.
+    ///
+    /// # Errors
+    /// Signing failed.
+    pub fn proof(&self, request: &[u8]) -> Result<wire::NodeProof, RequestError> {
+        let chain_der = self.chain().certificates().iter().map(|der| der.to_vec()).collect();
+        Ok(wire::NodeProof { chain_der, signature: self.prove(request)? })
+    }
 }
 
-/// Verifies a proof, and returns the node that signed `request`. Its last certificate `chain` must
+/// Verifies a proof, and returns the node that signed `request` and the expiry of its certificate. Its last certificate `chain` must
 /// have been issued by a root of `trust`, however long ago. The caller checks whether the node is
 /// still a member.
 ///
@@ -51,12 +62,12 @@ pub fn verify_proof(
     chain: &CertificateChain,
     request: &[u8],
     signature: &[u8],
-) -> Result<NodeIdentity, ProofError> {
+) -> Result<(NodeIdentity, SystemTime), ProofError> {
     let [leaf, rest @ ..] = chain.certificates() else {
         return Err(IdentityError::NotACertificate.into());
     };
     let identity = NodeIdentity::from_certificate(leaf)?;
-    let (not_before, _) = validity_of(leaf).ok_or(IdentityError::NotACertificate)?;
+    let (not_before, not_after) = validity_of(leaf).ok_or(IdentityError::NotACertificate)?;
     let store = trust.store().map_err(ProofError::OtherRoot)?;
     let algorithms = tls::provider().signature_verification_algorithms;
     // The certificate may have expired, so it is verified as of the day it was issued.
@@ -67,7 +78,7 @@ pub fn verify_proof(
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key)
         .verify(&message(request), signature)
         .map_err(|_| ProofError::OtherKey)?;
-    Ok(identity)
+    Ok((identity, not_after))
 }
 
 fn message(request: &[u8]) -> Vec<u8> {

@@ -71,6 +71,14 @@ pub const CERTIFICATE_TTLS: RangeInclusive<Duration> =
     Duration::from_secs(3600)..=Duration::from_secs(90 * 24 * 3600);
 /// Minimum validity in development mode, for tests that need many renewals.
 pub const CERTIFICATE_TTL_DEVELOPMENT: Duration = Duration::from_secs(2);
+/// How long a worker may be off beyond the validity of its certificate, and return by itself: as
+/// long as certificates are valid in Swarm mode.
+pub const CERTIFICATE_GRACE: Duration = Duration::from_secs(90 * 24 * 3600);
+/// Longest grace period: a year covers seasonal machines.
+pub const CERTIFICATE_GRACE_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
+/// How long a node may be down before its tasks are orphaned and their addresses are free again. A
+/// day, as in swarmkit: until then the node may come back and stop them itself.
+pub const ORPHAN_AFTER: Duration = Duration::from_secs(24 * 3600);
 /// Rotation interval of data-plane keys; the same as Swarm mode's.
 pub const KEY_ROTATION: Duration = Duration::from_secs(12 * 3600);
 /// New networks are encrypted between nodes: users should not have to trust the underlying network.
@@ -147,6 +155,8 @@ pub fn settings() -> ClusterSettings {
         metrics_clients: Vec::new(),
         node_access: false,
         image_cache: false,
+        reschedule_delay: Duration::ZERO,
+        certificate_grace: CERTIFICATE_GRACE,
         data_ports: DataPorts::default(),
         http: HttpSettings::default(),
         routes: RouteSettings::default(),

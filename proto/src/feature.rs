@@ -199,6 +199,10 @@ features! {
     /// The label `weft.withhold-ports`.
     WithheldPorts = "withheld-ports", V0_4, Managers,
         "the label weft.withhold-ports";
+    /// Conditions of nodes, tasks that outlast an absence of their node, and the settings for that.
+    NodeHealth = "node-health", V0_4, Managers,
+        "node conditions, the reschedule delay and the grace period of certificates",
+        harmless: "they have no effect there";
 }
 
 impl Feature {

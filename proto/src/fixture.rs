@@ -138,6 +138,7 @@ pub fn node(n: u16) -> Node {
         },
         status: NodeStatus {
             away: false,
+            conditions: Default::default(),
             state: NodeState::Ready,
             message: String::new(),
             since: Timestamp::default(),

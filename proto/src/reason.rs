@@ -20,6 +20,8 @@ pub enum TaskReason {
     WrongArchitecture,
     /// It runs, but nothing in it listens on its port.
     NotListening,
+    /// It is to stop because its node is down, but stays if that returns before it is replaced.
+    NodeDown,
 }
 
 impl TaskReason {

@@ -46,6 +46,23 @@ pub struct Docker {
 }
 
 impl Docker {
+    /// Stops its process until the result is dropped, as if it hung.
+    ///
+    /// # Errors
+    /// It has exited.
+    pub fn pause(&self) -> anyhow::Result<impl Drop + use<>> {
+        struct Paused(Pid);
+        impl Drop for Paused {
+            fn drop(&mut self) {
+                // It may have been killed meanwhile.
+                let _ = kill(self.0, Signal::SIGCONT);
+            }
+        }
+        let pid = Pid::from_raw(self.daemon.id().try_into()?);
+        kill(pid, Signal::SIGSTOP)?;
+        Ok(Paused(pid))
+    }
+
     /// Starts Docker on a host, and waits until it responds.
     ///
     /// # Errors

@@ -210,7 +210,7 @@ impl AgentLoop {
             tokio::select! {
                 _ = beat.tick() => {
                     anyhow::ensure!(messages.elapsed() < SILENCE_TIMEOUT, "silence");
-                    say(&up, Up::Heartbeat(wire::Heartbeat { applied_revision })).await?;
+                    say(&up, Up::Heartbeat(wire::Heartbeat { applied_revision, ..Default::default() })).await?;
                 }
                 message = down.message() => {
                     messages = tokio::time::Instant::now();

@@ -1,8 +1,8 @@
 //! Composes the worker: builds its components, connects them with channels, and shuts them down.
 
 use crate::agent::{
-    Agent, CertificateValidity, CompletedTasks, Dial, Hello, Managers, Membership, Outbox, Renewal,
-    keep_outbox, persist_assignments, watch_disk,
+    Agent, CertificateValidity, CompletedTasks, Conditions, Dial, DiskReport, Hello, Managers,
+    Membership, Outbox, Renewal, keep_outbox, persist_assignments, watch_disk,
 };
 use crate::attachments::{Attachments, ManagerAccess, WithContainers};
 use crate::cluster_images::ManagerImages;
@@ -36,7 +36,7 @@ use weft_pki::tunnel::TunnelSecret;
 use weft_pki::{Expect, Keystore, LiveCredentials, LocalKey};
 use weft_proto::NodeId;
 use weft_proto::metrics::{OpenCount, Registration, Registry};
-use weft_proto::object::{NodeDescription, PeerPaths, VipBackend};
+use weft_proto::object::{NodeCondition, NodeDescription, PeerPaths, VipBackend};
 use weft_proto::time::Clock;
 use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
@@ -320,10 +320,22 @@ fn start_disk_watcher(
     components: &mut JoinSet<&'static str>,
     config: &WorkerConfig,
     end: &CancellationToken,
-) -> watch::Receiver<bool> {
-    let (nearly_full, watcher) = watch_disk(config.state_dir.clone(), end.clone());
+) -> DiskReport {
+    let (report, watcher) = watch_disk(config.state_dir.clone(), end.clone());
     spawn(components, "disk watcher", watcher);
-    nearly_full
+    report
+}
+
+/// Gathers the conditions that the disk, the container engine and the kernel report.
+fn conditions(config: &WorkerConfig, disk: &DiskReport) -> Conditions {
+    let (disk, engine) = (disk.condition.clone(), config.containers.clone());
+    let forwarding_off = config.forwarding_off.subscribe();
+    Arc::new(move || {
+        let mut all = engine.borrow().conditions.clone();
+        all.extend(*disk.borrow());
+        all.extend(forwarding_off.borrow().then_some(NodeCondition::ForwardingOff));
+        all
+    })
 }
 
 /// Starts a server for health checks and metrics on each configured address.
@@ -413,7 +425,7 @@ struct AgentChannels {
     desired: watch::Sender<Arc<Desired>>,
     outbox: watch::Receiver<Outbox>,
     applied: watch::Receiver<u64>,
-    disk: watch::Receiver<bool>,
+    disk: DiskReport,
 }
 
 /// Builds the agent and the certificate renewal.
@@ -456,7 +468,8 @@ fn build_agent(
         applied,
         repairs: config.repairs.clone(),
         ipv4_only: config.ipv4_only.clone(),
-        disk_nearly_full: disk,
+        conditions: conditions(config, &disk),
+        disk_nearly_full: disk.nearly_full,
         paths: config.paths.clone(),
         containers: config.containers.clone(),
         images: config.images.clone(),
@@ -477,6 +490,7 @@ fn build_agent(
         clock: Arc::clone(&config.clock),
         seed: config.seed,
     };
+    let credentials = Arc::clone(live);
     let renewal = Renewal {
         live: Arc::clone(live),
         keystore: config.keystore.clone(),
@@ -484,6 +498,9 @@ fn build_agent(
         desired: desired_rx,
         configured: config.managers.clone(),
         dial,
+        dial_without_certificate: Arc::new(move |addr| {
+            weft_pki::enrol_channel(addr, credentials.current().root().digest())
+        }),
         requested: Arc::clone(&config.renew),
         policy,
         seed: config.seed.wrapping_add(1),

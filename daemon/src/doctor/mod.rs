@@ -21,7 +21,7 @@ mod peers;
 mod ports;
 mod quorum;
 mod strict_access;
-mod strict_data;
+mod upgraded_settings;
 
 use crate::node::{NodeFile, Paths};
 use std::collections::BTreeSet;
@@ -111,7 +111,12 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
             let (port, down) = (data_ports.wireguard, peers::nodes_down(client).await);
             found.extend(info.and_then(|info| peers::evaluate(info, port, down.as_ref())));
             found.extend(quorum::observe(client).await.map(quorum::evaluate));
-            found.extend(strict_data::observe(client).await.and_then(strict_data::evaluate));
+            found.extend(
+                upgraded_settings::observe(client)
+                    .await
+                    .iter()
+                    .flat_map(upgraded_settings::evaluate),
+            );
             found.extend(strict_access::observe(client).await.and_then(strict_access::evaluate));
             found.extend(ingress_capacity::check(client).await);
             let (backups, receivers) =

@@ -7,33 +7,20 @@
 use nix::sys::socket::getsockopt;
 use nix::sys::socket::sockopt::IpMtu;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, UdpSocket};
 use std::path::Path;
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
 use weft_client::Client;
-use weft_kernel::echo::{Echo, EchoSocket};
 use weft_kernel::netlink::Netlink;
 use weft_kernel::netns::Netns;
 use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::finding::Finding;
 use weft_proto::wire;
 use weft_worker::network::encryption::{netns_path, tunnel_mtu, tunnel_peers};
+use weft_worker::network::ping::largest_replies;
 
 /// Common path MTUs: tunnels and VLAN tags reduce it. The smallest passes everywhere.
 const COMMON_MTUS: [u16; 16] =
     [576, 1280, 1300, 1340, 1380, 1400, 1420, 1436, 1450, 1460, 1472, 1480, 1492, 1500, 8900, 9000];
-
-/// IP and ICMP headers of an echo request.
-const HEADERS: u16 = 28;
-
-/// Maximum number of nodes to ping, which is enough to find a problem.
-const MAX_NODES: usize = 64;
-
-/// Number of attempts and timeout per size; a busy machine occasionally drops packets.
-const ATTEMPTS: u32 = 3;
-const TIMEOUT: Duration = Duration::from_millis(400);
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Packet sizes in bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -83,7 +70,9 @@ async fn ping_through_tunnel(
         .filter(|(_, endpoint)| endpoints.contains(endpoint))
         .collect();
     let overhead = link - tunnel_mtu(link, data_addr);
-    let answered = ping(&inside, &peers.keys().copied().collect(), link, overhead).await;
+    let answered =
+        largest_replies(&inside, &peers.keys().copied().collect(), &COMMON_MTUS, link, overhead)
+            .await;
     answered.iter().filter_map(|(peer, size)| Some((*peers.get(peer)?, *size))).collect()
 }
 
@@ -124,7 +113,7 @@ async fn observe(data_addr: IpAddr, others: &BTreeSet<IpAddr>) -> PathMtus {
     };
     let link = link.map_or(0, |link| link.mtu);
     let answered = match Netns::current() {
-        Ok(netns) => ping(&netns, others, link, 0).await,
+        Ok(netns) => largest_replies(&netns, others, &COMMON_MTUS, link, 0).await,
         Err(_) => BTreeMap::new(),
     };
     let known = others.iter().filter_map(|to| Some((*to, path(data_addr, *to)?)));
@@ -136,58 +125,6 @@ fn path(from: IpAddr, to: IpAddr) -> Option<u32> {
     // Selects the route, and sends nothing.
     socket.connect((to, VXLAN_PORT)).ok()?;
     getsockopt(&socket, IpMtu).ok()?.try_into().ok()
-}
-
-/// Returns the largest ping that each node replies to, up to the MTU of the link. Sizes include the
-/// `overhead` that a tunnel adds.
-async fn ping(
-    netns: &Netns,
-    others: &BTreeSet<IpAddr>,
-    link: u32,
-    overhead: u32,
-) -> BTreeMap<IpAddr, u32> {
-    let (Ok(link), Ok(overhead)) = (u16::try_from(link), u16::try_from(overhead)) else {
-        return BTreeMap::new();
-    };
-    let own = u16::try_from(std::process::id() & 0xffff).unwrap_or_default();
-    // Without permission for raw sockets, rely on the kernel's path MTUs.
-    let Ok(socket) = EchoSocket::open(netns, own) else {
-        return BTreeMap::new();
-    };
-    let others: Vec<Ipv4Addr> = others
-        .iter()
-        .filter_map(|to| match to {
-            IpAddr::V4(to) => Some(*to),
-            IpAddr::V6(_) => None,
-        })
-        .take(MAX_NODES)
-        .collect();
-    let sizes: Vec<u16> =
-        COMMON_MTUS.into_iter().filter(|size| *size < link).chain([link]).collect();
-    let mut largest: BTreeMap<Ipv4Addr, u16> = BTreeMap::new();
-    for _ in 0..ATTEMPTS {
-        let open =
-            |largest: &BTreeMap<Ipv4Addr, u16>, to: &Ipv4Addr| largest.get(to) != Some(&link);
-        for to in others.iter().filter(|to| open(&largest, to)) {
-            let known = largest.get(to).copied().unwrap_or_default();
-            for size in sizes.iter().filter(|size| **size > known) {
-                let words = vec![0; size.saturating_sub(HEADERS + overhead).into()];
-                // A ping that cannot be sent counts as lost.
-                let _unsent = socket.send_request(*to, *size, &words);
-            }
-        }
-        let asked = Instant::now();
-        while others.iter().any(|to| open(&largest, to)) && asked.elapsed() < TIMEOUT {
-            while let Ok(Some((from, heard))) = socket.receive() {
-                if let Echo::Reply(size) = heard {
-                    let known = largest.entry(from).or_default();
-                    *known = size.max(*known);
-                }
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-    largest.into_iter().map(|(to, size)| (IpAddr::V4(to), u32::from(size))).collect()
 }
 
 /// Returns the data path addresses of the other nodes; empty if no manager responds on the socket.
@@ -232,8 +169,8 @@ mod tests {
         // The loopback passes everything up to its own MTU.
         let to = BTreeSet::from([IpAddr::from([127, 0, 0, 1])]);
         let netns = Netns::current().unwrap();
-        let answered = ping(&netns, &to, 9000, 0).await;
+        let answered = largest_replies(&netns, &to, &COMMON_MTUS, 9000, 0).await;
         assert_eq!(answered, BTreeMap::from([(IpAddr::from([127, 0, 0, 1]), 9000)]));
-        assert_eq!(ping(&netns, &to, 70_000, 0).await, BTreeMap::new());
+        assert_eq!(largest_replies(&netns, &to, &[], 70_000, 0).await, BTreeMap::new());
     }
 }

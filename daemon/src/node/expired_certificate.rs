@@ -28,9 +28,9 @@ impl NodeHandle {
         let role = Role::Worker;
         Some(format!(
             "this node's certificate has expired, so managers reject this node; its tasks keep \
-             running. Renew the certificate with \"weft cluster join --token TOKEN {manager}\" on \
-             this node, with a token from \"weft cluster join-token {role}\" on a manager; or \
-             correct the clock if it is wrong"
+             running. Within the cluster's grace period it is renewed as soon as a manager responds. \
+             Otherwise run \"weft cluster join --token TOKEN {manager}\" on this node, with a token \
+             from \"weft cluster join-token {role}\" on a manager; or correct the clock if it is wrong"
         ))
     }
 
@@ -54,11 +54,7 @@ impl NodeHandle {
         }
         let key = PrivateKey::generate()?;
         let csr_der = certificate_request(&key)?;
-        let chain = old.chain().certificates().iter();
-        let proof = wire::NodeProof {
-            chain_der: chain.map(|der| der.to_vec()).collect(),
-            signature: old.prove(&csr_der)?,
-        };
+        let proof = old.proof(&csr_der)?;
         let request = wire::IssueRequest {
             token: token.to_owned(),
             csr_der,

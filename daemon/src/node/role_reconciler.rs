@@ -257,7 +257,7 @@ mod tests {
     use super::*;
 
     fn wanted(role: Role, raft_id: Option<u64>) -> NodeAssignment {
-        NodeAssignment { version: 1, role, raft_id, drained: false }
+        NodeAssignment { version: 1, role, raft_id, drained: false, isolated: false }
     }
 
     /// Simulates the steps on a node and on the cluster's state, with a crash after each.

@@ -38,6 +38,7 @@ pub(super) fn node() -> wire::Node {
             ..wire::NodeDescription::default()
         }),
         status: Some(wire::NodeStatus {
+            conditions: Vec::new(),
             state: wire::NodeState::Ready.into(),
             message: String::new(),
             since_ms: NOW,

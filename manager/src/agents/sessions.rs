@@ -2,7 +2,7 @@
 //! each. Other modules reach agents through it.
 
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +10,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_proto::backoff::Backoff;
+use weft_proto::object::NodeCondition;
 use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::{NodeId, wire};
 
@@ -59,6 +60,8 @@ struct Entry {
     applied: u64,
     key_epoch: u64,
     instance: u64,
+    conditions: BTreeSet<NodeCondition>,
+    on_probation: bool,
     replaced: CancellationToken,
     messages: mpsc::Sender<ToAgent>,
     asked: Option<Instant>,
@@ -123,6 +126,8 @@ impl SessionRegistry {
             key_epoch: entry.key_epoch,
             instance: entry.instance,
             doubled: sessions.duplicates.contains_key(node),
+            conditions: entry.conditions.iter().map(ToString::to_string).collect(),
+            on_probation: entry.on_probation,
         };
         sessions.active.iter().map(heard).collect()
     }
@@ -239,12 +244,12 @@ impl SessionRegistry {
     }
 
     /// Returns the last heartbeat of a node's connected agent, if that is another instance. 0 is an
-    /// agent without a number, which matches any.
-    pub(crate) fn rival(&self, node: NodeId, instance: u64) -> Option<Instant> {
+    /// agent without a number, which matches any. One on probation is no rival of one that is not.
+    pub(crate) fn rival(&self, node: NodeId, instance: u64, on_probation: bool) -> Option<Instant> {
         let sessions = self.sessions.lock();
         let entry = sessions.active.get(&node)?;
         let other = entry.instance != instance && entry.instance != 0 && instance != 0;
-        other.then_some(entry.heard)
+        (other && (on_probation || !entry.on_probation)).then_some(entry.heard)
     }
 
     /// Records that a second agent of this node was rejected, to be reported to the leader.
@@ -298,6 +303,8 @@ impl SessionRegistry {
             applied: 0,
             key_epoch: 0,
             instance,
+            conditions: BTreeSet::new(),
+            on_probation: false,
             replaced: replaced.clone(),
             messages: sender,
             asked: None,
@@ -351,18 +358,30 @@ impl SessionHandle {
 
     /// Keeps an agent that another isolated manager may have sent here.
     pub(crate) fn keep_while_isolated(&self) {
-        if let Some(entry) = self.registry.sessions.lock().active.get_mut(&self.node) {
-            entry.sent_away = None;
-        }
+        self.update(|entry| entry.sent_away = None);
     }
 
     /// Records the newest epoch of data-plane keys that the agent holds.
     pub(crate) fn holds_keys(&self, epoch: u64) {
+        self.update(|entry| entry.key_epoch = epoch);
+    }
+
+    /// Records what is wrong with the agent's node.
+    pub(crate) fn set_conditions(&self, conditions: BTreeSet<NodeCondition>) {
+        self.update(|entry| entry.conditions = conditions);
+    }
+
+    /// Records whether the agent may be a second machine.
+    pub(crate) fn set_probation(&self, on_probation: bool) {
+        self.update(|entry| entry.on_probation = on_probation);
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Entry)) {
         let mut sessions = self.registry.sessions.lock();
         if let Some(entry) = sessions.active.get_mut(&self.node)
             && entry.session == self.session
         {
-            entry.key_epoch = epoch;
+            change(entry);
         }
     }
 }

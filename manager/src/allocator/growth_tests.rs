@@ -83,7 +83,9 @@ fn addresses_come_from_each_subnet_in_turn_and_can_be_requested_in_any() {
     grown.added_subnets = vec![net("10.9.0.0/29"), net("10.0.0.0/29")];
     let state = state(vec![grown.clone().into()]);
     let (mut given, mut order) = (BTreeSet::new(), Vec::new());
-    while let Some(addr) = choose_address_after(&state, &grown, &given, order.last().copied()) {
+    while let Some(addr) =
+        choose_address_after(&state, &grown, &given, &BTreeSet::new(), order.last().copied())
+    {
         assert_eq!(check_address(&state, &grown, addr), Ok(()));
         given.insert(addr);
         order.push(addr);

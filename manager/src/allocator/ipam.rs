@@ -1,6 +1,7 @@
 //! IP address management (IPAM): addresses of tasks and services, subnets of networks.
 
 use crate::allocator::AllocateError;
+use crate::allocator::replica_address::awaited;
 use crate::store::{Claim, State, SubnetSet};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use std::collections::BTreeSet;
@@ -21,7 +22,7 @@ pub(super) fn choose_address(
     network: &Network,
     also_taken: &BTreeSet<IpAddr>,
 ) -> Option<IpAddr> {
-    choose_address_after(state, network, also_taken, None)
+    choose_address_after(state, network, also_taken, &awaited(state, network.id), None)
 }
 
 /// Validates a requested address of a service: in the network's range, not reserved, not in use.
@@ -51,11 +52,12 @@ pub fn check_address(state: &State, network: &Network, addr: IpAddr) -> Result<(
     }
 }
 
-/// Works as [`choose_address`], but starts after `last`, if given.
+/// Works as [`choose_address`], but starts after `last`, if given. `awaited`: see [`awaited`].
 pub(super) fn choose_address_after(
     state: &State,
     network: &Network,
     also_taken: &BTreeSet<IpAddr>,
+    awaited: &BTreeSet<IpAddr>,
     last: Option<IpAddr>,
 ) -> Option<IpAddr> {
     let ranges: Vec<_> =
@@ -77,8 +79,9 @@ pub(super) fn choose_address_after(
         .flat_map(|(first, end)| state.free_addresses(network.id, first, end))
         .filter(|addr| !also_taken.contains(addr) && reserved(network, *addr).is_none());
     // Quarantined addresses, which a removed node may still use, come last.
-    let rests = |addr: &IpAddr| state.is_quarantined(network.id, *addr);
-    choices.clone().find(|addr| !rests(addr)).or_else(|| choices.next())
+    let mut usable = choices.clone().filter(|addr| !state.is_quarantined(network.id, *addr));
+    let unclaimed = usable.clone().find(|addr| !awaited.contains(addr));
+    unclaimed.or_else(|| usable.next()).or_else(|| choices.next())
 }
 
 /// Lists the subnets, or parts of them, that addresses are allocated from.

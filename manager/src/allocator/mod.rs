@@ -10,6 +10,7 @@ mod number;
 mod plan;
 mod port;
 mod removed_network;
+mod replica_address;
 mod service;
 mod vip;
 

@@ -1,6 +1,7 @@
 //! Plans allocations: addresses for new tasks, virtual IPs and ports for services that lack them.
 
 use crate::allocator::ipam::choose_address_after;
+use crate::allocator::replica_address::{awaited, inherited, is_unplaced, waiting_successors};
 use crate::allocator::service::{is_incomplete, step};
 use crate::allocator::{AllocateError, GivenPorts, Growth, check_address};
 use crate::store::State;
@@ -39,6 +40,8 @@ pub struct Allocator {
     new: BTreeSet<TaskId>,
     /// New tasks that no plan has processed yet.
     fresh: BTreeSet<TaskId>,
+    /// Pending tasks for which the address of their replica may have become free.
+    successors: BTreeSet<TaskId>,
     /// Addresses may have become free, so all new tasks are retried.
     room: bool,
     /// Services that may lack something.
@@ -59,6 +62,15 @@ struct Pool {
     asked: u128,
     /// Set if the network has no free address in this state.
     exhausted: Option<Wait>,
+    /// Addresses that replicas may want back; looked up when first needed in a state.
+    awaited: Option<BTreeSet<IpAddr>>,
+}
+
+impl Pool {
+    fn choose(&mut self, state: &State, network: &Network) -> Option<IpAddr> {
+        let awaited = self.awaited.get_or_insert_with(|| awaited(state, network.id));
+        choose_address_after(state, network, &self.given, awaited, self.last)
+    }
 }
 
 /// Reason why a task gets no addresses in this plan.
@@ -85,12 +97,15 @@ impl Allocator {
         let is_new = |id: &TaskId| state.task(*id).is_some_and(|task| is_new(task));
         for pool in self.networks.values_mut() {
             pool.given.clear();
+            pool.awaited = None;
         }
         self.growth = Growth::default();
         match changed {
             None => {
                 let tasks = state.tasks().filter(|task| self::is_new(task));
                 self.new = tasks.map(|task| task.id).collect();
+                self.successors =
+                    state.tasks().filter(|it| is_unplaced(it)).map(|it| it.id).collect();
                 self.room = true;
                 self.services = state.services().map(|service| service.id).collect();
                 self.networks.retain(|id, _| state.network(*id).is_some());
@@ -109,7 +124,12 @@ impl Allocator {
                         ObjectKey::Task(id) => {
                             self.new.remove(id);
                             self.fresh.remove(id);
-                            self.room |= holds(&self.seen, *id) && !holds(state, *id);
+                            if holds(&self.seen, *id) && !holds(state, *id) {
+                                self.room = true;
+                                let ended = state.task(*id).into_iter();
+                                let waiting = ended.flat_map(|it| waiting_successors(state, it));
+                                self.successors.extend(waiting.map(|task| task.id));
+                            }
                         }
                         ObjectKey::Network(id) => {
                             self.room = true;
@@ -161,7 +181,7 @@ impl Allocator {
                     check_address(&state, network, requested).ok().map(|()| requested)?
                 }
                 None => {
-                    let addr = choose_address_after(&state, network, &pool.given, pool.last);
+                    let addr = pool.choose(&state, network);
                     if addr.is_none() {
                         // The service waits, whether or not the network grows.
                         drop(growth.grow(&state, network, 1));
@@ -210,7 +230,33 @@ impl Allocator {
         for attachment in tasks.iter().flat_map(|task| &task.spec.networks) {
             self.networks.entry(attachment.id).or_default().asked += 1;
         }
-        tasks.into_iter().filter_map(|task| self.step(&state, task, now)).collect()
+        let mut changed = self.readdress(&state, others);
+        changed.extend(tasks.into_iter().filter_map(|task| self.step(&state, task, now)));
+        changed
+    }
+
+    /// Gives pending tasks the addresses that their predecessors have released.
+    fn readdress(&mut self, state: &State, others: &BTreeSet<TaskId>) -> Vec<Task> {
+        let mut changed = Vec::new();
+        // They are kept until the state shows the result, since this plan may not be committed.
+        self.successors.retain(|id| {
+            let Some(task) = state.task(*id).filter(|task| is_unplaced(task)) else {
+                return false;
+            };
+            let mut addresses = inherited(state, task);
+            addresses.retain(|network, _| task.addresses.contains_key(network));
+            let is_due = !addresses.is_empty();
+            addresses.retain(|network, addr| {
+                self.networks.entry(*network).or_default().given.insert(*addr)
+            });
+            if !addresses.is_empty() && !others.contains(id) {
+                let mut task = Task::clone(task);
+                task.addresses.extend(addresses);
+                changed.push(task);
+            }
+            is_due
+        });
+        changed
     }
 
     fn step(&mut self, state: &State, mut task: Task, now: Timestamp) -> Option<Task> {
@@ -237,16 +283,20 @@ impl Allocator {
         state: &State,
         task: &Task,
     ) -> Result<BTreeMap<NetworkId, IpAddr>, Wait> {
-        let mut chosen = BTreeMap::new();
+        let (mut chosen, inherited) = (BTreeMap::new(), inherited(state, task));
         for attachment in &task.spec.networks {
             let id = attachment.id;
             let gone = || Wait::Because(format!("network {id} is gone"));
             let network = state.network(id).ok_or_else(gone)?;
             let pool = self.networks.entry(id).or_default();
+            if let Some(addr) = inherited.get(&id).filter(|addr| !pool.given.contains(addr)) {
+                chosen.insert(id, *addr);
+                continue;
+            }
             if let Some(exhausted) = &pool.exhausted {
                 return Err(exhausted.clone());
             }
-            let Some(addr) = choose_address_after(state, network, &pool.given, pool.last) else {
+            let Some(addr) = pool.choose(state, network) else {
                 let grown = self.growth.grow(state, network, pool.asked);
                 let wait = grown.map_or_else(Wait::from, |_| Wait::Growth);
                 return Err(pool.exhausted.insert(wait).clone());
@@ -256,7 +306,9 @@ impl Allocator {
         for (network, addr) in &chosen {
             let pool = self.networks.entry(*network).or_default();
             pool.given.insert(*addr);
-            pool.last = Some(*addr);
+            if inherited.get(network) != Some(addr) {
+                pool.last = Some(*addr);
+            }
             pool.asked = pool.asked.saturating_sub(1);
         }
         Ok(chosen)

@@ -9,7 +9,9 @@ use crate::compat::{self, Unsupported};
 use crate::store::{State, address_constraint, new_name_of_network, new_name_of_service};
 use std::sync::Arc;
 use weft_proto::Role;
-use weft_proto::object::{Feature, Node, STANDBY_LABEL, Task, WITHHOLD_PORTS_LABEL};
+use weft_proto::object::{
+    Feature, Node, RESCHEDULE_DELAY_LABEL, STANDBY_LABEL, Task, WITHHOLD_PORTS_LABEL,
+};
 use weft_proto::spec::{NetworkSpec, ServiceSpec, TaskSpec};
 
 /// Checks that all nodes that need a feature support it.
@@ -37,6 +39,9 @@ pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), Api
     }
     if !spec.prefer.is_none() {
         check(state, Feature::PreferNear)?;
+    }
+    if spec.labels.contains_key(RESCHEDULE_DELAY_LABEL) {
+        check(state, Feature::NodeHealth)?;
     }
     // An older manager would publish the ports.
     if spec.labels.contains_key(WITHHOLD_PORTS_LABEL) {

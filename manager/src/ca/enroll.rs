@@ -170,6 +170,7 @@ pub(crate) fn new_node(
         description,
         status: NodeStatus {
             away: false,
+            conditions: Default::default(),
             state: NodeState::Unknown,
             message: "joined; its agent has not connected yet".to_owned(),
             since: now,

@@ -178,6 +178,8 @@ pub(crate) enum CaError {
         #[source]
         source: ParseTokenError,
     },
+    #[error("node {node} needs a join token to renew its certificate: {refusal}")]
+    NeedsToken { node: NodeId, refusal: &'static str },
     #[error(transparent)]
     Allocate(#[from] AllocateError),
     #[error(transparent)]
@@ -204,6 +206,7 @@ impl From<CaError> for Status {
             | CaError::Stranger { .. }
             | CaError::Proof(_)
             | CaError::OtherRole { .. }
+            | CaError::NeedsToken { .. }
             | CaError::Removed(_) => Status::permission_denied(text),
             CaError::Busy(_) | CaError::Crowded(_) | CaError::TooOften(_) => {
                 Status::resource_exhausted(text)

@@ -1,11 +1,13 @@
-//! Re-attests a node whose certificate has expired: with a join token and proof of its old key it
-//! gets a new certificate and keeps its identity.
+//! Re-attests a node whose certificate has expired. With proof of its old key it gets a new
+//! certificate and keeps its identity: by itself within the grace period, later with a join token.
 
+use crate::ca::enroll;
 use crate::ca::error::CaError;
 use crate::store::State;
 use weft_pki::proof::{ProofError, verify_proof};
-use weft_pki::{CertificateChain, IdentityError, TrustBundle};
+use weft_pki::{Authority, CertificateChain, IdentityError, NodeIdentity, TrustBundle};
 use weft_proto::object::Node;
+use weft_proto::time::Timestamp;
 use weft_proto::{Role, wire};
 
 /// Verifies the proof and returns the node, which must still be a member. `given` is the role of
@@ -17,10 +19,7 @@ pub(super) fn reattest<'a>(
     request: &wire::IssueRequest,
     proof: &wire::NodeProof,
 ) -> Result<&'a Node, CaError> {
-    let chain = CertificateChain::from_der(proof.chain_der.clone())
-        .map_err(|_| ProofError::from(IdentityError::NotACertificate))?;
-    let was = verify_proof(trust, &chain, &request.csr_der, &proof.signature)?;
-    let node: &Node = state.node(was.node).ok_or(CaError::Removed(was.node))?;
+    let (node, _) = proven(state, trust, &request.csr_der, proof)?;
     // As for renewals, the current role counts, not the former or the future one.
     let role = match node.manager {
         Some(_) => Role::Manager,
@@ -30,4 +29,42 @@ pub(super) fn reattest<'a>(
         return Err(CaError::OtherRole { node: node.id, role, given });
     }
     Ok(node)
+}
+
+/// Verifies the proof of a worker that has no token, and returns its identity.
+pub(super) fn within_grace(
+    state: &State,
+    request: &wire::RenewExpiredRequest,
+    now: Timestamp,
+) -> Result<NodeIdentity, CaError> {
+    let cluster = enroll::cluster(state)?;
+    let proof = request.proof.as_ref().ok_or(CaError::NoIdentity)?;
+    let (node, expiry) = proven(state, Authority::of(&cluster)?.trust(), &request.csr_der, proof)?;
+    let refusal = if node.manager.is_some() {
+        "it is a manager"
+    } else if node.certificate.as_ref().is_some_and(|last| last.not_after > expiry) {
+        // Otherwise every old copy of its disk would be as good as the machine.
+        "it has had a newer certificate since"
+    } else if now <= expiry {
+        "its certificate has not expired by the manager's clock"
+    } else if now > expiry.after(cluster.settings.certificate_grace) {
+        "its certificate expired before the cluster's grace period (--cert-grace-period)"
+    } else {
+        return Ok(NodeIdentity { cluster: cluster.id, role: Role::Worker, node: node.id });
+    };
+    Err(CaError::NeedsToken { node: node.id, refusal })
+}
+
+/// Returns the member that signed a certificate request, and the expiry of the certificate it used.
+fn proven<'a>(
+    state: &'a State,
+    trust: &TrustBundle,
+    csr_der: &[u8],
+    proof: &wire::NodeProof,
+) -> Result<(&'a Node, Timestamp), CaError> {
+    let chain = CertificateChain::from_der(proof.chain_der.clone())
+        .map_err(|_| ProofError::from(IdentityError::NotACertificate))?;
+    let (was, expiry) = verify_proof(trust, &chain, csr_der, &proof.signature)?;
+    let node = state.node(was.node).ok_or(CaError::Removed(was.node))?;
+    Ok((node, expiry.into()))
 }

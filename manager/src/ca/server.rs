@@ -7,7 +7,7 @@ use crate::ca::error::CaError;
 use crate::ca::join_token::{Admission, admit};
 use crate::ca::nat_check::Probe;
 use crate::ca::rate_limit::{JOINS, RENEWALS, RateLimiter};
-use crate::ca::reattest::reattest;
+use crate::ca::reattest::{reattest, within_grace};
 use crate::ca::{enroll, join_approval, nat_check};
 use crate::consensus::propose::Proposer;
 use crate::consensus::propose::retry::{Decision, transact};
@@ -311,11 +311,42 @@ impl CaService {
             Some(_) => Role::Manager,
             None => Role::Worker,
         };
-        let identity = NodeIdentity { role, ..caller };
-        let ttl = cluster.settings.certificate_ttl;
-        let authority = Authority::of(&cluster)?;
+        self.sign(&cluster, NodeIdentity { role, ..caller }, csr_der)
+    }
+
+    async fn renew_expired(
+        &self,
+        from: Option<IpAddr>,
+        request: &wire::RenewExpiredRequest,
+    ) -> Result<wire::RenewResponse, CaError> {
+        // Anybody may call this, so only a caller with a valid proof costs the leader anything.
+        let now = self.clock.timestamp();
+        let caller = match within_grace(&self.proposer.local_view(), request, now) {
+            Ok(caller) => caller,
+            Err(refused) => {
+                let turn =
+                    self.unknown_token_limit.acquire(from.map(source_network), Instant::now());
+                tokio::time::sleep_until(turn.map_err(CaError::Busy)?).await;
+                return Err(refused);
+            }
+        };
+        self.renewal_limit.acquire(caller.node, Instant::now()).map_err(CaError::TooOften)?;
+        let view = self.proposer.fresh_view().await?;
+        let caller = within_grace(&view, request, now)?;
+        tracing::warn!(node = %caller.node, ?from, "renewing an expired certificate");
+        self.sign(&*enroll::cluster(&view)?, caller, &request.csr_der)
+    }
+
+    fn sign(
+        &self,
+        cluster: &Cluster,
+        identity: NodeIdentity,
+        csr_der: &[u8],
+    ) -> Result<wire::RenewResponse, CaError> {
+        let (role, ttl) = (identity.role, cluster.settings.certificate_ttl);
+        let authority = Authority::of(cluster)?;
         let chain = authority.issue(csr_der, &identity, self.clock.now(), ttl)?;
-        tracing::info!(node = %caller.node, %role, "certificate renewed");
+        tracing::info!(node = %identity.node, %role, "certificate renewed");
         Ok(wire::RenewResponse {
             chain_der: der(&chain),
             role: wire::NodeRole::from(role).into(),
@@ -415,5 +446,13 @@ impl Ca for CaService {
         let caller = peer_of(request.extensions()).and_then(|peer| peer.node);
         let response = self.renew(caller, &request.get_ref().csr_der).await?;
         Ok(Response::new(response))
+    }
+
+    async fn renew_expired(
+        &self,
+        request: Request<wire::RenewExpiredRequest>,
+    ) -> Result<Response<wire::RenewResponse>, Status> {
+        let from = peer_of(request.extensions()).map(|peer| peer.remote.ip());
+        Ok(Response::new(self.renew_expired(from, request.get_ref()).await?))
     }
 }

@@ -4,23 +4,24 @@
 use crate::entropy::Entropy;
 use crate::http_routing::acme::AuthorityClients;
 use crate::leader::leadership::{LeaderTerm, Outcome};
-use crate::leader::liveness::Liveness;
+use crate::leader::liveness::{DOWN_AFTER, Liveness};
 use crate::leader::loop_counts::LoopCounts;
 use crate::leader::machine_probe::{MachineProbe, MachineProbes};
 use crate::leader::membership;
 use crate::leader::membership::MembershipStep;
 use crate::leader::planner::{Planner, Round};
 use crate::store::{ChangeSet, Store, View};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
-use weft_proto::TaskId;
 use weft_proto::command::Change;
 use weft_proto::object::ObjectKey;
 use weft_proto::time::Clock;
-use weft_raft::{RaftNode, RaftStatus};
+use weft_proto::{NodeId, TaskId};
+use weft_raft::{RaftId, RaftNode, RaftStatus};
 
 /// Resync period: loops run again even without an event, so a lost event only causes a delay.
 const RESYNC: Duration = Duration::from_secs(10);
@@ -247,7 +248,12 @@ impl LeaderTerm {
             let direct = probes.ask_tunnel(silent, &view, me, liveness, Instant::now());
             probes.ask(direct);
             let now = self.loops.clock.timestamp();
-            let changes = liveness.plan(&view, since, Instant::now(), now);
+            let mut changes = liveness.plan(&view, since, Instant::now(), now);
+            // A transaction changes each node once, and conditions are less urgent.
+            if changes.is_empty() {
+                let out = out_of_raft(&self.loops.raft.status().borrow());
+                changes = liveness.plan_conditions(&view, &out, Instant::now(), now);
+            }
             self.propose("liveness", &view, changes).await;
         }
     }
@@ -289,6 +295,16 @@ impl LeaderTerm {
             }
         }
     }
+}
+
+/// Returns the voters that have not responded to this leader for as long as a node may be silent.
+fn out_of_raft(status: &RaftStatus) -> BTreeSet<NodeId> {
+    let is_out = |id: &&RaftId| {
+        let follower = status.followers.get(id);
+        follower.is_some_and(|it| it.last_ack.is_none_or(|at| at.elapsed() >= DOWN_AFTER))
+    };
+    let out = status.voters.iter().filter(is_out);
+    out.filter_map(|id| Some(status.members.get(id)?.node_id)).collect()
 }
 
 #[cfg(test)]

@@ -37,18 +37,21 @@ struct AgentInstance {
     instance: u64,
     begun: Instant,
     heard: Instant,
+    /// Its host name or address is not that of the node.
+    on_probation: bool,
 }
 
 impl DuplicateIdentities {
     /// Records a heartbeat. Instance 0 is an agent without a number, which cannot be distinguished.
-    pub(super) fn heard(&mut self, node: NodeId, instance: u64, at: Instant) {
+    pub(super) fn heard(&mut self, node: NodeId, instance: u64, on_probation: bool, at: Instant) {
         if instance == 0 {
             return;
         }
-        let life = AgentInstance { instance, begun: at, heard: at };
+        let life = AgentInstance { instance, begun: at, heard: at, on_probation };
         let pair = self.nodes.entry(node).or_insert(Pair { first: life, second: None });
         if pair.first.instance == instance {
             pair.first.heard = pair.first.heard.max(at);
+            pair.first.on_probation = on_probation;
         } else if at > pair.first.heard + ALIVE {
             // A restart.
             pair.first = life;
@@ -91,14 +94,17 @@ impl DuplicateIdentities {
 }
 
 impl Pair {
-    /// Returns the second instance once both are certainly alive: each sent a heartbeat long after
+    /// Returns the instance to reject once both are certainly alive: each sent a heartbeat long after
     /// the second started.
     fn certain(&self) -> Option<u64> {
         let second = self.second?;
         let keeps_image = second.heard >= second.begun + CERTAIN_AFTER;
         let after = self.first.heard > second.begun + CERTAIN_AFTER / 2;
         let together = self.first.heard + ALIVE >= second.heard;
-        (keeps_image && after && together).then_some(second.instance)
+        // A new leader may hear of the copy first.
+        let copy =
+            if self.first.on_probation && !second.on_probation { self.first } else { second };
+        (keeps_image && after && together).then_some(copy.instance)
     }
 }
 
@@ -110,14 +116,24 @@ mod tests {
     const BEAT: Duration = Duration::from_secs(1);
 
     #[tokio::test]
+    async fn a_copy_is_rejected_even_if_a_new_leader_hears_of_it_first() {
+        let (mut duplicates, begin) = (DuplicateIdentities::default(), Instant::now());
+        for at in (0..5).map(|beat| begin + BEAT * beat) {
+            duplicates.heard(node_id(1), 8, true, at);
+            duplicates.heard(node_id(1), 7, false, at + BEAT / 2);
+        }
+        assert_eq!(duplicates.refused(begin + BEAT * 5), [(node_id(1), 8)]);
+    }
+
+    #[tokio::test]
     async fn second_of_two_live_agents_is_rejected_within_seconds() {
         let (mut duplicates, begin) = (DuplicateIdentities::default(), Instant::now());
         let node = node_id(1);
         for beat in 0..10 {
             let at = begin + BEAT * beat;
-            duplicates.heard(node, 7, at);
+            duplicates.heard(node, 7, false, at);
             if beat >= 5 {
-                duplicates.heard(node, 8, at + BEAT / 2);
+                duplicates.heard(node, 8, false, at + BEAT / 2);
             }
             let expected = beat >= 7;
             let refused = duplicates.refused(at + BEAT / 2);
@@ -136,10 +152,10 @@ mod tests {
             // The old session sends heartbeats until it closes, the new one from that moment on.
             for beat in 0..3 {
                 let at = begin + BEAT * (life * 3 + beat);
-                duplicates.heard(node, u64::from(life) + 1, at);
+                duplicates.heard(node, u64::from(life) + 1, false, at);
                 // Another manager still reports the old one, which sends no more heartbeats.
                 if life > 0 {
-                    duplicates.heard(node, u64::from(life), begin + BEAT * (life * 3 - 1));
+                    duplicates.heard(node, u64::from(life), false, begin + BEAT * (life * 3 - 1));
                 }
                 assert!(duplicates.refused(at).is_empty(), "life {life}, beat {beat}");
             }
@@ -152,7 +168,7 @@ mod tests {
         let node = node_id(1);
         let mut hear = |instance, millis| {
             let at = begin + Duration::from_millis(millis);
-            duplicates.heard(node, instance, at);
+            duplicates.heard(node, instance, false, at);
             duplicates.refused(at)
         };
         hear(7, 0);
@@ -167,8 +183,8 @@ mod tests {
     async fn an_agent_without_a_number_is_never_refused() {
         let (mut duplicates, begin) = (DuplicateIdentities::default(), Instant::now());
         for beat in 0..10 {
-            duplicates.heard(node_id(1), 0, begin + BEAT * beat);
-            duplicates.heard(node_id(1), 5, begin + BEAT * beat);
+            duplicates.heard(node_id(1), 0, false, begin + BEAT * beat);
+            duplicates.heard(node_id(1), 5, false, begin + BEAT * beat);
         }
         assert!(duplicates.refused(begin + BEAT * 9).is_empty());
     }

@@ -1,17 +1,18 @@
-//! Failure detector for nodes: marks them ready or down from the heartbeats that all managers
-//! report to the leader.
+//! Failure detector for nodes: marks them ready or down, and records their conditions, from the
+//! heartbeats that all managers report to the leader.
 
 use crate::leader::duplicate_identity::DuplicateIdentities;
+use crate::leader::node_conditions::ConditionTimers;
 use crate::store::State;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use weft_proto::command::Change;
-use weft_proto::object::{Node, NodeState};
+use weft_proto::object::{Feature, Node, NodeCondition, NodeState, isolated_nodes};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, wire};
 
@@ -23,6 +24,11 @@ pub(crate) const DOWN_AFTER: Duration = Duration::from_secs(5);
 /// running and stay reachable, and systemd restarts a crashed daemon after two seconds; an upgrade
 /// takes a little longer. Swarm mode and Nomad wait this long for every unresponsive node.
 pub(crate) const AWAY_FOR: Duration = Duration::from_secs(15);
+/// How long nodes may be silent if most of them are, and at least [`MANY`]. The cause is then more
+/// likely with the managers or their network, and the remaining nodes could not take the load.
+const SILENT_TOGETHER_FOR: Duration = Duration::from_secs(30);
+/// As in Kubernetes' rule for unhealthy zones.
+const MANY: usize = 3;
 /// Time without a heartbeat after which the machine itself is probed: two periods.
 const PROBE_AFTER: Duration = Duration::from_secs(2);
 /// Pause after a successful probe.
@@ -38,6 +44,11 @@ pub struct Liveness {
     /// Nodes that do not hold the key being distributed.
     keys_awaited: Mutex<Vec<NodeId>>,
     duplicates: Mutex<DuplicateIdentities>,
+    /// The conditions in the last heartbeats, of the nodes that have any.
+    reported: Mutex<BTreeMap<NodeId, BTreeSet<NodeCondition>>>,
+    timers: Mutex<ConditionTimers>,
+    /// When most nodes were last silent together.
+    mass_silence: Mutex<Option<Instant>>,
     /// Progress as reported by the leader, on the other managers.
     told: Mutex<Option<Progress>>,
     wanted: Notify,
@@ -60,6 +71,7 @@ impl Progress {
 }
 
 const AGENT_AWAY: &str = "its daemon does not answer, but its machine does: its tasks stay";
+const SILENT_TOGETHER: &str = "it is silent, like most other nodes: its tasks stay for up to 30 s";
 /// Status message of a node with a duplicate identity.
 const DUPLICATE_IDENTITY: &str = "another machine has its identity and was refused: unless it was copied on \
      purpose, its key was stolen (weft node revoke)";
@@ -79,6 +91,7 @@ impl Liveness {
     /// Records the heartbeats that a manager reports.
     pub fn heard(&self, heard: &[wire::Heard], now: Instant) {
         let (mut seen, mut duplicates) = (self.seen.lock(), self.duplicates.lock());
+        let mut reported = self.reported.lock();
         for heard in heard {
             let Ok(node) = heard.node_id.parse::<NodeId>() else {
                 continue;
@@ -86,7 +99,7 @@ impl Liveness {
             let age = Duration::from_millis(heard.age_ms);
             let at = now.checked_sub(age).unwrap_or(now);
             if !heard.gone {
-                duplicates.heard(node, heard.instance, at);
+                duplicates.heard(node, heard.instance, heard.on_probation, at);
             }
             if heard.doubled {
                 duplicates.seen(node, now);
@@ -94,7 +107,18 @@ impl Liveness {
             let at = Some(at);
             let known = seen.entry(node).or_default();
             // A broken session means nothing: agents change managers, and daemons restart.
-            if !heard.gone && at >= known.heard {
+            if heard.on_probation {
+                // It may be the node with a new address, so that stays ready.
+                known.heard = known.heard.max(at);
+            } else if !heard.gone && at >= known.heard {
+                if heard.conditions.is_empty() {
+                    reported.remove(&node);
+                } else {
+                    reported.insert(
+                        node,
+                        heard.conditions.iter().filter_map(|it| it.parse().ok()).collect(),
+                    );
+                }
                 known.key_epoch = heard.key_epoch;
                 known.applied = heard.applied_revision;
                 known.heard = at;
@@ -185,6 +209,9 @@ impl Liveness {
         self.seen.lock().clear();
         *self.told.lock() = None;
         self.duplicates.lock().clear();
+        self.reported.lock().clear();
+        *self.mass_silence.lock() = None;
+        *self.timers.lock() = ConditionTimers::default();
     }
 
     /// Returns the agents that every manager must reject because their identity is in use
@@ -208,17 +235,28 @@ impl Liveness {
         at: Timestamp,
     ) -> Vec<Change> {
         let (seen, duplicates) = (self.seen.lock(), self.duplicates.lock());
+        let ready = || state.nodes().filter(|node| node.status.state == NodeState::Ready);
+        let is_silent = |node: &&Arc<Node>| {
+            seen.get(&node.id).copied().unwrap_or_default().silent_for(since, now) >= PROBE_AFTER
+        };
+        let silent = ready().filter(is_silent).count();
+        let most_are_silent = silent >= MANY
+            && silent * 2 > ready().count()
+            && state.manager_without(Feature::NodeHealth).is_none();
+        let mut mass_silence = self.mass_silence.lock();
+        *mass_silence = most_are_silent.then_some(now).or(*mass_silence);
         let changed = state.nodes().filter_map(|node| {
             let marked = duplicates.is_marked(node.id, now);
             let seen = seen.get(&node.id).copied().unwrap_or_default();
-            let presence = seen.presence(since, now);
+            let presence = seen.presence(since, now, *mass_silence);
             let message = match presence {
                 AgentPresence::Silent => "its agent is not responding",
                 AgentPresence::Away => AGENT_AWAY,
+                AgentPresence::SilentTogether => SILENT_TOGETHER,
                 AgentPresence::Heard if marked => DUPLICATE_IDENTITY,
                 AgentPresence::Heard => "",
             };
-            let away = matches!(presence, AgentPresence::Away);
+            let away = matches!(presence, AgentPresence::Away | AgentPresence::SilentTogether);
             let next = match (node.status.state, presence) {
                 (NodeState::Unknown | NodeState::Down, AgentPresence::Heard)
                     if seen.is_fresh(now) =>
@@ -249,6 +287,41 @@ impl Liveness {
         });
         changed.collect()
     }
+
+    /// Plans the changes to the conditions of nodes. `out_of_raft`: the managers that do not respond to
+    /// the leader's log.
+    pub(super) fn plan_conditions(
+        &self,
+        state: &State,
+        out_of_raft: &BTreeSet<NodeId>,
+        now: Instant,
+        at: Timestamp,
+    ) -> Vec<Change> {
+        let with = |node: &Node, conditions| {
+            let mut node = node.clone();
+            node.status.conditions = conditions;
+            crate::store::status_update(state, node)
+        };
+        if state.manager_without(Feature::NodeHealth).is_some() {
+            // An older leader would never clear them.
+            return state.nodes_with_conditions().map(|node| with(node, BTreeMap::new())).collect();
+        }
+        let isolated = isolated_nodes(state.nodes().map(|node| &**node));
+        let (duplicates, reported) = (self.duplicates.lock(), self.reported.lock());
+        let mut timers = self.timers.lock();
+        let changed = state.nodes().filter_map(|node| {
+            let mut observed = reported.get(&node.id).cloned().unwrap_or_default();
+            let inferred = [
+                (NodeCondition::Isolated, isolated.contains(&node.id)),
+                (NodeCondition::DuplicateIdentity, duplicates.is_marked(node.id, now)),
+                (NodeCondition::ManagerUnreachable, out_of_raft.contains(&node.id)),
+            ];
+            observed.extend(inferred.into_iter().filter_map(|(it, holds)| holds.then_some(it)));
+            let conditions = timers.next(node, &observed, now, at);
+            (conditions != node.status.conditions).then(|| with(node, conditions))
+        });
+        changed.collect()
+    }
 }
 
 impl Seen {
@@ -261,13 +334,24 @@ impl Seen {
         now.saturating_duration_since(silent_since)
     }
 
-    fn presence(self, since: Instant, now: Instant) -> AgentPresence {
+    fn presence(
+        self,
+        since: Instant,
+        now: Instant,
+        mass_silence: Option<Instant>,
+    ) -> AgentPresence {
         let silent_for = self.silent_for(since, now);
+        // The last ones to reconnect keep their time, although most are back by then.
+        let is_one_of_many =
+            mass_silence.is_some_and(|at| self.silent_for(since, at) >= PROBE_AFTER);
         let responses =
             self.answered.is_some_and(|at| now.saturating_duration_since(at) < PROBE_VALID_FOR);
         match silent_for {
             silent if silent < DOWN_AFTER => AgentPresence::Heard,
             silent if silent < AWAY_FOR && responses => AgentPresence::Away,
+            silent if silent < SILENT_TOGETHER_FOR && is_one_of_many => {
+                AgentPresence::SilentTogether
+            }
             _ => AgentPresence::Silent,
         }
     }
@@ -279,6 +363,8 @@ enum AgentPresence {
     Heard,
     /// Unresponsive on a reachable machine: its daemon may come back.
     Away,
+    /// Unresponsive, like most others.
+    SilentTogether,
     Silent,
 }
 
@@ -408,6 +494,31 @@ mod tests {
         assert_eq!(plan(1), (1, true));
         assert_eq!(plan(2), (0, true), "once");
         assert_eq!(plan(400), (1, false), "not for ever");
+    }
+
+    #[test]
+    fn when_most_nodes_fall_silent_at_once_they_get_more_time() {
+        let down = |nodes: u16, silent: u16, after: u64| {
+            let state = state((1..=nodes).map(|n| node(n).into()).collect());
+            let (liveness, start) = (Liveness::default(), Instant::now());
+            let now = start + Duration::from_secs(after);
+            (silent + 1..=nodes).for_each(|n| liveness.heard(&heard(n), now));
+            let planned = states(&liveness.plan(&state, start, now, Timestamp::default()));
+            planned.into_iter().filter(|state| *state == NodeState::Down).count()
+        };
+        assert_eq!((down(5, 3, 29), down(5, 3, 30)), (0, 3));
+        assert_eq!((down(3, 2, 5), down(6, 3, 5)), (2, 3));
+    }
+
+    #[test]
+    fn the_last_node_to_return_from_a_common_silence_keeps_its_time() {
+        let state = state((1..=4).map(|n| node(n).into()).collect());
+        let (liveness, start) = (Liveness::default(), Instant::now());
+        let at = |second| start + Duration::from_secs(second);
+        let plan = |second| states(&liveness.plan(&state, start, at(second), Timestamp::default()));
+        assert_eq!(plan(20), [NodeState::Ready; 4]);
+        (1..=3).for_each(|n| liveness.heard(&heard(n), at(28)));
+        assert_eq!((plan(29), plan(30)), (vec![NodeState::Ready], vec![NodeState::Down]));
     }
 
     #[test]

@@ -202,6 +202,8 @@ mod tests {
         let silent = liveness.nodes_to_probe(&state, since, now);
         let rest = probes.ask_tunnel(silent, &state, node_id(1), &liveness, now);
         assert_eq!(rest, [(node_id(1), node(1).data_addr)]);
+        let own = weft_proto::wire::Heard { node_id: node_id(1).to_string(), ..Default::default() };
+        liveness.heard(&[own], now);
         let changes = liveness.plan(&state, since, now, weft_proto::time::Timestamp::default());
         let is_away = |id| {
             changes.iter().any(|change| {

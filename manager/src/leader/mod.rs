@@ -18,6 +18,7 @@ mod liveness;
 mod loop_counts;
 mod machine_probe;
 mod membership;
+mod node_conditions;
 mod planner;
 mod rejected_changes;
 mod root_rotation_loop;

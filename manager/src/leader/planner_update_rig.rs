@@ -63,7 +63,7 @@ impl UpdateRig {
         }
     }
 
-    fn time(&self) -> Timestamp {
+    pub(super) fn time(&self) -> Timestamp {
         Timestamp::from_millis(self.now)
     }
 

@@ -3,6 +3,8 @@
 
 #[path = "planner_update_rig.rs"]
 mod rig;
+#[path = "planner_sick_node_tests.rs"]
+mod sick_nodes;
 
 use crate::fixture::*;
 use crate::orchestrator;

@@ -10,7 +10,9 @@ use crate::volumes::jobs::History;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::Name;
-use weft_proto::object::{AcmeRecord, Node, NodeState, PeerPath, abbreviate_names, path_problems};
+use weft_proto::object::{
+    AcmeRecord, Node, NodeCondition, NodeState, PeerPath, abbreviate_names, path_problems,
+};
 use weft_proto::spec::{Availability, stack_of};
 use weft_proto::time::Timestamp;
 
@@ -93,7 +95,16 @@ fn of_node(node: &Node, stranded: &Stranded<'_>) -> Vec<Problem> {
     let mut found = Vec::new();
     if down {
         let names = waiting.iter().map(|service| service.spec.name.as_str()).collect();
-        let lines = [node.status.message.clone(), lacking(names), "Run: weft node ls".to_owned()];
+        let expired = NodeCondition::CertificateExpired;
+        let cause = node
+            .has(expired)
+            .then(|| format!("It {}: {}.", expired.summary(), expired.remedy(host)));
+        let lines = [
+            node.status.message.clone(),
+            cause.unwrap_or_default(),
+            lacking(names),
+            "Run: weft node ls".to_owned(),
+        ];
         // Managers are often drained for good, and count towards the majority all the same.
         let is_in_maintenance = node.spec.availability == Availability::Drain
             && node.manager.is_none()
@@ -117,10 +128,23 @@ fn of_node(node: &Node, stranded: &Stranded<'_>) -> Vec<Problem> {
         found
             .push(Problem { for_cluster: false, ..problem }.of_stacks([stack]).inhibited_if(!down));
     }
-    if node.description.disk_nearly_full {
-        let title = format!("The disk of node {host} is nearly full");
-        let lines = [format!("Run on {host}: weft doctor")];
-        found.push(Problem::new(format!("disk-full/{id}"), &title, &lines).inhibited_if(down));
+    for condition in node.conditions() {
+        let key = match condition {
+            // They explain other problems: that it is down, and which nodes it cannot reach.
+            NodeCondition::CertificateExpired | NodeCondition::Isolated => continue,
+            // The same problem when it gets worse.
+            NodeCondition::DiskNearlyFull => NodeCondition::DiskFull,
+            NodeCondition::EngineUnresponsive
+            | NodeCondition::DiskFull
+            | NodeCondition::DiskStalled
+            | NodeCondition::ForwardingOff
+            | NodeCondition::ClockSkew
+            | NodeCondition::DuplicateIdentity
+            | NodeCondition::ManagerUnreachable => condition,
+        };
+        let title = format!("Node {host} {}", condition.summary());
+        let lines = [format!("To fix it: {}.", condition.remedy(host))];
+        found.push(Problem::new(format!("{key}/{id}"), &title, &lines).inhibited_if(down));
     }
     found
 }

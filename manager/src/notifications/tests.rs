@@ -142,6 +142,14 @@ fn a_paused_update_and_its_failing_tasks_are_one_problem() {
 }
 
 #[test]
+fn a_manager_that_does_not_vote_is_a_problem_although_its_node_is_ready() {
+    let mut node = fixture::node(1);
+    let condition = weft_proto::object::NodeCondition::ManagerUnreachable;
+    node.status.conditions.insert(condition, Timestamp::default());
+    assert_eq!(titles(vec![node.into()], None), ["Node n1 is a manager, but does not vote"]);
+}
+
+#[test]
 fn full_disks_and_blocked_paths_are_problems_of_the_cluster_only() {
     let (mut one, two) = (fixture::node(1), fixture::node(2));
     one.description.disk_nearly_full = true;
@@ -149,7 +157,7 @@ fn full_disks_and_blocked_paths_are_problems_of_the_cluster_only() {
     let objects: Vec<Object> = vec![one.into(), two.into()];
     let found = titles(objects.clone(), None);
     assert_eq!(found.len(), 2, "{found:?}");
-    assert_eq!(found[0], "The disk of node n1 is nearly full");
+    assert_eq!(found[0], "Node n1 has a nearly full disk");
     assert!(found[1].contains("cannot reach"), "{found:?}");
     assert!(titles(objects, Some("shop")).is_empty());
 }

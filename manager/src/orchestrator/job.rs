@@ -174,7 +174,19 @@ fn advance_run(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot],
     }
     let mut active = 0;
     let mut begin = Vec::new();
-    for slot in slots.iter().filter(|slot| !is_done(&slot.history, run)) {
+    for slot in slots {
+        if is_done(&slot.history, run) {
+            // Its task has completed on a node that was down, and must not be repeated.
+            for task in slot.history.wanted().filter(|task| task.status.state < TaskState::Running)
+            {
+                builder.end(
+                    task,
+                    DesiredState::Shutdown,
+                    "the task that it replaces has completed",
+                );
+            }
+            continue;
+        }
         match next(builder, service, slot, run) {
             Next::Active => active += 1,
             Next::Begin => begin.push(slot),
@@ -220,8 +232,9 @@ fn next(builder: &mut PlanBuilder<'_>, service: &Service, slot: &Slot, run: JobR
             None if task.status.state < TaskState::Starting && task.spec != service.spec.task => {
                 Some(("the job was updated".to_owned(), true))
             }
+            Some(Eviction::Optional(reason)) if is_stuck(state, task) => Some((reason, true)),
             // Tasks that finish are not rebalanced.
-            Some(Eviction::Rebalanced) | None => None,
+            Some(Eviction::Optional(_)) | None => None,
         };
         match reason {
             Some((reason, stops)) => {
@@ -232,7 +245,7 @@ fn next(builder: &mut PlanBuilder<'_>, service: &Service, slot: &Slot, run: JobR
         }
     }
     // One at a time: waits for a task that is stopping.
-    if active || moved || slot.history.is_stopping(builder) {
+    if active || moved || slot.history.is_busy(builder, service) {
         return Next::Active;
     }
     if slot.key.node.is_some_and(|node| !accepts(state, node)) {
@@ -247,6 +260,13 @@ fn next(builder: &mut PlanBuilder<'_>, service: &Service, slot: &Slot, run: JobR
         }
         Some(Restart::Never) => Next::Nothing,
     }
+}
+
+/// Returns true if a task has not started, and its node is in no condition to start it.
+fn is_stuck(state: &State, task: &Task) -> bool {
+    let node = task.node.and_then(|id| state.node(id));
+    task.status.state < TaskState::Starting
+        && node.is_some_and(|node| node.blocking_condition(&task.spec).is_some())
 }
 
 /// Returns true if the node accepts new tasks.

@@ -28,6 +28,7 @@ mod in_place_update;
 mod incremental;
 mod job;
 mod node_eligibility;
+mod node_return;
 mod orphan;
 mod pending_reason;
 mod plan_builder;
@@ -43,6 +44,7 @@ mod slot_tasks;
 mod spec_change;
 mod stopped;
 mod task_reaper;
+mod unhealthy_node;
 mod work_queue;
 
 #[cfg(test)]
@@ -50,6 +52,7 @@ mod tests;
 
 pub use crate::orchestrator::node_eligibility::{lost_with, may_run_on};
 pub use incremental::Orchestrator;
+pub use node_return::reschedule_delay;
 pub use pending_reason::{PendingReason, pending_reasons};
 pub use replacement_order::exclusive_data_of_service;
 pub use replica_count::{Count, count};
@@ -118,6 +121,9 @@ fn plan_some(
 
 fn plan_service(builder: &mut PlanBuilder<'_>, id: ServiceId) {
     let state = builder.state;
+    if node_return::plan(builder, id) {
+        return;
+    }
     if let Some(service) = state.service(id) {
         match service.spec.mode {
             _ if abandoned_run::is_due(builder, service) => return builder.remove_service(service),

@@ -1,5 +1,6 @@
 //! Checks whether a node may run tasks of a service: availability, runtime, constraints, resources.
 
+use crate::orchestrator::unhealthy_node::reason_to_leave;
 use crate::store::State;
 use crate::volumes;
 use std::sync::Arc;
@@ -14,8 +15,8 @@ pub(super) enum Eviction {
     Lost(&'static str),
     /// It still serves, but must move: the replacement may start first.
     MustMove(String),
-    /// It could stay, but a user asked to rebalance its service, or to move its volume.
-    Rebalanced,
+    /// It is better off on another node, but stays for as long as no replacement runs.
+    Optional(String),
 }
 
 pub(super) fn is_up(node: &Node) -> bool {
@@ -44,7 +45,16 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
             Availability::Active | Availability::Pause => {
                 let follows_volume =
                     || task.replaces.is_none() && volumes::moving_job(state, task).is_some();
-                let requested = (task.moving || follows_volume()).then_some(Eviction::Rebalanced);
+                let optional = || {
+                    if task.moving {
+                        Some("its service is rebalanced".to_owned())
+                    } else if follows_volume() {
+                        Some("its volume is being moved".to_owned())
+                    } else {
+                        let condition = reason_to_leave(state, node, task)?;
+                        Some(format!("its node {}", condition.summary()))
+                    }
+                };
                 // It was downgraded, and would not route the added subnets.
                 let older = !node.description.features.contains(&Feature::NetworkGrowth)
                     && task.status.state >= TaskState::Assigned
@@ -53,7 +63,7 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
                     .or_else(|| older.then(|| "its node runs an older release".to_owned()))
                     .or_else(|| volumes::misplaced(state, task))
                     .map(Eviction::MustMove)
-                    .or(requested)
+                    .or_else(|| optional().map(Eviction::Optional))
             }
         },
     }

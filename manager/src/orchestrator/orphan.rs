@@ -2,14 +2,10 @@
 //! down for too long, or they never had one.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
-use std::time::Duration;
 use weft_proto::ServiceId;
+use weft_proto::defaults::ORPHAN_AFTER;
 use weft_proto::object::{NodeState, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
-
-/// How long a node may be down before its tasks are orphaned and their addresses are free again. A
-/// day, as in swarmkit: until then the node may come back and stop them itself.
-const ORPHAN_AFTER: Duration = Duration::from_secs(24 * 3600);
 
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: ServiceId) {
     let state = builder.state;

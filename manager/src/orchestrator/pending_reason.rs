@@ -2,6 +2,7 @@
 //! a replacement on another node.
 
 use crate::orchestrator::in_place_update::update_in_place;
+use crate::orchestrator::node_return::replaced_at;
 use crate::orchestrator::plan_builder::SlotKey;
 use crate::orchestrator::reconcile::MOVE_DEADLINE;
 use crate::orchestrator::slot_history::task_histories;
@@ -37,6 +38,11 @@ pub fn pending_reasons(state: &State, service: ServiceId) -> BTreeMap<TaskId, Pe
             let until = restart::due(history, task);
             let reason = restart::describe(history, task);
             reasons.insert(task.id, PendingReason { why: reason, until });
+        }
+        if let Some(task) = history.tasks.last().filter(|task| task.is_suspended()) {
+            let until = state.service(service).and_then(|it| replaced_at(state, it, history));
+            let why = "its node is down; it is replaced unless that returns first".to_owned();
+            reasons.insert(task.id, PendingReason { why, until });
         }
     }
     let Some(service) = state.service(service).filter(|s| !s.spec.mode.is_job()) else {

@@ -1,11 +1,13 @@
 //! Collects the changes of one service's plan, at most one for each task.
 
 use crate::orchestrator::Plan;
+use crate::orchestrator::node_return::is_down;
+use crate::orchestrator::unhealthy_node::has_clients;
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{Service, Task, TaskStatus};
+use weft_proto::object::{Feature, Service, Task, TaskStatus};
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::ServiceSpec;
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -113,24 +115,19 @@ impl<'a> PlanBuilder<'a> {
         }
         let mut task = Task::clone(task);
         task.desired = desired;
-        task.released = !self.takes_traffic(&task);
-        if !reason.is_empty() && !task.status.state.is_terminal() {
+        let runs = task.status.state == TaskState::Running;
+        task.released = !(runs && has_clients(self.state, &task));
+        // An older manager would tell its node at once.
+        let may_return = runs
+            && desired == DesiredState::Shutdown
+            && is_down(self.state, &task)
+            && self.state.manager_without(Feature::NodeHealth).is_none();
+        if may_return {
+            task.status.set_message(TaskReason::NodeDown.with(reason));
+        } else if !reason.is_empty() && !task.status.state.is_terminal() {
             task.status.set_message(reason);
         }
         self.put(task);
-    }
-
-    /// Returns true if others may send traffic to the task, so that it must be drained before it
-    /// stops. If its service is gone, nothing could take over its connections.
-    fn takes_traffic(&self, task: &Task) -> bool {
-        let service = self.state.service(task.service);
-        service.is_some_and(|service| {
-            task.status.state == TaskState::Running
-                && !(task.addresses.is_empty()
-                    && service.ports.is_empty()
-                    && self.state.service_routes(service.id).is_none()
-                    && self.state.callers_of(service.id).next().is_none())
-        })
     }
 
     /// Creates a task of `service` from `spec`: usually the service's own, or the previous one

@@ -245,7 +245,7 @@ impl SlotReconciler<'_, '_> {
 
     /// Starts a task in a slot where none serves.
     fn start_missing(&mut self, slot: &Slot, tasks: &SlotTasks) {
-        if self.stops_now(tasks) || slot.history.is_stopping(self.builder) {
+        if self.stops_now(tasks) || slot.history.is_busy(self.builder, self.service) {
             self.replacing += 1;
             return;
         }

@@ -1,6 +1,7 @@
 //! Holds the tasks of one slot, current and past.
 
 use crate::orchestrator::node_eligibility::is_up;
+use crate::orchestrator::node_return::replaced_at;
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::store::State;
 use crate::volumes;
@@ -37,6 +38,13 @@ impl SlotHistory {
             .find(|task| task.desired == DesiredState::Running && task.status.state.is_terminal())
     }
 
+    /// Returns true if the slot cannot have a new task yet: its last one is stopping, or gets time to
+    /// return with its node.
+    pub(super) fn is_busy(&self, builder: &mut PlanBuilder<'_>, service: &Service) -> bool {
+        self.is_stopping(builder)
+            || replaced_at(builder.state, service, self).is_some_and(|at| !builder.is_due(at))
+    }
+
     /// Returns true if a task on a node that is up is still stopping. Gives up after a timeout,
     /// unless the task may still write to its replica's data.
     pub(super) fn is_stopping(&self, builder: &mut PlanBuilder<'_>) -> bool {
@@ -52,7 +60,16 @@ impl SlotHistory {
             // A node that was away learns of it only now.
             let back = node.map_or(task.meta.updated_at, |node| node.status.since);
             let notified_at = task.meta.updated_at.max(back);
-            let max_wait = task.spec.stop_grace.saturating_add(STUCK_AFTER);
+            // What keeps a node from starting a task also keeps it from confirming the stop. The
+            // tasks of a job must not overlap even so.
+            let is_stuck = task.status.state < TaskState::Starting
+                && task.iteration == 0
+                && node.is_some_and(|node| node.blocking_condition(&task.spec).is_some());
+            let max_wait = if is_stuck {
+                Duration::ZERO
+            } else {
+                task.spec.stop_grace.saturating_add(STUCK_AFTER)
+            };
             let writes = || may_have_run(task) && volumes::exclusive_data(state, task).is_some();
             stopping && (!builder.is_due(notified_at.after(max_wait)) || writes())
         })

@@ -10,9 +10,6 @@ use weft_proto::object::{Service, Task};
 use weft_proto::spec::ServiceSpec;
 use weft_proto::task_state::TaskState;
 
-/// Reason given to a task that could stay.
-const REBALANCED: &str = "its service is rebalanced";
-
 #[derive(Clone, Debug)]
 pub(super) struct Slot {
     pub(super) key: SlotKey,
@@ -77,15 +74,12 @@ impl Slot {
                     continue;
                 }
                 Some(Eviction::MustMove(reason)) => (ReplaceCause::MustMove, reason),
-                Some(Eviction::Rebalanced) if current => {
-                    let why = if task.moving { REBALANCED } else { "its volume is being moved" };
-                    (ReplaceCause::Rebalanced, why.to_owned())
-                }
+                Some(Eviction::Optional(reason)) if current => (ReplaceCause::Rebalanced, reason),
                 None if current => {
                     tasks.current.push(task.clone());
                     continue;
                 }
-                Some(Eviction::Rebalanced) | None => {
+                Some(Eviction::Optional(_)) | None => {
                     (ReplaceCause::SpecChanged, changed(service).to_owned())
                 }
             };

@@ -65,6 +65,12 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
             ObjectKey::Node(id) => {
                 nodes.insert(id);
             }
+            ObjectKey::Cluster => {
+                let delay = |state: &State| Some(state.cluster()?.settings.reschedule_delay);
+                if delay(before) != delay(after) {
+                    services.extend(after.services().map(|service| service.id));
+                }
+            }
             ObjectKey::VolumeJob(id) => {
                 let matters = |state: &State| {
                     let job = state.volume_job(id)?;
@@ -86,6 +92,10 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
     if !nodes.is_empty() {
         let global = after.services().filter(|s| s.spec.mode.is_global());
         services.extend(global.map(|service| service.id));
+        // Their tasks may have somewhere to go now.
+        for node in after.nodes_with_conditions() {
+            services.extend(after.tasks_of_node(node.id).map(|task| task.service));
+        }
     }
     services.into_iter().collect()
 }
@@ -95,7 +105,7 @@ fn affects_planning(before: &State, after: &State, id: NodeId) -> bool {
     fn seen(node: &Node) -> impl PartialEq {
         let described = &node.description;
         (
-            (node.status.state, node.status.since, node.is_away()),
+            (node.status.state, node.status.since, node.is_away(), &node.status.conditions),
             &node.spec,
             &described.hostname,
             (&described.os, &described.arch),

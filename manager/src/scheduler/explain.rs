@@ -4,6 +4,7 @@ use crate::scheduler::attribute;
 use crate::scheduler::filter::FilterFailure;
 use std::collections::BTreeMap;
 use weft_proto::ingress_pool::MAX_NODE_TASKS;
+use weft_proto::object::NodeCondition;
 use weft_proto::spec::{Protocol, TaskSpec};
 
 /// Counts of rejections by reason.
@@ -20,6 +21,7 @@ enum Kind {
     Away,
     Paused,
     Drained,
+    Unhealthy(NodeCondition),
     Runtime(&'static str),
     Architecture,
     Release,
@@ -144,6 +146,7 @@ fn split(rejection: &FilterFailure) -> (Kind, Option<u64>) {
         FilterFailure::Away => (Kind::Away, None),
         FilterFailure::Paused => (Kind::Paused, None),
         FilterFailure::Drained => (Kind::Drained, None),
+        FilterFailure::Unhealthy(condition) => (Kind::Unhealthy(*condition), None),
         FilterFailure::Runtime(name) => (Kind::Runtime(name.0), None),
         FilterFailure::Architecture => (Kind::Architecture, None),
         FilterFailure::Release => (Kind::Release, None),
@@ -190,6 +193,7 @@ fn state(kind: &Kind, spec: &TaskSpec) -> String {
         Kind::Away => "without a running daemon".to_owned(),
         Kind::Paused => "paused".to_owned(),
         Kind::Drained => "drained".to_owned(),
+        Kind::Unhealthy(condition) => format!("unhealthy ({condition})"),
         Kind::Runtime("container") => "without a container engine".to_owned(),
         Kind::Runtime(name) => format!("without the {name} runtime"),
         Kind::Architecture => {
@@ -248,6 +252,7 @@ fn wanted(kind: &Kind, spec: &TaskSpec) -> String {
         | Kind::Away
         | Kind::Paused
         | Kind::Drained
+        | Kind::Unhealthy(_)
         | Kind::Runtime(_)
         | Kind::Architecture
         | Kind::Release
@@ -274,6 +279,7 @@ fn amount(kind: &Kind, number: u64) -> String {
         | Kind::Away
         | Kind::Paused
         | Kind::Drained
+        | Kind::Unhealthy(_)
         | Kind::Runtime(_)
         | Kind::Architecture
         | Kind::Release

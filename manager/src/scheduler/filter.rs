@@ -3,7 +3,7 @@
 
 use crate::scheduler::node_info::NodeInfo;
 use weft_proto::ServiceId;
-use weft_proto::object::{Feature, NodeState, Task};
+use weft_proto::object::{Feature, NodeCondition, NodeState, Task};
 use weft_proto::spec::{Availability, Protocol, TaskSpec};
 
 /// Reason why a node cannot run a task, in display order.
@@ -16,6 +16,8 @@ pub(super) enum FilterFailure {
     Away,
     Paused,
     Drained,
+    /// The task would not work there, and a healthy node is eligible.
+    Unhealthy(NodeCondition),
     Runtime(RuntimeName),
     /// The task's image does not support its architecture.
     Architecture,

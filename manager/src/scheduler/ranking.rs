@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use weft_proto::addr::NodeNumber;
-use weft_proto::object::{Feature, Task};
+use weft_proto::object::{Feature, Impact, Task};
 use weft_proto::spec::{SpreadPreference, TaskSpec};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, ServiceId, Shared};
@@ -83,16 +83,16 @@ impl TaskGroup {
 }
 
 /// Score of a node; the lowest wins. Nodes where such tasks failed recently come last, before them
-/// those that need an unavailable image, and those whose disk is nearly full; then fewest tasks of
+/// those that need an unavailable image, and those with a condition; then fewest tasks of
 /// the service, smallest reserved share, fewest tasks; and the lowest number as tie-breaker, so that
 /// equal states give equal plans.
-type Rank = (bool, bool, bool, usize, u64, usize, NodeNumber);
+type Rank = (bool, bool, Impact, usize, u64, usize, NodeNumber);
 
 pub(super) fn rank(info: &NodeInfo, wanted: &TaskGroup) -> Rank {
     (
         wanted.is_backed_off(info),
         wanted.must_pull(info),
-        info.node.description.disk_nearly_full,
+        info.node.impact(&wanted.spec),
         wanted.staying(info),
         info.load(),
         info.total(),
@@ -139,6 +139,17 @@ impl RankedNodes {
                 Some(rejection) => refusals.add(&info.node.description.hostname, &rejection),
                 None => suitable.push(info),
             }
+        }
+        // A task that has no other choice may try: the condition may not affect it, or may end.
+        if suitable.iter().any(|info| info.node.blocking_condition(&wanted.spec).is_none()) {
+            suitable.retain(|info| match info.node.blocking_condition(&wanted.spec) {
+                Some(condition) => {
+                    refusals
+                        .add(&info.node.description.hostname, &FilterFailure::Unhealthy(condition));
+                    false
+                }
+                None => true,
+            });
         }
         let tree = Tree::of(suitable, &wanted.spec.preferences, &wanted);
         RankedNodes { wanted, tree, refusals }

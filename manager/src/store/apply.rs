@@ -276,7 +276,7 @@ fn check_rules(state: &State, item: &Item) -> Result<(), Conflict> {
                     task.id, old.status.state, task.status.state
                 ),
             }),
-            Some(old) if task.desired < old.desired => Err(Conflict {
+            Some(old) if task.desired < old.desired && !old.is_suspended() => Err(Conflict {
                 kind: ConflictKind::Invalid,
                 message: format!("task {} is stopping and cannot be resumed", task.id),
             }),
@@ -410,7 +410,8 @@ fn volume_user(state: &State, id: VolumeId) -> Option<String> {
         .flat_map(|node| {
             state
                 .tasks_of_node(node.id)
-                .filter(|task| task.is_wanted())
+                // Older managers take a suspended task for one that is to run, and must agree.
+                .filter(|task| task.is_wanted() || task.is_suspended())
                 .map(move |task| (node, task))
         })
         .find(|(node, task)| {

@@ -307,7 +307,7 @@ fn only_an_expired_node_itself_can_prove_its_identity() {
         crate::fixture::credentials_at(&root, Role::Worker, 20, now() - 2 * DAY)
     };
     let proof = expired.prove(&request).unwrap();
-    let proven = verify_proof(&trust, expired.chain(), &request, &proof).unwrap();
+    let (proven, _) = verify_proof(&trust, expired.chain(), &request, &proof).unwrap();
     assert_eq!(proven, expired.identity());
 
     let other = weft_pki::certificate_request(&PrivateKey::generate().unwrap()).unwrap();

@@ -173,6 +173,8 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 strict_access: subnet_prefix % 2 == 0,
                 node_access: subnet_prefix % 3 == 0,
                 image_cache: subnet_prefix % 5 == 0,
+                reschedule_delay: std::time::Duration::from_secs(subnet_prefix.into()),
+                certificate_grace: std::time::Duration::from_secs(u64::from(subnet_prefix) * 2),
                 data_ports,
                 http: http_settings(),
                 routes: crate::object::RouteSettings {
@@ -355,6 +357,10 @@ pub(super) fn node() -> impl Strategy<Value = Node> {
     let status = (state, text(), at()).prop_map(|(state, message, since)| NodeStatus {
         state,
         away: message.is_empty(),
+        conditions: (message.len() % 2 == 1)
+            .then_some((crate::object::NodeCondition::DiskFull, since))
+            .into_iter()
+            .collect(),
         message,
         since,
     });

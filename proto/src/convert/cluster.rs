@@ -92,6 +92,8 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             metrics_clients: field::texts(&settings.metrics_clients),
             node_access: settings.node_access,
             image_cache: settings.image_cache,
+            reschedule_delay_ms: field::millis(settings.reschedule_delay),
+            certificate_grace_ms: field::millis(settings.certificate_grace),
             data_ports: Some(settings.data_ports.into()),
             http: Some((&settings.http).into()),
             routes: (!settings.routes.is_empty()).then(|| (&settings.routes).into()),
@@ -138,6 +140,8 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         strict_access: wire.strict_access,
         node_access: wire.node_access,
         image_cache: wire.image_cache,
+        reschedule_delay: Duration::from_millis(wire.reschedule_delay_ms),
+        certificate_grace: Duration::from_millis(wire.certificate_grace_ms),
         metrics_clients: field::list("metrics_clients", wire.metrics_clients, |net| {
             field::cidr("", &net)
         })?,

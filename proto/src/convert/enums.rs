@@ -56,7 +56,7 @@ same_variants!(
 );
 same_variants!(
     wire::TaskReason,
-    TaskReason { Queued, WaitingForData, NotStarted, WrongArchitecture, NotListening },
+    TaskReason { Queued, WaitingForData, NotStarted, WrongArchitecture, NotListening, NodeDown },
     "expected a reason"
 );
 same_variants!(wire::Protocol, Protocol { Tcp, Udp, Sctp }, "expected tcp, udp or sctp");

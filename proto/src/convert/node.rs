@@ -214,6 +214,14 @@ impl From<&NodeStatus> for wire::NodeStatus {
             away: status.away && !older_records::is_away(&status.message),
             message: status.message.clone(),
             since_ms: status.since.as_millis(),
+            conditions: status
+                .conditions
+                .iter()
+                .map(|(condition, since)| wire::NodeCondition {
+                    name: condition.to_string(),
+                    since_ms: since.as_millis(),
+                })
+                .collect(),
         }
     }
 }
@@ -224,6 +232,12 @@ fn read_status(wire: wire::NodeStatus) -> Result<NodeStatus, ConvertError> {
         away: wire.away || older_records::is_away(&wire.message),
         message: wire.message,
         since: Timestamp::from_millis(wire.since_ms),
+        // A later release may know more of them.
+        conditions: wire
+            .conditions
+            .iter()
+            .filter_map(|it| Some((it.name.parse().ok()?, Timestamp::from_millis(it.since_ms))))
+            .collect(),
     })
 }
 

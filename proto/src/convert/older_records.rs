@@ -45,9 +45,10 @@ impl wire::VolumeListing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::object::{NodeState, NodeStatus, TaskStatus};
+    use crate::fixture;
+    use crate::object::{NodeState, NodeStatus, Task, TaskStatus};
     use crate::reason::TaskMessage;
-    use crate::task_state::TaskState;
+    use crate::task_state::{DesiredState, TaskState};
     use crate::time::Timestamp;
 
     fn status(message: TaskMessage) -> TaskStatus {
@@ -67,12 +68,24 @@ mod tests {
     }
 
     #[test]
+    fn an_older_manager_reads_a_suspended_task_as_one_that_is_to_run() {
+        let mut task = fixture::task(1, &fixture::service(1, 1));
+        task.status.state = TaskState::Running;
+        task.status.set_message(TaskReason::NodeDown.with("its node is down"));
+        task.desired = DesiredState::Shutdown;
+        let stored = wire::Task::from(&task);
+        assert_eq!(stored.desired_state, DesiredState::Running.number());
+        assert!(Task::try_from(stored).unwrap().is_suspended());
+    }
+
+    #[test]
     fn a_reworded_message_keeps_its_reason() {
         let task = status(TaskReason::NotStarted.with("could not be started"));
         assert_eq!(TaskStatus::try_from(wire::TaskStatus::from(&task)).unwrap(), task);
         let node = NodeStatus {
             state: NodeState::Ready,
             away: true,
+            conditions: Default::default(),
             message: "its daemon is away".to_owned(),
             since: Timestamp::default(),
         };

@@ -27,7 +27,9 @@ pub(super) fn without_spec(task: &Task) -> wire::Task {
         node_id: task.node.map(|id| id.to_string()).unwrap_or_default(),
         spec: None,
         status: Some((&task.status).into()),
-        desired_state: task.desired.number(),
+        // Stored as one that is to run: older managers reject an entry that resumes a stopping task.
+        desired_state: if task.is_suspended() { DesiredState::Running } else { task.desired }
+            .number(),
         addresses: task
             .addresses
             .iter()
@@ -67,7 +69,7 @@ pub(super) fn read_with(
     }
     let addresses = wire.addresses.into_iter().map(|address| (address.network_id, address.addr));
     let standalone = wire.standalone.map(attachment::read_container).transpose();
-    Ok(Task {
+    let mut task = Task {
         meta: wire.meta.unwrap_or_default().into(),
         id: field::parse("id", &wire.id)?,
         service: field::parse("service_id", &wire.service_id)?,
@@ -96,7 +98,11 @@ pub(super) fn read_with(
             Naming::JobSlot => TaskNaming::JobSlot,
         },
         standalone: standalone.map_err(|e| e.within("standalone"))?.map(Box::new),
-    })
+    };
+    if task.status.reason == Some(TaskReason::NodeDown) {
+        task.desired = task.desired.max(DesiredState::Shutdown);
+    }
+    Ok(task)
 }
 
 try_from_wire!(Task => Task, read, "task");

@@ -147,6 +147,7 @@ impl From<&NetworkPath> for wire::trace::Way {
         wire::trace::Way {
             to: way.to.to_string(),
             mtu: way.mtu,
+            full_size_passes: way.full_size_passes,
             lacks: lacks.map(|piece| wire::trace::Piece::from(*piece).into()).collect(),
             reached: wire::trace::Reached::from(way.reached).into(),
             tunnel: way.tunnel.map(tunnel),
@@ -164,6 +165,7 @@ pub(super) fn way(wire: wire::trace::Way) -> Result<NetworkPath, ConvertError> {
     Ok(NetworkPath {
         to: field::ip("to", &wire.to)?,
         mtu: wire.mtu,
+        full_size_passes: wire.full_size_passes,
         lacks: field::list("lacks", wire.lacks, |piece| {
             field::enumeration::<wire::trace::Piece, PathElement>("", piece)
         })?,
@@ -201,6 +203,7 @@ mod tests {
             let way = |epoch, reached| NetworkPath {
                 to: ip(3),
                 mtu: 1390,
+                full_size_passes: Some(true),
                 lacks: vec![PathElement::Forwarding, PathElement::TunnelPeer],
                 reached,
                 tunnel: Some(Tunnel { node_addr: ip(9), epoch }),

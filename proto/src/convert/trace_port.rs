@@ -87,6 +87,7 @@ mod tests {
                 ways: vec![NetworkPath {
                     to: "10.255.2.10".parse().unwrap(),
                     mtu: 1390,
+                    full_size_passes: Some(true),
                     lacks: vec![PathElement::MeshRules, PathElement::Route],
                     reached: ProbeResult::Refuses,
                     tunnel: None,

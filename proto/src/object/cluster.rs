@@ -111,6 +111,13 @@ pub struct ClusterSettings {
     /// The leader pulls images from their registries, once for all nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub image_cache: bool,
+    /// How long the running tasks of a node that is down wait for it before they are replaced.
+    #[serde(default)]
+    pub reschedule_delay: Duration,
+    /// How long after its expiry a worker can renew its certificate without a token. Zero in
+    /// clusters that were created before this setting existed.
+    #[serde(default)]
+    pub certificate_grace: Duration,
 }
 
 /// Settings of HTTP routing.

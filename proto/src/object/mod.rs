@@ -15,6 +15,7 @@ mod join_token;
 mod key_ring;
 mod network;
 mod node;
+mod node_condition;
 mod path_problem;
 mod planned_task;
 mod receiver;
@@ -59,13 +60,16 @@ pub use network::Network;
 pub use node::{
     ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend, WireguardKind,
 };
-pub use path_problem::{PathProblem, UnreachablePeer, abbreviate_names, path_problems};
+pub use node_condition::{Impact, NodeCondition};
+pub use path_problem::{
+    PathProblem, UnreachablePeer, abbreviate_names, isolated_nodes, path_problems,
+};
 pub use receiver::{DeliveryFailure, MessageFormat, Notification, NotificationStatus, Receiver};
 pub use removed_node::RemovedNode;
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
 pub use service::{
-    FOLLOW_TAG_LABEL, FollowedTag, JobRun, RoutesChange, STANDBY_LABEL, Service, UpdateState,
-    UpdateStatus, WITHHOLD_PORTS_LABEL,
+    FOLLOW_TAG_LABEL, FollowedTag, JobRun, RESCHEDULE_DELAY_LABEL, RoutesChange, STANDBY_LABEL,
+    Service, UpdateState, UpdateStatus, WITHHOLD_PORTS_LABEL,
 };
 pub use stored_image::{Blob, ImageOrigin, StoredImage};
 pub use task::{Task, TaskStatus};

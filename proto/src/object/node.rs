@@ -6,7 +6,9 @@ use crate::feature::Feature;
 use crate::id::{NodeId, VolumeId};
 use crate::key::TunnelKey;
 use crate::named_enum::named_enum;
-use crate::object::{DataChoice, DataReport, ExternalAddrs, Meta, NodeCertificate, PeerPaths};
+use crate::object::{
+    DataChoice, DataReport, ExternalAddrs, Meta, NodeCertificate, NodeCondition, PeerPaths,
+};
 use crate::spec::{
     Constraint, DataSource, GenericResources, NODE_IP, NodeSpec, Resources, Runtime,
 };
@@ -203,6 +205,9 @@ pub struct NodeStatus {
     pub message: String,
     /// Time of the last change of state.
     pub since: Timestamp,
+    /// What is wrong with it, and since when. Read them through [`Node::conditions`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub conditions: BTreeMap<NodeCondition, Timestamp>,
 }
 
 /// Raft membership of a manager.

@@ -160,6 +160,15 @@ pub fn path_problems(nodes: &[Node]) -> Vec<(NodeId, PathProblem)> {
     }
 }
 
+/// Returns the ready nodes that reach none of the others, provided that two others reach each other.
+pub fn isolated_nodes<'a>(nodes: impl Iterator<Item = &'a Node>) -> BTreeSet<NodeId> {
+    let ready = nodes.filter(|node| node.status.state == NodeState::Ready);
+    let ready: BTreeMap<NodeId, &Node> = ready.map(|node| (node.id, node)).collect();
+    let mut isolated = unreachable_pairs(&ready);
+    isolated.retain(|_, peers| peers.len() + 1 == ready.len());
+    if isolated.len() == ready.len() { BTreeSet::new() } else { isolated.into_keys().collect() }
+}
+
 fn unreachable_pairs(ready: &BTreeMap<NodeId, &Node>) -> Pairs {
     let mut pairs = Pairs::new();
     // The report of a node whose daemon is away is stale.

@@ -22,6 +22,10 @@ pub const STANDBY_LABEL: &str = KnownLabel::ServiceStandby.key();
 /// between checks, such as `5m`.
 pub const FOLLOW_TAG_LABEL: &str = KnownLabel::FollowTag.key();
 
+/// Label of a service: how long its tasks wait for a node that is down, in place of the cluster's
+/// setting.
+pub const RESCHEDULE_DELAY_LABEL: &str = KnownLabel::RescheduleDelay.key();
+
 /// A service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {

@@ -104,6 +104,14 @@ impl Task {
     pub fn is_wanted(&self) -> bool {
         self.desired == DesiredState::Running && !self.status.state.is_terminal()
     }
+
+    /// Checks whether it was running when its node went down, and may still stay. To the cluster it
+    /// is a task that has to stop, but its node is not told so.
+    pub fn is_suspended(&self) -> bool {
+        self.status.reason == Some(crate::reason::TaskReason::NodeDown)
+            && self.desired == DesiredState::Shutdown
+            && self.status.state == TaskState::Running
+    }
 }
 
 /// Observed status of a task.

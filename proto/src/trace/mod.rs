@@ -78,6 +78,8 @@ pub struct NetworkPath {
     pub to: IpAddr,
     /// MTU in bytes.
     pub mtu: u32,
+    /// Whether a packet of that size came back; `None` if it was not tried, or no ping came back.
+    pub full_size_passes: Option<bool>,
     /// Elements of the path that are missing in the kernel.
     pub lacks: Vec<PathElement>,
     /// Result of a connection attempt.

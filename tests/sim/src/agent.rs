@@ -176,7 +176,7 @@ impl AgentLoop {
             let now = Instant::now();
             if now >= beat {
                 let applied_revision = applied;
-                send(&up, Up::Heartbeat(wire::Heartbeat { applied_revision })).await?;
+                send(&up, Up::Heartbeat(wire::Heartbeat { applied_revision, ..Default::default() })).await?;
                 beat = now + period;
             }
             if now >= heard + SILENCE_TIMEOUT {

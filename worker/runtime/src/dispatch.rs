@@ -97,6 +97,10 @@ impl Runtime for Runtimes {
         self.containers.progress(task)
     }
 
+    fn has_vanished(&self, task: TaskId) -> bool {
+        self.containers.has_vanished(task)
+    }
+
     fn image_port(&self, task: TaskId) -> Option<u16> {
         self.containers.image_port(task)
     }

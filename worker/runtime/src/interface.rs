@@ -81,6 +81,12 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         None
     }
 
+    /// Checks whether the process of a task that is observed as running has exited. Its exit code may
+    /// still follow.
+    fn has_vanished(&self, _task: TaskId) -> bool {
+        false
+    }
+
     /// Returns the health check that the task's image defines, if any.
     fn image_health(&self, _task: TaskId) -> Option<HealthCheck> {
         None

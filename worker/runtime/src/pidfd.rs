@@ -2,6 +2,7 @@
 
 use crate::async_fd;
 use crate::task_dir::ProcessRecord;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, WaitId, WaitIdOptions};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -50,6 +51,12 @@ impl Process {
             Err(Errno::SRCH) => Ok(false),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Checks whether all of its threads have exited, without waiting.
+    pub(crate) fn has_exited(&self) -> bool {
+        let mut fds = [PollFd::new(self.fd(), PollFlags::POLLIN)];
+        poll(&mut fds, PollTimeout::ZERO).is_ok_and(|ready| ready > 0)
     }
 
     /// Waits for the process to exit, and reaps it if it is a child of this process.

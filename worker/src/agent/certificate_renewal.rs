@@ -51,6 +51,8 @@ pub struct Renewal {
     pub configured: Vec<SocketAddr>,
     /// Connects to a manager.
     pub dial: Dial,
+    /// The same for a node whose certificate has expired, which no manager would accept.
+    pub dial_without_certificate: Dial,
     /// Requests a renewal now, whatever the certificate's age: the node's role has changed.
     pub requested: Arc<Notify>,
     /// The certificate policy of the cluster.
@@ -126,15 +128,17 @@ impl Renewal {
                     Err(RENEWAL_JITTER.min(lifetime / 16).mul_f64(rng.random()))
                 }
                 RenewalAction::Expired { since } => {
-                    if !std::mem::replace(&mut expired, true) {
+                    let renewed = self.renew_unless(&shutdown, &mut rng).await;
+                    if renewed.is_err() && !std::mem::replace(&mut expired, true) {
                         error!(
                             ?since,
-                            "this node's certificate expired; to renew it run \"weft cluster join \
-                             --token TOKEN MANAGER:2377\" here, with a token from \"weft cluster \
-                             join-token\" on a manager: the node keeps its identity and its tasks"
+                            "this node's certificate expired; if no manager renews it, run \"weft \
+                             cluster join --token TOKEN MANAGER:2377\" here, with a token from \
+                             \"weft cluster join-token\" on a manager: the node keeps its identity \
+                             and its tasks"
                         );
                     }
-                    Err(CLOCK_CHECK_INTERVAL)
+                    Ok(renewed)
                 }
                 RenewalAction::UpdateTrust(fresh) => Ok(self.keep(*fresh).await.map(|()| {
                     info!(trust = ?self.live.current().trust().fingerprints(), "trusted root certificates changed");
@@ -228,12 +232,25 @@ impl Renewal {
         let rest: Vec<_> =
             self.configured.iter().filter(|addr| !managers.contains(addr)).copied().collect();
         managers.extend(rest);
-        let limit = REQUEST_TIMEOUT.min(lifetime(&self.live.current()) / 4);
+        let current = self.live.current();
+        let limit = REQUEST_TIMEOUT.min(lifetime(&current) / 4);
+        let proof = if self.clock.now() > current.not_after() {
+            Some(current.proof(&csr_der).map_err(RenewError::Request)?)
+        } else {
+            None
+        };
         let mut last = RenewError::NoManager;
         for addr in managers {
-            let mut client = CaClient::new((self.dial)(addr));
-            let request = wire::RenewRequest { csr_der: csr_der.clone() };
-            let reason = match timeout(limit, client.renew(request)).await {
+            let (csr_der, proof) = (csr_der.clone(), proof.clone());
+            let call = async {
+                if proof.is_some() {
+                    let mut client = CaClient::new((self.dial_without_certificate)(addr));
+                    client.renew_expired(wire::RenewExpiredRequest { csr_der, proof }).await
+                } else {
+                    CaClient::new((self.dial)(addr)).renew(wire::RenewRequest { csr_der }).await
+                }
+            };
+            let reason = match timeout(limit, call).await {
                 Ok(Ok(response)) => return Ok(response.into_inner()),
                 Ok(Err(status)) => status_message(&status),
                 Err(_) => format!("no response within {limit:?}"),

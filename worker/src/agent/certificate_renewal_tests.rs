@@ -34,6 +34,13 @@ impl Ca for FakeCa {
         Err(Status::unimplemented("only renewals"))
     }
 
+    async fn renew_expired(
+        &self,
+        _: Request<wire::RenewExpiredRequest>,
+    ) -> Result<Response<wire::RenewResponse>, Status> {
+        Err(Status::unimplemented("only renewals in time"))
+    }
+
     async fn renew(
         &self,
         request: Request<wire::RenewRequest>,
@@ -78,6 +85,9 @@ async fn an_expiring_certificate_is_renewed_stored_and_used_while_a_manager_is_d
     let keystore = Keystore::new(dir.path().join("pki"));
     let (_desired, desired) = watch::channel(Arc::default());
     let renewal = Renewal {
+        dial_without_certificate: Arc::new(|_| {
+            Endpoint::from_static("http://127.0.0.1:1").connect_lazy()
+        }),
         live: live.clone(),
         keystore: keystore.clone(),
         clock: Arc::new(SystemClock),
@@ -120,6 +130,9 @@ async fn a_fresh_certificate_is_renewed_on_request() {
     let requested = Arc::new(Notify::new());
     let (_desired, desired) = watch::channel(Arc::default());
     let renewal = Renewal {
+        dial_without_certificate: Arc::new(|_| {
+            Endpoint::from_static("http://127.0.0.1:1").connect_lazy()
+        }),
         live: live.clone(),
         keystore: Keystore::new(dir.path().join("pki")),
         clock: Arc::new(SystemClock),

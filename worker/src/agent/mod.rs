@@ -26,12 +26,12 @@ mod trace;
 pub use crate::agent::status_outbox::{Outbox, keep_outbox};
 pub use certificate_renewal::Renewal;
 pub use completed_tasks::CompletedTasks;
-pub use disk_report::watch_disk;
+pub use disk_report::{DiskReport, watch_disk};
 pub use manager_selection::Managers;
 pub use node_role::{Membership, NodeAssignment};
 pub use persist::persist_assignments;
 pub use revision_check::{RevisionCheck, check_revision};
-pub use session_loop::{Agent, CertificateValidity, Dial, Hello};
+pub use session_loop::{Agent, CertificateValidity, Conditions, Dial, Hello};
 pub use trace::{NodeSnapshot, Tracer};
 
 use weft_proto::error_chain::with_sources;

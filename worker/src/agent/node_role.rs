@@ -26,6 +26,8 @@ pub struct NodeAssignment {
     pub raft_id: Option<u64>,
     /// True when a user has drained the node.
     pub drained: bool,
+    /// True while it reaches no other node.
+    pub isolated: bool,
 }
 
 impl NodeAssignment {
@@ -36,6 +38,7 @@ impl NodeAssignment {
             role: Role::try_from(wire.role()).ok()?,
             raft_id: Some(wire.raft_id).filter(|id| *id > 0),
             drained: wire.drained,
+            isolated: wire.isolated,
         })
     }
 }
@@ -61,6 +64,7 @@ mod tests {
     #[test]
     fn the_newest_assignment_wins_and_removal_is_permanent() {
         let standing = |version, raft_id| NodeAssignment {
+            isolated: false,
             version,
             role: Role::Manager,
             raft_id,

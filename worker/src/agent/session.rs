@@ -59,6 +59,8 @@ pub(super) enum SessionEnd {
     Failed(String),
     #[error("{0}")]
     Removed(String),
+    #[error("{0}")]
+    Duplicate(String),
     #[error("the manager ended the session")]
     Closed,
     #[error("no welcome message within {WELCOME_TIMEOUT:?}")]
@@ -83,6 +85,9 @@ impl From<tonic::Status> for SessionEnd {
     fn from(status: tonic::Status) -> Self {
         if weft_pki::is_removed_status(&status) {
             return SessionEnd::Removed(status.message().to_owned());
+        }
+        if status.code() == tonic::Code::AlreadyExists {
+            return SessionEnd::Duplicate(status_message(&status));
         }
         SessionEnd::Failed(status_message(&status))
     }
@@ -229,10 +234,10 @@ impl<'a> Session<'a> {
                     self.handle(message, &mut logs, &mut traces)?;
                     self.report_keys_held(&up).await?;
                 }
-                _ = beat.tick() => send(&up, heartbeat(&applied)).await?,
+                _ = beat.tick() => send(&up, heartbeat(agent)).await?,
                 Ok(()) = applied.changed() => {
                     applied.mark_unchanged();
-                    send(&up, heartbeat(&applied)).await?;
+                    send(&up, heartbeat(agent)).await?;
                 }
                 Ok(()) = outbox.changed() => {
                     outbox.mark_unchanged();
@@ -484,8 +489,12 @@ async fn send_image_query(
     send(up, Up::ImageQuestion(wire::ImageQuestion { number, names })).await
 }
 
-fn heartbeat(applied: &watch::Receiver<u64>) -> Up {
-    Up::Heartbeat(wire::Heartbeat { applied_revision: *applied.borrow() })
+fn heartbeat(agent: &Agent) -> Up {
+    Up::Heartbeat(wire::Heartbeat {
+        applied_revision: *agent.applied.borrow(),
+        conditions: (agent.conditions)().iter().map(ToString::to_string).collect(),
+        sent_at_ms: agent.clock.timestamp().as_millis(),
+    })
 }
 
 fn certificate(node_certificate: &mut watch::Receiver<NodeCertificate>) -> Up {

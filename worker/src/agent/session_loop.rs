@@ -11,7 +11,7 @@ use crate::volumes::VolumeLink;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use tracing::{debug, info, warn};
 use weft_pki::renewal::Policy;
 use weft_proto::key::TunnelKey;
 use weft_proto::metrics::OpenCount;
-use weft_proto::object::{NodeCertificate, NodeDescription, PeerPaths};
+use weft_proto::object::{NodeCertificate, NodeCondition, NodeDescription, PeerPaths};
 use weft_proto::time::Clock;
 use weft_proto::{NodeId, wire};
 use weft_runtime::Runtime;
@@ -51,6 +51,13 @@ pub type Dial = Arc<dyn Fn(SocketAddr) -> Channel + Send + Sync>;
 
 /// Returns the remaining validity of the node's certificate; zero when it has expired.
 pub type CertificateValidity = Arc<dyn Fn() -> Duration + Send + Sync>;
+
+/// Returns the conditions that a node finds in itself.
+pub type Conditions = Arc<dyn Fn() -> BTreeSet<NodeCondition> + Send + Sync>;
+
+/// How long managers must have refused this machine as a copy before it stops its tasks. A restarted
+/// daemon may be refused once, while its old session still seems alive.
+const COPY_AFTER: Duration = Duration::from_secs(10);
 
 /// Describes the node at the start of a session.
 #[derive(Clone, Debug)]
@@ -90,6 +97,8 @@ pub struct Agent {
     pub ipv4_only: watch::Receiver<bool>,
     /// True while the disk of the state directory is nearly full.
     pub disk_nearly_full: watch::Receiver<bool>,
+    /// Returns what is wrong with this node.
+    pub conditions: Conditions,
     /// The paths to other nodes.
     pub paths: watch::Receiver<PeerPaths>,
     /// Whether this node runs container images.
@@ -134,6 +143,7 @@ impl Agent {
     pub async fn run(mut self, shutdown: CancellationToken) {
         let mut rng = StdRng::seed_from_u64(self.seed);
         let mut told = BTreeMap::new();
+        let mut refused_since = None;
         let access = AccessStreams::new(Arc::clone(&self.runtime), Arc::clone(&self.dial));
         let access = Arc::new(access);
         while !shutdown.is_cancelled() {
@@ -153,6 +163,12 @@ impl Agent {
             if let SessionEnd::Removed(why) = &ended {
                 self.membership.send_replace(Membership::Removed(why.clone()));
             }
+            refused_since = refused_since.filter(|_| !synced);
+            if matches!(ended, SessionEnd::Duplicate(_))
+                && refused_since.get_or_insert_with(Instant::now).elapsed() >= COPY_AFTER
+            {
+                self.give_up_tasks();
+            }
             // The same failure of the same manager is logged once.
             let reason = ended.to_string();
             if told.get(&addr) == Some(&reason) && !synced {
@@ -171,6 +187,18 @@ impl Agent {
                 () = tokio::time::sleep(pause) => {}
             }
         }
+    }
+
+    /// Forgets the saved tasks, which then stop: they belong to the machine that has this identity.
+    fn give_up_tasks(&self) {
+        self.desired.send_if_modified(|desired| {
+            let has_tasks = !desired.tasks.is_empty();
+            if has_tasks {
+                warn!("another machine has this node's identity: stopping the tasks here");
+                Arc::make_mut(desired).tasks = Default::default();
+            }
+            has_tasks
+        });
     }
 
     /// Runs a session and its successors until one closes without a handover.

@@ -120,6 +120,7 @@ impl Node {
             repairs: watch::channel(0).1,
             ipv4_only: watch::channel(false).1,
             disk_nearly_full: watch::channel(false).1,
+            conditions: Arc::new(Default::default),
             containers: watch::channel(ImageSupport::default()).1,
             images: images.clone(),
             volumes: volumes.clone(),
@@ -341,6 +342,7 @@ async fn role_and_removal_are_published_but_other_rejections_are_not() {
     session.welcome().await;
     session.snapshot(1, []).await;
     let standing = wire::Standing {
+        isolated: false,
         drained: true,
         version: 7,
         role: wire::NodeRole::Manager.into(),

@@ -2,7 +2,7 @@
 //! monitoring.
 //!
 //! `/healthz` responds as long as the daemon runs. `/readyz` returns 200 while the node can take
-//! traffic: its data plane is programmed, and it is neither drained nor removed. Managers need not
+//! traffic: its data plane is programmed, and it is not drained, isolated or removed. Managers need not
 //! be reachable, since a node keeps carrying traffic without them.
 //!
 //! `/metrics` knows its clients only by their addresses, so the metrics contain only names and
@@ -60,6 +60,9 @@ pub enum NotReady {
     /// The kernel does not forward packets.
     #[error("forwarding is off in its kernel")]
     ForwardingOff,
+    /// It could pass requests only to its own tasks.
+    #[error("it reaches no other node")]
+    Isolated,
     /// A user has drained the node.
     #[error("it is drained")]
     Drained,
@@ -77,6 +80,7 @@ impl Health {
         match &*self.membership.borrow() {
             Membership::Removed(_) => return Err(NotReady::Removed),
             Membership::Member(standing) if standing.drained => return Err(NotReady::Drained),
+            Membership::Member(standing) if standing.isolated => return Err(NotReady::Isolated),
             Membership::Member(_) | Membership::Unknown => {}
         }
         if *self.applied.borrow() == 0 {

@@ -12,7 +12,13 @@ use weft_proto::assignment::PeerRecord;
 use weft_proto::metrics::{Counter, Kind, Page, Registry, Source};
 
 fn member(drained: bool) -> Membership {
-    Membership::Member(NodeAssignment { version: 1, role: Role::Worker, raft_id: None, drained })
+    Membership::Member(NodeAssignment {
+        version: 1,
+        role: Role::Worker,
+        raft_id: None,
+        drained,
+        isolated: false,
+    })
 }
 
 fn health(applied: u64, membership: Membership) -> Health {

@@ -45,6 +45,7 @@ mod netns_paths;
 pub mod node_networks;
 pub mod overlay;
 pub mod peers;
+pub mod ping;
 pub(crate) mod router_ports;
 pub mod rules;
 mod service_view;

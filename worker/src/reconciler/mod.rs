@@ -400,6 +400,7 @@ impl<N: Network> Reconciler<N> {
                 busy: self.controller.is_busy(task.id),
                 pulls: self.config.runtime.progress(task.id).is_some(),
                 abandoned: is_abandoned(&*self.config.runtime, task),
+                vanished: self.config.runtime.has_vanished(task.id),
                 failure: self.controller.start_failure(task.id),
                 now: self.config.clock.timestamp(),
             });

@@ -53,6 +53,14 @@ pub(super) fn shut_down(exit: &Exit) -> TaskStatus {
     }
 }
 
+/// Builds the status of a task whose process has exited while its container engine hangs.
+pub(super) fn vanished(now: Timestamp) -> TaskStatus {
+    TaskStatus {
+        error: "its process has exited, and the container engine does not say why".to_owned(),
+        ..TaskStatus::new(TaskState::Failed, now, "failed")
+    }
+}
+
 /// Builds the status of a task that was cancelled before it started.
 pub(super) fn never_started(now: Timestamp) -> TaskStatus {
     TaskStatus::new(TaskState::Shutdown, now, "stopped before it was started")

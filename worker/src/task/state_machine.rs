@@ -4,6 +4,7 @@ use crate::task::{JobFailure, TaskHealth, final_status};
 use std::path::PathBuf;
 use weft_proto::object::{Task, TaskStatus};
 use weft_proto::reason::{TaskMessage, TaskReason};
+use weft_proto::spec::RestartCondition;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_runtime::TaskObservation;
@@ -34,6 +35,8 @@ pub struct TaskView<'a> {
     pub pulls: bool,
     /// True if it was launched for a client, and has none.
     pub abandoned: bool,
+    /// True if its process is gone, although the runtime observes it as running.
+    pub vanished: bool,
     /// Why it failed to start, if it did.
     pub failure: Option<&'a JobFailure>,
     /// The current time.
@@ -117,6 +120,12 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
             | TaskHealth::NeverListened(_)
             | TaskHealth::Healthy => final_status::ended(exit, &view.task.spec.limits),
         }),
+        // Others wait for their exit code, which decides whether they run again.
+        Some(TaskObservation::Running { .. })
+            if view.vanished && is_always_restarted(view.task) =>
+        {
+            TaskStep::Report(final_status::vanished(view.now))
+        }
         Some(TaskObservation::Running { started_at, .. }) => {
             while_running(view, (*started_at).into())
         }
@@ -134,6 +143,10 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
         }
         None => unprepared(view),
     }
+}
+
+fn is_always_restarted(task: &Task) -> bool {
+    task.iteration == 0 && task.spec.restart.condition == RestartCondition::Any
 }
 
 /// Decides about a task whose process runs. It is reported as running once it is ready: by its

@@ -61,6 +61,7 @@ impl World {
 
     fn view(&self) -> TaskView<'_> {
         TaskView {
+            vanished: false,
             abandoned: false,
             task: &self.task,
             reported: self.task.status.state,

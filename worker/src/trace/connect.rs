@@ -1,5 +1,7 @@
-//! Tests a TCP connection to another task, from a given network namespace.
+//! Tests a TCP connection and large packets to another task, from a given network namespace.
 
+use crate::network::ping::largest_replies;
+use crate::trace::targets::Location;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -16,6 +18,9 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 /// refusal also shows that packets get there and back.
 const DISCARD: u16 = 9;
 
+/// Bytes that pass every IPv4 path (RFC 791).
+const SMALL_PACKET: u16 = 576;
+
 /// Tests a TCP connection, and returns the result.
 pub(super) async fn test_connection(netns: &Netns, to: IpAddr, port: Option<u16>) -> ProbeResult {
     let to = SocketAddr::new(to, port.unwrap_or(DISCARD));
@@ -24,6 +29,23 @@ pub(super) async fn test_connection(netns: &Netns, to: IpAddr, port: Option<u16>
         Ok(Err(error)) => classify(&error),
         Err(_) => ProbeResult::Silent,
     }
+}
+
+/// Tests whether packets of the path's MTU get to a target on another node, which has `reached` as its
+/// result for small ones. `None` if that cannot be told.
+pub(super) async fn test_full_size(
+    netns: &Netns,
+    to: IpAddr,
+    location: Location,
+    reached: ProbeResult,
+    mtu: u32,
+) -> Option<bool> {
+    let responds = matches!(reached, ProbeResult::Answers | ProbeResult::Refuses);
+    if !responds || matches!(location, Location::Local(_)) {
+        return None;
+    }
+    let replies = largest_replies(netns, &[to].into(), &[SMALL_PACKET], mtu, 0).await;
+    Some(*replies.get(&to)? >= mtu)
 }
 
 async fn open(netns: &Netns, to: SocketAddr) -> io::Result<()> {

@@ -93,11 +93,20 @@ impl Tracer for KernelTracer {
             async move {
                 let (missing, mtu) =
                     missing_elements(paths, task_links, peers, order, &target).await;
+                let reached = connect::test_connection(netns, target.to, order.port).await;
                 NetworkPath {
                     to: target.to,
                     mtu,
                     lacks: missing,
-                    reached: connect::test_connection(netns, target.to, order.port).await,
+                    full_size_passes: connect::test_full_size(
+                        netns,
+                        target.to,
+                        target.location,
+                        reached,
+                        mtu,
+                    )
+                    .await,
+                    reached,
                     tunnel: target.location.tunnel(&known.keys),
                 }
             }

@@ -89,11 +89,14 @@ impl KernelTracer {
         {
             missing.push(PathElement::TunnelPeer);
         }
+        let reached = self.test_target(to, location, protocol, host).await;
+        let to = IpAddr::V4(*to.ip());
         NetworkPath {
-            to: IpAddr::V4(*to.ip()),
+            to,
             mtu: path.mtu,
             lacks: missing,
-            reached: self.test_target(to, location, protocol, host).await,
+            full_size_passes: connect::test_full_size(host, to, location, reached, path.mtu).await,
+            reached,
             tunnel: location.tunnel(&known.keys),
         }
     }

@@ -62,6 +62,12 @@ pub(crate) struct ClusterState {
     pub(crate) node_access: bool,
     /// Images are pulled from their registries once for all nodes.
     pub(crate) image_cache: bool,
+    /// How long an expired certificate can be renewed without a token; absent if it cannot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) certificate_grace_period: Option<String>,
+    /// How long tasks wait for a node that is down; absent if they do not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reschedule_delay: Option<String>,
     /// Validity period of node certificates.
     pub(crate) certificate_ttl: String,
     /// Networks that may read the metrics under strict access, besides the nodes.
@@ -216,6 +222,8 @@ pub(crate) fn info(
                 strict_access: settings.strict_access,
                 node_access: settings.node_access,
                 image_cache: settings.image_cache,
+                certificate_grace_period: period(settings.certificate_grace_ms),
+                reschedule_delay: period(settings.reschedule_delay_ms),
                 certificate_ttl: time::span(Duration::from_millis(settings.certificate_ttl_ms)),
                 metrics_clients: settings.metrics_clients,
                 http: settings.http.unwrap_or_default().into(),
@@ -279,6 +287,8 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.push(("Strict data", if cluster.strict_data { "on" } else { "off" }.to_owned()));
         rows.push(("Strict access", if cluster.strict_access { "on" } else { "off" }.to_owned()));
         rows.push(("Certificate lifetime", cluster.certificate_ttl.clone()));
+        rows.extend(cluster.certificate_grace_period.clone().map(|it| ("Certificate grace", it)));
+        rows.extend(cluster.reschedule_delay.clone().map(|it| ("Reschedule delay", it)));
         if cluster.node_access {
             rows.push(("Node access", "on".to_owned()));
         }
@@ -357,4 +367,8 @@ pub(crate) fn recovered(fenced: &[String], addr: &str) -> String {
          manager\".",
     );
     text
+}
+
+fn period(millis: u64) -> Option<String> {
+    (millis > 0).then(|| time::span(Duration::from_millis(millis)))
 }

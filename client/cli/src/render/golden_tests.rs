@@ -35,6 +35,7 @@ fn node(number: u32, manager: bool, state: wire::NodeState) -> Node {
             message: String::new(),
             since_ms: 0,
             away: false,
+            conditions: Default::default(),
         }),
         number,
         data_addr: format!("192.0.2.{number}"),

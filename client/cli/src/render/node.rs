@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use weft_proto::object::{
-    DataPorts, Node, NodeDescription, NodeState, PeerPath, PendingNode, VipBackend,
+    DataPorts, Node, NodeCondition, NodeDescription, NodeState, PeerPath, PendingNode, VipBackend,
     abbreviate_names, path_problems,
 };
 use weft_proto::quorum::Margin;
@@ -29,6 +29,8 @@ pub(crate) struct NodeRow {
     pub(crate) status: String,
     /// Reason for the status, or a warning about a ready node.
     pub(crate) message: String,
+    /// What is wrong with it, as in `disk-full`.
+    pub(crate) conditions: Vec<NodeCondition>,
     pub(crate) availability: Availability,
     /// `worker` or `manager`.
     pub(crate) role: String,
@@ -155,6 +157,7 @@ fn row(node: &Node, managers: &Managers, own: &str) -> NodeRow {
         hostname: node.description.hostname.clone(),
         status: managers.known_state(node, own).to_string(),
         message: message(node),
+        conditions: node.conditions().collect(),
         availability: node.spec.availability,
         role: node.spec.role.to_string(),
         manager,
@@ -219,6 +222,7 @@ fn pending_row(waiting: &wire::WaitingNode) -> Option<NodeRow> {
         hostname: node.description.hostname,
         status: "pending".to_owned(),
         message: format!("pending approval: weft node accept {}", id.short()),
+        conditions: Vec::new(),
         availability: Availability::Active,
         role: match waiting.role() {
             wire::NodeRole::Manager => "manager".to_owned(),
@@ -243,7 +247,7 @@ pub(crate) fn table(rows: &[NodeRow], managers: &Managers) -> String {
         [
             table::id(row.id.as_str(), row.whole) + if row.own { " *" } else { "" },
             row.hostname.clone(),
-            capitalize(&row.status),
+            status(row),
             capitalize(&row.availability.to_string()),
             row.manager.map_or_else(|| "-".to_owned(), capitalize),
             row.address.clone(),
@@ -254,6 +258,15 @@ pub(crate) fn table(rows: &[NodeRow], managers: &Managers) -> String {
     for row in ready.clone().filter(|row| !row.message.is_empty()) {
         let note = table::one_line(&format!("{}: {}", row.hostname, row.message));
         text.push_str(&format!("\n\n{note}"));
+    }
+    for row in rows {
+        // The message and the lines below say more about these.
+        let covered = [NodeCondition::DuplicateIdentity, NodeCondition::Isolated];
+        for condition in row.conditions.iter().filter(|it| !covered.contains(it)) {
+            let host = &row.hostname;
+            let note = format!("{host} {}: {}", condition.summary(), condition.remedy(host));
+            text.push_str(&format!("\n\n{}", table::one_line(&note)));
+        }
     }
     let mut problems = ready.filter_map(|row| row.path_problem.as_deref());
     for problem in problems.by_ref().take(MAX_PATH_PROBLEMS) {
@@ -267,6 +280,12 @@ pub(crate) fn table(rows: &[NodeRow], managers: &Managers) -> String {
         text.push_str(&margin.to_string());
     }
     text
+}
+
+/// Formats the status with the conditions, as in `Ready,disk-full`.
+fn status(row: &NodeRow) -> String {
+    let conditions = row.conditions.iter().map(|condition| format!(",{condition}"));
+    std::iter::once(capitalize(&row.status)).chain(conditions).collect()
 }
 
 /// Formats the IPv6 addresses of a node.
@@ -320,6 +339,14 @@ pub(crate) fn inspect(node: &Node, nodes: &[Node], managers: &Managers, now: Tim
         ("Joined", time::rfc3339(node.meta.created_at)),
         ("Status", format!("{} {}", node.status.state, time::ago(now, node.status.since))),
         ("Message", message(node)),
+        (
+            "Conditions",
+            if node.conditions().next().is_some() {
+                join(node.conditions())
+            } else {
+                "-".to_owned()
+            },
+        ),
         ("Availability", node.spec.availability.to_string()),
         ("Role", node.spec.role.to_string()),
         ("Manager", managers.manager_status(node).unwrap_or("-").to_owned()),

@@ -182,7 +182,7 @@ fn remark(row: &TaskRow, now: Timestamp) -> String {
     };
     let messages = row.desired_state > DesiredState::Running;
     let says = if row.state.is_terminal() {
-        !messages && !row.past
+        if messages { stopped } else { !row.past }
     } else {
         messages || row.warns || row.waits || row.state < TaskState::Running
     };

@@ -95,6 +95,7 @@ fn unreachable_managers_are_reported_with_their_effect_on_the_quorum() {
 fn a_node_that_is_down_is_listed_before_the_affected_services() {
     let mut lists = lists();
     let down = wire::NodeStatus {
+        conditions: Vec::new(),
         state: wire::NodeState::Down.into(),
         message: "no heartbeat".to_owned(),
         since_ms: 0,

@@ -137,7 +137,8 @@ pub(super) fn tasks(view: &State, node: NodeId) -> impl Iterator<Item = Assignme
 }
 
 /// Returns a task as its node gets it: with the drivers of its volumes, its access to nodes, how to
-/// name its container, and its host ports only while its service takes them.
+/// name its container, and its host ports only while its service takes them. One that is suspended
+/// is to keep running.
 pub(super) fn task(view: &State, task: &Task) -> Assignment {
     let access = view.node_access(task);
     let mut task = volumes::with_drivers(view, task);
@@ -149,6 +150,13 @@ pub(super) fn task(view: &State, task: &Task) -> Assignment {
     task.naming = mode.map(Into::into).unwrap_or_default();
     if !task.spec.host_ports.is_empty() && !takes_its_ports(view, task.service) {
         task.spec.host_ports.clear();
+    }
+    if task.is_suspended() {
+        task.status.reason = None;
+        // An older leader would never make its end final.
+        if view.manager_without(Feature::NodeHealth).is_none() {
+            (task.desired, task.released) = (DesiredState::Running, false);
+        }
     }
     Assignment::Task(Box::new(task))
 }

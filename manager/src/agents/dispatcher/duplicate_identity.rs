@@ -29,6 +29,7 @@ pub(super) async fn wait_for_takeover(
     registry: &SessionRegistry,
     node: NodeId,
     instance: u64,
+    on_probation: bool,
     max_wait: Duration,
 ) -> Result<(), Status> {
     let arrived = Instant::now();
@@ -36,7 +37,7 @@ pub(super) async fn wait_for_takeover(
         if registry.is_refused(node, instance) {
             return Err(already_connected());
         }
-        match registry.rival(node, instance) {
+        match registry.rival(node, instance, on_probation) {
             None => return Ok(()),
             Some(heard) if heard > arrived => {
                 registry.report_duplicate(node);

@@ -63,8 +63,8 @@ pub struct SessionTimings {
     pub overtaken: Duration,
     /// Backoff before statuses are proposed again when there was no leader.
     pub retry: Duration,
-    /// How long an agent must stay connected before a new host name or address of its node is
-    /// accepted: three times the time to detect a duplicate identity with any manager, so that a
+    /// How long an agent with a new host name or address must stay connected before it counts as its
+    /// node: three times the time to detect a duplicate identity with any manager, so that a
     /// busy one detects it too.
     pub probation: Duration,
 }

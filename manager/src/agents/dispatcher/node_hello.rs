@@ -128,7 +128,7 @@ impl NodeHello {
     }
 
     /// Returns true if this may be a different machine than the node that is currently ready.
-    fn is_another(&self, view: &State, node: NodeId) -> bool {
+    pub(super) fn is_another(&self, view: &State, node: NodeId) -> bool {
         view.node(node).is_some_and(|node| {
             node.status.state == NodeState::Ready
                 && (node.description.hostname != self.description.hostname
@@ -252,15 +252,9 @@ impl NodeHello {
         timings: &SessionTimings,
         force: bool,
     ) {
-        let mut proven = false;
         loop {
             let done = match proposer.fresh_view().await {
                 Err(error) => Err(error),
-                Ok(view) if !proven && self.is_another(&view, node) => {
-                    tokio::time::sleep(timings.probation).await;
-                    proven = true;
-                    continue;
-                }
                 Ok(view) => match self.change(&view, node, force) {
                     None => Ok(0),
                     Some(change) => proposer.propose(vec![change]).await,

@@ -1,6 +1,6 @@
-//! Sends a node its role (manager or worker), and whether it is drained, when that changes.
+//! Sends a node its role (manager or worker), and whether it is drained or isolated, when that changes.
 
-use weft_proto::object::Node;
+use weft_proto::object::{Node, NodeCondition};
 use weft_proto::spec::Availability;
 use weft_proto::wire::manager_message::Kind;
 use weft_proto::{Role, wire};
@@ -12,11 +12,12 @@ pub(super) struct SentRole {
     role: Role,
     raft_id: u64,
     drained: bool,
+    isolated: bool,
 }
 
 impl Default for SentRole {
     fn default() -> Self {
-        SentRole { role: Role::Worker, raft_id: 0, drained: false }
+        SentRole { role: Role::Worker, raft_id: 0, drained: false, isolated: false }
     }
 }
 
@@ -27,6 +28,7 @@ impl SentRole {
             role: node.spec.role,
             raft_id: node.manager.map_or(0, |manager| manager.raft_id),
             drained: node.spec.availability == Availability::Drain,
+            isolated: node.has(NodeCondition::Isolated),
         };
         if std::mem::replace(self, now) == now {
             return None;
@@ -36,6 +38,7 @@ impl SentRole {
             role: wire::NodeRole::from(now.role).into(),
             raft_id: now.raft_id,
             drained: now.drained,
+            isolated: now.isolated,
         };
         Some(wire::ManagerMessage { kind: Some(Kind::Standing(standing)) })
     }
@@ -59,6 +62,7 @@ mod tests {
             role: wire::NodeRole::Manager.into(),
             raft_id: 0,
             drained: false,
+            isolated: false,
         };
         assert_eq!(received, Some(Kind::Standing(expected)));
         node.meta.version = 8;

@@ -10,12 +10,14 @@ use crate::agents::dispatcher::server::Shared;
 use crate::agents::dispatcher::{certificates, needed_images, node_hello, task_status};
 use crate::agents::sessions::SessionHandle;
 use crate::store::State;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
+use weft_proto::object::NodeCondition;
 use weft_proto::time::Timestamp;
 use weft_proto::wire::agent_message::Kind as FromAgent;
 use weft_proto::wire::manager_message::Kind as ToAgent;
@@ -23,6 +25,8 @@ use weft_proto::{NodeId, wire};
 
 /// Missed heartbeats after which a session ends.
 const MAX_MISSED_HEARTBEATS: u32 = 3;
+/// Difference between clocks that is worth a warning, well before certificates are rejected.
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60);
 /// Maximum number of reports in one message: more than a node can have tasks.
 const MAX_REPORTS: usize = 16_384;
 
@@ -67,11 +71,17 @@ async fn run_session(
     // its identity would take over. An agent waits three periods for the welcome.
     let max_wait = shared.timings.heartbeat * 5 / 2;
     let instance = hello.instance;
-    if let Err(refused) = wait_for_takeover(&shared.sessions, node, instance, max_wait).await {
+    let on_probation = hello.is_another(&shared.proposer.local_view(), node);
+    if let Err(refused) =
+        wait_for_takeover(&shared.sessions, node, instance, on_probation, max_wait).await
+    {
         return refused;
     }
-    node_hello::withdraw_features(&hello, &*shared.proposer, node, &shared.timings).await;
+    if !on_probation {
+        node_hello::withdraw_features(&hello, &*shared.proposer, node, &shared.timings).await;
+    }
     let handle = shared.sessions.register(node, instance);
+    handle.set_probation(on_probation);
     if is_isolated && hello.is_handover.is_none() {
         handle.keep_while_isolated();
     }
@@ -81,7 +91,7 @@ async fn run_session(
         return gone();
     }
     let (sent, certificate) = (watch::Sender::default(), watch::Sender::default());
-    let session = Session {
+    let mut session = Session {
         shared,
         node,
         source,
@@ -91,6 +101,13 @@ async fn run_session(
         handle,
         outbound,
     };
+    let mut hello = hello;
+    if on_probation {
+        if let Err(refused) = session.probation(&mut inbound, &mut hello).await {
+            return refused;
+        }
+        node_hello::withdraw_features(&hello, &*shared.proposer, node, &shared.timings).await;
+    }
     session.run(inbound, hello).await
 }
 
@@ -132,6 +149,46 @@ struct Session<'a> {
 }
 
 impl Session<'_> {
+    /// Holds an agent that may run on a copy of its node, until the leader would have noticed both.
+    /// It gets no assignments, and its reports do not count; it repeats those.
+    async fn probation(
+        &mut self,
+        inbound: &mut Streaming<wire::AgentMessage>,
+        hello: &mut NodeHello,
+    ) -> Result<(), Status> {
+        let Session { shared, node, .. } = *self;
+        tracing::info!(%node, "node has a new host name or address; checking that it is no copy");
+        let mut is_over = Box::pin(async {
+            // Without a leader, nobody compares the agents of all managers.
+            loop {
+                let had_leader = shared.proposer.fresh_view().await.is_ok();
+                tokio::time::sleep(shared.timings.probation).await;
+                if had_leader && shared.proposer.fresh_view().await.is_ok() {
+                    return;
+                }
+            }
+        });
+        loop {
+            tokio::select! {
+                () = &mut is_over => break,
+                () = self.handle.replaced.cancelled() => return Err(replaced()),
+                () = self.handle.duplicate.cancelled() => return Err(already_connected()),
+                message = inbound.message() => {
+                    let message = message?.ok_or_else(gone)?;
+                    if let Some(FromAgent::Hello(next)) = message.kind {
+                        *hello = NodeHello::read(next, self.source)?;
+                    } else if let Some(FromAgent::Certificate(_)) = message.kind {
+                        // Sent only once, and recorded only after this.
+                        self.handle_message(message);
+                    }
+                    self.handle.heard(None);
+                }
+            }
+        }
+        self.handle.set_probation(false);
+        Ok(())
+    }
+
     async fn run(mut self, mut inbound: Streaming<wire::AgentMessage>, hello: NodeHello) -> Status {
         let Session { shared, node, sent, certificate, outbound, .. } = self;
         let period = shared.timings.heartbeat;
@@ -155,9 +212,7 @@ impl Session<'_> {
             // Every arm is cancel-safe: a partly read message stays in the stream's buffer, and
             // cancelling a pending reservation loses no permit.
             tokio::select! {
-                () = self.handle.replaced.cancelled() => {
-                    return Status::aborted("another session of this node started");
-                }
+                () = self.handle.replaced.cancelled() => return replaced(),
                 () = self.handle.duplicate.cancelled() => return already_connected(),
                 () = sleep_until(silent_at) => {
                     // A stalled manager has not read the heartbeats yet, and a session that waits
@@ -218,6 +273,7 @@ impl Session<'_> {
                 // An agent cannot have applied what was not sent.
                 let sent = self.sent.borrow().as_ref().map_or(0, |sent| sent.revision);
                 applied = Some(beat.applied_revision.min(sent));
+                self.handle.set_conditions(conditions(&beat, self.shared.clock.timestamp()));
                 self.answer();
             }
             Some(FromAgent::Status(report)) => self.report(report),
@@ -262,6 +318,15 @@ impl Session<'_> {
     }
 }
 
+/// Returns the conditions that a heartbeat reports or shows.
+fn conditions(beat: &wire::Heartbeat, now: Timestamp) -> BTreeSet<NodeCondition> {
+    let reported = beat.conditions.iter().filter_map(|name| name.parse().ok());
+    let sent = Timestamp::from_millis(beat.sent_at_ms);
+    let is_skewed = beat.sent_at_ms != 0 && now.since(sent).max(sent.since(now)) > MAX_CLOCK_SKEW;
+    let own = reported.filter(|condition: &NodeCondition| condition.is_reported_by_node());
+    own.chain(is_skewed.then_some(NodeCondition::ClockSkew)).collect()
+}
+
 fn welcome(shared: &Shared) -> wire::ManagerMessage {
     let managers = managers(&shared.store.view());
     let welcome = wire::Welcome {
@@ -270,6 +335,10 @@ fn welcome(shared: &Shared) -> wire::ManagerMessage {
         manager_addrs: managers.iter().map(ToString::to_string).collect(),
     };
     wire::ManagerMessage { kind: Some(ToAgent::Welcome(welcome)) }
+}
+
+fn replaced() -> Status {
+    Status::aborted("another session of this node started")
 }
 
 pub(super) fn gone() -> Status {

@@ -5,7 +5,7 @@ use crate::store::State;
 use std::collections::BTreeMap;
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, Task, TaskStatus};
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId, wire};
 
@@ -67,7 +67,9 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
         };
         if on != *node {
             plan.foreign.push(*key);
-        } else if let Some(status) = updated_status(&task.status, &report.status) {
+        } else if let Some(status) =
+            updated_status(&task.status, &with_stop_reason(task, &report.status))
+        {
             let mut task = Task::clone(task);
             // A restarted agent no longer knows the port, and an older manager would drop it.
             let image_port = task.status.image_port.or(status.image_port.filter(|_| keeps_details));
@@ -79,6 +81,21 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
         }
     }
     plan
+}
+
+/// Keeps the message of a task that is to stop: it says why, which its node does not know.
+fn with_stop_reason(task: &Task, reported: &TaskStatus) -> TaskStatus {
+    let mut status = reported.clone();
+    if task.desired == DesiredState::Running {
+        return status;
+    }
+    let why = &task.status.message;
+    if status.state == TaskState::Shutdown {
+        status.set_message(format!("{why}; {}", reported.message));
+    } else if !status.state.is_terminal() {
+        status.set_message(why.as_str());
+    }
+    status
 }
 
 /// Returns the status after a report; `None` if nothing changed. A task that is not running yet may

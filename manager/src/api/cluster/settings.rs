@@ -76,6 +76,14 @@ pub(in crate::api) fn update(
         feature_gate::check(state, Feature::StoredImages)?;
         cluster.settings.image_cache = on;
     }
+    if let Some(millis) = request.reschedule_delay_ms {
+        cluster.settings.reschedule_delay =
+            read_period(state, "reschedule_delay", millis, defaults::ORPHAN_AFTER)?;
+    }
+    if let Some(millis) = request.certificate_grace_ms {
+        cluster.settings.certificate_grace =
+            read_period(state, "cert_grace_period", millis, defaults::CERTIFICATE_GRACE_MAX)?;
+    }
     if let Some(http) = &request.http {
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
     }
@@ -85,6 +93,21 @@ pub(in crate::api) fn update(
     let mut decision = cluster::replace(&old, cluster);
     decision.changes.extend(dns);
     Ok(decision)
+}
+
+fn read_period(
+    state: &State,
+    name: &str,
+    millis: u64,
+    max: Duration,
+) -> Result<Duration, ApiError> {
+    feature_gate::check(state, Feature::NodeHealth)?;
+    let period = Duration::from_millis(millis);
+    if period > max {
+        let problem = format!("is too long: expected at most {}h", max.as_secs() / 3600);
+        return Err(ConvertError::at(name, problem).into());
+    }
+    Ok(period)
 }
 
 /// Rejects a cluster whose routing mesh works only through the tunnel.
@@ -136,10 +159,29 @@ pub(in crate::api) fn summary(request: &wire::UpdateClusterRequest) -> String {
     let cache = request
         .image_cache
         .map(|on| format!("turned the image cache {}", if on { "on" } else { "off" }));
+    let delay = request
+        .reschedule_delay_ms
+        .map(|millis| format!("set the reschedule delay to {} s", millis / 1000));
+    let grace = request
+        .certificate_grace_ms
+        .map(|millis| format!("set the grace period of certificates to {} s", millis / 1000));
     let certificates = request.certificates.as_ref().map(certificate_settings::summary);
     let pool = ingress_ranges::summary(request);
-    let parts =
-        [life, mesh, pool, routes, named, data, access, nodes, cache, metrics, certificates];
+    let parts = [
+        life,
+        grace,
+        delay,
+        mesh,
+        pool,
+        routes,
+        named,
+        data,
+        access,
+        nodes,
+        cache,
+        metrics,
+        certificates,
+    ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
     if parts.is_empty() {
         return "changed nothing".to_owned();

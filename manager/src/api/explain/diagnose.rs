@@ -95,6 +95,7 @@ pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
             found.extend(kernel::reported_unreachable(facts.state.data_ports(), &backends));
         }
     }
+    found.extend(kernel::node_conditions(facts.state, facts.source.node, &backends));
     (found, rows(facts, &backends))
 }
 

@@ -2,11 +2,12 @@
 
 use crate::api::explain::backends::Backend;
 use crate::api::explain::diagnose::Facts;
+use crate::store::State;
 use std::collections::BTreeSet;
 use weft_proto::finding::Finding;
-use weft_proto::object::{DataPorts, PeerPath};
-use weft_proto::trace;
+use weft_proto::object::{DataPorts, NodeCondition, PeerPath};
 use weft_proto::trace::{NetworkPath, ProbeResult, Trace};
+use weft_proto::{NodeId, trace};
 
 /// Checks that each virtual IP balances to the backends that take connections, and to no others.
 pub(super) fn check_balancers(
@@ -130,6 +131,7 @@ pub(super) fn check_paths(facts: &Facts<'_>, trace: &Trace, backends: &[Backend]
             }
             missing_parts("way", host, path, backend)
                 .or_else(|| connect_failure(data, host, port, path, backend))
+                .or_else(|| lost_large_packets(host, path, backend))
         });
         match fault {
             Some(fault) => found.push(fault),
@@ -252,6 +254,47 @@ pub(super) fn connect_failure(
     }
 }
 
+/// Reports a path on which connections open, and then hang.
+pub(super) fn lost_large_packets(
+    host: &str,
+    path: &NetworkPath,
+    backend: &Backend,
+) -> Option<Finding> {
+    let (task, there, mtu) = (backend.task.name(), &backend.hostname, path.mtu);
+    (path.full_size_passes == Some(false)).then(|| {
+        Finding::problem(
+            "way",
+            format!("small packets reach {task} on {there}, but those of {mtu} bytes are lost"),
+            format!("the MTU between {host} and {there} is smaller than that of their links: \"weft doctor\" on {host} measures it"),
+        )
+    })
+}
+
+/// Warns of the conditions of the node `from`, and of the nodes of its backends.
+pub(super) fn node_conditions(
+    state: &State,
+    from: Option<NodeId>,
+    backends: &[Backend],
+) -> Vec<Finding> {
+    let taking = backends.iter().filter(|one| one.out.is_none()).filter_map(|one| one.task.node);
+    let nodes: BTreeSet<NodeId> = taking.chain(from).collect();
+    let mut found = Vec::new();
+    for node in nodes.into_iter().filter_map(|id| state.node(id)) {
+        let host = &node.description.hostname;
+        // Those of disks and managers affect no connection.
+        let conditions = [
+            NodeCondition::EngineUnresponsive,
+            NodeCondition::Isolated,
+            NodeCondition::ForwardingOff,
+        ];
+        for condition in conditions.into_iter().filter(|condition| node.has(*condition)) {
+            let message = format!("{host} {}", condition.summary());
+            found.push(Finding::warning("node", message, condition.remedy(host)));
+        }
+    }
+    found
+}
+
 /// Lists the backends on nodes that the caller's node has last reported as unreachable. This stands
 /// in for the connection attempts if that node does not respond.
 pub(super) fn reported_unreachable(data: DataPorts, backends: &[Backend]) -> Vec<Finding> {
@@ -293,7 +336,11 @@ pub(super) fn describe_path(paths: &[NetworkPath], backend: &Backend) -> String 
         Some(tunnel) => {
             let clear = "in clear text".to_owned();
             let how = tunnel.epoch.map_or(clear, |epoch| format!("encrypted, key {epoch}"));
-            let text = format!("{how}, by {}, packets of {mtu} bytes", tunnel.node_addr);
+            let size = match path.full_size_passes {
+                Some(true) => format!("packets of {mtu} bytes"),
+                Some(false) | None => format!("MTU {mtu}"),
+            };
+            let text = format!("{how}, by {}, {size}", tunnel.node_addr);
             // The connection attempt is more recent than the node's report.
             let answers = matches!(path.reached, ProbeResult::Answers | ProbeResult::Refuses);
             between

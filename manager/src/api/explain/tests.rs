@@ -58,6 +58,7 @@ impl World {
         let path = |last, tunnel| NetworkPath {
             to: ip(last),
             mtu: 1390,
+            full_size_passes: Some(true),
             lacks: Vec::new(),
             reached: ProbeResult::Answers,
             tunnel,

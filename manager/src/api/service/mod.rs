@@ -301,6 +301,7 @@ fn read(
     feature_gate::check_task_options(state, &spec.task)?;
     feature_gate::check_service(state, &spec)?;
     follow_tag::check_label(state, &spec)?;
+    orchestrator::reschedule_delay(&spec)?;
     crate::api::volume::check_mounts(state, &spec.task)?;
     port_validation::check(state, &spec.ports, &spec.task.host_ports)?;
     file_refs::resolve_placeholders(state, &mut spec, None)?;

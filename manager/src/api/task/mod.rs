@@ -57,7 +57,7 @@ pub(super) type Waits = BTreeMap<TaskId, Option<Timestamp>>;
 fn set_messages(state: &State, tasks: &mut [Arc<Task>]) -> Waits {
     let services: BTreeSet<ServiceId> = tasks
         .iter()
-        .filter(|task| task.desired == DesiredState::Running)
+        .filter(|task| task.desired == DesiredState::Running || task.is_suspended())
         .map(|task| task.service)
         .collect();
     let mut notes = BTreeMap::new();
@@ -76,6 +76,11 @@ fn set_messages(state: &State, tasks: &mut [Arc<Task>]) -> Waits {
             let message = match task.desired {
                 DesiredState::Running if away => format!("the daemon of {node} is not responding"),
                 DesiredState::Running => format!("its node {node} is down"),
+                DesiredState::Shutdown if task.is_suspended() => {
+                    format!(
+                        "its node {node} is down; it stays if that returns before it is replaced"
+                    )
+                }
                 DesiredState::Shutdown | DesiredState::Remove => {
                     format!("stops when its node {node} is back")
                 }

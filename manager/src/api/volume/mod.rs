@@ -278,6 +278,7 @@ pub(super) fn remove(
     }
     let mut rest = Volume::clone(&volume);
     let (mut changes, mut notes) = (Vec::new(), Vec::new());
+    let mut given_up = end_suspended_users(state, name);
     rest.copies.retain(|id, _| state.node(*id).is_some());
     let source = DataSource::Volume(name.clone());
     for copy in Copies::of(state, &source).iter() {
@@ -324,7 +325,26 @@ pub(super) fn remove(
     } else {
         changes.push(Change::update(rest));
     }
-    Ok(Decision { changes, outcome: Removed { id: volume.id, name: name.clone(), notes } })
+    given_up.extend(changes);
+    Ok(Decision {
+        changes: given_up,
+        outcome: Removed { id: volume.id, name: name.clone(), notes },
+    })
+}
+
+/// Makes the end of the tasks final that would otherwise go on with a removed volume when their nodes
+/// return.
+fn end_suspended_users(state: &State, name: &str) -> Vec<Change> {
+    let end = |task: &Task| {
+        let mut task = task.clone();
+        task.status.set_message("its volume was removed while its node was down");
+        Change::update(task)
+    };
+    let suspended = state.tasks().filter(|task| task.is_suspended());
+    suspended
+        .filter(|task| volumes::mounts_volume(state, task, name))
+        .map(|task| end(task))
+        .collect()
 }
 
 /// Leaves the labels of a volume with its backups, for when it is restored.

@@ -68,6 +68,7 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Blobs/ListComplete", MANAGERS),
     rpc("/weft.v1.Ca/Issue", EVERYONE),
     rpc("/weft.v1.Ca/Renew", MEMBERS),
+    rpc("/weft.v1.Ca/RenewExpired", EVERYONE),
     rpc("/weft.v1.Control/GetCluster", VIEWERS).cli("cluster info"),
     rpc("/weft.v1.Control/GetJoinToken", ADMINS).cli("cluster join-token"),
     rpc("/weft.v1.Control/ListNodes", VIEWERS).cli("node ls"),

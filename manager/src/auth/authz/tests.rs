@@ -194,7 +194,9 @@ fn each_service_is_open_only_to_its_intended_callers() {
             ALL.into_iter().filter(|caller| authorize(&path, *caller).is_ok()).collect();
         let service = path.split('/').nth(1).unwrap();
         let expected: &[Caller] = match (service, path.as_str()) {
-            (_, "/weft.v1.Ca/Issue") => &[LocalSocket, Manager, Worker, Anonymous],
+            (_, "/weft.v1.Ca/Issue" | "/weft.v1.Ca/RenewExpired") => {
+                &[LocalSocket, Manager, Worker, Anonymous]
+            }
             ("weft.v1.Ca" | "weft.v1.Dispatcher" | "weft.v1.Membership", _) => &[Manager, Worker],
             ("weft.v1.Control", call) => {
                 let name = call.rsplit('/').next().unwrap();

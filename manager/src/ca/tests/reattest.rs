@@ -1,8 +1,12 @@
+use crate::ca::reattest::within_grace;
 use crate::ca::tests::{Harness, csr, harness, now, refused};
+use std::time::Duration;
 use tonic::Code;
 use weft_pki::{CertificateChain, Credentials, PrivateKey, TrustBundle, root_rotation_stages};
 use weft_proto::command::Change;
-use weft_proto::object::Node;
+use weft_proto::defaults::CERTIFICATE_GRACE;
+use weft_proto::object::{ManagerStatus, Node, NodeCertificate};
+use weft_proto::time::Timestamp;
 use weft_proto::{Role, wire};
 
 /// A worker that joined, with its credentials.
@@ -119,4 +123,47 @@ fn write(harness: &Harness, cluster: &weft_proto::object::Cluster) {
         object: cluster.clone().into(),
         expect: weft_proto::command::Precondition::Any,
     }]);
+}
+
+#[tokio::test]
+async fn without_a_token_only_the_last_certificate_of_a_member_counts_and_only_within_the_grace_period()
+ {
+    let harness = harness();
+    let was = joined(&harness).await;
+    let csr_der = csr(&PrivateKey::generate().unwrap());
+    let request = wire::RenewExpiredRequest { proof: Some(was.proof(&csr_der).unwrap()), csr_der };
+    let (expiry, second) = (Timestamp::from(was.not_after()), Duration::from_secs(1));
+    let renews = |request: &_, at| within_grace(&harness.fake.view(), request, at).ok();
+    let (late, last) = (expiry.after(second), expiry.after(CERTIFICATE_GRACE));
+    assert_eq!(renews(&request, late), Some(was.identity()));
+    assert_eq!(renews(&request, last), Some(was.identity()));
+    assert_eq!(renews(&request, expiry), None);
+    assert_eq!(renews(&request, last.after(second)), None);
+    let other_key = csr(&PrivateKey::generate().unwrap());
+    assert_eq!(
+        renews(&wire::RenewExpiredRequest { csr_der: other_key, ..request.clone() }, late),
+        None
+    );
+
+    let node = Node::clone(harness.fake.view().node(was.identity().node).unwrap());
+    let renewed = Some(NodeCertificate { not_after: late, ..was.summary() });
+    let manager = crate::fixture::state(vec![
+        harness.cluster().into(),
+        Node {
+            manager: Some(ManagerStatus { raft_id: 9, addr: "192.0.2.9:2377".parse().unwrap() }),
+            ..node.clone()
+        }
+        .into(),
+    ]);
+    let newer = crate::fixture::state(vec![
+        harness.cluster().into(),
+        Node { certificate: renewed, ..node }.into(),
+    ]);
+    let removed = crate::fixture::state(vec![harness.cluster().into()]);
+    for (state, why) in
+        [(manager, "is a manager"), (newer, "newer certificate"), (removed, "removed")]
+    {
+        let refusal = within_grace(&state, &request, late).unwrap_err().to_string();
+        assert!(refusal.contains(why), "{refusal}");
+    }
 }

@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use tonic::{Request, Response, Status};
 use weft_pki::{peer_of, removed_status};
 use weft_proto::command::Change;
-use weft_proto::object::{Cluster, ManagerStatus, Node, NodeState};
+use weft_proto::object::{Cluster, ManagerStatus, Node, NodeCondition, NodeState};
 use weft_proto::quorum::Margin;
 use weft_proto::spec::Availability;
 use weft_proto::wire::membership_server::Membership;
@@ -187,6 +187,7 @@ fn standing(state: &State, id: NodeId) -> Result<wire::Standing, Status> {
         role: wire::NodeRole::from(node.spec.role).into(),
         raft_id: node.manager.map_or(0, |manager| manager.raft_id),
         drained: node.spec.availability == Availability::Drain,
+        isolated: node.has(NodeCondition::Isolated),
     })
 }
 

@@ -18,6 +18,7 @@ const READS: &[&str] = &[
     // Changes no object, and writes its own records: see the tests of the API.
     "Control/Access",
     "Ca/Renew",
+    "Ca/RenewExpired",
     "Control/GetCluster",
     "Control/ListNodes",
     "Control/ListNetworks",

@@ -27,7 +27,10 @@ impl Round<'_> {
             allowed.filter(|info| keep(info)).map(|info| info.node.id).collect()
         };
         // A preference must not keep a task on a node that fails to start it.
-        let works = |info: &NodeInfo| !info.is_backed_off(task.service, &task.spec, self.now);
+        let works = |info: &NodeInfo| {
+            !info.is_backed_off(task.service, &task.spec, self.now)
+                && info.node.blocking_condition(&task.spec).is_none()
+        };
         let stays = home.required.is_some();
         let preferred =
             nodes(&|info| home.preferred.contains(&info.node.id) && (stays || works(info)));

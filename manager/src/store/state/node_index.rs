@@ -1,5 +1,5 @@
-//! Indexes the managers, the nodes of older releases and those with NAT. Most writes ask for them,
-//! and they are usually few however large the cluster is.
+//! Indexes the managers, the nodes of older releases, and those with NAT or conditions. Most writes
+//! ask for them, and they are usually few however large the cluster is.
 
 use super::State;
 use rpds::RedBlackTreeSetSync;
@@ -13,14 +13,21 @@ pub(super) struct NodeIndex {
     /// Nodes that lack some feature.
     older: RedBlackTreeSetSync<NodeId>,
     with_nat: RedBlackTreeSetSync<NodeId>,
+    with_conditions: RedBlackTreeSetSync<NodeId>,
 }
 
 impl NodeIndex {
-    fn set(&mut self, id: NodeId, is_manager: bool, is_older: bool, has_nat: bool) {
+    /// Updates the sets for a node; `None` if it was removed.
+    fn set(&mut self, id: NodeId, node: Option<&Node>) {
+        let is = |check: fn(&Node) -> bool| node.is_some_and(check);
         for (set, is_member) in [
-            (&mut self.managers, is_manager),
-            (&mut self.older, is_older),
-            (&mut self.with_nat, has_nat),
+            (
+                &mut self.managers,
+                is(|node| node.manager.is_some() || node.spec.role == Role::Manager),
+            ),
+            (&mut self.older, is(|node| Feature::ALL.into_iter().any(|it| lacks(node, it)))),
+            (&mut self.with_nat, is(has_nat)),
+            (&mut self.with_conditions, is(|node| !node.status.conditions.is_empty())),
         ] {
             // Any change would copy a part of the tree.
             match (set.contains(&id), is_member) {
@@ -64,20 +71,26 @@ impl State {
         self.node_index.with_nat.iter().filter_map(|id| self.node(*id))
     }
 
+    /// Returns the nodes for which the leader has recorded a condition, by ID.
+    pub fn nodes_with_conditions(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.node_index.with_conditions.iter().filter_map(|id| self.node(*id))
+    }
+
     pub(super) fn put_node(&mut self, node: Arc<Node>) {
-        let is_manager = node.manager.is_some() || node.spec.role == Role::Manager;
-        let is_older = Feature::ALL.into_iter().any(|feature| lacks(&node, feature));
-        let mut paths = node.description.peer_paths.values();
-        let has_nat = !node.description.external.is_empty()
-            || paths.any(|path| matches!(path, PeerPath::Nat(_) | PeerPath::Relay(_)));
-        self.node_index.set(node.id, is_manager, is_older, has_nat);
+        self.node_index.set(node.id, Some(&node));
         self.nodes.insert_mut(node.id, node);
     }
 
     pub(super) fn remove_node(&mut self, id: NodeId) {
-        self.node_index.set(id, false, false, false);
+        self.node_index.set(id, None);
         self.nodes.remove_mut(&id);
     }
+}
+
+fn has_nat(node: &Node) -> bool {
+    let mut paths = node.description.peer_paths.values();
+    !node.description.external.is_empty()
+        || paths.any(|path| matches!(path, PeerPath::Nat(_) | PeerPath::Relay(_)))
 }
 
 fn lacks(node: &Node, feature: Feature) -> bool {

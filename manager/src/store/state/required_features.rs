@@ -138,9 +138,11 @@ impl State {
                     || self.services().any(|service| !service.dump_authors.is_empty())
             }
             // Nothing is stored, or nothing that an older manager must keep.
-            Feature::Access | Feature::AttachedRuns | Feature::SpecVersions | Feature::Stats => {
-                false
-            }
+            Feature::Access
+            | Feature::AttachedRuns
+            | Feature::NodeHealth
+            | Feature::SpecVersions
+            | Feature::Stats => false,
             Feature::RouteGuards => {
                 self.cluster().is_some_and(|cluster| !cluster.settings.routes.is_empty())
                     || self.uses_new_guards()

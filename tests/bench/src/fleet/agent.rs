@@ -184,7 +184,10 @@ impl Agent {
     }
 
     fn heartbeat(&self) -> Up {
-        Up::Heartbeat(wire::Heartbeat { applied_revision: self.known.lock().revision })
+        Up::Heartbeat(wire::Heartbeat {
+            applied_revision: self.known.lock().revision,
+            ..Default::default()
+        })
     }
 
     fn apply(&self, update: Assignments, stream: &Stream) {

@@ -401,10 +401,31 @@ fn a_ca_rotation_continues_after_the_leader_or_all_managers_die_at_any_stage() -
 }
 
 #[test]
+fn a_worker_that_was_off_until_its_certificate_expired_returns_by_itself() -> anyhow::Result<()> {
+    let cluster = Cluster::start("grace", 1, 1)?;
+    let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
+    let long = expires(worker).context("no certificate")?;
+    set_cert_ttl(&cluster, SHORTEST_TTL)?;
+    cluster.wait("a short-lived certificate", || (expires(worker)? < long).then_some(()))?;
+    worker.stop_daemon()?;
+    cluster.wait("a lifetime for the manager's", || {
+        manager.weft_ok(&["cluster", "update", "--cert-ttl", "24h"]).ok()
+    })?;
+    cluster.wait("the manager names the cause", || {
+        manager.weft_ok(&["node", "ls"]).ok()?.contains("Down,certificate-expired").then_some(())
+    })?;
+    worker.start_daemon()?;
+    let create = "service create --name back --constraint node.hostname==n2 -- sleep 1000";
+    manager.weft_ok(&create.split(' ').collect::<Vec<_>>())?;
+    cluster.down()
+}
+
+#[test]
 fn a_node_whose_certificate_has_expired_comes_back_with_its_identity_and_its_tasks()
 -> anyhow::Result<()> {
     let cluster = Cluster::start("expired", 1, 1)?;
     let (first_manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
+    first_manager.weft_ok(&["cluster", "update", "--cert-grace-period", "0s"])?;
     first_manager.weft_ok(&["node", "update", first_manager.name(), "--availability", "drain"])?;
     // A global service's task cannot be rescheduled, so the node keeps it while it is down.
     let service = ["service", "create", "--name", "web", "--mode", "global"];

@@ -80,7 +80,7 @@ fn a_volume_keeps_its_data_and_its_task_through_every_failure() -> anyhow::Resul
     let refused = manager.weft(&["node", "rm", name])?;
     assert!(refused.stderr.contains("only data of volume db"), "{}", refused.combined());
     home.heal()?;
-    data.holds(5, "the loss and return of its node")?;
+    data.holds(4, "the loss and return of its node, which does not restart it")?;
 
     let refused = manager.weft(&["volume", "rm", "db"])?;
     assert!(refused.stderr.contains("in use by service db"), "{}", refused.combined());

@@ -166,7 +166,8 @@ fn a_released_manager_starts_alone_at_another_address_and_keeps_its_data() -> an
         }
         release.unpack_state("manager", &manager)?;
         let stored = task_ids(&manager);
-        start(&manager, &["--advertise-addr", &manager.addr().to_string()])?;
+        // The checks know it by its old name.
+        start(&manager, &["--hostname", "n1", "--advertise-addr", &manager.addr().to_string()])?;
         manager.weft_ok(&["cluster", "init", "--force-new-cluster"])?;
 
         let shell = Shell::new(&manager, &weft_binary()?, release)?;

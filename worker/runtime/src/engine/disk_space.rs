@@ -2,7 +2,11 @@
 
 use crate::engine::Shared;
 use crate::engine::client::{Engine, EngineError, EngineKind};
+use nix::fcntl::OFlag;
 use nix::sys::statvfs::statvfs;
+use std::fs::OpenOptions;
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -35,6 +39,16 @@ impl DiskSpace {
         Some(Self {
             used: used.saturating_mul(found.fragment_size()),
             free: found.blocks_available().saturating_mul(found.fragment_size()),
+        })
+    }
+
+    /// Tries to write a file, since free space says nothing of inodes, quotas or a read-only mount. The
+    /// file has no name, so nothing is left behind.
+    pub fn is_exhausted(dir: &Path) -> bool {
+        let file = OpenOptions::new().write(true).custom_flags(OFlag::O_TMPFILE.bits()).open(dir);
+        file.and_then(|mut file| file.write_all(&[0; 4096])).is_err_and(|error| {
+            [ErrorKind::StorageFull, ErrorKind::QuotaExceeded, ErrorKind::ReadOnlyFilesystem]
+                .contains(&error.kind())
         })
     }
 
@@ -76,6 +90,7 @@ impl Shared {
                 warn!(%task, %why, "a task is waiting for disk space");
                 self.report_progress(task, cancel, waits(engine.kind, &why));
                 if self.evict_unused_images(engine).await == 0 {
+                    let _waiting = self.waiting_for_space.open();
                     self.wait_for_space(engine, before).await;
                 }
             }

@@ -54,6 +54,7 @@ mod support;
 mod task_entry;
 mod volume;
 mod watch;
+mod watchdog;
 
 pub use crate::engine::needed_images::{ImageAnswer, ImageLink, ImageQuestion};
 pub use client::{Engine, EngineChoice, EngineError, EngineKind};
@@ -97,6 +98,7 @@ use tracing::warn;
 use weft_proto::TaskId;
 use weft_proto::finding::Finding;
 use weft_proto::login::Credentials;
+use weft_proto::metrics::OpenCount;
 use weft_proto::object::{ContainerId, ContainerStatus};
 use weft_proto::spec::{Digest, HealthCheck, ImageRef};
 
@@ -160,6 +162,10 @@ struct Shared {
     state: channel::Sender<EngineState>,
     support: channel::Sender<ImageSupport>,
     preparing: Mutex<BTreeMap<TaskId, Preparation>>,
+    /// Number of tasks that wait for disk space.
+    waiting_for_space: OpenCount,
+    /// Tasks whose processes have exited without a report from the engine.
+    vanished: Mutex<BTreeSet<TaskId>>,
 }
 
 /// A task that waits for its image, its engine or for disk space.
@@ -194,14 +200,18 @@ impl EngineRuntime {
                 note: String::new(),
                 // A first description without them would stop the tasks of global services.
                 gpus: cdi::current(),
+                conditions: BTreeSet::new(),
             }),
             record,
             preparing: Mutex::default(),
+            waiting_for_space: OpenCount::default(),
+            vanished: Mutex::default(),
             config,
         });
         shared.adopt();
         let mut watcher = JoinSet::new();
         watcher.spawn(watch::follow(Arc::clone(&shared)));
+        watcher.spawn(watchdog::follow(Arc::clone(&shared)));
         watcher.spawn(cdi::follow(Arc::clone(&shared)));
         watcher.spawn(image_gc::collect_periodically(Arc::clone(&shared)));
         Ok(Self { shared, _watcher: watcher })
@@ -295,7 +305,11 @@ impl Shared {
     fn set_state(&self, state: EngineState) {
         if let Some(support) = ImageSupport::of(&state) {
             self.support.send_if_modified(|known| {
-                let support = ImageSupport { gpus: known.gpus.clone(), ..support };
+                let support = ImageSupport {
+                    gpus: known.gpus.clone(),
+                    conditions: known.conditions.clone(),
+                    ..support
+                };
                 let changed = *known != support;
                 *known = support;
                 changed
@@ -461,6 +475,10 @@ impl Runtime for EngineRuntime {
     fn progress(&self, task: TaskId) -> Option<String> {
         let preparing = self.shared.preparing.lock();
         preparing.get(&task).map(|preparation| preparation.message.clone())
+    }
+
+    fn has_vanished(&self, task: TaskId) -> bool {
+        self.shared.vanished.lock().contains(&task)
     }
 
     fn image_port(&self, task: TaskId) -> Option<u16> {

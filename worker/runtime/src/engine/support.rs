@@ -2,7 +2,9 @@
 
 use crate::engine::client::EngineState;
 use crate::engine::docker_setup::Setup;
+use std::collections::BTreeSet;
 use weft_proto::finding::Finding;
+use weft_proto::object::NodeCondition;
 use weft_proto::spec::Gpu;
 
 /// Name of the check in `weft doctor`.
@@ -20,6 +22,8 @@ pub struct ImageSupport {
     pub note: String,
     /// The GPUs that containers can get.
     pub gpus: Vec<Gpu>,
+    /// What is wrong with the engine or its disk.
+    pub conditions: BTreeSet<NodeCondition>,
 }
 
 impl ImageSupport {
@@ -41,6 +45,7 @@ impl ImageSupport {
             EngineState::Ready(engine, setup) => Self {
                 usable: true,
                 gpus: Vec::new(),
+                conditions: BTreeSet::new(),
                 note: match setup {
                     Setup::WithoutLiveRestore | Setup::InSwarm => {
                         format!("{:?}, which stops them when it restarts", engine.kind)

@@ -28,6 +28,14 @@ pub(crate) struct UpdateArgs {
     /// Allow validity periods of a few seconds (only for testing Weft itself)
     #[arg(long, hide = true, requires = "cert_ttl")]
     development: bool,
+    /// How long after its certificate expired a worker may renew it without a join token, up to 366d
+    /// (90d in a new cluster)
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
+    cert_grace_period: Option<u64>,
+    /// How long the tasks of a node that is down wait for it before they are replaced, up to 24h (0s
+    /// in a new cluster; the label weft.reschedule-delay sets it for one service)
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
+    reschedule_delay: Option<u64>,
     /// Encrypt routing mesh traffic between nodes; changing this breaks open connections through
     /// the mesh
     #[arg(long, value_name = "true|false")]
@@ -152,6 +160,8 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         || args.strict_access.is_some()
         || args.node_access.is_some()
         || args.image_cache.is_some()
+        || args.cert_grace_period.is_some()
+        || args.reschedule_delay.is_some()
         || args.metrics_client_add.len() + args.metrics_client_rm.len() > 0;
     let texts = |networks: &[IpNet]| networks.iter().map(IpNet::to_string).collect();
     asked.then(|| wire::UpdateClusterRequest {
@@ -166,6 +176,8 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         strict_access: args.strict_access,
         node_access: args.node_access,
         image_cache: args.image_cache,
+        certificate_grace_ms: args.cert_grace_period,
+        reschedule_delay_ms: args.reschedule_delay,
         ..wire::UpdateClusterRequest::default()
     })
 }
@@ -251,6 +263,12 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         }
         if args.image_cache == Some(true) {
             confirm(&client, "--image-cache", |settings| settings.image_cache).await?;
+        }
+        if args.cert_grace_period > Some(0) {
+            confirm(&client, "--cert-grace-period", |it| it.certificate_grace_ms > 0).await?;
+        }
+        if args.reschedule_delay > Some(0) {
+            confirm(&client, "--reschedule-delay", |it| it.reschedule_delay_ms > 0).await?;
         }
         if args.http.is_given() {
             update_http(context, &client, &args.http).await?;

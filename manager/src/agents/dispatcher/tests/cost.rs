@@ -97,7 +97,9 @@ async fn old_versions_stay_in_memory_only_until_the_agents_have_applied_newer_on
     add_node(&mut agent, 2).await;
     let applied_revision = add_node(&mut agent, 3).await;
     assert!(first.upgrade().is_some(), "a slow agent may need it");
-    agent.say(FromAgent::Heartbeat(wire::Heartbeat { applied_revision })).await;
+    agent
+        .say(FromAgent::Heartbeat(wire::Heartbeat { applied_revision, ..Default::default() }))
+        .await;
     eventually("it has applied", || bed.sessions.oldest_applied() == Some(applied_revision)).await;
     add_node(&mut agent, 4).await;
     eventually("the first state is freed", || first.upgrade().is_none()).await;
@@ -138,7 +140,9 @@ async fn an_agent_that_waits_for_its_snapshot_is_heard_and_is_sent_no_delta() {
     let mut agent = bed.dial(Some(&node(1))).await.unwrap();
     agent.say(hello(&node(1))).await;
     assert!(matches!(agent.hear().await, ToAgent::Welcome(_)));
-    agent.say(FromAgent::Heartbeat(wire::Heartbeat { applied_revision: 1 })).await;
+    agent
+        .say(FromAgent::Heartbeat(wire::Heartbeat { applied_revision: 1, ..Default::default() }))
+        .await;
     agent.say(FromAgent::KeysHeld(wire::KeysHeld { epoch: 7 })).await;
     let heard = || bed.sessions.heard().iter().any(|heard| heard.key_epoch == 7);
     eventually("its messages are read", heard).await;

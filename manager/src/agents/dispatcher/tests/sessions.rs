@@ -25,7 +25,7 @@ fn world() -> Vec<Object> {
 }
 
 fn beat(applied_revision: u64) -> FromAgent {
-    FromAgent::Heartbeat(wire::Heartbeat { applied_revision })
+    FromAgent::Heartbeat(wire::Heartbeat { applied_revision, ..Default::default() })
 }
 
 fn report(tasks: &[u128]) -> FromAgent {
@@ -257,7 +257,8 @@ async fn short_session_does_not_change_host_name_or_address() {
     let mut other = node(2);
     other.description.hostname = "thief".to_owned();
     other.data_addr = "198.51.100.2".parse().unwrap();
-    let (first, ..) = bed.session(&other).await;
+    let first = bed.dial(Some(&other)).await.unwrap();
+    first.say(hello(&other)).await;
     drop(first);
     tokio::time::sleep(Duration::from_millis(400)).await;
     let view = bed.fake.store.view();
@@ -444,6 +445,25 @@ async fn duplicate_identity_is_rejected_while_the_first_agent_responds() {
     assert!(first.assignments().await.snapshot, "the first one continues");
     let received = bed.sessions.heard();
     assert!(received.iter().any(|heard| heard.doubled && heard.instance == 7));
+}
+
+#[tokio::test]
+async fn the_original_displaces_a_copy_that_connected_first() {
+    let bed = TestBed::new(world()).await;
+    let copy = bed.sessions.register(node_id(2), 8);
+    copy.set_probation(true);
+    let mut original = bed.dial(Some(&node(2))).await.unwrap();
+    original.say(hello_of(&node(2), 7)).await;
+    let beating = async {
+        loop {
+            copy.heard(None);
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::select! {
+        welcome = original.hear() => assert!(matches!(welcome, ToAgent::Welcome(_))),
+        _ = beating => unreachable!("it beats for ever"),
+    }
 }
 
 #[tokio::test]

@@ -4,8 +4,8 @@ use super::{NodeTraces, Published, is_external, router};
 use crate::api::explain::backends::Backend;
 use crate::api::explain::diagnose::{check_backends, is_problem, row, stale_warning};
 use crate::api::explain::kernel::{
-    LoadBalancer, connect_failure, join_names, missing_parts, paths_to, reported_unreachable,
-    restore_hint,
+    LoadBalancer, connect_failure, join_names, lost_large_packets, missing_parts, node_conditions,
+    paths_to, reported_unreachable, restore_hint,
 };
 use crate::api::explain::resolve::ResolvedTarget;
 use crate::store::State;
@@ -76,6 +76,7 @@ pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
         }
     }
     found.extend(check_paths(facts));
+    found.extend(node_conditions(facts.state, Some(facts.node.id), &facts.backends));
     (found, rows)
 }
 
@@ -294,4 +295,5 @@ fn fault(facts: &Facts<'_>, path: &NetworkPath, target: u16, backend: &Backend) 
         .or_else(|| missing_parts("mesh", &backend.hostname, there?, backend))
         .or_else(|| connect_failure(data, &backend.hostname, Some(target), there?, backend))
         .or_else(|| connect_failure(data, host, Some(target), path, backend))
+        .or_else(|| lost_large_packets(host, path, backend))
 }

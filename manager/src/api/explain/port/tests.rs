@@ -44,6 +44,7 @@ fn way(slice: u8, tunnel: Option<Tunnel>) -> NetworkPath {
     NetworkPath {
         to: at(slice),
         mtu: 1390,
+        full_size_passes: Some(true),
         lacks: Vec::new(),
         reached: ProbeResult::Answers,
         tunnel,

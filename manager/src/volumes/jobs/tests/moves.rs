@@ -4,7 +4,9 @@ use crate::fixture::node_id;
 use crate::volumes::jobs::tests::rig::{Rig, database};
 use crate::volumes::jobs::{promote, relocate};
 use weft_proto::VolumeJobId;
-use weft_proto::object::{JobEvent, JobKind, JobPhase, NodeState, SpareCopy, SpareRole};
+use weft_proto::object::{
+    JobEvent, JobKind, JobPhase, NodeState, RESCHEDULE_DELAY_LABEL, SpareCopy, SpareRole,
+};
 use weft_proto::spec::Availability;
 use weft_proto::task_state::TaskState;
 
@@ -86,6 +88,28 @@ fn a_partial_copy_is_not_used_when_the_old_node_is_lost() {
         rig.power(1, NodeState::Ready);
         rig.wait(1);
         assert_eq!(rig.running(), [node_id(1)], "{phase}");
+    }
+}
+
+#[test]
+fn a_task_that_waited_for_its_node_does_not_go_on_with_data_that_was_superseded() {
+    for (is_superseded, expected) in [(false, 1), (true, 2)] {
+        let mut patient = database();
+        patient.spec.labels.insert(RESCHEDULE_DELAY_LABEL.to_owned(), "1h".to_owned());
+        let mut rig = Rig::new(vec![patient]);
+        let mut newer = rig.view().node(node_id(1)).unwrap().description.clone();
+        let epochs = newer.data.copies.values_mut().flat_map(|copy| copy.replicas.values_mut());
+        epochs.for_each(|epoch| *epoch = epoch.next());
+        rig.power(1, NodeState::Down);
+        if is_superseded {
+            rig.change_node(2, |node| {
+                (node.description.volumes, node.description.data) = (newer.volumes, newer.data)
+            });
+        }
+        rig.power(1, NodeState::Ready);
+        rig.wait(1);
+        assert_eq!(rig.running(), [node_id(expected)]);
+        assert_eq!(rig.view().tasks().count(), usize::from(is_superseded) + 1);
     }
 }
 
