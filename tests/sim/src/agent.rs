@@ -1,14 +1,16 @@
-//! Simulates agents: they move their tasks through the task states, let some of them fail, and
-//! speak the real protocol with managers.
+//! Simulates agents: they run their tasks, let some of them fail, and speak the real protocol with
+//! managers.
 #![allow(
     clippy::needless_update,
     reason = "fields that are added to messages later get their defaults here"
 )]
 
+use crate::local_task::LocalTask;
+use crate::manager::sim_addr_of;
 use crate::net::{Incarnation, Net, SimAddr};
 use crate::rng::SimRng;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -18,8 +20,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
-use weft_proto::object::Feature;
-use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::object::{Feature, NodeCondition, Task};
+use weft_proto::task_state::TaskState;
 use weft_proto::wire::agent_message::Kind as Up;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
 use weft_proto::wire::manager_message::Kind as Down;
@@ -27,8 +29,6 @@ use weft_proto::{TaskId, wire};
 
 /// Timeout for opening a session.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum time for draining a task before it stops, as in real agents.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(6);
 /// Timeout of an unresponsive manager, which normally responds to every heartbeat.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -41,6 +41,8 @@ pub struct AgentBehavior {
     pub ran: AtomicU64,
     /// Number of sessions opened.
     pub sessions: AtomicU64,
+    /// Agents stay with a manager that asks them to move: an injected bug.
+    pub ignores_moves: AtomicBool,
 }
 
 /// A simulated worker machine with its agent.
@@ -49,23 +51,12 @@ pub struct Agent {
     /// Network address.
     pub place: SimAddr,
     tasks: Arc<Mutex<BTreeMap<TaskId, LocalTask>>>,
+    is_disk_full: Arc<AtomicBool>,
     managers: Vec<SimAddr>,
     behavior: Arc<AgentBehavior>,
     net: Net,
     rng: SimRng,
     running: Option<JoinHandle<()>>,
-}
-
-/// A task as its agent knows it.
-#[derive(Clone, Copy, Debug)]
-struct LocalTask {
-    state: TaskState,
-    /// Time from which it may stop, if it has to.
-    ends: Option<Instant>,
-    /// It is only prepared, until the task that it replaces has stopped.
-    waits: bool,
-    /// Time of its next state change.
-    next: Instant,
 }
 
 impl Agent {
@@ -80,6 +71,7 @@ impl Agent {
         Agent {
             place,
             tasks: Arc::default(),
+            is_disk_full: Arc::default(),
             managers,
             behavior,
             net,
@@ -97,7 +89,8 @@ impl Agent {
             managers: self.managers.clone(),
             behavior: Arc::clone(&self.behavior),
             rng: self.rng.clone(),
-            restarted: AtomicBool::new(true),
+            is_disk_full: Arc::clone(&self.is_disk_full),
+            instance: self.rng.between(1, u64::MAX - 1),
         };
         self.running = Some(tokio::spawn(work.run()));
     }
@@ -113,11 +106,29 @@ impl Agent {
     /// Powers the machine off: its tasks are lost too.
     pub fn power_off(&mut self) {
         self.kill();
-        for mine in self.tasks.lock().values_mut() {
-            if !mine.state.is_terminal() {
-                mine.state = TaskState::Failed;
-            }
-        }
+        self.tasks.lock().values_mut().for_each(LocalTask::lose_in_reboot);
+    }
+
+    /// Returns a machine at another address that is off, with a copy of this one's disk.
+    pub fn copy(&self) -> Agent {
+        let (behavior, net) = (Arc::clone(&self.behavior), self.net.clone());
+        let mut copy =
+            Agent::new(self.place.of_copy(), self.managers.clone(), behavior, net, &self.rng);
+        copy.tasks.lock().clone_from(&self.tasks.lock());
+        copy.power_off();
+        copy
+    }
+
+    /// Fills or empties the disk. No task starts on a full one.
+    pub fn set_disk_full(&self, full: bool) {
+        self.is_disk_full.store(full, Ordering::Relaxed);
+    }
+
+    /// Returns the tasks whose processes run, with the names of their services.
+    pub fn processes(&self) -> BTreeSet<(TaskId, String)> {
+        let tasks = self.tasks.lock();
+        let running = tasks.values().filter(|mine| mine.runs());
+        running.map(|mine| (mine.task.id, mine.task.service_name.to_string())).collect()
     }
 }
 
@@ -135,24 +146,32 @@ struct AgentLoop {
     managers: Vec<SimAddr>,
     behavior: Arc<AgentBehavior>,
     rng: SimRng,
-    restarted: AtomicBool,
+    is_disk_full: Arc<AtomicBool>,
+    instance: u64,
 }
 
 impl AgentLoop {
     async fn run(self) {
+        let mut sent_to = None;
         loop {
-            if let Some(manager) = self.rng.pick(&self.managers) {
-                // The reason does not matter: another manager is tried.
-                drop(self.session(*manager).await);
+            let Some(manager) = sent_to.or(self.rng.pick(&self.managers).copied()) else { return };
+            // The reason for a failure does not matter: another manager is tried.
+            sent_to = self.session(manager, sent_to.is_some()).await.ok().flatten();
+            if sent_to.is_none() {
+                tokio::time::sleep(self.rng.millis(20, 300)).await;
             }
-            tokio::time::sleep(self.rng.millis(20, 300)).await;
         }
     }
 
-    async fn session(&self, manager: SimAddr) -> Result<(), Status> {
+    /// Returns the manager that the agent is to move to, if that is why the session ends.
+    async fn session(
+        &self,
+        manager: SimAddr,
+        is_handover: bool,
+    ) -> Result<Option<SimAddr>, Status> {
         let mut client = DispatcherClient::new(self.life.channel(manager));
         let (up, words) = mpsc::channel(64);
-        send(&up, Up::Hello(self.hello())).await?;
+        send(&up, Up::Hello(self.hello(is_handover))).await?;
         let mut down = timeout(TIMEOUT, client.session(ReceiverStream::new(words)))
             .await
             .map_err(|_| silent())??
@@ -165,7 +184,7 @@ impl AgentLoop {
         let (mut beat, mut applied) = (Instant::now(), 0);
         // A new session starts with a full report.
         let mut unreported: Vec<TaskId> = self.tasks.lock().keys().copied().collect();
-        self.restarted.store(false, Ordering::Relaxed);
+        let mut moves = None;
         let mut heard = Instant::now();
         loop {
             unreported.extend(self.advance());
@@ -175,9 +194,18 @@ impl AgentLoop {
             }
             let now = Instant::now();
             if now >= beat {
-                let applied_revision = applied;
-                send(&up, Up::Heartbeat(wire::Heartbeat { applied_revision, ..Default::default() })).await?;
+                let full =
+                    self.is_disk_full.load(Ordering::Relaxed).then_some(NodeCondition::DiskFull);
+                let conditions = full.iter().map(ToString::to_string).collect();
+                let heartbeat =
+                    wire::Heartbeat { applied_revision: applied, conditions, sent_at_ms: 0 };
+                send(&up, Up::Heartbeat(heartbeat)).await?;
                 beat = now + period;
+            }
+            if let Some((to, at)) = moves
+                && now >= at
+            {
+                return Ok(Some(to));
             }
             if now >= heard + SILENCE_TIMEOUT {
                 return Err(silent());
@@ -185,10 +213,12 @@ impl AgentLoop {
             tokio::select! {
                 biased;
                 message = down.message() => match message? {
-                    None => return Ok(()),
+                    None => return Ok(None),
                     Some(message) => {
                         heard = Instant::now();
-                        if let Some(Down::Assignments(step)) = message.kind {
+                        if let Some(Down::Move(order)) = &message.kind {
+                            moves = moves.or_else(|| self.plan_move(order));
+                        } else if let Some(Down::Assignments(step)) = message.kind {
                             let step = Assignments::try_from(step)
                                 .map_err(|error| Status::internal(error.to_string()))?;
                             applied = step.revision;
@@ -196,15 +226,25 @@ impl AgentLoop {
                         }
                     }
                 },
-                () = sleep_until(self.wake_at(beat)) => {}
+                () = sleep_until(self.wake_at(moves.map_or(beat, |(_, at)| beat.min(at)))) => {}
             }
         }
     }
 
-    fn hello(&self) -> wire::Hello {
+    fn plan_move(&self, order: &wire::Move) -> Option<(SimAddr, Instant)> {
+        if self.behavior.ignores_moves.load(Ordering::Relaxed) {
+            return None;
+        }
+        let to = sim_addr_of(self.rng.pick(&order.manager_addrs)?.parse().ok()?)?;
+        Some((to, Instant::now() + self.rng.millis(0, order.within_ms)))
+    }
+
+    fn hello(&self, is_handover: bool) -> wire::Hello {
         let place = self.life.place;
         wire::Hello {
-            description: Some(description(place)),
+            description: Some(description(place.original())),
+            instance: self.instance,
+            is_handover: Some(is_handover),
             data_addr: format!("192.0.2.{}", place.0),
             ..wire::Hello::default()
         }
@@ -212,7 +252,11 @@ impl AgentLoop {
 
     fn wake_at(&self, beat: Instant) -> Instant {
         let tasks = self.tasks.lock();
-        tasks.values().filter(|mine| mine.moves()).map(|mine| mine.next).fold(beat, Instant::min)
+        tasks
+            .values()
+            .filter(|mine| mine.is_active())
+            .map(|mine| mine.next)
+            .fold(beat, Instant::min)
     }
 
     /// Applies an assignment update; returns the tasks whose status must be reported.
@@ -235,23 +279,11 @@ impl AgentLoop {
                 continue;
             };
             let next = Instant::now() + self.rng.millis(1, 40);
-            let mine = tasks.entry(task.id).or_insert(LocalTask {
-                state: task.status.state,
-                ends: None,
-                waits: false,
-                next,
-            });
-            let at_once = task.released || task.status.state < TaskState::Running;
-            let drained = Instant::now() + if at_once { Duration::ZERO } else { DRAIN_TIMEOUT };
-            let ends = mine.ends.map_or(drained, |known| known.min(drained));
-            mine.ends = (task.desired > DesiredState::Running).then_some(ends);
-            mine.waits = task.replaces.is_some();
-            mine.next = mine.next.min(next);
-            if mine.state > task.status.state {
-                said.push(task.id);
+            let id = task.id;
+            let mine = tasks.entry(id).or_insert_with(|| LocalTask::new(Task::clone(&task), next));
+            if mine.assign(*task, next) {
+                said.push(id);
             }
-            // The state never goes backwards.
-            mine.state = mine.state.max(task.status.state);
         }
         said
     }
@@ -262,32 +294,15 @@ impl AgentLoop {
         let failing = self.behavior.failing.load(Ordering::Relaxed);
         let mut moved = Vec::new();
         for (id, mine) in self.tasks.lock().iter_mut() {
-            if !mine.moves() || mine.next > now {
+            if !mine.is_active() || mine.next > now {
                 continue;
             }
-            let before = mine.state;
-            mine.state = match mine.state {
-                _ if mine.ends.is_some_and(|at| at <= now) => TaskState::Shutdown,
-                _ if self.rng.per_mille(failing) => TaskState::Failed,
-                TaskState::Assigned => TaskState::Accepted,
-                TaskState::Accepted => TaskState::Preparing,
-                TaskState::Preparing => TaskState::Starting,
-                TaskState::Starting if mine.waits => TaskState::Starting,
-                TaskState::Starting => TaskState::Running,
-                same @ (TaskState::New
-                | TaskState::Pending
-                | TaskState::Running
-                | TaskState::Complete
-                | TaskState::Shutdown
-                | TaskState::Failed
-                | TaskState::Rejected
-                | TaskState::Orphaned) => same,
-            };
-            let running = mine.state == TaskState::Running;
-            let wait = if running { self.rng.millis(300, 3000) } else { self.rng.millis(1, 60) };
-            mine.next = now + wait;
-            if mine.state != before {
+            if self.rng.per_mille(failing) {
+                mine.crash();
+            }
+            if mine.step(!self.is_disk_full.load(Ordering::Relaxed), &self.rng) {
                 moved.push(*id);
+                let running = mine.status.state == TaskState::Running;
                 self.behavior.ran.fetch_add(u64::from(running), Ordering::Relaxed);
             }
         }
@@ -298,25 +313,10 @@ impl AgentLoop {
         let known = self.tasks.lock();
         let report = |id: &TaskId| {
             let mine = known.get(id)?;
-            Some(wire::TaskReport {
-                task_id: id.to_string(),
-                status: Some(wire::TaskStatus {
-                    state: mine.state.number(),
-                    at_ms: 0,
-                    exit_code: (mine.state == TaskState::Failed).then_some(1),
-                    ..wire::TaskStatus::default()
-                }),
-            })
+            Some(wire::TaskReport { task_id: id.to_string(), status: Some((&mine.status).into()) })
         };
         let tasks: Vec<wire::TaskReport> = ids.iter().filter_map(report).collect();
         (!tasks.is_empty()).then(|| wire::StatusReport { tasks, ..wire::StatusReport::default() })
-    }
-}
-
-impl LocalTask {
-    /// Checks whether its state will change on its own; a running task may fail.
-    fn moves(&self) -> bool {
-        self.state >= TaskState::Assigned && !self.state.is_terminal()
     }
 }
 
@@ -329,7 +329,9 @@ pub fn description(place: SimAddr) -> wire::NodeDescription {
         version: "0.1.0".to_owned(),
         resources: Some(wire::Resources { nano_cpus: 4_000_000_000, memory_bytes: 8 << 30 }),
         runtimes: vec!["process".to_owned()],
-        features: vec![Feature::PreparedTasks.name().to_owned()],
+        features: [Feature::PreparedTasks, Feature::NodeHealth]
+            .map(|it| it.name().to_owned())
+            .into(),
         ..wire::NodeDescription::default()
     }
 }

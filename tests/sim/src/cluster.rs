@@ -1,5 +1,6 @@
 //! Manages all simulated machines of a run.
 
+use crate::InjectedBug;
 use crate::agent::{Agent, AgentBehavior};
 use crate::bootstrap::bootstrap_changes;
 use crate::manager::{ManagerHost, RunningManager, SimEnv};
@@ -7,6 +8,7 @@ use crate::net::SimAddr;
 use crate::rng::SimRng;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -36,6 +38,7 @@ impl Cluster {
         let hosts =
             places.iter().map(|place| tokio::sync::Mutex::new(ManagerHost::new(*place, &env, rng)));
         let behavior = Arc::new(AgentBehavior::default());
+        behavior.ignores_moves.store(env.bug == InjectedBug::AgentsIgnoreMoves, Ordering::Relaxed);
         let agent = |number| {
             let (behavior, net) = (Arc::clone(&behavior), env.net.clone());
             Agent::new(SimAddr(100 + number), places.clone(), behavior, net, rng)
@@ -74,7 +77,8 @@ impl Cluster {
         let first = self.running(0).ok_or("the first manager does not run")?;
         first.raft.bootstrap().await.map_err(|e| e.to_string())?;
         let workers: Vec<SimAddr> = self.agents.iter().map(|agent| agent.lock().place).collect();
-        let changes = bootstrap_changes(&self.places, &workers).map_err(|e| e.to_string())?;
+        let mut changes = bootstrap_changes(&self.places, &workers).map_err(|e| e.to_string())?;
+        self.env.bug.bootstrap(&mut changes);
         first.proposer.propose(changes).await.map_err(|error| error.to_string())?;
         for number in 1..self.places.len() {
             self.start(number).await;

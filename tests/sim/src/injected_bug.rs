@@ -1,15 +1,18 @@
-//! Injects known consistency bugs into managers, to prove that the simulation detects them
+//! Injects known bugs into managers and agents, to prove that the simulation detects them
 //! (mutation testing).
 
 use crate::net::SimAddr;
 use parking_lot::Mutex;
 use std::io::Read;
 use std::sync::Arc;
+use std::time::Duration;
+use weft_manager::agents::dispatcher::SessionTimings;
 use weft_manager::consensus::propose::{BoxFuture, ProposeError, Proposer};
 use weft_manager::store::{Store, View};
 use weft_proto::CommandId;
 use weft_proto::command::{Change, Command};
 use weft_proto::convert::{decode_entry, encode_entry};
+use weft_proto::object::{Feature, Object};
 use weft_raft::{Capture, RestoreError, StateMachine};
 
 /// A bug to inject.
@@ -28,9 +31,35 @@ pub enum InjectedBug {
     AppliesDifferently,
     /// Preconditions on versions are ignored: lost updates.
     IgnoresVersions,
+    /// Agents stay with a manager that has lost touch with the leader.
+    AgentsIgnoreMoves,
+    /// Managers ignore the conditions of nodes, and stop every task of a node that was down.
+    NoNodeHealth,
+    /// An agent counts as its node almost at once, wherever it runs.
+    NoProbation,
 }
 
 impl InjectedBug {
+    /// Returns the timings of a manager's sessions with this bug.
+    pub(crate) fn timings(self) -> SessionTimings {
+        let usual = SessionTimings::default();
+        let probation = if self == InjectedBug::NoProbation {
+            Duration::from_millis(100)
+        } else {
+            usual.probation
+        };
+        SessionTimings { probation, ..usual }
+    }
+
+    /// Changes the first objects of a cluster for this bug.
+    pub(crate) fn bootstrap(self, changes: &mut [Change]) {
+        for change in changes.iter_mut().filter(|_| self == InjectedBug::NoNodeHealth) {
+            if let Change::Put { object: Object::Node(node), .. } = change {
+                node.description.features.remove(&Feature::NodeHealth);
+            }
+        }
+    }
+
     /// Wraps a manager's state machine with this bug.
     pub(crate) fn machine(
         self,
@@ -40,6 +69,9 @@ impl InjectedBug {
         match self {
             InjectedBug::None
             | InjectedBug::AcknowledgesBeforeSync
+            | InjectedBug::AgentsIgnoreMoves
+            | InjectedBug::NoNodeHealth
+            | InjectedBug::NoProbation
             | InjectedBug::ReadsWithoutReadIndex => inner,
             InjectedBug::ForgetsCommands
             | InjectedBug::AppliesDifferently
@@ -67,7 +99,7 @@ impl BuggyMachine {
             }
             InjectedBug::AppliesDifferently => {
                 if self.place == SimAddr(2) && *applied == 30 {
-                    command.at = command.at.after(std::time::Duration::from_millis(1));
+                    command.at = command.at.after(Duration::from_millis(1));
                 }
             }
             InjectedBug::IgnoresVersions => {
@@ -81,6 +113,9 @@ impl BuggyMachine {
             }
             InjectedBug::None
             | InjectedBug::AcknowledgesBeforeSync
+            | InjectedBug::AgentsIgnoreMoves
+            | InjectedBug::NoNodeHealth
+            | InjectedBug::NoProbation
             | InjectedBug::ReadsWithoutReadIndex => {}
         }
         command

@@ -4,7 +4,8 @@
 //! A seed determines each run: a few managers with their logs, stores, control loops and
 //! dispatchers, agents, clients, an operator and watchers, on an in-memory network, disks and
 //! clocks with injected faults. Invariants are checked at every step; when the faults end, the
-//! cluster must converge to the desired state within a time limit.
+//! cluster must converge to the desired state within a time limit. Runs of another kind check what
+//! [sick machines](sickness) cost the services.
 //!
 //! # Determinism
 //!
@@ -30,6 +31,7 @@ pub mod cluster;
 pub mod faults;
 mod injected_bug;
 pub mod invariants;
+mod local_task;
 pub mod manager;
 pub mod net;
 pub mod operator;
@@ -37,6 +39,7 @@ mod panics;
 pub mod replica_check;
 pub mod rng;
 mod run;
+pub mod sickness;
 mod summary;
 pub mod violations;
 pub mod watcher;

@@ -7,7 +7,11 @@
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use weft_sim::sickness::Sickness;
 use weft_sim::{Plan, Summary, simulate};
+
+/// The seeds that are multiples of this run with sick machines, which takes several times as long.
+const SICK_EVERY: u64 = 10;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -42,7 +46,9 @@ fn run(next: &AtomicU64, end: u64, slowest_sync: Option<Duration>, summary: &Sum
         if seed >= end {
             return;
         }
-        let usual = Plan::of(seed);
+        let sicknesses: &[Sickness] =
+            if seed.is_multiple_of(SICK_EVERY) { &Sickness::ALL } else { &[] };
+        let usual = Plan { sicknesses, ..Plan::of(seed) };
         let plan = Plan { slowest_sync: slowest_sync.unwrap_or(usual.slowest_sync), ..usual };
         match simulate(plan) {
             Ok(report) => {

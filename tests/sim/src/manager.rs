@@ -20,7 +20,7 @@ use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Server};
 use weft_manager::agents::access::AccessBroker;
-use weft_manager::agents::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
+use weft_manager::agents::dispatcher::{Dispatcher, DispatcherConfig};
 use weft_manager::agents::logs::LogBroker;
 use weft_manager::agents::sessions::SessionRegistry;
 use weft_manager::agents::trace::TraceBroker;
@@ -281,7 +281,7 @@ impl ManagerHost {
             access: AccessBroker::new(presence.clone()),
             sessions: presence.clone(),
             shutdown: dead.clone(),
-            timings: SessionTimings::default(),
+            timings: self.bug.timings(),
         });
         let agents = InterceptedService::new(dispatcher.service(), identified);
         let peer = PeerServer::new(PeerService::new(
@@ -362,7 +362,7 @@ fn identified(mut request: Request<()>) -> Result<Request<()>, tonic::Status> {
     let node = place.map(|place| NodeIdentity {
         cluster: cluster_id(),
         role: Role::Worker,
-        node: node_id(place),
+        node: node_id(place.original()),
     });
     let remote = addr(place.unwrap_or(SimAddr(0)));
     request.extensions_mut().insert(PeerIdentity { node, user: None, remote, revoked: false });

@@ -24,9 +24,22 @@ use tokio::time::sleep;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 
-/// Address of a machine. Managers use their Raft node IDs, agents the numbers from 100.
+/// Address of a machine. Managers use their Raft node IDs, agents the numbers from 100, and their
+/// copies those from 200.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SimAddr(pub u64);
+
+impl SimAddr {
+    /// Returns the address of a copy of this worker.
+    pub fn of_copy(self) -> SimAddr {
+        SimAddr(self.0 + 100)
+    }
+
+    /// Returns the machine whose identity this one has.
+    pub fn original(self) -> SimAddr {
+        if self.0 > 200 { SimAddr(self.0 - 100) } else { self }
+    }
+}
 
 /// Connect timeout.
 const DIAL: Duration = Duration::from_millis(500);

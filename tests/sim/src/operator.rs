@@ -82,14 +82,7 @@ impl Operator {
     }
 
     async fn work(&self, manager: &RunningManager) {
-        let api = ControlService::new(
-            manager.proposer.clone(),
-            manager.entropy.clone(),
-            manager.clock.clone(),
-            Arc::new(NoPeers),
-            Arc::new(NoPeers),
-            Replica::new(&manager.store, &manager.dead),
-        );
+        let api = api(manager);
         let number = self.rng.below(SERVICES);
         let target = format!("web-{number}");
         let replicas = u32::try_from(self.rng.between(1, 4)).unwrap_or(1);
@@ -271,4 +264,16 @@ impl Members for NoPeers {
     fn members(&self) -> Vec<wire::ManagerMember> {
         Vec::new()
     }
+}
+
+/// Returns the API of a manager.
+pub(crate) fn api(manager: &RunningManager) -> ControlService {
+    ControlService::new(
+        manager.proposer.clone(),
+        manager.entropy.clone(),
+        manager.clock.clone(),
+        Arc::new(NoPeers),
+        Arc::new(NoPeers),
+        Replica::new(&manager.store, &manager.dead),
+    )
 }

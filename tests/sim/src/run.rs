@@ -10,6 +10,7 @@ use crate::net::Net;
 use crate::operator::Operator;
 use crate::replica_check::ReplicaCheck;
 use crate::rng::SimRng;
+use crate::sickness::{SickMachines, Sickness};
 use crate::violations::Violations;
 use crate::watcher::Watcher;
 use crate::{invariants, panics};
@@ -55,6 +56,8 @@ pub struct Plan {
     pub faults: Option<&'static [Fault]>,
     /// Longest sync of a disk, also without faults.
     pub slowest_sync: Duration,
+    /// Sicknesses to inflict one by one, in place of the faults and the load.
+    pub sicknesses: &'static [Sickness],
 }
 
 impl Plan {
@@ -66,6 +69,7 @@ impl Plan {
             bug: InjectedBug::None,
             faults: None,
             slowest_sync: Duration::from_millis(3),
+            sicknesses: &[],
         }
     }
 }
@@ -199,9 +203,10 @@ impl Simulation {
         let operator = Operator::new(self.cluster.clone(), self.rng.fork());
         let watcher = |n| Watcher::new(n, self.cluster.clone(), self.rng.fork());
         let watchers: Vec<Watcher> = (0..WATCHERS).map(watcher).collect();
-        let mut converged = Duration::ZERO;
+        let (mut converged, sick_log) = (Duration::ZERO, Mutex::default());
         match self.cluster.form().await {
             Err(problem) => self.violations.add(problem),
+            Ok(()) if !self.plan.sicknesses.is_empty() => self.sicken(&sick_log).await,
             Ok(()) => {
                 converged = self.live(&injector, &operator, &watchers).await;
                 self.check_results(&operator, &watchers);
@@ -214,7 +219,7 @@ impl Simulation {
         let term = |running: &crate::manager::RunningManager| running.raft.status().borrow().term;
         Report {
             violations: self.violations.all(),
-            log: injector.log(),
+            log: [injector.log(), sick_log.into_inner()].concat(),
             faults: injector.counts(),
             operations: (history.len(), history.answered()),
             calls: (calls.done, calls.refused, calls.unknown),
@@ -282,6 +287,26 @@ impl Simulation {
         self.read_everything().await;
         watching.shutdown().await;
         took
+    }
+
+    /// Inflicts the sicknesses, while the invariants are checked.
+    async fn sicken(&self, log: &Mutex<Vec<String>>) {
+        let sick = SickMachines { cluster: &self.cluster, rng: self.rng.fork(), log };
+        let check = async {
+            while !self.violations.any() {
+                sleep(CHECK_INTERVAL).await;
+                self.check_invariants();
+            }
+        };
+        tokio::select! {
+            biased;
+            () = check => {}
+            outcome = sick.run(self.plan.sicknesses) => {
+                if let Err(what) = outcome {
+                    self.violations.add(what);
+                }
+            }
+        }
     }
 
     fn client(&self, number: u32) -> Client {

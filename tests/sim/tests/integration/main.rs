@@ -4,3 +4,4 @@
 mod injected_bugs;
 mod regressions;
 mod seeds;
+mod sick_machines;
