@@ -33,6 +33,9 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Period over which moving agents are spread, so that they do not all reconnect at once.
 const SPREAD: Duration = Duration::from_secs(1);
+/// The same per agent of an isolated manager. The leader last heard of them up to four seconds ago, so
+/// they have no second to spare.
+const SEND_AWAY_EACH: Duration = Duration::from_millis(2);
 
 /// Holds the sources of the reports, and their consumers when this manager is the leader.
 #[derive(Clone, Debug)]
@@ -94,7 +97,12 @@ impl PresenceReporter {
                 (status.me.node_id, others.map(|member| member.addr).collect::<Vec<_>>())
             };
             if isolation.lock().tick(self.store.view().revision()) && !others.is_empty() {
-                self.presence.send_away(own, &others, SPREAD);
+                let agents = u32::try_from(self.presence.count()).unwrap_or(u32::MAX);
+                self.presence.send_away(
+                    own,
+                    &others,
+                    SPREAD.min(SEND_AWAY_EACH.saturating_mul(agents)),
+                );
             } else {
                 self.presence.end_isolation();
             }

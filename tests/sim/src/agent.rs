@@ -91,6 +91,7 @@ impl Agent {
             rng: self.rng.clone(),
             is_disk_full: Arc::clone(&self.is_disk_full),
             instance: self.rng.between(1, u64::MAX - 1),
+            sessions: AtomicU64::new(0),
         };
         self.running = Some(tokio::spawn(work.run()));
     }
@@ -148,18 +149,28 @@ struct AgentLoop {
     rng: SimRng,
     is_disk_full: Arc<AtomicBool>,
     instance: u64,
+    /// Number of sessions that a manager has accepted.
+    sessions: AtomicU64,
 }
 
 impl AgentLoop {
     async fn run(self) {
-        let mut sent_to = None;
-        loop {
-            let Some(manager) = sent_to.or(self.rng.pick(&self.managers).copied()) else { return };
+        while let Some(mut manager) = self.rng.pick(&self.managers).copied() {
+            let mut left = None;
             // The reason for a failure does not matter: another manager is tried.
-            sent_to = self.session(manager, sent_to.is_some()).await.ok().flatten();
-            if sent_to.is_none() {
-                tokio::time::sleep(self.rng.millis(20, 300)).await;
+            loop {
+                let sessions = self.sessions.load(Ordering::Relaxed);
+                let ended = self.session(manager, left.is_some()).await;
+                let is_refused =
+                    left.is_some() && self.sessions.load(Ordering::Relaxed) == sessions;
+                match ended {
+                    Ok(Some(to)) => left = Some(std::mem::replace(&mut manager, to)),
+                    // A real agent keeps its old session until a handover has succeeded.
+                    Err(_) if is_refused => manager = left.take().unwrap_or(manager),
+                    Ok(None) | Err(_) => break,
+                }
             }
+            tokio::time::sleep(self.rng.millis(20, 300)).await;
         }
     }
 
@@ -180,6 +191,7 @@ impl AgentLoop {
             return Err(Status::internal("no welcome"));
         };
         self.behavior.sessions.fetch_add(1, Ordering::Relaxed);
+        self.sessions.fetch_add(1, Ordering::Relaxed);
         let period = Duration::from_millis(welcome.heartbeat_period_ms);
         let (mut beat, mut applied) = (Instant::now(), 0);
         // A new session starts with a full report.

@@ -22,6 +22,14 @@ fn no_sickness_costs_the_services_anything() {
 }
 
 #[test]
+fn agents_leave_a_cut_off_manager_before_they_are_marked_down() {
+    for seed in 1..=3 {
+        let report = run(seed, InjectedBug::None, &[Sickness::CutOffManager; 3]);
+        assert!(report.violations.is_empty(), "{}", report.line(seed));
+    }
+}
+
+#[test]
 fn agents_that_stay_with_a_cut_off_manager_are_found() {
     let violation = found(InjectedBug::AgentsIgnoreMoves, &[Sickness::CutOffManager]);
     assert!(violation.contains("S1") || violation.contains("S2"), "{violation}");
