@@ -217,13 +217,13 @@ impl NodeHandle {
         let live = weft_pki::LiveCredentials::new(self.keystore.load()?)?;
         let (manager, error) = match self.start_manager(&file, live.clone()).await {
             Ok(manager) => (manager, None),
-            Err(err) if must_rejoin(&err) => (None, Some(format!("{err:#}"))),
+            Err(err) if spares_the_worker(&err) => (None, Some(format!("{err:#}"))),
             Err(err) => return Err(err),
         };
         *running = Some(self.start(file, live, manager).await?);
         if let Some(why) = error {
             // Keep running: tasks are not affected, and leaving the cluster needs a daemon.
-            tracing::error!("{why}; until then this node is only a worker");
+            tracing::error!("{why}; meanwhile this node is only a worker");
             self.control().refuse(move || why.clone());
         }
         Ok(())
@@ -239,9 +239,9 @@ impl LockedNode {
     }
 }
 
-fn must_rejoin(err: &anyhow::Error) -> bool {
+fn spares_the_worker(err: &anyhow::Error) -> bool {
     err.downcast_ref::<weft_manager::run::StartError>()
-        .is_some_and(weft_manager::run::StartError::must_rejoin)
+        .is_some_and(|error| error.must_rejoin() || error.is_unwritable())
 }
 
 /// Message for a manager whose keys are lost, so that unlocking is impossible.

@@ -242,7 +242,7 @@ impl NodeHandle {
             watchers: vec![watcher],
         };
         if let Some(manager) = manager {
-            running.put_manager(manager, self.fatal());
+            running.put_manager(manager, self);
         }
         Ok(running)
     }
@@ -457,9 +457,9 @@ impl Running {
     }
 
     /// Adds a started manager and watches it; a failure terminates the process.
-    pub(super) fn put_manager(&mut self, manager: Manager, fatal: mpsc::Sender<String>) {
+    pub(super) fn put_manager(&mut self, manager: Manager, node: &NodeHandle) {
         self.manager_stop = self.stop.child_token();
-        let watcher = watch_manager(manager.clone(), self.manager_stop.clone(), fatal);
+        let watcher = node.watch_manager(manager.clone(), self.manager_stop.clone());
         self.watchers.push(tokio::spawn(watcher));
         self.manager = Some(manager);
     }
@@ -482,14 +482,5 @@ pub(super) async fn watch_worker(
         why = worker.failed() => format!("the agent failed: {why}"),
     };
     // If the channel is full, another fatal error was already reported.
-    drop(fatal.try_send(why));
-}
-
-/// Reports a failure of the manager, which terminates the process.
-async fn watch_manager(manager: Manager, stop: CancellationToken, fatal: mpsc::Sender<String>) {
-    let why = tokio::select! {
-        () = stop.cancelled() => return,
-        why = manager.failed() => format!("the manager failed: {why}"),
-    };
     drop(fatal.try_send(why));
 }

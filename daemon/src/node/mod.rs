@@ -16,6 +16,7 @@ mod join;
 mod join_check;
 mod leave;
 mod local_api;
+mod manager_failure;
 mod node_file;
 mod node_network;
 mod paths;

@@ -1,6 +1,6 @@
 //! Applies a role change to this node. Its tasks keep running, unless it was removed.
 
-use crate::node::handle::{NodeHandle, not_a_manager};
+use crate::node::handle::{NodeHandle, Running, not_a_manager};
 use crate::node::paths::remove_dir;
 use anyhow::Context;
 
@@ -19,17 +19,29 @@ impl NodeHandle {
             file.standing = standing;
             file.managers = node.worker.managers();
             file.store(&self.config.paths.node_file())?;
-            node.file = file.clone();
+            node.file = file;
         }
+        self.run_manager(node).await
+    }
+
+    /// Starts the manager of the node file, if that could not start before.
+    pub(super) async fn resume_manager(&self) -> anyhow::Result<()> {
+        match self.running.lock().await.as_mut().filter(|node| node.manager.is_none()) {
+            Some(node) if node.is_manager() => self.run_manager(node).await,
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    async fn run_manager(&self, node: &mut Running) -> anyhow::Result<()> {
         let manager = self
-            .start_manager(&file, node.credentials.clone())
+            .start_manager(&node.file, node.credentials.clone())
             .await
             .context("cannot start the manager on this node")?;
         if let Some(manager) = manager {
             self.control().connect(&manager);
-            node.put_manager(manager, self.fatal());
+            node.put_manager(manager, self);
         }
-        tracing::info!(raft_id, "this node is a manager now");
+        tracing::info!(raft_id = node.file.raft_id, "this node is a manager now");
         Ok(())
     }
 

@@ -118,7 +118,8 @@ impl NodeHandle {
         }
         let assigned_role = self.assigned_role.borrow().clone();
         let wanted = match assigned_role {
-            Membership::Unknown => return Ok(false),
+            // All managers may be waiting for space on their disks, and then none says anything.
+            Membership::Unknown => return self.resume_manager().await.map(|()| false),
             Membership::Removed(why) => {
                 self.handle_removal(&why).await;
                 return Ok(false);

@@ -13,9 +13,11 @@ mod presence_report;
 mod previous_root;
 mod rekey;
 mod removed_nodes;
+mod start_error;
 
 pub use control_endpoint::ControlEndpoint;
 pub use presence_report::PresenceReporter;
+pub use start_error::StartError;
 
 #[cfg(test)]
 mod tests;
@@ -136,63 +138,6 @@ impl std::fmt::Debug for ManagerConfig {
             .field("addr", &self.addr)
             .field("dir", &self.dir)
             .finish_non_exhaustive()
-    }
-}
-
-/// Explains why a manager did not start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The log is corrupt: votes and entries that it had acknowledged may be missing.
-    #[error(
-        "the Raft log in {dir} is corrupt; this manager can no longer vote. To make it a manager \
-         again, run \"weft node demote {node}\" and then \"weft node promote {node}\" on another \
-         manager; its tasks keep running. If it was the only manager, restore a backup"
-    )]
-    Damaged {
-        /// Log directory.
-        dir: PathBuf,
-        /// This node.
-        node: NodeId,
-        /// The cause.
-        #[source]
-        source: Box<weft_raft::StartError>,
-    },
-    /// The log's keys are not usable.
-    #[error(
-        "cannot decrypt the Raft log in {dir}. If its key is lost, run \"weft node demote {node}\" \
-         and then \"weft node promote {node}\" on another manager to make this node a manager \
-         again; its tasks keep running. If it was the only manager, restore a backup"
-    )]
-    Keys {
-        /// Log directory.
-        dir: PathBuf,
-        /// This node.
-        node: NodeId,
-        /// The cause.
-        #[source]
-        source: weft_raft::KeyFileError,
-    },
-    /// The log is not usable.
-    #[error("the log in {dir} cannot be used")]
-    Raft {
-        /// Log directory.
-        dir: PathBuf,
-        /// The cause.
-        #[source]
-        source: Box<weft_raft::StartError>,
-    },
-}
-
-impl StartError {
-    /// Returns true if this node can only come back as a new manager. It can continue as a worker.
-    pub fn must_rejoin(&self) -> bool {
-        match self {
-            StartError::Damaged { .. } => true,
-            StartError::Keys { source, .. } => {
-                matches!(source, weft_raft::KeyFileError::Missing { .. })
-            }
-            StartError::Raft { .. } => false,
-        }
     }
 }
 

@@ -90,19 +90,15 @@ impl PresenceReporter {
         let status = self.raft.status();
         loop {
             sleep(TICK).await;
-            let (own, others) = {
+            let others = {
                 let status = status.borrow();
                 let others =
                     status.members.values().filter(|member| member.raft_id != status.me.raft_id);
-                (status.me.node_id, others.map(|member| member.addr).collect::<Vec<_>>())
+                others.map(|member| member.addr).collect::<Vec<_>>()
             };
             if isolation.lock().tick(self.store.view().revision()) && !others.is_empty() {
                 let agents = u32::try_from(self.presence.count()).unwrap_or(u32::MAX);
-                self.presence.send_away(
-                    own,
-                    &others,
-                    SPREAD.min(SEND_AWAY_EACH.saturating_mul(agents)),
-                );
+                self.presence.send_away(&others, SPREAD.min(SEND_AWAY_EACH.saturating_mul(agents)));
             } else {
                 self.presence.end_isolation();
             }

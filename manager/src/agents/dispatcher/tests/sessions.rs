@@ -403,7 +403,7 @@ fn hello_of(node: &Node, instance: u64) -> FromAgent {
 async fn an_isolated_manager_sends_agents_away_and_takes_only_those_without_a_session() {
     let bed = TestBed::new(world()).await;
     let to = ["192.0.2.9:2377".parse().unwrap()];
-    let send_away = || bed.sessions.send_away(node_id(1), &to, Duration::ZERO);
+    let send_away = || bed.sessions.send_away(&to, Duration::ZERO);
     let connect = async |is_handover| {
         let FromAgent::Hello(hello) = hello(&node(2)) else { panic!("no hello") };
         let agent = bed.dial(Some(&node(2))).await.unwrap();
