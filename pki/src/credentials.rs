@@ -177,6 +177,12 @@ impl Credentials {
         self.not_before
     }
 
+    /// Checks whether the certificate is valid at a time. Allows for clocks of other nodes that are slightly
+    /// ahead.
+    pub fn is_valid_at(&self, now: SystemTime) -> bool {
+        now <= self.not_after() && now + crate::CLOCK_SKEW_ALLOWANCE >= self.not_before()
+    }
+
     /// Returns the end of the certificate's validity.
     pub fn not_after(&self) -> SystemTime {
         self.not_after

@@ -2,6 +2,7 @@
 //! (re-attestation).
 
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use std::ops::RangeInclusive;
 use std::time::SystemTime;
 use weft_proto::wire;
 use x509_parser::parse_x509_certificate;
@@ -51,9 +52,9 @@ impl Credentials {
     }
 }
 
-/// Verifies a proof, and returns the node that signed `request` and the expiry of its certificate. Its last certificate `chain` must
-/// have been issued by a root of `trust`, however long ago. The caller checks whether the node is
-/// still a member.
+/// Verifies a proof, and returns the node that signed `request` and the validity of its certificate.
+/// Its last certificate `chain` must have been issued by a root of `trust`, however long ago. The
+/// caller checks whether the node is still a member.
 ///
 /// # Errors
 /// The certificate was issued by another CA, or the signature was made with another key.
@@ -62,7 +63,7 @@ pub fn verify_proof(
     chain: &CertificateChain,
     request: &[u8],
     signature: &[u8],
-) -> Result<(NodeIdentity, SystemTime), ProofError> {
+) -> Result<(NodeIdentity, RangeInclusive<SystemTime>), ProofError> {
     let [leaf, rest @ ..] = chain.certificates() else {
         return Err(IdentityError::NotACertificate.into());
     };
@@ -78,7 +79,7 @@ pub fn verify_proof(
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key)
         .verify(&message(request), signature)
         .map_err(|_| ProofError::OtherKey)?;
-    Ok((identity, not_after))
+    Ok((identity, not_before..=not_after))
 }
 
 fn message(request: &[u8]) -> Vec<u8> {

@@ -5,29 +5,35 @@ use crate::node::handle::{NodeHandle, Running};
 use crate::node::join::{request_certificate_from, trust};
 use anyhow::{Context, bail};
 use std::net::SocketAddr;
-use std::time::SystemTime;
 use weft_pki::{
     CertificateChain, Credentials, JoinToken, Keystore, PrivateKey, certificate_request,
 };
 use weft_proto::{Role, wire};
 
 impl NodeHandle {
-    /// Reports whether this node's certificate has expired, so that managers reject it.
-    pub(super) fn has_expired(&self, node: &Running) -> bool {
-        self.clock.now() > node.credentials.current().not_after()
+    /// Reports whether this node's certificate has expired or is not valid yet, so that managers
+    /// reject it.
+    pub(super) fn is_invalid(&self, node: &Running) -> bool {
+        !node.credentials.current().is_valid_at(self.clock.now())
     }
 
     /// Returns instructions for the user if the certificate has expired.
     pub(super) fn expired_note(&self, node: &Running) -> Option<String> {
         // A manager issues itself a new one as soon as it has the state.
-        if !self.has_expired(node) || node.is_manager() {
+        if !self.is_invalid(node) || node.is_manager() {
             return None;
         }
         let managers = node.worker.managers();
         let manager = managers.first().map_or("MANAGER:2377".to_owned(), SocketAddr::to_string);
         let role = Role::Worker;
+        let is_late = self.clock.now() > node.credentials.current().not_after();
+        let fault = if is_late {
+            "has expired, so managers reject"
+        } else {
+            "is not valid yet, so managers may reject"
+        };
         Some(format!(
-            "this node's certificate has expired, so managers reject this node; its tasks keep \
+            "this node's certificate {fault} this node; its tasks keep \
              running. Within the cluster's grace period it is renewed as soon as a manager responds. \
              Otherwise run \"weft cluster join --token TOKEN {manager}\" on this node, with a token \
              from \"weft cluster join-token {role}\" on a manager; or correct the clock if it is wrong"
@@ -99,7 +105,7 @@ impl NodeHandle {
         };
         let now = self.clock.now();
         let current = node.credentials.current();
-        if is_valid(now, &current) {
+        if current.is_valid_at(now) {
             return Ok(());
         }
         let fresh = manager.certify(now).context("cannot issue a certificate for this manager")?;
@@ -115,9 +121,4 @@ impl NodeHandle {
         );
         Ok(())
     }
-}
-
-/// Allows for clocks of other nodes that are slightly behind.
-fn is_valid(now: SystemTime, held: &Credentials) -> bool {
-    now <= held.not_after() && now + weft_pki::CLOCK_SKEW_ALLOWANCE >= held.not_before()
 }

@@ -32,7 +32,7 @@ impl NodeHandle {
     ) -> anyhow::Result<wire::JoinResponse> {
         let mut running = self.running.lock().await;
         if let Some(node) = running.as_ref()
-            && self.has_expired(node)
+            && self.is_invalid(node)
         {
             let remote = resolve(&request.remote_addr).await?;
             return self.reattest(node, request.token.trim(), remote).await;

@@ -4,6 +4,7 @@
 use crate::ca::enroll;
 use crate::ca::error::CaError;
 use crate::store::State;
+use std::ops::RangeInclusive;
 use weft_pki::proof::{ProofError, verify_proof};
 use weft_pki::{Authority, CertificateChain, IdentityError, NodeIdentity, TrustBundle};
 use weft_proto::object::Node;
@@ -39,14 +40,19 @@ pub(super) fn within_grace(
 ) -> Result<NodeIdentity, CaError> {
     let cluster = enroll::cluster(state)?;
     let proof = request.proof.as_ref().ok_or(CaError::NoIdentity)?;
-    let (node, expiry) = proven(state, Authority::of(&cluster)?.trust(), &request.csr_der, proof)?;
+    let (node, validity) =
+        proven(state, Authority::of(&cluster)?.trust(), &request.csr_der, proof)?;
+    let expiry = *validity.end();
     let refusal = if node.manager.is_some() {
         "it is a manager"
+    } else if node.certificate.is_none() {
+        "the managers have no record of its certificate, as after a restore"
     } else if node.certificate.as_ref().is_some_and(|last| last.not_after > expiry) {
         // Otherwise every old copy of its disk would be as good as the machine.
         "it has had a newer certificate since"
-    } else if now <= expiry {
-        "its certificate has not expired by the manager's clock"
+    } else if validity.contains(&now) {
+        // One that is not valid yet was issued by a manager whose clock was ahead.
+        "its certificate is valid by the manager's clock"
     } else if now > expiry.after(cluster.settings.certificate_grace) {
         "its certificate expired before the cluster's grace period (--cert-grace-period)"
     } else {
@@ -55,16 +61,16 @@ pub(super) fn within_grace(
     Err(CaError::NeedsToken { node: node.id, refusal })
 }
 
-/// Returns the member that signed a certificate request, and the expiry of the certificate it used.
+/// Returns the member that signed a certificate request, and the validity of the certificate it used.
 fn proven<'a>(
     state: &'a State,
     trust: &TrustBundle,
     csr_der: &[u8],
     proof: &wire::NodeProof,
-) -> Result<(&'a Node, Timestamp), CaError> {
+) -> Result<(&'a Node, RangeInclusive<Timestamp>), CaError> {
     let chain = CertificateChain::from_der(proof.chain_der.clone())
         .map_err(|_| ProofError::from(IdentityError::NotACertificate))?;
-    let (was, expiry) = verify_proof(trust, &chain, csr_der, &proof.signature)?;
+    let (was, validity) = verify_proof(trust, &chain, csr_der, &proof.signature)?;
     let node = state.node(was.node).ok_or(CaError::Removed(was.node))?;
-    Ok((node, expiry.into()))
+    Ok((node, (*validity.start()).into()..=(*validity.end()).into()))
 }

@@ -67,6 +67,18 @@ impl fmt::Debug for Renewal {
     }
 }
 
+/// How a node shows who it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Via {
+    /// In the TLS handshake.
+    Certificate,
+    /// By signing the request, which managers accept only for a certificate that is not valid.
+    Proof,
+}
+
+/// New credentials, and the policy that came with them.
+type Renewed = (Credentials, Option<Policy>);
+
 /// Reasons for a failed renewal.
 #[derive(Debug, thiserror::Error)]
 enum RenewError {
@@ -122,13 +134,17 @@ impl Renewal {
                 | RenewalAction::Expired { .. }) => due,
             };
             let done = match due {
+                // A manager whose clock was ahead has issued it, unless this node's clock is behind.
+                RenewalAction::Later(_) if !current.is_valid_at(now) => {
+                    Ok(self.renew_unless(&shutdown, Via::Proof, &mut rng).await)
+                }
                 RenewalAction::Later(at) => Err(at.duration_since(now).unwrap_or_default().min(CLOCK_CHECK_INTERVAL)),
                 RenewalAction::Renew => {
                     waited = version;
                     Err(RENEWAL_JITTER.min(lifetime / 16).mul_f64(rng.random()))
                 }
                 RenewalAction::Expired { since } => {
-                    let renewed = self.renew_unless(&shutdown, &mut rng).await;
+                    let renewed = self.renew_unless(&shutdown, Via::Proof, &mut rng).await;
                     if renewed.is_err() && !std::mem::replace(&mut expired, true) {
                         error!(
                             ?since,
@@ -143,10 +159,14 @@ impl Renewal {
                 RenewalAction::UpdateTrust(fresh) => Ok(self.keep(*fresh).await.map(|()| {
                     info!(trust = ?self.live.current().trust().fingerprints(), "trusted root certificates changed");
                 })),
-                RenewalAction::Now => Ok(self.renew_unless(&shutdown, &mut rng).await.map(|()| {
-                    requested = false;
-                    jitter = rng.random();
-                })),
+                RenewalAction::Now => {
+                    let by_turns = !current.is_valid_at(now) && !failures.is_multiple_of(2);
+                    let via = if by_turns { Via::Proof } else { Via::Certificate };
+                    Ok(self.renew_unless(&shutdown, via, &mut rng).await.map(|()| {
+                        requested = false;
+                        jitter = rng.random();
+                    }))
+                }
             };
             let pause = match done {
                 Ok(Ok(())) => {
@@ -176,20 +196,30 @@ impl Renewal {
     async fn renew_unless(
         &self,
         shutdown: &CancellationToken,
+        via: Via,
         rng: &mut StdRng,
     ) -> Result<(), RenewError> {
         // An interrupted renewal changes nothing; a certificate that was stored is used after the
         // next start.
         tokio::select! {
             () = shutdown.cancelled() => Ok(()),
-            done = self.renew(rng) => done,
+            done = self.renew(via, rng) => done,
         }
     }
 
-    async fn renew(&self, rng: &mut StdRng) -> Result<(), RenewError> {
+    async fn renew(&self, via: Via, rng: &mut StdRng) -> Result<(), RenewError> {
         let key = PrivateKey::generate().map_err(RenewError::Key)?;
         let request = certificate_request(&key).map_err(RenewError::Request)?;
-        let answer = self.request_certificate(request, rng).await?;
+        let (fresh, policy) = self.request_certificate(&key, request, via, rng).await?;
+        self.keep(fresh).await?;
+        if let Some(policy) = policy {
+            self.policy.send_if_modified(|known| learn(known, policy));
+        }
+        info!(identity = %self.live.current().identity(), "certificate renewed");
+        Ok(())
+    }
+
+    fn read(&self, key: &PrivateKey, answer: wire::RenewResponse) -> Result<Renewed, RenewError> {
         let chain = CertificateChain::from_der(answer.chain_der).map_err(RenewError::Chain)?;
         let current = self.live.current();
         let policy =
@@ -198,16 +228,11 @@ impl Renewal {
             Some(policy) => policy.trust.clone(),
             None => current.trust().clone(),
         };
-        let fresh = Credentials::new(key, chain, trust).map_err(RenewError::Credentials)?;
+        let fresh = Credentials::new(key.clone(), chain, trust).map_err(RenewError::Credentials)?;
         if fresh.identity().node != current.identity().node {
             return Err(RenewError::OtherNode);
         }
-        self.keep(fresh).await?;
-        if let Some(policy) = policy {
-            self.policy.send_if_modified(|known| learn(known, policy));
-        }
-        info!(identity = %self.live.current().identity(), "certificate renewed");
-        Ok(())
+        Ok((fresh, policy))
     }
 
     async fn keep(&self, fresh: Credentials) -> Result<(), RenewError> {
@@ -221,12 +246,15 @@ impl Renewal {
         self.live.swap(fresh).map_err(RenewError::Swap)
     }
 
-    /// Sends the certificate request to one manager after the other until one signs it.
+    /// Sends the certificate request to one manager after the other until one signs it. If that
+    /// certificate is not valid by this node's clock, it is taken only for lack of another.
     async fn request_certificate(
         &self,
+        key: &PrivateKey,
         csr_der: Vec<u8>,
+        via: Via,
         rng: &mut StdRng,
-    ) -> Result<wire::RenewResponse, RenewError> {
+    ) -> Result<Renewed, RenewError> {
         let mut managers = self.desired.borrow().managers.clone();
         managers.shuffle(rng);
         let rest: Vec<_> =
@@ -234,12 +262,9 @@ impl Renewal {
         managers.extend(rest);
         let current = self.live.current();
         let limit = REQUEST_TIMEOUT.min(lifetime(&current) / 4);
-        let proof = if self.clock.now() > current.not_after() {
-            Some(current.proof(&csr_der).map_err(RenewError::Request)?)
-        } else {
-            None
-        };
-        let mut last = RenewError::NoManager;
+        let proof = (via == Via::Proof).then(|| current.proof(&csr_der));
+        let proof = proof.transpose().map_err(RenewError::Request)?;
+        let (mut last, mut doubtful) = (RenewError::NoManager, None);
         for addr in managers {
             let (csr_der, proof) = (csr_der.clone(), proof.clone());
             let call = async {
@@ -251,13 +276,20 @@ impl Renewal {
                 }
             };
             let reason = match timeout(limit, call).await {
-                Ok(Ok(response)) => return Ok(response.into_inner()),
+                Ok(Ok(response)) => {
+                    let renewed = self.read(key, response.into_inner())?;
+                    if renewed.0.is_valid_at(self.clock.now()) {
+                        return Ok(renewed);
+                    }
+                    doubtful = Some(renewed);
+                    continue;
+                }
                 Ok(Err(status)) => status_message(&status),
                 Err(_) => format!("no response within {limit:?}"),
             };
             last = RenewError::Call { addr, reason };
         }
-        Err(last)
+        doubtful.ok_or(last)
     }
 }
 

@@ -12,7 +12,8 @@ use wire::ca_server::{Ca, CaServer};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-struct FakeCa(Root);
+/// A CA, and how far its clock is ahead.
+struct FakeCa(Root, Duration);
 
 fn identity(root: &Root) -> NodeIdentity {
     NodeIdentity { cluster: root.cert().cluster(), role: Role::Worker, node: node_id() }
@@ -46,7 +47,7 @@ impl Ca for FakeCa {
         request: Request<wire::RenewRequest>,
     ) -> Result<Response<wire::RenewResponse>, Status> {
         let csr = request.into_inner().csr_der;
-        let now = SystemClock.now();
+        let now = SystemClock.now() + self.1;
         let chain = weft_pki::issue(&self.0, &csr, &identity(&self.0), now, DAY).unwrap();
         let chain_der = chain.certificates().iter().map(|c| c.to_vec()).collect();
         Ok(Response::new(wire::RenewResponse {
@@ -58,11 +59,15 @@ impl Ca for FakeCa {
 }
 
 async fn serve(root: Root) -> SocketAddr {
+    serve_ahead(root, Duration::ZERO).await
+}
+
+async fn serve_ahead(root: Root, ahead: Duration) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     tokio::spawn(
         Server::builder()
-            .add_service(CaServer::new(FakeCa(root)))
+            .add_service(CaServer::new(FakeCa(root, ahead)))
             .serve_with_incoming(TcpListenerStream::new(listener)),
     );
     addr
@@ -75,7 +80,8 @@ async fn nobody() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn an_expiring_certificate_is_renewed_stored_and_used_while_a_manager_is_down() {
+async fn an_expiring_certificate_is_renewed_stored_and_used_while_a_manager_is_down_and_one_has_a_wrong_clock()
+ {
     let now = SystemClock.now();
     let root = Root::create(ClusterId::from_entropy(1), now - DAY).unwrap();
     let old = credentials(&root, now - DAY * 4 / 5);
@@ -92,7 +98,7 @@ async fn an_expiring_certificate_is_renewed_stored_and_used_while_a_manager_is_d
         keystore: keystore.clone(),
         clock: Arc::new(SystemClock),
         desired,
-        configured: vec![nobody().await, serve(root).await],
+        configured: vec![nobody().await, serve_ahead(root.clone(), DAY).await, serve(root).await],
         dial: Arc::new(|addr| {
             let uri = format!("http://{addr}");
             Endpoint::from_shared(uri).unwrap().connect_lazy()
@@ -107,6 +113,7 @@ async fn an_expiring_certificate_is_renewed_stored_and_used_while_a_manager_is_d
         while live.current().not_after() == ends {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
+        assert!(live.current().is_valid_at(SystemClock.now()));
     };
     timeout(Duration::from_secs(30), renewed).await.unwrap();
     let current = live.current();

@@ -1,5 +1,6 @@
 use crate::ca::reattest::within_grace;
 use crate::ca::tests::{Harness, csr, harness, now, refused};
+use crate::store::State;
 use std::time::Duration;
 use tonic::Code;
 use weft_pki::{CertificateChain, Credentials, PrivateKey, TrustBundle, root_rotation_stages};
@@ -133,11 +134,17 @@ async fn without_a_token_only_the_last_certificate_of_a_member_counts_and_only_w
     let csr_der = csr(&PrivateKey::generate().unwrap());
     let request = wire::RenewExpiredRequest { proof: Some(was.proof(&csr_der).unwrap()), csr_der };
     let (expiry, second) = (Timestamp::from(was.not_after()), Duration::from_secs(1));
-    let renews = |request: &_, at| within_grace(&harness.fake.view(), request, at).ok();
+    let node = Node::clone(harness.fake.view().node(was.identity().node).unwrap());
+    let restored = harness.fake.view();
+    let recorded = Node { certificate: Some(was.summary()), ..node.clone() };
+    let recorded = crate::fixture::state(vec![harness.cluster().into(), recorded.into()]);
+    let renews = |request: &_, at| within_grace(&recorded, request, at).ok();
     let (late, last) = (expiry.after(second), expiry.after(CERTIFICATE_GRACE));
     assert_eq!(renews(&request, late), Some(was.identity()));
     assert_eq!(renews(&request, last), Some(was.identity()));
     assert_eq!(renews(&request, expiry), None);
+    let early = Timestamp::from(was.not_before()).before(second);
+    assert_eq!(renews(&request, early), Some(was.identity()));
     assert_eq!(renews(&request, last.after(second)), None);
     let other_key = csr(&PrivateKey::generate().unwrap());
     assert_eq!(
@@ -145,7 +152,6 @@ async fn without_a_token_only_the_last_certificate_of_a_member_counts_and_only_w
         None
     );
 
-    let node = Node::clone(harness.fake.view().node(was.identity().node).unwrap());
     let renewed = Some(NodeCertificate { not_after: late, ..was.summary() });
     let manager = crate::fixture::state(vec![
         harness.cluster().into(),
@@ -160,9 +166,12 @@ async fn without_a_token_only_the_last_certificate_of_a_member_counts_and_only_w
         Node { certificate: renewed, ..node }.into(),
     ]);
     let removed = crate::fixture::state(vec![harness.cluster().into()]);
-    for (state, why) in
-        [(manager, "is a manager"), (newer, "newer certificate"), (removed, "removed")]
-    {
+    for (state, why) in [
+        (State::clone(&restored), "no record"),
+        (manager, "is a manager"),
+        (newer, "newer certificate"),
+        (removed, "removed"),
+    ] {
         let refusal = within_grace(&state, &request, late).unwrap_err().to_string();
         assert!(refusal.contains(why), "{refusal}");
     }

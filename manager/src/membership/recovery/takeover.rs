@@ -8,6 +8,7 @@ use crate::network::nat;
 use crate::store::{State, apply};
 use crate::volumes;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use weft_proto::command::{Change, Command, Conflict, StoreSnapshot};
 use weft_proto::object::{Cluster, ManagerStatus, Node, NodeDescription};
 use weft_proto::time::Timestamp;
@@ -125,6 +126,11 @@ fn take_over_without(
     // A new machine has its state from a backup.
     if state.node(recovering.node).is_none() {
         cluster.lost_copies.extend(volumes::possibly_lost(state, &cluster.lost_copies));
+        // A node may have been revoked since. Without this record, an expired certificate needs a token.
+        let stays = |node: &&Arc<Node>| node.certificate.is_some() && !is_fenced(node);
+        let forget =
+            |node: &Arc<Node>| Change::update(Node { certificate: None, ..Node::clone(node) });
+        changes.extend(state.nodes().filter(stays).map(forget));
     }
     changes.extend(records);
     // The cluster that had this state may still be running, and this one a rehearsal.
@@ -313,5 +319,24 @@ mod tests {
     fn an_empty_state_cannot_be_taken_over() {
         let empty = take_over(&State::default(), &recovering(1));
         assert!(matches!(empty, Err(TakeOverError::NoCluster)));
+    }
+
+    #[test]
+    fn a_state_from_a_backup_forgets_the_certificates_that_workers_could_renew() {
+        let issuer = weft_proto::object::Fingerprint::from_bytes([0; 32]);
+        let not_after = Timestamp::default();
+        let certificate =
+            weft_proto::object::NodeCertificate { issuer, trusted: Vec::new(), not_after };
+        let worker = Node { certificate: Some(certificate), ..crate::fixture::node(7) };
+        let old = crate::fixture::state(vec![
+            Cluster::clone(three().cluster().unwrap()).into(),
+            crate::fixture::node(1).into(),
+            worker.clone().into(),
+        ]);
+        let remembers = |by| {
+            let state = State::from_snapshot(take_over(&old, &recovering(by)).unwrap().snapshot);
+            state.node(worker.id).unwrap().certificate.is_some()
+        };
+        assert!(remembers(1) && !remembers(9));
     }
 }
