@@ -26,6 +26,7 @@ pub use number::{choose_node_number, choose_vni, extra_slices};
 pub use plan::{Allocator, plan, plan_services};
 pub use port::{GivenPorts, check_host_ports, choose_ports};
 pub use removed_network::unused_removed_networks;
+pub use replica_address::left_addresses;
 pub use vip::{Vips, choose_vips};
 
 use ipnet::{IpNet, Ipv6Net};

@@ -1,7 +1,9 @@
 //! Plans allocations: addresses for new tasks, virtual IPs and ports for services that lack them.
 
 use crate::allocator::ipam::choose_address_after;
-use crate::allocator::replica_address::{awaited, inherited, is_unplaced, waiting_successors};
+use crate::allocator::replica_address::{
+    Stateful, awaited, inherited, is_unplaced, waiting_successors,
+};
 use crate::allocator::service::{is_incomplete, step};
 use crate::allocator::{AllocateError, GivenPorts, Growth, check_address};
 use crate::store::State;
@@ -42,6 +44,7 @@ pub struct Allocator {
     fresh: BTreeSet<TaskId>,
     /// Pending tasks for which the address of their replica may have become free.
     successors: BTreeSet<TaskId>,
+    stateful: Stateful,
     /// Addresses may have become free, so all new tasks are retried.
     room: bool,
     /// Services that may lack something.
@@ -100,12 +103,14 @@ impl Allocator {
             pool.awaited = None;
         }
         self.growth = Growth::default();
+        self.stateful = Stateful::default();
         match changed {
             None => {
                 let tasks = state.tasks().filter(|task| self::is_new(task));
                 self.new = tasks.map(|task| task.id).collect();
-                self.successors =
-                    state.tasks().filter(|it| is_unplaced(it)).map(|it| it.id).collect();
+                let waiting =
+                    state.tasks().filter(|it| is_unplaced(it) && self.stateful.includes(state, it));
+                self.successors = waiting.map(|task| task.id).collect();
                 self.room = true;
                 self.services = state.services().map(|service| service.id).collect();
                 self.networks.retain(|id, _| state.network(*id).is_some());
@@ -283,7 +288,12 @@ impl Allocator {
         state: &State,
         task: &Task,
     ) -> Result<BTreeMap<NetworkId, IpAddr>, Wait> {
-        let (mut chosen, inherited) = (BTreeMap::new(), inherited(state, task));
+        let mut chosen = BTreeMap::new();
+        let inherited = if self.stateful.includes(state, task) {
+            inherited(state, task)
+        } else {
+            BTreeMap::new()
+        };
         for attachment in &task.spec.networks {
             let id = attachment.id;
             let gone = || Wait::Because(format!("network {id} is gone"));

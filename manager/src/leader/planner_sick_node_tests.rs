@@ -191,3 +191,19 @@ fn replicas_with_data_keep_their_addresses_through_a_power_cut() {
         assert_eq!(addresses(&rig), before);
     }
 }
+
+#[test]
+fn replicas_with_data_keep_their_addresses_through_an_update_of_all_at_once() {
+    let mut service = with_volume(3);
+    service.spec.update.parallelism = 0;
+    let mut rig = on_network(service);
+    rig.finish();
+    let addresses = |rig: &UpdateRig| -> BTreeMap<_, _> {
+        rig.live().into_iter().map(|task| (task.slot, task.addresses)).collect()
+    };
+    let (before, tasks) = (addresses(&rig), running(&rig));
+    rig.update(force);
+    rig.finish();
+    assert!(running(&rig).iter().all(|task| !tasks.contains(task)));
+    assert_eq!(addresses(&rig), before);
+}

@@ -1,6 +1,7 @@
 //! Hands a slot over to a replacement that is prepared first (`Task::replaces`): decides when the
 //! old task may stop, and when the new one may start.
 
+use crate::allocator::left_addresses;
 use crate::orchestrator::node_eligibility::{NodeEligibility, lost_with, node_eligibility};
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::replacement_order::exclusive_data;
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::addr::IngressSlice;
 use weft_proto::ingress_pool::MAX_NODE_TASKS;
-use weft_proto::object::{Node, Task};
+use weft_proto::object::{Feature, Node, Task};
 use weft_proto::reason::TaskReason;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -52,9 +53,16 @@ fn is_prepared(state: &State, task: &Task) -> bool {
         && volumes::moving_job(state, task).is_none()
 }
 
-/// Returns the replacement with permission to start.
-pub(super) fn started(new: &Task, now: Timestamp) -> Task {
+/// Returns the replacement with permission to start, and with the addresses that the old task leaves to it.
+/// Its node then prepares it again; other nodes learn of it only now.
+pub(super) fn started(state: &State, new: &Task, now: Timestamp) -> Task {
     let mut task = Task { replaces: None, ..new.clone() };
+    let node = new.node.and_then(|id| state.node(id));
+    let follows = node.is_some_and(|it| it.description.features.contains(&Feature::NodeHealth));
+    if let Some(old) = new.replaces.and_then(|id| state.task(id)).filter(|_| follows) {
+        let left = left_addresses(state, old).into_iter();
+        task.addresses.extend(left.filter(|(network, _)| new.addresses.contains_key(network)));
+    }
     // Its node does not report this state again.
     task.status.at = now;
     task.status.set_message(match task.spec.health.as_ref().filter(|check| !check.is_off()) {

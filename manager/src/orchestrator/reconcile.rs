@@ -159,7 +159,7 @@ impl SlotReconciler<'_, '_> {
             let reason = "the task that it replaces does not stop, so it is scheduled again";
             self.builder.end(new, DesiredState::Shutdown, reason);
         } else if volumes::may_start(self.builder.state, new) {
-            self.builder.put(handover::started(new, self.builder.now));
+            self.builder.put(handover::started(self.builder.state, new, self.builder.now));
         } else if self.builder.is_due(handover::report_deadline(&slot.history, new)) {
             let reason = "its data may be on another node, so it is scheduled again";
             self.builder.end(new, DesiredState::Shutdown, reason);

@@ -271,9 +271,9 @@ pub(crate) const MANAGER: &[Layer] = &[
     // The keys that encrypt the disk.
     layer("consensus::vault", &[], NO_ENGINE),
     // These three never import each other.
-    layer("orchestrator", &["store", "volumes", "auth::admission"], PURE),
+    layer("orchestrator", &["store", "volumes", "auth::admission", "allocator"], PURE),
     layer("scheduler", &["store", "volumes", "network::nat"], PURE),
-    layer("allocator", &["store"], PURE),
+    layer("allocator", &["store", "volumes"], PURE),
     // Turns the Raft crate into a `Proposer`: log entries in, store changes out.
     layer(
         "consensus",
