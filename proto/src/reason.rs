@@ -22,6 +22,8 @@ pub enum TaskReason {
     NotListening,
     /// It is to stop because its node is down, but stays if that returns before it is replaced.
     NodeDown,
+    /// Its process has exited, and its container engine has not said how yet.
+    ExitUnreported,
 }
 
 impl TaskReason {

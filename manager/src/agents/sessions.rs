@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_proto::backoff::Backoff;
 use weft_proto::object::NodeCondition;
+use weft_proto::time::Timestamp;
 use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::{NodeId, wire};
 
@@ -61,6 +62,8 @@ struct Entry {
     key_epoch: u64,
     instance: u64,
     conditions: BTreeSet<NodeCondition>,
+    /// The node's time of day in its last heartbeat, and when that arrived.
+    clock: Option<(Timestamp, Instant)>,
     on_probation: bool,
     replaced: CancellationToken,
     messages: mpsc::Sender<ToAgent>,
@@ -128,6 +131,7 @@ impl SessionRegistry {
             doubled: sessions.duplicates.contains_key(node),
             conditions: entry.conditions.iter().map(ToString::to_string).collect(),
             on_probation: entry.on_probation,
+            clock_ms: entry.clock.map_or(0, |(clock, at)| clock.after(now - at).as_millis()),
         };
         sessions.active.iter().map(heard).collect()
     }
@@ -174,14 +178,14 @@ impl SessionRegistry {
         self.sessions.lock().is_isolated
     }
 
-    /// Asks the agents other than `own` to move to any of `to`, since this manager is isolated. To
+    /// Asks all agents to move to any of `to`, since this manager has lost touch with the leader. To
     /// be called repeatedly, until [`Self::end_isolation`].
-    pub fn send_away(&self, own: NodeId, to: &[SocketAddr], within: Duration) {
+    pub fn send_away(&self, to: &[SocketAddr], within: Duration) {
         let mut sessions = self.sessions.lock();
         if !std::mem::replace(&mut sessions.is_isolated, true) {
             tracing::warn!("lost touch with the leader: asking agents to move to other managers");
         }
-        for (_, entry) in sessions.active.iter_mut().filter(|(node, _)| **node != own) {
+        for entry in sessions.active.values_mut() {
             let Some(times) = entry.sent_away else { continue };
             let last = entry.asked.zip(times.checked_sub(1));
             if last.is_none_or(|(at, retries)| at.elapsed() >= SEND_AWAY.delay(retries)) {
@@ -304,6 +308,7 @@ impl SessionRegistry {
             key_epoch: 0,
             instance,
             conditions: BTreeSet::new(),
+            clock: None,
             on_probation: false,
             replaced: replaced.clone(),
             messages: sender,
@@ -367,8 +372,9 @@ impl SessionHandle {
     }
 
     /// Records what is wrong with the agent's node.
-    pub(crate) fn set_conditions(&self, conditions: BTreeSet<NodeCondition>) {
-        self.update(|entry| entry.conditions = conditions);
+    pub(crate) fn set_health(&self, conditions: BTreeSet<NodeCondition>, clock: Option<Timestamp>) {
+        let clock = clock.zip(Some(Instant::now()));
+        self.update(|entry| (entry.conditions, entry.clock) = (conditions, clock));
     }
 
     /// Records whether the agent may be a second machine.

@@ -1,7 +1,9 @@
 //! Failure detector for nodes: marks them ready or down, and records their conditions, from the
 //! heartbeats that all managers report to the leader.
 
+use crate::leader::clock_skew::skewed;
 use crate::leader::duplicate_identity::DuplicateIdentities;
+use crate::leader::failing_starts::failing_nodes;
 use crate::leader::node_conditions::ConditionTimers;
 use crate::store::State;
 use parking_lot::Mutex;
@@ -35,6 +37,8 @@ const PROBE_AFTER: Duration = Duration::from_secs(2);
 const PROBE_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// How long a successful probe counts.
 const PROBE_VALID_FOR: Duration = Duration::from_secs(3);
+/// Interval between searches for failing starts, each of which reads every task.
+const FAILING_STARTS_EVERY: Duration = Duration::from_secs(5);
 
 /// Last heartbeat of each node, with any manager. In memory: a new leader starts with a grace
 /// period for everyone.
@@ -47,6 +51,8 @@ pub struct Liveness {
     /// The conditions in the last heartbeats, of the nodes that have any.
     reported: Mutex<BTreeMap<NodeId, BTreeSet<NodeCondition>>>,
     timers: Mutex<ConditionTimers>,
+    /// The nodes on which starts keep failing, and when they were looked for.
+    failing: Mutex<Option<(BTreeSet<NodeId>, Instant)>>,
     /// When most nodes were last silent together.
     mass_silence: Mutex<Option<Instant>>,
     /// Progress as reported by the leader, on the other managers.
@@ -85,6 +91,8 @@ struct Seen {
     key_epoch: u64,
     /// Revision programmed into its kernel, by its last heartbeat.
     applied: u64,
+    /// Its time of day in the last report, and when that arrived.
+    clock: Option<(Timestamp, Instant)>,
 }
 
 impl Liveness {
@@ -120,6 +128,8 @@ impl Liveness {
                     );
                 }
                 known.key_epoch = heard.key_epoch;
+                known.clock =
+                    (heard.clock_ms != 0).then(|| (Timestamp::from_millis(heard.clock_ms), now));
                 known.applied = heard.applied_revision;
                 known.heard = at;
             } else if !heard.gone {
@@ -211,6 +221,7 @@ impl Liveness {
         self.duplicates.lock().clear();
         self.reported.lock().clear();
         *self.mass_silence.lock() = None;
+        *self.failing.lock() = None;
         *self.timers.lock() = ConditionTimers::default();
     }
 
@@ -288,6 +299,15 @@ impl Liveness {
         changed.collect()
     }
 
+    /// Returns the time of day on each node that responds.
+    fn clocks(&self, now: Instant) -> Vec<(NodeId, Timestamp)> {
+        let read = |(node, seen): (&NodeId, &Seen)| {
+            let (clock, at) = seen.clock.filter(|_| seen.is_fresh(now))?;
+            Some((*node, clock.after(now.saturating_duration_since(at))))
+        };
+        self.seen.lock().iter().filter_map(read).collect()
+    }
+
     /// Plans the changes to the conditions of nodes. `out_of_raft`: the managers that do not respond to
     /// the leader's log.
     pub(super) fn plan_conditions(
@@ -307,14 +327,20 @@ impl Liveness {
             return state.nodes_with_conditions().map(|node| with(node, BTreeMap::new())).collect();
         }
         let isolated = isolated_nodes(state.nodes().map(|node| &**node));
+        let skewed = skewed(&self.clocks(now), at);
         let (duplicates, reported) = (self.duplicates.lock(), self.reported.lock());
         let mut timers = self.timers.lock();
+        let mut failing = self.failing.lock();
+        failing.take_if(|(_, since)| now.saturating_duration_since(*since) >= FAILING_STARTS_EVERY);
+        let (failing, _) = failing.get_or_insert_with(|| (failing_nodes(state, at), now));
         let changed = state.nodes().filter_map(|node| {
             let mut observed = reported.get(&node.id).cloned().unwrap_or_default();
             let inferred = [
                 (NodeCondition::Isolated, isolated.contains(&node.id)),
                 (NodeCondition::DuplicateIdentity, duplicates.is_marked(node.id, now)),
                 (NodeCondition::ManagerUnreachable, out_of_raft.contains(&node.id)),
+                (NodeCondition::ClockSkew, skewed.contains(&node.id)),
+                (NodeCondition::StartsFailing, failing.contains(&node.id)),
             ];
             observed.extend(inferred.into_iter().filter_map(|(it, holds)| holds.then_some(it)));
             let conditions = timers.next(node, &observed, now, at);

@@ -42,8 +42,11 @@ impl ConditionTimers {
             // Kept until the state shows the change, which may not be committed.
             self.0.entry(node.id).or_default().insert(condition, since);
             let lasted = now.saturating_duration_since(since);
-            let is_certain =
-                condition.is_reported_by_node() || condition == NodeCondition::DuplicateIdentity;
+            let is_certain = condition.is_reported_by_node()
+                || matches!(
+                    condition,
+                    NodeCondition::DuplicateIdentity | NodeCondition::StartsFailing
+                );
             if !observed.contains(&condition) && lasted >= CLEAR_AFTER {
                 next.remove(&condition);
             } else if observed.contains(&condition) && (is_certain || lasted >= RAISE_AFTER) {

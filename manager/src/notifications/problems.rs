@@ -140,6 +140,7 @@ fn of_node(node: &Node, stranded: &Stranded<'_>) -> Vec<Problem> {
             | NodeCondition::ForwardingOff
             | NodeCondition::ClockSkew
             | NodeCondition::DuplicateIdentity
+            | NodeCondition::StartsFailing
             | NodeCondition::ManagerUnreachable => condition,
         };
         let title = format!("Node {host} {}", condition.summary());

@@ -56,7 +56,15 @@ same_variants!(
 );
 same_variants!(
     wire::TaskReason,
-    TaskReason { Queued, WaitingForData, NotStarted, WrongArchitecture, NotListening, NodeDown },
+    TaskReason {
+        Queued,
+        WaitingForData,
+        NotStarted,
+        WrongArchitecture,
+        NotListening,
+        NodeDown,
+        ExitUnreported
+    },
     "expected a reason"
 );
 same_variants!(wire::Protocol, Protocol { Tcp, Udp, Sctp }, "expected tcp, udp or sctp");

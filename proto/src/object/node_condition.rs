@@ -19,7 +19,7 @@ named_enum! {
         Isolated = "isolated",
         /// Its kernel does not forward packets, and that cannot be turned on.
         ForwardingOff = "forwarding-off",
-        /// Its clock differs from that of its manager.
+        /// Its clock differs from that of most nodes.
         ClockSkew = "clock-skew",
         /// It is down, and the last certificate that it reported has expired.
         CertificateExpired = "certificate-expired",
@@ -27,6 +27,8 @@ named_enum! {
         DuplicateIdentity = "duplicate-identity",
         /// Its agent responds, but it takes no part in the consensus of the managers.
         ManagerUnreachable = "manager-unreachable",
+        /// Tasks that run on other nodes keep failing to start on it.
+        StartsFailing = "starts-failing",
     }
 }
 
@@ -50,7 +52,7 @@ impl NodeCondition {
             Self::Isolated => Impact::Unreachable,
             Self::DiskFull | Self::DiskStalled => Impact::CannotStart,
             Self::EngineUnresponsive if spec.runtime == Runtime::Container => Impact::CannotStart,
-            Self::DiskNearlyFull | Self::ForwardingOff => Impact::Degraded,
+            Self::DiskNearlyFull | Self::ForwardingOff | Self::StartsFailing => Impact::Degraded,
             Self::EngineUnresponsive
             | Self::ClockSkew
             | Self::CertificateExpired
@@ -76,10 +78,11 @@ impl NodeCondition {
             Self::DiskNearlyFull => "has a nearly full disk",
             Self::Isolated => "reaches no other node",
             Self::ForwardingOff => "does not forward packets",
-            Self::ClockSkew => "has a clock that differs from its manager's",
+            Self::ClockSkew => "has a clock that differs from the other nodes'",
             Self::CertificateExpired => "has an expired certificate",
             Self::DuplicateIdentity => "shares its identity with another machine",
             Self::ManagerUnreachable => "is a manager, but does not vote",
+            Self::StartsFailing => "fails to start tasks that run on other nodes",
         }
     }
 
@@ -95,7 +98,11 @@ impl NodeCondition {
             }
             Self::DiskStalled => format!("check the storage of {host}: dmesg"),
             Self::Isolated | Self::ForwardingOff => format!("run \"weft doctor\" on {host}"),
-            Self::ClockSkew => format!("synchronize the clocks of {host} and of the managers"),
+            Self::StartsFailing => format!(
+                "\"weft node ps {host}\" shows the errors; this ends when a task starts there, or after \
+                 30 minutes"
+            ),
+            Self::ClockSkew => format!("synchronize the clock of {host}: timedatectl"),
             Self::CertificateExpired => format!(
                 "if {host} is running and does not return, \"weft cluster info\" there says how to \
                  renew it"

@@ -81,6 +81,7 @@ impl LocalTask {
             pulls: false,
             abandoned: false,
             vanished: false,
+            exit_reported: false,
             failure: None,
             now: Timestamp::default(),
         });

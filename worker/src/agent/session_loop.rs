@@ -168,6 +168,11 @@ impl Agent {
                 && refused_since.get_or_insert_with(Instant::now).elapsed() >= COPY_AFTER
             {
                 self.give_up_tasks();
+                // It would take the node over as soon as the original reboots.
+                if self.is_elsewhere() {
+                    warn!("this machine is a copy: it stays out until its daemon is restarted");
+                    return shutdown.cancelled().await;
+                }
             }
             // The same failure of the same manager is logged once.
             let reason = ended.to_string();
@@ -199,6 +204,12 @@ impl Agent {
             }
             has_tasks
         });
+    }
+
+    /// Checks whether the saved assignments were made for a machine with another address.
+    fn is_elsewhere(&self) -> bool {
+        let desired = self.desired.borrow();
+        desired.peers.get(&self.hello.node).is_some_and(|it| it.data_addr != self.hello.data_addr)
     }
 
     /// Runs a session and its successors until one closes without a handover.

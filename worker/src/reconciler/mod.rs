@@ -32,6 +32,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use weft_proto::object::{Task, TaskStatus};
+use weft_proto::reason::TaskReason;
 use weft_proto::spec::{FileRef, HealthCheck};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Clock;
@@ -132,6 +133,8 @@ struct TaskRecord {
     waits_for_file: bool,
     /// True once it was reported that the task is slow to listen on its ports.
     slow_reported: bool,
+    /// It was reported that its process has exited, although its engine says that it runs.
+    exit_reported: bool,
 }
 
 impl<N: Network> Reconciler<N> {
@@ -341,6 +344,7 @@ impl<N: Network> Reconciler<N> {
                 stopping_since: None,
                 waits_for_file: false,
                 slow_reported: false,
+                exit_reported: false,
             };
             let record = tasks.entry(task.id).or_insert(fresh);
             // A cluster that was restored from a backup has to hear the rest again. The task is never
@@ -401,6 +405,7 @@ impl<N: Network> Reconciler<N> {
                 pulls: self.config.runtime.progress(task.id).is_some(),
                 abandoned: is_abandoned(&*self.config.runtime, task),
                 vanished: self.config.runtime.has_vanished(task.id),
+                exit_reported: record.exit_reported,
                 failure: self.controller.start_failure(task.id),
                 now: self.config.clock.timestamp(),
             });
@@ -463,6 +468,7 @@ impl<N: Network> Reconciler<N> {
                     );
                     record.reported = status.state;
                     record.slow_reported |= matches!(health, TaskHealth::SlowToListen(_));
+                    record.exit_reported |= status.reason == Some(TaskReason::ExitUnreported);
                     reports.push(TaskReport { task: task.id, status });
                 }
             }

@@ -37,6 +37,8 @@ pub struct TaskView<'a> {
     pub abandoned: bool,
     /// True if its process is gone, although the runtime observes it as running.
     pub vanished: bool,
+    /// That has been reported.
+    pub exit_reported: bool,
     /// Why it failed to start, if it did.
     pub failure: Option<&'a JobFailure>,
     /// The current time.
@@ -120,11 +122,17 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
             | TaskHealth::NeverListened(_)
             | TaskHealth::Healthy => final_status::ended(exit, &view.task.spec.limits),
         }),
-        // Others wait for their exit code, which decides whether they run again.
+        // Others only lose their traffic: their exit code decides whether they run again.
         Some(TaskObservation::Running { .. })
             if view.vanished && is_always_restarted(view.task) =>
         {
             TaskStep::Report(final_status::vanished(view.now))
+        }
+        Some(TaskObservation::Running { .. })
+            if view.vanished && view.reported == TaskState::Running && !view.exit_reported =>
+        {
+            let message = "its process has exited; waiting for the container engine to say how";
+            report(view, TaskState::Running, TaskReason::ExitUnreported.with(message))
         }
         Some(TaskObservation::Running { started_at, .. }) => {
             while_running(view, (*started_at).into())
@@ -138,9 +146,11 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
         }
         Some(TaskObservation::Prepared) => prepared(view),
         None if view.busy => TaskStep::Wait,
-        None if view.reported >= TaskState::Starting => {
-            TaskStep::Report(final_status::lost(view.now))
-        }
+        None if view.reported >= TaskState::Starting => TaskStep::Report(match view.failure {
+            // It had to be prepared again, and that failed.
+            Some(failure) => final_status::start_failed(failure, view),
+            None => final_status::lost(view.now),
+        }),
         None => unprepared(view),
     }
 }

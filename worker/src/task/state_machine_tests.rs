@@ -62,6 +62,7 @@ impl World {
     fn view(&self) -> TaskView<'_> {
         TaskView {
             vanished: false,
+            exit_reported: false,
             abandoned: false,
             task: &self.task,
             reported: self.task.status.state,
@@ -338,4 +339,24 @@ fn a_task_that_is_slow_to_listen_is_reported_once() {
     assert_eq!(status.message, "waiting until it listens on port 8000/tcp");
     let view = TaskView { slow_reported: true, ..world.view() };
     assert_eq!(next_step(&view), TaskStep::Wait);
+}
+
+#[test]
+fn a_dead_process_is_reported_without_its_engine_and_ends_its_task_only_if_the_exit_code_decides_nothing()
+ {
+    let mut world = World::new(TaskState::Running, DesiredState::Running, Some(running()));
+    let step = |world: &World, exit_reported| {
+        next_step(&TaskView { vanished: true, exit_reported, ..world.view() })
+    };
+    assert!(matches!(step(&world, false), TaskStep::Report(it) if it.state == TaskState::Failed));
+
+    let mut spec = weft_proto::spec::TaskSpec::clone(&world.task.spec);
+    spec.restart.condition = RestartCondition::OnFailure;
+    world.task.spec = spec.into();
+    let TaskStep::Report(status) = step(&world, false) else { panic!("nothing was reported") };
+    assert_eq!(
+        (status.state, status.reason),
+        (TaskState::Running, Some(TaskReason::ExitUnreported))
+    );
+    assert_eq!(step(&world, true), TaskStep::Wait);
 }

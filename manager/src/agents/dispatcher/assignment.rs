@@ -21,6 +21,7 @@ use weft_proto::assignment::{
     SecretOrConfigRecord, ServiceRecord,
 };
 use weft_proto::object::{Feature, NodeState, ObjectKey, Service, Task};
+use weft_proto::reason::TaskReason;
 use weft_proto::spec::{Protocol, VipScheduler};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId};
@@ -239,6 +240,7 @@ pub(super) fn endpoint(view: &State, task: &Task, network: NetworkId) -> Option<
 /// is reachable.
 fn is_ready(task: &Task, node: NodeState) -> bool {
     task.status.state == TaskState::Running
+        && task.status.reason != Some(TaskReason::ExitUnreported)
         && task.desired == DesiredState::Running
         && node != NodeState::Down
 }

@@ -25,8 +25,6 @@ use weft_proto::{NodeId, wire};
 
 /// Missed heartbeats after which a session ends.
 const MAX_MISSED_HEARTBEATS: u32 = 3;
-/// Difference between clocks that is worth a warning, well before certificates are rejected.
-const MAX_CLOCK_SKEW: Duration = Duration::from_secs(60);
 /// Maximum number of reports in one message: more than a node can have tasks.
 const MAX_REPORTS: usize = 16_384;
 
@@ -273,7 +271,8 @@ impl Session<'_> {
                 // An agent cannot have applied what was not sent.
                 let sent = self.sent.borrow().as_ref().map_or(0, |sent| sent.revision);
                 applied = Some(beat.applied_revision.min(sent));
-                self.handle.set_conditions(conditions(&beat, self.shared.clock.timestamp()));
+                let clock = (beat.sent_at_ms != 0).then(|| Timestamp::from_millis(beat.sent_at_ms));
+                self.handle.set_health(conditions(&beat), clock);
                 self.answer();
             }
             Some(FromAgent::Status(report)) => self.report(report),
@@ -318,13 +317,10 @@ impl Session<'_> {
     }
 }
 
-/// Returns the conditions that a heartbeat reports or shows.
-fn conditions(beat: &wire::Heartbeat, now: Timestamp) -> BTreeSet<NodeCondition> {
+/// Returns the conditions in a heartbeat, without those that only managers may judge.
+fn conditions(beat: &wire::Heartbeat) -> BTreeSet<NodeCondition> {
     let reported = beat.conditions.iter().filter_map(|name| name.parse().ok());
-    let sent = Timestamp::from_millis(beat.sent_at_ms);
-    let is_skewed = beat.sent_at_ms != 0 && now.since(sent).max(sent.since(now)) > MAX_CLOCK_SKEW;
-    let own = reported.filter(|condition: &NodeCondition| condition.is_reported_by_node());
-    own.chain(is_skewed.then_some(NodeCondition::ClockSkew)).collect()
+    reported.filter(|condition: &NodeCondition| condition.is_reported_by_node()).collect()
 }
 
 fn welcome(shared: &Shared) -> wire::ManagerMessage {

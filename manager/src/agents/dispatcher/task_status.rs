@@ -5,6 +5,7 @@ use crate::store::State;
 use std::collections::BTreeMap;
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, Task, TaskStatus};
+use weft_proto::reason::TaskReason;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId, wire};
@@ -60,6 +61,7 @@ pub(super) struct Plan {
 pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan {
     let mut plan = Plan::default();
     let keeps_details = view.manager_without(Feature::RouteGuards).is_none();
+    let keeps_exits = view.manager_without(Feature::NodeHealth).is_none();
     for (key @ (node, task), report) in reports {
         let Some((task, on)) = view.task(*task).and_then(|task| Some((task, task.node?))) else {
             plan.unknown.push(*key);
@@ -67,6 +69,8 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
         };
         if on != *node {
             plan.foreign.push(*key);
+        } else if report.status.reason == Some(TaskReason::ExitUnreported) && !keeps_exits {
+            continue;
         } else if let Some(status) =
             updated_status(&task.status, &with_stop_reason(task, &report.status))
         {
@@ -99,12 +103,13 @@ fn with_stop_reason(task: &Task, reported: &TaskStatus) -> TaskStatus {
 }
 
 /// Returns the status after a report; `None` if nothing changed. A task that is not running yet may
-/// update its message without changing its state.
+/// update its message without changing its state, and so may one whose process has exited.
 fn updated_status(known: &TaskStatus, reported: &TaskStatus) -> Option<TaskStatus> {
     if known.state.agent_may_report(reported.state) {
         return Some(reported.clone());
     }
-    let waits = (TaskState::Accepted..TaskState::Running).contains(&known.state);
+    let waits = (TaskState::Accepted..TaskState::Running).contains(&known.state)
+        || reported.reason == Some(TaskReason::ExitUnreported);
     let remark = known.state == reported.state && known.message != reported.message;
     (waits && remark && reported.at >= known.at)
         .then(|| TaskStatus { at: known.at, ..reported.clone() })

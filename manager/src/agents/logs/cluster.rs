@@ -173,6 +173,9 @@ impl Search {
                 let reason = match known.map(|node| node.status.state) {
                     None => format!("node {host} was removed"),
                     Some(NodeState::Down) => format!("node {host} is down"),
+                    Some(_) if self.asked.load(Ordering::Relaxed) > 0 => {
+                        format!("a manager that node {host} may be connected to does not respond")
+                    }
                     Some(NodeState::Ready | NodeState::Unknown) => {
                         format!("node {host} holds no session with any manager")
                     }

@@ -149,20 +149,27 @@ fn a_copy_of_a_worker_at_another_manager_does_not_touch_its_tasks() -> anyhow::R
     cluster.wait("a report of the copy", || {
         weft(&cluster, "node ls").ok()?.contains("another machine has its identity").then_some(())
     })?;
+    // Or it would take the node over during the next reboot of the original.
+    cluster.wait("the copy to give up", || copy.log().contains("it stays out").then_some(()))?;
     copy.stop_daemon()?;
     assert_eq!(cluster.processes(&cluster.wait_running("db", 1)?)?, before, "db was restarted");
     cluster.down()
 }
 
 #[test]
-fn replicas_with_volumes_keep_their_addresses_through_a_power_cut() -> anyhow::Result<()> {
+fn replicas_with_volumes_keep_their_addresses_through_a_power_cut_and_an_update()
+-> anyhow::Result<()> {
     let cluster = Cluster::start("addresses", 1, 1)?;
     let worker = &cluster.workers[0];
     weft(&cluster, "network create --subnet 10.66.0.0/24 net")?;
     let common = "--replicas 3 --network net --constraint node.hostname==n2";
     weft(&cluster, &format!("service create --name app {common} -- sleep 1000"))?;
     let volume = "source=db-{{.Task.Slot}},target=/data";
-    weft(&cluster, &format!("service create --name db {common} --mount {volume} -- sleep 1000"))?;
+    weft(&cluster, &format!("service create --name db {common} --mount {volume} -- weft whoami"))?;
+    weft(
+        &cluster,
+        "service create --name client --network net --constraint node.hostname==n1 -- sleep 1000",
+    )?;
     let address = |task: &str| {
         let all = cluster.in_task_ok(task, &["ip", "-4", "-o", "address"]).ok()?;
         all.split_whitespace()
@@ -182,6 +189,15 @@ fn replicas_with_volumes_keep_their_addresses_through_a_power_cut() -> anyhow::R
     worker.start_daemon()?;
     cluster.wait_running("db", 3)?;
     assert_eq!(addresses()?, before);
+
+    weft(&cluster, "service update --force --update-parallelism 0 db")?;
+    assert_eq!(addresses()?, before);
+    let first = before[0].trim_end_matches("/24");
+    let hosts = cluster.in_task_ok("db.1", &["cat", "/etc/hosts"])?;
+    assert!(hosts.split_whitespace().any(|word| word == first), "{hosts}");
+    cluster.wait("a response from the old address on another node", || {
+        cluster.in_task_ok("client.1", &["curl", "-sf", "-m", "2", &format!("{first}:8000")]).ok()
+    })?;
     cluster.down()
 }
 
@@ -241,20 +257,24 @@ fn a_hung_engine_keeps_no_traffic_for_a_dead_container_and_gets_no_tasks() -> an
         cluster.wait_running(&name, 1)?;
     }
     create("web", "--replicas 2 -p 8000:80")?;
+    create("once", "--replicas 2 -p 8001:80 --restart-condition on-failure")?;
+    cluster.wait_running("once", 2)?;
     cluster.wait_running("web", 2)?;
-    let url = format!("http://{}:8000/", manager.addr());
     // Any HTTP response will do.
-    let all_answered = || {
-        let answers =
-            || cluster.client.sh(&["curl", "-s", "-m", "2", &url]).is_ok_and(|it| it.success());
-        (0..12).all(|_| answers()).then_some(())
+    let answers = |port: u16| {
+        let url = format!("http://{}:{port}/", manager.addr());
+        cluster.client.sh(&["curl", "-s", "-m", "2", &url]).is_ok_and(|it| it.success())
     };
-    cluster.wait("both tasks answer", all_answered)?;
-    let container = engines[0].run(&["ps", "-q", "--filter", "name=web"])?;
-    let pid = engines[0].run(&["inspect", "--format", "{{.State.Pid}}", container.trim()])?;
+    let all_answered = || (0..12).all(|_| answers(8000) && answers(8001)).then_some(());
+    cluster.wait("all tasks answer", all_answered)?;
+    let mut pids = Vec::new();
+    for name in ["name=web", "name=once"] {
+        let container = engines[0].run(&["ps", "-q", "--filter", name])?;
+        pids.push(engines[0].run(&["inspect", "--format", "{{.State.Pid}}", container.trim()])?);
+    }
 
     let hung = engines[0].pause()?;
-    run(Command::new("kill").args(["-KILL", pid.trim()]))?;
+    run(Command::new("kill").arg("-KILL").args(pids.iter().map(|pid| pid.trim())))?;
     cluster.wait("no request goes to the dead container", all_answered)?;
     wait_until_listed(&cluster, &cluster.workers[0], "engine-unresponsive")?;
     create("new", "--replicas 2")?;
