@@ -47,6 +47,7 @@ docker-registry docker-registry
 /bin/busybox  busybox-static
 /usr/lib/postgresql postgresql
 restic        restic
+faketime      faketime
 nghttpd       nghttp2-server
 nghttp        nghttp2-client
 pebble        pebble
@@ -69,6 +70,12 @@ mypy          mypy
 
 [ "${1:-all}" != browser ] || needs="$needs
 chromium      chromium
+"
+
+[ "${1:-all}" != patroni ] || needs="$needs
+etcd          etcd-server
+/usr/lib/python3/dist-packages/etcd python3-etcd
+patroni       patroni
 "
 
 [ "${1:-all}" != swarm ] || needs="$needs
@@ -139,6 +146,7 @@ Run it as root, or: apt-get install $missing"
             haproxy) systemctl disable -q haproxy ;;
             redis-server) systemctl disable -q redis-server ;;
             etcd-server) systemctl disable -q etcd ;;
+            patroni) systemctl disable -q patroni ;;
             openssh-server) systemctl disable -q ssh ;;
             knot) systemctl disable -q knot ;;
             unbound) systemctl disable -q unbound ;;

@@ -20,6 +20,7 @@ release-check: ## run what a release needs beyond CI, with upgrades from the rel
 	@[ -n "$(FROM)" ] || { echo 'release-check: name the commit of the last release, as in FROM=f0407d1' >&2; exit 2; }
 	$(MAKE) --keep-going test-matrix guests engines console check-deploy sim upgrade data-upgrade first-evening cost
 	$(MAKE) chaos KILLS=200
+	$(MAKE) chaos SICK=all MINUTES=60
 
 test-matrix: deps ## run the repetitions that `make test` leaves out: other kernels, engines and seeds
 	@PROFILE=$(PROFILE) CARGO="$(CARGO)" tests/scripts/test.sh matrix
@@ -112,11 +113,12 @@ sim: ## simulate whole clusters in one process: SEEDS=200 [SEED=1] [SYNC=1000]
 	@RUSTFLAGS="--cfg tokio_unstable" $(CARGO) run --locked -q --profile sim --target-dir $(TARGET_DIR)/sim \
 		-p weft-sim -- $(or $(SEEDS),200) $(or $(SEED),1) $(or $(LOG),off) $(SYNC)
 
-chaos: ## soak with faults: [SEED=..] [KILLS=1000] [MINUTES=..] [MANAGERS=3] [FAULTS=kill,stop,cut]
+chaos: ## soak with faults: [SEED=..] [KILLS=1000] [MINUTES=..] [MANAGERS=3] [FAULTS=kill,stop,cut]; or with sick machines: [SICK=all]
+	$(if $(SICK),@deploy/install-deps.sh patroni)
 	$(BUILD_WEFT) --example chaos
-	$(EXAMPLES)/chaos $(if $(SEED),--seed $(SEED)) \
-		$(if $(KILLS),--kills $(KILLS)) $(if $(MINUTES),--minutes $(MINUTES)) \
-		$(if $(MANAGERS),--managers $(MANAGERS)) $(if $(FAULTS),--faults $(FAULTS))
+	$(EXAMPLES)/chaos $(if $(SICK),sick $(addprefix --sicknesses ,$(filter-out all,$(SICK)))) \
+		$(if $(SEED),--seed $(SEED)) $(if $(KILLS),--kills $(KILLS)) $(if $(MINUTES),--minutes $(MINUTES)) \
+		$(if $(MANAGERS),--managers $(MANAGERS)) $(if $(FAULTS),--faults $(FAULTS)) $(ARGS)
 
 power-cuts: ## cut the power of their managers [CUTS=10] times under load, and check the history; needs libvirt
 	$(if $(CHAOS),,$(BUILD_WEFT) --example chaos)

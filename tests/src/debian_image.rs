@@ -34,6 +34,8 @@ impl DebianImage<'_> {
             paths.extend(libraries(program)?);
             paths.insert((*program).to_owned());
         }
+        // Engines reject an archive that has a path twice.
+        paths.retain(|path| !self.dirs.iter().any(|dir| Path::new(path).starts_with(dir)));
         paths.extend(self.dirs.iter().map(|dir| (*dir).to_owned()));
         for (path, text) in self.files {
             crate::docker::write_program(&dir.join(path), text)?;

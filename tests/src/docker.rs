@@ -45,22 +45,48 @@ pub struct Docker {
     daemon: Child,
 }
 
+/// An engine that hangs until this is dropped.
+#[derive(Debug)]
+pub struct PausedEngine(Pid);
+
+impl PausedEngine {
+    fn new(pid: i32) -> anyhow::Result<Self> {
+        kill(Pid::from_raw(pid), Signal::SIGSTOP)?;
+        Ok(PausedEngine(Pid::from_raw(pid)))
+    }
+}
+
+impl Drop for PausedEngine {
+    fn drop(&mut self) {
+        // It may have been killed meanwhile.
+        let _ = kill(self.0, Signal::SIGCONT);
+    }
+}
+
 impl Docker {
     /// Stops its process until the result is dropped, as if it hung.
     ///
     /// # Errors
     /// It has exited.
-    pub fn pause(&self) -> anyhow::Result<impl Drop + use<>> {
-        struct Paused(Pid);
-        impl Drop for Paused {
-            fn drop(&mut self) {
-                // It may have been killed meanwhile.
-                let _ = kill(self.0, Signal::SIGCONT);
-            }
-        }
-        let pid = Pid::from_raw(self.daemon.id().try_into()?);
-        kill(pid, Signal::SIGSTOP)?;
-        Ok(Paused(pid))
+    pub fn pause(&self) -> anyhow::Result<PausedEngine> {
+        PausedEngine::new(self.daemon.id().try_into()?)
+    }
+
+    /// Like [`Docker::pause`], for its containerd.
+    ///
+    /// # Errors
+    /// It has none.
+    pub fn pause_containerd(&self) -> anyhow::Result<PausedEngine> {
+        PausedEngine::new(fs::read_to_string(self.containerd_pid_file())?.trim().parse()?)
+    }
+
+    fn containerd_pid_file(&self) -> PathBuf {
+        self.dir.join(RUN_DIR).join("containerd/containerd.pid")
+    }
+
+    /// Directory in which Docker on this host keeps images, containers and volumes.
+    pub fn data_dir(host: &Host) -> PathBuf {
+        host.dir().join(Kind::Docker.dir()).join("data")
     }
 
     /// Starts Docker on a host, and waits until it responds.
@@ -121,8 +147,7 @@ impl Docker {
         }
         // Its containerd dies with it, but stays a zombie if nothing reaps orphans, and the next
         // daemon would wait for it.
-        let containerd = self.dir.join(RUN_DIR).join("containerd/containerd.pid");
-        fs::remove_file(containerd).context("Docker has no containerd")?;
+        fs::remove_file(self.containerd_pid_file()).context("Docker has no containerd")?;
         Ok(())
     }
 

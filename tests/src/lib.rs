@@ -34,7 +34,7 @@ pub use cluster::{
     Cluster, GUEST_TIMEOUT, Machines, TIMEOUT, built, distinct, get_from, weft_binary,
 };
 pub use debian_image::{DebianImage, postgres_dirs};
-pub use docker::Docker;
+pub use docker::{Docker, PausedEngine};
 pub use fake_agent::FakeAgent;
 pub use fixed_port_client::{FixedPortClient, datagram};
 pub use h2load::RequestCounts;

@@ -1,6 +1,7 @@
 //! Reads the mount table, and removes the mounts of a rig.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::{fs, io};
 
 use nix::mount::MntFlags;
@@ -12,6 +13,8 @@ pub struct Mount {
     pub point: PathBuf,
     /// Type of file system (`nsfs` for a bind-mounted namespace).
     pub kind: String,
+    /// Device, or another name of what is mounted.
+    pub source: String,
     /// Inode number of a bind-mounted namespace.
     pub netns: Option<u64>,
 }
@@ -32,6 +35,18 @@ pub fn below(dir: &Path) -> io::Result<Vec<Mount>> {
     let mut mounts = all()?;
     mounts.retain(|mount| mount.point.starts_with(dir));
     Ok(mounts)
+}
+
+/// Thaws the file systems at or below `dir`. A process that writes to a frozen one cannot be killed.
+///
+/// # Errors
+/// When /proc cannot be read, or `fsfreeze` is missing.
+pub fn thaw_below(dir: &Path) -> io::Result<()> {
+    for mount in below(dir)?.iter().filter(|mount| mount.source.starts_with("/dev/loop")) {
+        // It fails for one that is not frozen.
+        Command::new("fsfreeze").arg("--unfreeze").arg(&mount.point).output()?;
+    }
+    Ok(())
 }
 
 /// Unmounts everything at or below `dir`, newest first. Unmounts lazily, because an exiting task
@@ -57,9 +72,10 @@ pub fn parse(text: &str) -> Vec<Mount> {
         let mut left = left.split(' ').skip(3);
         let root = left.next()?;
         let point = unescape(left.next()?);
-        let kind = right.split(' ').next()?.to_owned();
+        let mut right = right.split(' ').map(str::to_owned);
+        let (kind, source) = (right.next()?, right.next()?);
         let netns = root.strip_prefix("net:[").and_then(|n| n.strip_suffix(']')?.parse().ok());
-        Some(Mount { point: PathBuf::from(point), kind, netns })
+        Some(Mount { point: PathBuf::from(point), kind, source, netns })
     };
     text.lines().filter_map(mount).collect()
 }
@@ -82,6 +98,7 @@ mod tests {
         let expected = Mount {
             point: "/run/weft-rig/a b/ns/n1".into(),
             kind: "nsfs".to_owned(),
+            source: "nsfs".to_owned(),
             netns: Some(4_026_532_281),
         };
         assert_eq!(parse(line), [expected]);

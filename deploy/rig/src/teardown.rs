@@ -26,6 +26,7 @@ const LOCK: &str = ".lock";
 pub fn remove(state: &RigState, reap: impl FnMut()) -> Result<(), RigError> {
     let layout = &state.layout;
     let what = format!("rig {}", layout.tag);
+    mounts::thaw_below(&layout.run).map_err(file("thaw below", &layout.run))?;
     let cgroups = process::kill_owned(&owner(layout, &state_dirs(state))?, &what, reap)?;
     cgroup::prune(&cgroups);
     remove_cgroups(layout)?;

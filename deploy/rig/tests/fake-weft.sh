@@ -13,7 +13,9 @@ daemon)
     setsid sleep 1000 &
     echo "fake daemon up: $*" >&2
     trap 'exit 0' TERM
-    while :; do sleep 0.1; done
+    # A short sleep would be gone before a busy machine has counted it.
+    sleep 1000 &
+    wait
     ;;
 --socket)
     shift 2

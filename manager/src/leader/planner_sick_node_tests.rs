@@ -145,6 +145,19 @@ fn tasks_that_do_not_start_leave_a_full_disk_and_those_that_run_stay() {
 }
 
 #[test]
+fn a_start_that_hangs_is_replaced_without_waiting_for_its_node_to_stop_it() {
+    let mut rig = cluster_of(2, service(1, 1));
+    rig.update(|spec| spec.mode = Mode::Replicated { replicas: 2 });
+    while rig.plan() {}
+    let hung = rig.live().into_iter().find(|task| task.slot == 2).unwrap();
+    rig.write(vec![rig.report(&hung, TaskState::Starting)]);
+    sicken(&mut rig, hung.node.unwrap(), NodeCondition::DiskStalled);
+    while rig.plan() {}
+    let replaces = |task: &Task| task.slot == 2 && task.is_wanted() && task.node != hung.node;
+    assert!(rig.live().iter().any(replaces), "{:#?}", rig.live());
+}
+
+#[test]
 fn a_task_without_another_node_tries_the_unhealthy_one_once() {
     let mut rig = cluster_of(1, service(1, 0));
     sicken(&mut rig, node_id(1), NodeCondition::DiskFull);

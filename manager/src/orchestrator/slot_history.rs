@@ -62,7 +62,7 @@ impl SlotHistory {
             let notified_at = task.meta.updated_at.max(back);
             // What keeps a node from starting a task also keeps it from confirming the stop. The
             // tasks of a job must not overlap even so.
-            let is_stuck = task.status.state < TaskState::Starting
+            let is_stuck = task.status.state < TaskState::Running
                 && task.iteration == 0
                 && node.is_some_and(|node| node.blocking_condition(&task.spec).is_some());
             let max_wait = if is_stuck {

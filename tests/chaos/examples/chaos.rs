@@ -11,12 +11,15 @@ use weft_chaos::load::LoadOptions;
 use weft_chaos::plan::Family;
 use weft_chaos::report::spread;
 use weft_chaos::run::{Options, run};
+use weft_chaos::sick::{self, Sickness};
 use weft_chaos::upgrade::Binaries;
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum Mode {
     /// Inject the faults of a seed, and check consistency
     Faults,
+    /// Make machines sick, and check service and data
+    Sick,
     /// Kill the leader repeatedly, and measure the time to the next write
     Failover,
     /// Check the recorded history of an earlier run
@@ -58,6 +61,15 @@ struct Arguments {
     /// Kinds of faults
     #[arg(long, value_delimiter = ',', default_value = "kill")]
     faults: Vec<Family>,
+    /// Kinds of sicknesses [default: all]
+    #[arg(long, value_delimiter = ',')]
+    sicknesses: Vec<Sickness>,
+    /// Go on after a violation in sick mode, if the cluster recovers
+    #[arg(long)]
+    keep_going: bool,
+    /// Leave out PostgreSQL and Redis in sick mode
+    #[arg(long)]
+    no_databases: bool,
     /// Number of cycles
     #[arg(long, default_value_t = 200)]
     cycles: u32,
@@ -88,6 +100,7 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let done = match arguments.mode {
         Mode::Faults => faults(arguments),
+        Mode::Sick => sick_machines(arguments),
         Mode::Failover => failover(&arguments),
         Mode::Calm => leader_stability(&arguments),
         Mode::Judge => check_recording(&arguments),
@@ -131,6 +144,21 @@ fn faults(arguments: Arguments) -> anyhow::Result<()> {
     println!("{}", options.command());
     println!("{}", run(&options)?);
     Ok(())
+}
+
+fn sick_machines(arguments: Arguments) -> anyhow::Result<()> {
+    let seed = arguments.seed();
+    println!("seed {seed}");
+    sick::run(&sick::Options {
+        seed,
+        sicknesses: Some(arguments.sicknesses)
+            .filter(|it| !it.is_empty())
+            .unwrap_or_else(Sickness::all),
+        faults: arguments.kills.try_into()?,
+        limit: arguments.minutes.map(|minutes| Duration::from_secs(minutes * 60)),
+        databases: !arguments.no_databases,
+        keep_going: arguments.keep_going,
+    })
 }
 
 fn failover(arguments: &Arguments) -> anyhow::Result<()> {

@@ -24,6 +24,7 @@ pub mod power_cuts;
 pub mod report;
 pub mod rng;
 pub mod run;
+pub mod sick;
 pub mod state_hashes;
 pub mod upgrade;
 mod vagrant;

@@ -161,7 +161,7 @@ pub(crate) async fn check_all(
 }
 
 /// Reads all registers through all managers, once they agree.
-async fn read_everything(
+pub(crate) async fn read_everything(
     sockets: &[PathBuf],
     keys: u32,
     recorder: &Recorder,
@@ -256,7 +256,7 @@ pub fn check_file(path: &Path) -> anyhow::Result<usize> {
 }
 
 /// Checks that the daemons' logs contain no panics.
-fn check_logs(hosts: &[Host]) -> anyhow::Result<()> {
+pub(crate) fn check_logs(hosts: &[Host]) -> anyhow::Result<()> {
     for host in hosts {
         let log = host.log();
         if let Some(line) = log.lines().find(|line| line.contains("panicked at")) {

@@ -114,7 +114,7 @@ impl DockerCluster {
 }
 
 /// Works on all items at once, and returns the results in their order.
-pub(super) fn in_parallel<I: Sync, T: Send>(
+pub(crate) fn in_parallel<I: Sync, T: Send>(
     items: &[I],
     work: impl Fn(&I) -> anyhow::Result<T> + Sync,
 ) -> Vec<anyhow::Result<T>> {

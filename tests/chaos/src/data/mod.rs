@@ -9,7 +9,7 @@
 //! [`upgrade`] applies the same checks to an upgrade, and [`postgres`] tests a real database.
 
 mod actions;
-mod docker_cluster;
+pub(crate) mod docker_cluster;
 #[cfg(test)]
 mod fixture;
 mod generator;

@@ -6,3 +6,4 @@ mod data_life;
 mod faults;
 mod keys;
 mod leader;
+mod sick;
