@@ -54,7 +54,7 @@ fn is_prepared(state: &State, task: &Task) -> bool {
 }
 
 /// Returns the replacement with permission to start, and with the addresses that the old task leaves to it.
-/// Its node then prepares it again; other nodes learn of it only now.
+/// Other nodes learn of it only now.
 pub(super) fn started(state: &State, new: &Task, now: Timestamp) -> Task {
     let mut task = Task { replaces: None, ..new.clone() };
     let node = new.node.and_then(|id| state.node(id));

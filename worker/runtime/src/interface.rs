@@ -40,7 +40,8 @@ pub enum VolumeStorage {
 #[async_trait]
 pub trait Runtime: fmt::Debug + Send + Sync {
     /// Prepares a task: everything that can be done before its command is executed. Repeating it
-    /// with the same configuration is fine; a different configuration for the same ID is rejected.
+    /// with the same configuration is fine, and before the start also with another `/etc/hosts`. Any other
+    /// configuration for the same ID is rejected.
     async fn prepare(&self, launch: TaskLaunch) -> Result<(), RuntimeError>;
 
     /// Starts a prepared task, and returns when its command was executed. If it could not be, the

@@ -132,6 +132,12 @@ impl TaskLaunch {
         stored
     }
 
+    /// Checks whether two stored configurations are the same but for `/etc/hosts`. That has the task's own
+    /// addresses, which change if it takes over those of the task that it replaces.
+    pub(crate) fn is_same_but_for_hosts(&self, other: &Self) -> bool {
+        *self == Self { hosts: self.hosts.clone(), ..other.clone() }
+    }
+
     /// Validates everything that does not depend on the machine.
     pub(crate) fn check(&self) -> Result<(), InvalidLaunch> {
         if self.image.is_none() && self.command.first().is_none_or(String::is_empty) {

@@ -277,7 +277,7 @@ impl Runner {
 async fn prepare(runtime: &dyn Runtime, launch: TaskLaunch) -> Result<(), RuntimeError> {
     let task = launch.id;
     match runtime.prepare(launch.clone()).await {
-        // Prepared with other addresses, or by an earlier daemon with other node facts. It never ran, so it can be replaced.
+        // Prepared by an earlier daemon with other node facts. It never ran, so it can be replaced.
         Err(RuntimeError::Conflict(_)) => {
             runtime.remove(task).await?;
             runtime.prepare(launch).await

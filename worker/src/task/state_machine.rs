@@ -7,7 +7,7 @@ use weft_proto::reason::{TaskMessage, TaskReason};
 use weft_proto::spec::RestartCondition;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_runtime::TaskObservation;
+use weft_runtime::{ExitReason, TaskObservation};
 
 /// All inputs for the decision about a task.
 #[derive(Clone, Copy, Debug)]
@@ -110,6 +110,12 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
         // Somebody started its container by hand, beside the task that it replaces.
         Some(TaskObservation::Running { .. }) if waits => TaskStep::Stop,
         Some(TaskObservation::Running { .. }) if view.abandoned => TaskStep::Stop,
+        // It may be on its way to being prepared again.
+        Some(TaskObservation::Exited(exit))
+            if view.busy && matches!(exit.reason, ExitReason::NotStarted(_)) =>
+        {
+            TaskStep::Wait
+        }
         Some(TaskObservation::Exited(_)) if waits => {
             TaskStep::Report(final_status::lost_while_waiting(view.now))
         }

@@ -202,6 +202,38 @@ fn replicas_with_volumes_keep_their_addresses_through_a_power_cut_and_an_update(
 }
 
 #[test]
+fn a_container_whose_image_declares_a_volume_keeps_its_address_through_a_crash_and_an_update()
+-> anyhow::Result<()> {
+    let cluster = Cluster::start("declared", 1, 0)?;
+    let node = cluster.first_manager();
+    let engine = Docker::start(&cluster.rig, node)?;
+    engine.import("db:1", &[], &["VOLUME /data", r#"CMD ["/bin/sleep", "1000"]"#])?;
+    node.stop_daemon()?;
+    node.start_daemon_with(&["--container-engine", &engine.socket().display().to_string()])?;
+    node.wait_ready(cluster.timeout())?;
+    weft(&cluster, "network create --subnet 10.66.0.0/24 net")?;
+    let options = "--image db:1 --pull never --network net --stop-signal KILL --restart-delay 1s";
+    weft(&cluster, &format!("service create --name db {options}"))?;
+    let container = |other_than: &str| {
+        cluster.wait("another container", || {
+            let id = engine.run(&["ps", "-q"]).ok()?.trim().to_owned();
+            (!id.is_empty() && id != other_than).then_some(id)
+        })
+    };
+    let hosts = |id: &str| engine.run(&["exec", id, "/bin/cat", "/etc/hosts"]);
+    let first = container("")?;
+    let before = hosts(&first)?;
+    assert!(before.contains("10.66.0."), "{before}");
+
+    engine.run(&["kill", &first])?;
+    let second = container(&first)?;
+    assert_eq!(hosts(&second)?, before);
+    weft(&cluster, "service update --force db")?;
+    assert_eq!(hosts(&container(&second)?)?, before);
+    cluster.down()
+}
+
+#[test]
 fn a_node_with_a_full_disk_gets_no_tasks_until_it_has_space() -> anyhow::Result<()> {
     let cluster = Cluster::start("full", 1, 1)?;
     let worker = &cluster.workers[0];

@@ -84,7 +84,7 @@ impl TaskFiles {
         Ok(Self { root })
     }
 
-    fn dir(&self, task: TaskId) -> PathBuf {
+    pub(super) fn dir(&self, task: TaskId) -> PathBuf {
         self.root.join(task.to_string())
     }
 
@@ -149,6 +149,13 @@ impl TaskFiles {
         // Written last: without it, the task counts as not prepared.
         fs::write(dir.join(LAUNCH), serde_json::to_vec(&launch.without_files())?)?;
         Ok(mounts)
+    }
+
+    /// Rewrites the hosts file of a container that has not started.
+    pub(super) fn replace_hosts(&self, launch: &TaskLaunch) -> io::Result<()> {
+        let dir = self.dir(launch.id);
+        fs::write(dir.join(HOSTS), &launch.hosts)?;
+        fs::write(dir.join(LAUNCH), serde_json::to_vec(&launch.without_files())?)
     }
 
     /// Lets the container of a task start.

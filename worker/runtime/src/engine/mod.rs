@@ -351,10 +351,19 @@ impl Runtime for EngineRuntime {
             return Err(RuntimeError::UnknownTask(task));
         };
         if let Ok(entry) = shared.tasks.get(task) {
-            return if entry.launch.is_some_and(|known| *known == launch.without_files()) {
-                Ok(())
-            } else {
-                Err(RuntimeError::Conflict(task))
+            let (next, is_prepared) =
+                (launch.without_files(), entry.observation == TaskObservation::Prepared);
+            return match entry.launch {
+                Some(known) if *known == next => Ok(()),
+                Some(known) if is_prepared && known.is_same_but_for_hosts(&next) => {
+                    shared.files.replace_hosts(&next).map_err(|source| RuntimeError::Prepare {
+                        task,
+                        path: shared.files.dir(task),
+                        source,
+                    })?;
+                    shared.tasks.with_entry(task, |entry| entry.launch = Some(Arc::new(next)))
+                }
+                Some(_) | None => Err(RuntimeError::Conflict(task)),
             };
         }
         let engine =

@@ -229,12 +229,21 @@ impl Shared {
         if let Some(known) = self.tasks.launch(task) {
             // The node may have found its engine in the meantime.
             let engine_dirs = known.engine_dirs.clone();
-            return if *known == (TaskLaunch { engine_dirs, ..launch.without_files() }) {
-                self.tasks.hold_files(task, launch.files);
-                Ok(())
-            } else {
-                Err(RuntimeError::Conflict(task))
-            };
+            let next = TaskLaunch { engine_dirs, ..launch.without_files() };
+            if *known != next {
+                let has_started = self.tasks.observation(task)? != TaskObservation::Prepared;
+                if has_started || !known.is_same_but_for_hosts(&next) {
+                    return Err(RuntimeError::Conflict(task));
+                }
+                let (dir, cgroups) = (self.task_dir(task), self.cgroups.clone());
+                let record = LaunchRecord { launch: next, cgroups, files: launch.files.len() };
+                dir.write_launch(&record, self.config.launch_records_dir.as_deref()).map_err(
+                    |source| RuntimeError::Prepare { task, path: dir.path().to_owned(), source },
+                )?;
+                self.tasks.set_launch(task, record.launch)?;
+            }
+            self.tasks.hold_files(task, launch.files);
+            return Ok(());
         }
         if launch.preflight {
             preflight(&launch).map_err(|why| RuntimeError::CannotStart { task, why })?;

@@ -38,6 +38,14 @@ impl TaskEntry for Entry {
 }
 
 impl TaskTable<Entry> {
+    pub(super) fn set_launch(
+        &self,
+        task: TaskId,
+        launch: TaskLaunch,
+    ) -> Result<(), crate::RuntimeError> {
+        self.with_entry(task, |entry| entry.launch = Arc::new(launch))
+    }
+
     /// Holds a prepared task's secrets and configs until it starts.
     pub(super) fn hold_files(&self, task: TaskId, files: Vec<TaskFile>) {
         let _ = self.with_entry(task, |entry| {
