@@ -28,6 +28,8 @@ const STARTS_WITHIN: Duration = Duration::from_secs(20);
 const RECOVERS_WITHIN: Duration = Duration::from_secs(90);
 /// Time after that in which nothing may be stopped either.
 const AFTERMATH: Duration = Duration::from_secs(3);
+/// Longest sync of a stalled disk, in milliseconds.
+const STALLED_SYNC_MS: u64 = 30_000;
 /// Replicas of the services that can run anywhere.
 const REPLICAS: u32 = 3;
 /// The service that can move.
@@ -115,7 +117,7 @@ impl SickMachines<'_> {
                 }
             }
             Sickness::StalledManagerDisk => {
-                cluster.with_host(manager, |host| host.slow_disk(30_000)).await
+                cluster.with_host(manager, |host| host.slow_disk(STALLED_SYNC_MS)).await
             }
             Sickness::PausedWorker => {
                 for other in managers {
@@ -148,6 +150,10 @@ impl SickMachines<'_> {
         net.heal();
         worker.lock().set_disk_full(false);
         cluster.with_host(manager, ManagerHost::restore_disk).await;
+        if sickness == Sickness::StalledManagerDisk {
+            // A sync that has begun takes its time. With the next sickness, two managers would be out.
+            sleep(Duration::from_millis(STALLED_SYNC_MS)).await;
+        }
         self.come_to_rest().await?;
         match protected.difference(&self.processes()).next() {
             Some(process) => Err(format!("{process:?} was stopped (S1)")),
