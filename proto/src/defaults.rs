@@ -119,6 +119,15 @@ pub const UPDATE: UpdateConfig = UpdateConfig {
 pub const ROLLBACK: UpdateConfig = UPDATE;
 /// Time for which an updated task is monitored for failure; the same as Swarm mode's.
 pub const MONITOR: Duration = Duration::from_secs(5);
+/// Time for which a release with safe deploys watches its new tasks. Programs commonly give up on a
+/// connection after ten seconds.
+pub const RELEASE_MONITOR: Duration = Duration::from_secs(15);
+/// Longest such time, during which the next release waits.
+pub const RELEASE_MONITOR_MAX: Duration = Duration::from_secs(3600);
+/// Number of releases that are kept of each stack; the same as Helm's.
+pub const RELEASE_HISTORY: u32 = 10;
+/// Largest such number: every manager has them in memory, with their versions of secrets.
+pub const RELEASE_HISTORY_MAX: u32 = 100;
 /// Interval between health checks; this, their timeout and the number of retries are the same as
 /// Docker's.
 pub const HEALTH_INTERVAL: Duration = Duration::from_secs(30);
@@ -157,6 +166,9 @@ pub fn settings() -> ClusterSettings {
         image_cache: false,
         reschedule_delay: Duration::ZERO,
         certificate_grace: CERTIFICATE_GRACE,
+        safe_deploys: true,
+        release_history: None,
+        release_monitor: None,
         data_ports: DataPorts::default(),
         http: HttpSettings::default(),
         routes: RouteSettings::default(),

@@ -203,6 +203,9 @@ features! {
     NodeHealth = "node-health", V0_4, Managers,
         "node conditions, the reschedule delay and the grace period of certificates",
         harmless: "they have no effect there";
+    /// Releases of stacks, and their settings.
+    Releases = "releases", V0_4, Managers,
+        "releases of stacks and safe deploys";
 }
 
 impl Feature {

@@ -22,7 +22,15 @@ pub(super) fn evaluate(settings: &wire::ClusterSettings) -> Vec<Finding> {
             "weft cluster update --cert-grace-period 90d",
         )
     });
-    data.into_iter().chain(grace).collect()
+    let deploys = (!settings.safe_deploys).then(|| {
+        Finding::warning(
+            "deploys",
+            "safe deploys are off: a service with one replica drops requests in every update, and a \
+             failed release stays until somebody rolls it back",
+            "weft cluster update --safe-deploys=true",
+        )
+    });
+    data.into_iter().chain(grace).chain(deploys).collect()
 }
 
 /// Queries the local manager; `None` if no manager responds on the socket.
@@ -41,7 +49,13 @@ mod tests {
         let found = evaluate(&upgraded);
         assert!(found[0].remedy.contains("--strict-data=true"));
         assert!(found[1].remedy.contains("--cert-grace-period"));
-        let new = wire::ClusterSettings { strict_data: true, certificate_grace_ms: 1, ..upgraded };
+        assert!(found[2].remedy.contains("--safe-deploys=true"));
+        let new = wire::ClusterSettings {
+            safe_deploys: true,
+            strict_data: true,
+            certificate_grace_ms: 1,
+            ..upgraded
+        };
         assert_eq!(evaluate(&new), []);
     }
 }

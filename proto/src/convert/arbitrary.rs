@@ -175,6 +175,9 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 image_cache: subnet_prefix % 5 == 0,
                 reschedule_delay: std::time::Duration::from_secs(subnet_prefix.into()),
                 certificate_grace: std::time::Duration::from_secs(u64::from(subnet_prefix) * 2),
+                safe_deploys: ingress_encrypted,
+                release_history: ingress_encrypted.then_some(subnet_prefix.into()),
+                release_monitor: ingress_encrypted.then_some(std::time::Duration::ZERO),
                 data_ports,
                 http: http_settings(),
                 routes: crate::object::RouteSettings {

@@ -94,6 +94,9 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             image_cache: settings.image_cache,
             reschedule_delay_ms: field::millis(settings.reschedule_delay),
             certificate_grace_ms: field::millis(settings.certificate_grace),
+            safe_deploys: settings.safe_deploys,
+            release_history: settings.release_history,
+            release_monitor_ms: settings.release_monitor.map(field::millis),
             data_ports: Some(settings.data_ports.into()),
             http: Some((&settings.http).into()),
             routes: (!settings.routes.is_empty()).then(|| (&settings.routes).into()),
@@ -142,6 +145,9 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         image_cache: wire.image_cache,
         reschedule_delay: Duration::from_millis(wire.reschedule_delay_ms),
         certificate_grace: Duration::from_millis(wire.certificate_grace_ms),
+        safe_deploys: wire.safe_deploys,
+        release_history: wire.release_history,
+        release_monitor: wire.release_monitor_ms.map(Duration::from_millis),
         metrics_clients: field::list("metrics_clients", wire.metrics_clients, |net| {
             field::cidr("", &net)
         })?,

@@ -118,6 +118,29 @@ pub struct ClusterSettings {
     /// clusters that were created before this setting existed.
     #[serde(default)]
     pub certificate_grace: Duration,
+    /// Services that take requests start their new tasks first, failed releases are rolled back, and
+    /// likely mistakes are refused. Off in clusters that were created before this setting existed.
+    #[serde(default)]
+    pub safe_deploys: bool,
+    /// See [`ClusterSettings::release_history`]; `None`: the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release_history: Option<u32>,
+    /// See [`ClusterSettings::release_monitor`]; `None`: the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release_monitor: Option<Duration>,
+}
+
+impl ClusterSettings {
+    /// Returns the number of releases that are kept of each stack.
+    pub fn release_history(&self) -> u32 {
+        self.release_history.unwrap_or(crate::defaults::RELEASE_HISTORY)
+    }
+
+    /// Returns how long a release watches its new tasks.
+    pub fn release_monitor(&self) -> Duration {
+        use crate::defaults::{MONITOR, RELEASE_MONITOR};
+        self.release_monitor.unwrap_or(if self.safe_deploys { RELEASE_MONITOR } else { MONITOR })
+    }
 }
 
 /// Settings of HTTP routing.

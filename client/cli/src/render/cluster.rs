@@ -68,6 +68,14 @@ pub(crate) struct ClusterState {
     /// How long tasks wait for a node that is down; absent if they do not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reschedule_delay: Option<String>,
+    /// Deployments have the safer defaults.
+    pub(crate) safe_deploys: bool,
+    /// Number of releases that are kept of each stack; absent if it is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) release_history: Option<u32>,
+    /// How long releases watch their new tasks; absent if it is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) release_monitor: Option<String>,
     /// Validity period of node certificates.
     pub(crate) certificate_ttl: String,
     /// Networks that may read the metrics under strict access, besides the nodes.
@@ -224,6 +232,12 @@ pub(crate) fn info(
                 image_cache: settings.image_cache,
                 certificate_grace_period: period(settings.certificate_grace_ms),
                 reschedule_delay: period(settings.reschedule_delay_ms),
+                safe_deploys: settings.safe_deploys,
+                release_history: settings.release_history,
+                release_monitor: settings
+                    .release_monitor_ms
+                    .map(Duration::from_millis)
+                    .map(time::span),
                 certificate_ttl: time::span(Duration::from_millis(settings.certificate_ttl_ms)),
                 metrics_clients: settings.metrics_clients,
                 http: settings.http.unwrap_or_default().into(),
@@ -289,6 +303,9 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.push(("Certificate lifetime", cluster.certificate_ttl.clone()));
         rows.extend(cluster.certificate_grace_period.clone().map(|it| ("Certificate grace", it)));
         rows.extend(cluster.reschedule_delay.clone().map(|it| ("Reschedule delay", it)));
+        rows.extend(cluster.safe_deploys.then(|| ("Safe deploys", "on".to_owned())));
+        rows.extend(cluster.release_history.map(|it| ("Release history", it.to_string())));
+        rows.extend(cluster.release_monitor.clone().map(|it| ("Release monitor", it)));
         if cluster.node_access {
             rows.push(("Node access", "on".to_owned()));
         }

@@ -10,7 +10,7 @@ use crate::store::State;
 use ipnet::IpNet;
 use std::time::Duration;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::{Cluster, Feature};
+use weft_proto::object::{Cluster, ClusterSettings, Feature};
 use weft_proto::{defaults, wire};
 
 /// Maximum number of networks that may read metrics. Every node gets them with each of its peers.
@@ -84,6 +84,7 @@ pub(in crate::api) fn update(
         cluster.settings.certificate_grace =
             read_period(state, "cert_grace_period", millis, defaults::CERTIFICATE_GRACE_MAX)?;
     }
+    update_releases(state, &mut cluster.settings, request)?;
     if let Some(http) = &request.http {
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
     }
@@ -93,6 +94,36 @@ pub(in crate::api) fn update(
     let mut decision = cluster::replace(&old, cluster);
     decision.changes.extend(dns);
     Ok(decision)
+}
+
+fn update_releases(
+    state: &State,
+    settings: &mut ClusterSettings,
+    request: &wire::UpdateClusterRequest,
+) -> Result<(), ApiError> {
+    if !changes_releases(request) {
+        return Ok(());
+    }
+    feature_gate::check(state, Feature::Releases)?;
+    settings.safe_deploys = request.safe_deploys.unwrap_or(settings.safe_deploys);
+    if let Some(count) = request.release_history {
+        if !(2..=defaults::RELEASE_HISTORY_MAX).contains(&count) {
+            let problem = format!("is {count}: expected 2 to {}", defaults::RELEASE_HISTORY_MAX);
+            return Err(ConvertError::at("release_history", problem).into());
+        }
+        settings.release_history = Some(count);
+    }
+    if let Some(millis) = request.release_monitor_ms {
+        settings.release_monitor =
+            Some(read_period(state, "release_monitor", millis, defaults::RELEASE_MONITOR_MAX)?);
+    }
+    Ok(())
+}
+
+fn changes_releases(request: &wire::UpdateClusterRequest) -> bool {
+    request.safe_deploys.is_some()
+        || request.release_history.is_some()
+        || request.release_monitor_ms.is_some()
 }
 
 fn read_period(
@@ -166,11 +197,16 @@ pub(in crate::api) fn summary(request: &wire::UpdateClusterRequest) -> String {
         .certificate_grace_ms
         .map(|millis| format!("set the grace period of certificates to {} s", millis / 1000));
     let certificates = request.certificates.as_ref().map(certificate_settings::summary);
+    let releases = changes_releases(request).then(|| match request.safe_deploys {
+        Some(on) => format!("turned safe deploys {}", if on { "on" } else { "off" }),
+        None => "changed the settings of releases".to_owned(),
+    });
     let pool = ingress_ranges::summary(request);
     let parts = [
         life,
         grace,
         delay,
+        releases,
         mesh,
         pool,
         routes,

@@ -141,6 +141,7 @@ impl State {
             Feature::Access
             | Feature::AttachedRuns
             | Feature::NodeHealth
+            | Feature::Releases
             | Feature::SpecVersions
             | Feature::Stats => false,
             Feature::RouteGuards => {

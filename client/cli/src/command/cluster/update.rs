@@ -71,6 +71,16 @@ pub(crate) struct UpdateArgs {
     /// new cluster)
     #[arg(long, value_name = "true|false")]
     image_cache: Option<bool>,
+    /// Start new tasks before old ones stop where that is safe, roll failed releases back, and refuse
+    /// deployments that are likely mistakes (on in a new cluster)
+    #[arg(long, value_name = "true|false")]
+    safe_deploys: Option<bool>,
+    /// Number of releases to keep of each stack (10 in a new cluster)
+    #[arg(long, value_name = "COUNT")]
+    release_history: Option<u32>,
+    /// How long the new tasks of a release must run before it has succeeded (15s in a new cluster)
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
+    release_monitor: Option<u64>,
     #[command(flatten)]
     http: HttpArgs,
     #[command(flatten)]
@@ -162,6 +172,9 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         || args.image_cache.is_some()
         || args.cert_grace_period.is_some()
         || args.reschedule_delay.is_some()
+        || args.safe_deploys.is_some()
+        || args.release_history.is_some()
+        || args.release_monitor.is_some()
         || args.metrics_client_add.len() + args.metrics_client_rm.len() > 0;
     let texts = |networks: &[IpNet]| networks.iter().map(IpNet::to_string).collect();
     asked.then(|| wire::UpdateClusterRequest {
@@ -178,6 +191,9 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         image_cache: args.image_cache,
         certificate_grace_ms: args.cert_grace_period,
         reschedule_delay_ms: args.reschedule_delay,
+        safe_deploys: args.safe_deploys,
+        release_history: args.release_history,
+        release_monitor_ms: args.release_monitor,
         ..wire::UpdateClusterRequest::default()
     })
 }
@@ -269,6 +285,15 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         }
         if args.reschedule_delay > Some(0) {
             confirm(&client, "--reschedule-delay", |it| it.reschedule_delay_ms > 0).await?;
+        }
+        if args.safe_deploys == Some(true) {
+            confirm(&client, "--safe-deploys", |it| it.safe_deploys).await?;
+        }
+        if args.release_history.is_some() {
+            confirm(&client, "--release-history", |it| it.release_history.is_some()).await?;
+        }
+        if args.release_monitor.is_some() {
+            confirm(&client, "--release-monitor", |it| it.release_monitor_ms.is_some()).await?;
         }
         if args.http.is_given() {
             update_http(context, &client, &args.http).await?;
