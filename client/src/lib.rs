@@ -9,6 +9,7 @@ mod error;
 #[cfg(feature = "test-util")]
 pub mod fake;
 pub mod registry_login;
+pub mod release;
 mod retry;
 pub mod service_change;
 pub mod ssh;

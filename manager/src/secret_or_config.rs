@@ -2,8 +2,8 @@
 //!
 //! A service's spec names the version of each that its tasks run with. So a new version is a new
 //! spec: it reaches the tasks by a rolling update under the service's own policy, and a rollback
-//! restores the former data. A version is kept while a spec, the spec before it, or a task that has
-//! not ended names it.
+//! restores the former data. A version is kept while a spec, the spec before it, a kept release, or
+//! a task that has not ended names it.
 
 use crate::images::registry_logins;
 use crate::store::State;
@@ -25,7 +25,7 @@ pub fn users(state: &State, id: SecretOrConfigId) -> impl Iterator<Item = &Arc<S
     services.filter(move |service| uses(&service.spec.task, id))
 }
 
-/// Returns the versions in use: those named by specs, the specs before them, and live tasks.
+/// Returns the versions in use: those named by specs, the specs before them, releases and live tasks.
 pub fn needed(state: &State) -> BTreeMap<SecretOrConfigId, BTreeSet<u64>> {
     let mut needed: BTreeMap<SecretOrConfigId, BTreeSet<u64>> = BTreeMap::new();
     let mut add = |spec: &TaskSpec| {
@@ -39,6 +39,7 @@ pub fn needed(state: &State) -> BTreeMap<SecretOrConfigId, BTreeSet<u64>> {
             add(&previous.task);
         }
     }
+    state.released_specs().for_each(&mut add);
     for task in state.tasks() {
         if !task.status.state.is_terminal() {
             add(&task.spec);

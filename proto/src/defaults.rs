@@ -127,7 +127,7 @@ pub const RELEASE_MONITOR_MAX: Duration = Duration::from_secs(3600);
 /// Number of releases that are kept of each stack; the same as Helm's.
 pub const RELEASE_HISTORY: u32 = 10;
 /// Largest such number: every manager has them in memory, with their versions of secrets.
-pub const RELEASE_HISTORY_MAX: u32 = 100;
+pub const RELEASE_HISTORY_MAX: u32 = 50;
 /// Interval between health checks; this, their timeout and the number of retries are the same as
 /// Docker's.
 pub const HEALTH_INTERVAL: Duration = Duration::from_secs(30);

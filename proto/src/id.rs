@@ -205,6 +205,10 @@ id_type!(
     VolumeJobId
 );
 id_type!(
+    /// A release of a stack.
+    ReleaseId
+);
+id_type!(
     /// One proposal to the Raft log. Retries keep the ID, which makes them idempotent.
     CommandId
 );

@@ -32,6 +32,7 @@ pub mod name;
 mod named_enum;
 pub mod object;
 pub mod oci;
+pub mod plain_text;
 pub mod quorum;
 pub mod reason;
 mod redacted;
@@ -51,8 +52,8 @@ mod zeroized;
 pub use hex::Hex;
 pub use id::{
     BackupRepositoryId, BackupTargetId, ClusterId, CommandId, ID_LEN, ImageId, JoinTokenId,
-    NetworkId, NodeId, ParseIdError, SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId,
-    VolumeJobId,
+    NetworkId, NodeId, ParseIdError, ReleaseId, SecretOrConfigId, ServiceId, TaskId, UserId,
+    VolumeId, VolumeJobId,
 };
 pub use name::{DnsName, Name};
 pub use role::{ParseRoleError, Role};

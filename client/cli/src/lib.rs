@@ -23,7 +23,7 @@ mod terminal;
 #[cfg(test)]
 mod test_cli;
 #[cfg(test)]
-mod test_objects;
+use weft_proto::fixture::web as test_objects;
 pub mod value;
 
 pub use cli_context::{CliContext, ConnectionArgs};

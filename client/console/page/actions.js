@@ -142,6 +142,23 @@ export const changes = (rollback) => (rollback.changes.length
     h('dd', {}, removed.map((text) => h('del', {}, text)), added.map((text) => h('ins', {}, text))))))
   : h('p.quiet', {}, 'No setting would change. A restart counts as an update too.'));
 
+export function rollBackStack({ stack, number }) {
+  const release = `stacks/${encodeURIComponent(stack)}/releases/${number}`;
+  return request(`/api/${release}/changes`).then((planned) => (planned.changes.length ? confirm({
+    title: `Roll ${stack} back to release ${number}?`,
+    text: 'Its services get the images, secrets and settings of that release. Data and replica counts stay as they are, and no job runs again.',
+    more: [
+      h('dl.settings', {}, planned.changes.map(([what, keys]) => h('div', {}, h('dt', {}, what), h('dd', {}, keys.join(', '))))),
+      planned.warnings.map((warning) => h('p.says', {}, warning)),
+    ],
+    line: () => `weft stack rollback ${quoted(stack)} ${number}`,
+    yes: 'Roll back',
+    danger: true,
+    path: `${release}/rollback`,
+    done: () => `${stack} is rolling back to release ${number}.`,
+  }) : notify(`${stack} already has the content of release ${number}.`, [])), (error) => notify(`Cannot roll back ${stack}.`, [error.message]));
+}
+
 export const rollBack = withSpec((service, { rollback }) => confirm({
   title: `Roll ${service.name} back?`,
   text: `It returns to its previous spec, and keeps its number of replicas. ${rollback?.replaces_tasks ? effect(service, 'Its tasks are replaced, following its rollback settings.') : ''}`,

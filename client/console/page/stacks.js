@@ -2,7 +2,8 @@
 
 import { h } from './dom.js';
 import { mayChange, mayReadSecrets, store } from './store.js';
-import { byHealth, command, joined, list, missing, networkLink, rank, serviceLink, stackLink, state, time } from './components.js';
+import { rollBackStack } from './actions.js';
+import { buttons, byHealth, command, excerpt, joined, list, missing, networkLink, rank, serviceLink, serviceLinks, stackLink, state, table, time } from './components.js';
 import { number } from './format.js';
 import { remote } from './remote.js';
 import { routeTable } from './routes.js';
@@ -49,6 +50,23 @@ export const stacks = () => ({
   }),
 });
 
+const RELEASE_HEALTH = { succeeded: 'good', paused: 'bad', 'rolled-back': 'bad', superseded: 'past', cancelled: 'past' };
+
+const releaseTable = (stack) => (rows, label) => rows.length > 0 && table({
+  label,
+  rows: rows.map((release) => ({ ...release, stack, id: release.number, name: `release ${release.number}` })),
+  columns: [
+    { name: 'Release', kind: 'main', cell: ({ number, kind, restores }) => [String(number), h('span.quiet', {}, ` ${kind}${restores ? ` to ${restores}` : ''}`)] },
+    { name: 'State', kind: 'status', cell: (release) => state(RELEASE_HEALTH[release.state] ?? 'working', release.state.replace('-', ' ')) },
+    { name: 'Created', cell: (release) => time(release.created) },
+    { name: 'Author', kind: 'wide', cell: (release) => release.author },
+    { name: 'Commit', kind: 'wide', cell: ({ commit }) => commit && h('code', { title: commit }, commit.replace(/^(\w{7})\w*/, '$1')) },
+    { name: 'Changes', kind: 'wide', cell: (release) => serviceLinks(release.services, 3) },
+    { name: 'Message', kind: 'note', cell: ({ message, reasons }) => excerpt([message, ...reasons].filter(Boolean).join('; ')) },
+    { name: '', kind: 'line', cell: (release) => release.can_return && release.number < rows[0].number && buttons(release, [['Roll back to this', rollBackStack]]) },
+  ],
+});
+
 export function stack(name) {
   const found = all().find((one) => one.name === name);
   if (!found) return missing('Stack');
@@ -56,8 +74,8 @@ export function stack(name) {
   const isOwnRoute = (route) => isOwn(store.services.get(route.service));
   // A kind of which the stack has nothing is left out.
   const section = (title, content) => content && h('section', { 'data-key': title }, h('h2', {}, title), content);
-  const fetched = (title, draw) => {
-    const { data, error } = remote(`/api/${title.toLowerCase()}`);
+  const fetched = (title, draw, parent = '') => {
+    const { data, error } = remote(`/api/${parent}${title.toLowerCase()}`);
     return section(title, error ? h('p.says', {}, error) : data && draw(data, `${title} of ${name}`));
   };
   const files = (kind) => (rows, label) => rows.some(isOwn) && fileTable(kind, label, rows.filter(isOwn));
@@ -67,6 +85,7 @@ export function stack(name) {
     aside: state(found.health, found.status),
     content: [
       section('Services', [gaps(), serviceTable(`Services of ${name}`, found.services, ['Stack'])]),
+      fetched('Releases', releaseTable(name), `stacks/${encodeURIComponent(name)}/`),
       fetched('Routes', (listed, label) => listed.routes.some(isOwnRoute) && routeTable(label, listed, isOwnRoute)),
       fetched('Volumes', (rows, label) => rows.some(isOwn) && volumeTable(label, rows.filter(isOwn))),
       mayReadSecrets() && [fetched('Secrets', files('secret')), fetched('Configs', files('config'))],

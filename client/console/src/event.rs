@@ -228,6 +228,7 @@ fn observe(object: wire::Object) -> Option<Observed> {
         | Kind::Image(_)
         | Kind::BackupTarget(_)
         | Kind::BackupRepository(_)
+        | Kind::Release(_)
         | Kind::VolumeJob(_) => return None,
     })
 }
@@ -315,6 +316,7 @@ fn removed(key: wire::ObjectKey) -> Option<Key> {
         | KeyKind::Image(_)
         | KeyKind::BackupTarget(_)
         | KeyKind::BackupRepository(_)
+        | KeyKind::Release(_)
         | KeyKind::VolumeJob(_) => {
             return None;
         }

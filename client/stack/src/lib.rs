@@ -7,7 +7,8 @@
 #![forbid(unsafe_code)]
 
 mod binds;
-mod changes;
+#[cfg(test)]
+mod changes_tests;
 mod dependency_order;
 mod encoding;
 mod field;
@@ -40,7 +41,6 @@ mod yaml;
 pub use crate::service::build::{Build, Recipe};
 pub use crate::service::depends_on::{Condition, Dependency};
 pub use binds::{DataPlace, Here, NodeData, Placed, Surroundings};
-pub use changes::changes;
 pub use load::{LoadError, Selection};
 pub use networks::Network;
 pub use preserve::preserve_unmanaged_fields;
@@ -52,3 +52,4 @@ pub use stack::Stack;
 pub use traefik_file::TraefikFile;
 pub use variables::Lookup;
 pub use volumes::Volume;
+pub use weft_deploy::changes;

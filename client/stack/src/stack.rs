@@ -44,6 +44,55 @@ impl Stack {
     pub fn has(&self, name: &str) -> bool {
         self.names.contains(name)
     }
+
+    /// Returns the cluster names of the services that are in the files, but are not deployed.
+    pub fn unselected(&self) -> impl Iterator<Item = &String> {
+        self.names.iter().filter(|name| self.services.iter().all(|it| it.spec.name != **name))
+    }
+
+    /// Keeps only the `chosen` services, the jobs that they wait for, and their dependencies that do
+    /// not exist yet, with the secrets, configs and volumes of all these.
+    ///
+    /// # Errors
+    /// A name that is not in the files.
+    pub fn select(
+        &mut self,
+        chosen: &[String],
+        exists: impl Fn(&Service) -> bool,
+    ) -> Result<(), String> {
+        let mut kept = BTreeSet::new();
+        for name in chosen {
+            let found = self.services.iter().find(|it| it.name == *name || it.spec.name == *name);
+            let found = found.ok_or_else(|| {
+                let known =
+                    Vec::from_iter(self.services.iter().map(|it| it.name.as_str())).join(", ");
+                format!(
+                    "the files have no service {name} in the active profiles: choose from {known}"
+                )
+            })?;
+            kept.insert(found.name.clone());
+        }
+        // Each service comes after its dependencies.
+        let mut needed = BTreeSet::new();
+        for service in self.services.iter().rev() {
+            if kept.contains(&service.name)
+                || needed.contains(&service.name) && (service.awaited || !exists(service))
+            {
+                kept.insert(service.name.clone());
+                needed.extend(service.after.iter().map(|dependency| &dependency.service));
+            }
+        }
+        self.services.retain(|service| kept.contains(&service.name));
+        self.services.iter_mut().for_each(|it| it.after.retain(|it| kept.contains(&it.service)));
+        let tasks = || self.services.iter().flat_map(|service| &service.spec.task);
+        self.files.retain(|file| {
+            tasks().flat_map(|it| &it.files).any(|it| it.material_id == file.spec.name)
+        });
+        self.volumes.retain(|volume| {
+            tasks().flat_map(|it| &it.mounts).any(|it| it.source == volume.spec.name)
+        });
+        Ok(())
+    }
 }
 
 impl Project {

@@ -67,3 +67,26 @@ fn ports_keep_their_address_restriction() {
     let dnsrr = service("ports: ['80:80']\ndeploy: {endpoint_mode: dnsrr}").unwrap_err();
     assert!(dnsrr.contains("mode: host"), "{dnsrr}");
 }
+
+#[test]
+fn one_service_is_deployed_with_its_job_and_with_dependencies_that_do_not_exist() {
+    let text = "services:
+  db: {image: a, secrets: [pw]}
+  worker: {image: a}
+  migrate: {image: a, depends_on: [db]}
+  web: {image: a, depends_on: {migrate: {condition: service_completed_successfully}}}
+secrets: {pw: {content: x}}";
+    let selected = |name: &str, exists: bool| {
+        let mut stack = crate::fixture::stack(text).unwrap();
+        stack.select(&[name.to_owned()], |_| exists)?;
+        let names = Vec::from_iter(stack.services.iter().map(|it| it.name.as_str())).join(" ");
+        Ok::<_, String>(format!(
+            "{names}; {} files, {} left",
+            stack.files.len(),
+            stack.unselected().count()
+        ))
+    };
+    assert_eq!(selected("web", true).unwrap(), "migrate web; 0 files, 2 left");
+    assert_eq!(selected("web", false).unwrap(), "db migrate web; 1 files, 1 left");
+    assert!(selected("wbe", true).unwrap_err().contains("choose from db"));
+}

@@ -6,6 +6,7 @@ use crate::api::http_routes::route_settings::RouteSettingsError;
 use crate::api::http_routes::{RouteError, SettingsError};
 use crate::api::image::ImageError;
 use crate::api::lookup::TargetError;
+use crate::api::release::error::ReleaseError;
 use crate::api::secret_or_config::SecretOrConfigError;
 use crate::api::volume::data_choice::ChoiceError;
 use crate::auth::admission::Refusal;
@@ -225,6 +226,8 @@ pub(super) enum ApiError {
     RouteSettings(#[from] RouteSettingsError),
     #[error(transparent)]
     Enroll(#[from] CaError),
+    #[error(transparent)]
+    Release(#[from] ReleaseError),
     #[error(
         "there are {0} join tokens already: remove some first (weft cluster join-token ls, weft cluster \
          join-token rm)"
@@ -294,6 +297,7 @@ impl From<ApiError> for Status {
             ApiError::SecretOrConfig(error) => error.into(),
             ApiError::Allocate(error) => error.into(),
             ApiError::Propose(error) => error.into(),
+            ApiError::Release(error) => error.into(),
             ApiError::Enroll(error) => error.into(),
             ApiError::NameTaken { .. }
             | ApiError::VolumeTaken(_)

@@ -35,7 +35,8 @@ impl<'a> RequestId<'a> {
     }
 }
 
-fn bits(what: &str, call: &str, id: &str) -> u128 {
+/// Derives the bits of an ID from three texts.
+pub(super) fn bits(what: &str, call: &str, id: &str) -> u128 {
     let mut hash = Context::new(&SHA256);
     for part in ["weft request 1", what, call, id] {
         hash.update(part.as_bytes());

@@ -25,6 +25,7 @@ mod network;
 mod node;
 mod receiver;
 mod redact;
+mod release;
 mod replica;
 mod secret_or_config;
 mod server;

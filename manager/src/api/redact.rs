@@ -36,6 +36,7 @@ pub(super) fn object_to_api(item: &Item) -> wire::Object {
         }),
         Item::BackupRepository(repository) => Kind::BackupRepository((&**repository).into()),
         Item::VolumeJob(job) => Kind::VolumeJob((&**job).into()),
+        Item::Release(release) => Kind::Release((&**release).into()),
         Item::KeyRing(ring) => {
             Kind::KeyRing(wire::KeyRing { meta: Some(ring.meta.into()), epochs: epochs(ring) })
         }

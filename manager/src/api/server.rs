@@ -9,8 +9,8 @@ use crate::api::node::join_token;
 use crate::api::task::access;
 use crate::api::volume::{backup_target, job};
 use crate::api::{
-    audit, cluster, dry_run, explain, image, network, node, receiver, secret_or_config, service,
-    stats, task, user, volume, watch,
+    audit, cluster, dry_run, explain, image, network, node, receiver, release, secret_or_config,
+    service, stats, task, user, volume, watch,
 };
 use futures::stream::BoxStream;
 use tonic::{Request, Status, Streaming};
@@ -88,6 +88,11 @@ handlers! {
     remove_receiver(RemoveReceiverRequest) -> RemoveReceiverResponse = receiver::handlers::remove;
     test_receiver(TestReceiverRequest) -> TestReceiverResponse = receiver::handlers::test;
     login_registry(LoginRegistryRequest) -> LoginRegistryResponse = registry_login::handlers::log_in;
+    submit_release(SubmitReleaseRequest) -> SubmitReleaseResponse = release::handlers::submit;
+    rollback_stack(RollbackStackRequest) -> RollbackStackResponse = release::handlers::roll_back;
+    update_release(UpdateReleaseRequest) -> UpdateReleaseResponse = release::handlers::update;
+    list_releases(ListReleasesRequest) -> ListReleasesResponse = release::handlers::list;
+    diff_releases(DiffReleasesRequest) -> DiffReleasesResponse = release::handlers::diff;
     create_secret(CreateMaterialRequest) -> CreateMaterialResponse = secret_or_config::handlers::create(Secret);
     update_secret(UpdateMaterialRequest) -> UpdateMaterialResponse = secret_or_config::handlers::update(Secret);
     list_secrets(ListMaterialsRequest) -> ListMaterialsResponse = secret_or_config::handlers::list(Secret);

@@ -92,11 +92,12 @@ pub(crate) fn expired(state: &State, now: Timestamp) -> Vec<&Arc<StoredImage>> {
     old
 }
 
-/// Returns the images, pushed or cached, that a service, its rollback or a task needs.
+/// Returns the images, pushed or cached, that a service, its rollback, a release or a task needs.
 pub(crate) fn in_use(state: &State) -> BTreeSet<ImageId> {
     // Tasks share a few specs, and each lookup in the cache computes a hash.
     let mut seen = BTreeSet::new();
-    let specs = state.live_specs().filter(|spec| seen.insert(std::ptr::from_ref(*spec)));
+    let specs = state.live_specs().chain(state.released_specs());
+    let specs = specs.filter(|spec| seen.insert(std::ptr::from_ref(*spec)));
     specs.filter_map(|spec| record_of(spec.image.as_ref()?)).collect()
 }
 

@@ -4,7 +4,7 @@ use crate::store::{Claim, State};
 use std::sync::Arc;
 use weft_proto::ServiceId;
 use weft_proto::login::{Login, LoginOwner, LoginScope, logins_for, secrets_for, service_secret};
-use weft_proto::object::{ObjectKey, SecretOrConfig, Service};
+use weft_proto::object::{ObjectKey, SecretOrConfig};
 use weft_proto::spec::{Image, ImageRef, SecretOrConfigKind, SecretOrConfigName};
 
 /// Returns the secret of this name.
@@ -59,11 +59,7 @@ pub(crate) fn shared(state: &State, image: &ImageRef) -> Vec<Login> {
 pub(crate) fn unused(state: &State) -> Vec<SecretOrConfig> {
     let is_unused = |login: &&Arc<SecretOrConfig>| {
         login.login_service().is_some_and(|id| {
-            let scope = login.login_scope();
-            !state
-                .service(id)
-                .zip(scope)
-                .is_some_and(|(service, scope)| pulls_from(service, &scope))
+            login.login_scope().is_none_or(|scope| !pulls_from(state, id, &scope))
         })
     };
     state
@@ -73,10 +69,13 @@ pub(crate) fn unused(state: &State) -> Vec<SecretOrConfig> {
         .collect()
 }
 
-fn pulls_from(service: &Service, repository: &LoginScope) -> bool {
-    [&service.spec]
+fn pulls_from(state: &State, id: ServiceId, repository: &LoginScope) -> bool {
+    let released = state.releases().flat_map(|release| release.specs());
+    state
+        .service(id)
         .into_iter()
-        .chain(service.previous.as_deref())
+        .flat_map(|service| [&service.spec].into_iter().chain(service.previous.as_deref()))
+        .chain(released.filter(|(service, _)| *service == id).map(|(_, spec)| spec))
         .filter_map(|spec| spec.task.image.as_ref())
         .any(|image| LoginScope::of_image(&image.reference) == *repository)
 }

@@ -63,9 +63,22 @@ fn plan_slots(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot], 
             Reconciled::AwaitsAddress => starved.push(tasks),
         }
     }
+    if let Some(canaries) = reconciler.builder.state.canary(service) {
+        hold_back(&mut waiting, slots.len(), canaries);
+    }
     reconciler.stop_for_prepared(&prepared);
     reconciler.stop_for_addresses(&starved);
     reconciler.start_replacements(&waiting);
+}
+
+/// Keeps an update from reaching more than `canaries` of the slots. Tasks that must move still do.
+fn hold_back(waiting: &mut Vec<(&Slot, &SlotTasks)>, slots: usize, canaries: usize) {
+    let can_wait = |(_, tasks): &(&Slot, &SlotTasks)| {
+        tasks.outdated.iter().all(|old| old.cause == ReplaceCause::SpecChanged)
+    };
+    let (old, others): (Vec<_>, Vec<_>) = waiting.drain(..).partition(can_wait);
+    let room = canaries.saturating_sub(slots - old.len());
+    waiting.extend(others.into_iter().chain(old.into_iter().take(room)));
 }
 
 /// What is left to do for a slot, once it is known what happens in the others.

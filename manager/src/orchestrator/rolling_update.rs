@@ -92,7 +92,15 @@ pub(super) fn advance(
     {
         let reason =
             format!("{failed} of {} tasks failed: {}", slots.len(), first.unwrap_or_default());
-        builder.service(handle_failure(builder, service, &status, config.failure_action, &reason));
+        let action = config.failure_action;
+        builder.service(failed_update(
+            builder.state,
+            service,
+            &status,
+            action,
+            &reason,
+            builder.now,
+        ));
         return None;
     }
     let mut open = 0_usize;
@@ -136,17 +144,18 @@ pub(super) fn advance(
 }
 
 /// Pauses the update or rolls it back, after too many failures.
-fn handle_failure(
-    builder: &PlanBuilder<'_>,
+pub fn failed_update(
+    state: &State,
     service: &Service,
     status: &UpdateStatus,
     action: FailureAction,
     reason: &str,
+    now: Timestamp,
 ) -> Service {
     let back = action == FailureAction::Rollback && !status.state.is_rollback();
     let mut reason = reason.to_owned();
     if back {
-        match rollback::automatic(builder.state, service, &reason, builder.now) {
+        match rollback::automatic(state, service, &reason, now) {
             Ok(service) => return service,
             Err(obstacle) => reason = format!("{reason}; not rolled back: {obstacle}"),
         }
@@ -159,7 +168,7 @@ fn handle_failure(
             UpdateState::Paused
         },
         started: status.started,
-        ended: Some(builder.now),
+        ended: Some(now),
         message: reason,
     });
     service

@@ -133,7 +133,7 @@ impl SlotHistory {
 
 /// Returns false for a task that has not reached a node, that its node was only to prepare, or
 /// whose command could not be executed.
-pub(super) fn may_have_run(task: &Task) -> bool {
+pub fn may_have_run(task: &Task) -> bool {
     task.status.state >= TaskState::Assigned
         && task.replaces.is_none()
         && task.status.reason != Some(TaskReason::NotStarted)

@@ -71,6 +71,11 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
                     services.extend(after.services().map(|service| service.id));
                 }
             }
+            // It may have been promoted.
+            ObjectKey::Release(id) => {
+                let canary = before.stack_release(id).filter(|release| release.canary.is_some());
+                services.extend(canary.iter().flat_map(|it| &it.services).map(|step| step.id));
+            }
             ObjectKey::VolumeJob(id) => {
                 let matters = |state: &State| {
                     let job = state.volume_job(id)?;

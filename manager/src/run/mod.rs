@@ -244,6 +244,7 @@ impl Manager {
         let control = control.with_http_clients(config.authorities.clone());
         let control = Arc::new(control.with_blobs(blobs.clone()));
         let follow_tags = control.clone().follow_tags(stop.clone());
+        let releases = control.clone().run_releases(stop.clone());
         let control = ControlServer::from_arc(control);
         let peer = PeerService::new(
             raft.clone(),
@@ -302,6 +303,7 @@ impl Manager {
         tasks.spawn(proposals.run(stop.clone()));
         tasks.spawn(blobs.run());
         tasks.spawn(follow_tags);
+        tasks.spawn(releases);
         let status = raft.status();
         let is_leader = move || status.borrow().is_leader;
         let notifier = Notifier {

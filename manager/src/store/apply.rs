@@ -140,7 +140,8 @@ impl State {
             | ObjectKey::KeyRing
             | ObjectKey::JoinToken(_)
             | ObjectKey::BackupTarget(_)
-            | ObjectKey::BackupRepository(_) => None,
+            | ObjectKey::BackupRepository(_)
+            | ObjectKey::Release(_) => None,
         }
         .unwrap_or_else(|| key.to_string())
     }
@@ -295,6 +296,7 @@ fn check_rules(state: &State, item: &Item) -> Result<(), Conflict> {
         | Item::Image(_)
         | Item::BackupTarget(_)
         | Item::BackupRepository(_)
+        | Item::Release(_)
         | Item::VolumeJob(_)
         | Item::KeyRing(_)
         | Item::User(_)
@@ -386,6 +388,7 @@ fn check_removal(state: &State, key: ObjectKey) -> Result<(), Conflict> {
         ObjectKey::Image(_)
         | ObjectKey::BackupTarget(_)
         | ObjectKey::BackupRepository(_)
+        | ObjectKey::Release(_)
         | ObjectKey::VolumeJob(_)
         | ObjectKey::Node(_)
         | ObjectKey::Service(_)

@@ -67,6 +67,7 @@ impl Item {
             Item::BackupTarget(target) => target.name.to_string(),
             Item::BackupRepository(repository) => repository.volume.clone().unwrap_or_default(),
             Item::VolumeJob(job) => job.describe(),
+            Item::Release(release) => format!("{} of stack {}", release.number, release.stack),
         }
     }
 }
@@ -92,6 +93,7 @@ impl From<&Item> for wire::Object {
             Item::BackupTarget(target) => Kind::BackupTarget((&**target).into()),
             Item::BackupRepository(repository) => Kind::BackupRepository((&**repository).into()),
             Item::VolumeJob(job) => Kind::VolumeJob((&**job).into()),
+            Item::Release(release) => Kind::Release((&**release).into()),
         };
         wire::Object { kind: Some(kind) }
     }

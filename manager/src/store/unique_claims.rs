@@ -119,7 +119,9 @@ pub(super) fn claims_of(item: &Item) -> Vec<Claim> {
                 job.target.filter(|_| job.volumes.is_empty()).map(|id| format!("target {id}"));
             job.names().chain(state.as_deref()).map(|name| Claim::VolumeJob(name.into())).collect()
         }
-        Item::Image(_) | Item::BackupRepository(_) | Item::VolumeJob(_) => Vec::new(),
+        Item::Image(_) | Item::BackupRepository(_) | Item::Release(_) | Item::VolumeJob(_) => {
+            Vec::new()
+        }
         Item::Task(task) if task.status.state.is_terminal() => Vec::new(),
         Item::Task(task) => task
             .addresses

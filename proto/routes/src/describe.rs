@@ -19,12 +19,31 @@ impl Route {
 
     /// Describes the requests it matches, as in `https://app.example.com/api, only GET`.
     pub fn address(&self) -> String {
-        let secure = self.takes_connections()
-            || self.matches.scheme == Some(Scheme::Https)
-            || (self.matches.scheme.is_none() && self.has_certificate());
-        let scheme = if secure { "https" } else { "http" };
+        let scheme = if self.is_secure() { "https" } else { "http" };
         let address = format!("{scheme}://{}", self.place());
         [address].into_iter().chain(conditions(&self.matches)).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Returns a URL that leads to the service's tasks, given the routers' ports for HTTP and HTTPS.
+    pub fn url(&self, (http, https): (u16, u16)) -> Option<String> {
+        self.port().filter(|_| self.scheme_redirect().is_none())?;
+        let host = self.matches.hosts.iter().find(|it| matches!(it, HostPattern::Exact(_)))?.text();
+        let path = match self.matches.paths.first() {
+            Some(
+                PathPattern::Exact(path) | PathPattern::Prefix(path) | PathPattern::Text(path),
+            ) => path,
+            Some(PathPattern::Suffix(_)) | None => "",
+        };
+        let (scheme, port, usual) =
+            if self.is_secure() { ("https", https, 443) } else { ("http", http, 80) };
+        let port = if port == usual { String::new() } else { format!(":{port}") };
+        Some(format!("{scheme}://{host}{port}{path}"))
+    }
+
+    fn is_secure(&self) -> bool {
+        self.takes_connections()
+            || self.matches.scheme == Some(Scheme::Https)
+            || (self.matches.scheme.is_none() && self.has_certificate())
     }
 
     /// Host names and paths, as in `app.example.com/api`.

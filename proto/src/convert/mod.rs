@@ -44,6 +44,7 @@ mod service;
 mod signal;
 mod snapshot;
 mod snapshot_stream;
+mod stack_release;
 mod stored_image;
 mod task;
 mod task_spec;

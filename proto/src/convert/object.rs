@@ -2,7 +2,8 @@
 
 use crate::convert::{
     ConvertError, backup_target, cluster, field, join_token, key_ring, network, node,
-    secret_or_config, service, stored_image, task, try_from_wire, user, volume, volume_job,
+    secret_or_config, service, stack_release, stored_image, task, try_from_wire, user, volume,
+    volume_job,
 };
 use crate::object::{Meta, Object, ObjectKey};
 use crate::spec::SecretOrConfigKind;
@@ -51,6 +52,7 @@ impl From<&Object> for wire::Object {
                 Object::BackupTarget(target) => Kind::BackupTarget(target.into()),
                 Object::BackupRepository(repository) => Kind::BackupRepository(repository.into()),
                 Object::VolumeJob(job) => Kind::VolumeJob(job.into()),
+                Object::Release(release) => Kind::Release(release.into()),
             }),
         }
     }
@@ -82,6 +84,7 @@ pub(super) fn read(wire: wire::Object) -> Result<Object, ConvertError> {
                 .map(Object::BackupRepository)
         }
         Kind::VolumeJob(wire) => inner("volume_job", volume_job::read(wire)).map(Object::VolumeJob),
+        Kind::Release(wire) => inner("release", stack_release::read(wire)).map(Object::Release),
     }
 }
 
@@ -119,6 +122,7 @@ impl From<&ObjectKey> for wire::ObjectKey {
                 ObjectKey::BackupTarget(id) => KeyKind::BackupTarget(id.to_string()),
                 ObjectKey::BackupRepository(id) => KeyKind::BackupRepository(id.to_string()),
                 ObjectKey::VolumeJob(id) => KeyKind::VolumeJob(id.to_string()),
+                ObjectKey::Release(id) => KeyKind::Release(id.to_string()),
             }),
         }
     }
@@ -147,6 +151,7 @@ pub(super) fn read_key(wire: wire::ObjectKey) -> Result<ObjectKey, ConvertError>
             ObjectKey::BackupRepository(field::parse("backup_repository", &id)?)
         }
         KeyKind::VolumeJob(id) => ObjectKey::VolumeJob(field::parse("volume_job", &id)?),
+        KeyKind::Release(id) => ObjectKey::Release(field::parse("release", &id)?),
     })
 }
 

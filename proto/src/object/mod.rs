@@ -22,6 +22,7 @@ mod receiver;
 mod removed_node;
 mod secret_or_config;
 mod service;
+mod stack_release;
 mod stored_image;
 mod task;
 mod task_container;
@@ -71,6 +72,10 @@ pub use service::{
     FOLLOW_TAG_LABEL, FollowedTag, JobRun, RESCHEDULE_DELAY_LABEL, RoutesChange, STANDBY_LABEL,
     Service, UpdateState, UpdateStatus, WITHHOLD_PORTS_LABEL,
 };
+pub use stack_release::{
+    ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, StackRelease, StepAction,
+    StepDependency, StepGoal, StepState,
+};
 pub use stored_image::{Blob, ImageOrigin, StoredImage};
 pub use task::{Task, TaskStatus};
 pub use task_container::{ContainerId, ContainerStatus, TaskNaming};
@@ -79,8 +84,8 @@ pub use volume::{Volume, VolumeCopy};
 pub use volume_job::{CopyMode, JobEvent, JobKind, JobPhase, JobProgress, JobVolume, VolumeJob};
 
 use crate::id::{
-    BackupRepositoryId, BackupTargetId, ImageId, JoinTokenId, NetworkId, NodeId, SecretOrConfigId,
-    ServiceId, TaskId, UserId, VolumeId, VolumeJobId,
+    BackupRepositoryId, BackupTargetId, ImageId, JoinTokenId, NetworkId, NodeId, ReleaseId,
+    SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId, VolumeJobId,
 };
 use crate::spec::SecretOrConfigKind;
 use crate::time::Timestamp;
@@ -135,6 +140,8 @@ macro_rules! with_object_kinds {
             BackupRepository(BackupRepository): repository => ObjectKey::BackupRepository(repository.id),
             /// A move, backup or restore of volumes.
             VolumeJob(VolumeJob): job => ObjectKey::VolumeJob(job.id),
+            /// A release of a stack.
+            Release(StackRelease): release => ObjectKey::Release(release.id),
         }
     };
 }
@@ -212,6 +219,8 @@ pub enum ObjectKey {
     BackupRepository(BackupRepositoryId),
     /// A move, backup or restore of volumes.
     VolumeJob(VolumeJobId),
+    /// A release of a stack.
+    Release(ReleaseId),
 }
 
 impl fmt::Display for ObjectKey {
@@ -231,6 +240,7 @@ impl fmt::Display for ObjectKey {
             ObjectKey::BackupTarget(id) => write!(f, "backup-target {id}"),
             ObjectKey::BackupRepository(id) => write!(f, "backup-repository {id}"),
             ObjectKey::VolumeJob(id) => write!(f, "volume-job {id}"),
+            ObjectKey::Release(id) => write!(f, "release {id}"),
         }
     }
 }

@@ -254,6 +254,7 @@ fn content(object: &wire::Object) -> Option<(u32, VersionedValue)> {
         | Kind::Image(_)
         | Kind::BackupTarget(_)
         | Kind::BackupRepository(_)
+        | Kind::Release(_)
         | Kind::VolumeJob(_)
         | Kind::Volume(_) => None,
     }
@@ -286,6 +287,7 @@ fn entry(object: &wire::Object) -> Option<(String, String)> {
             (format!("repository/{}", repository.id), repository.meta.as_ref()?.version)
         }
         Kind::VolumeJob(job) => (format!("job/{}", job.id), job.meta.as_ref()?.version),
+        Kind::Release(it) => (format!("release/{}", it.id), it.meta.as_ref()?.version),
         Kind::Volume(volume) => (format!("volume/{}", volume.id), volume.meta.as_ref()?.version),
     };
     let mut hasher = DefaultHasher::new();
@@ -309,6 +311,7 @@ fn key_of(key: &wire::ObjectKey) -> Option<String> {
         KeyKind::BackupTarget(id) => format!("target/{id}"),
         KeyKind::BackupRepository(id) => format!("repository/{id}"),
         KeyKind::VolumeJob(id) => format!("job/{id}"),
+        KeyKind::Release(id) => format!("release/{id}"),
         KeyKind::Volume(id) => format!("volume/{id}"),
     })
 }

@@ -12,10 +12,12 @@ const CRATES: &[(&str, &[&str])] = &[
     // Pure: the same labels mean the same to managers, routers and the command line.
     ("proto/routes", &["units"]),
     ("proto/archive", &["proto"]),
+    // Pure: managers and clients judge a service alike.
+    ("proto/deploy", &["proto"]),
     ("proto/http", &[]),
     ("proto/restic", &["proto"]),
     ("pki", &["proto"]),
-    ("manager", &["proto", "http", "pki", "raft", "routes", "units"]),
+    ("manager", &["proto", "http", "pki", "raft", "routes", "units", "deploy"]),
     ("manager/raft", &["proto", "pki"]),
     ("worker", &["proto", "pki", "kernel", "wireguard", "routes", "runtime", "restic", "snapshot"]),
     ("worker/runtime", &["proto", "archive", "kernel"]),
@@ -31,11 +33,11 @@ const CRATES: &[(&str, &[&str])] = &[
         "client/cli",
         &[
             "proto", "pki", "units", "routes", "archive", "restic", "client", "stack", "docker",
-            "console",
+            "console", "deploy",
         ],
     ),
     // Translates files to specs, without a cluster.
-    ("client/stack", &["proto", "units", "archive"]),
+    ("client/stack", &["proto", "units", "archive", "deploy"]),
     ("client/docker", &["proto", "client"]),
     ("client/console", &["proto", "routes", "client"]),
     ("daemon", ANY),

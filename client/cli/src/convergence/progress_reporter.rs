@@ -1,11 +1,11 @@
 //! Reports progress on standard error: as a bar on a terminal, otherwise as a few lines.
 
-use crate::convergence::progress::Progress;
 use crate::render::unit::rounded_bytes;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::io::Write;
 use std::time::{Duration, Instant};
 use weft_client::terminal_text::one_line;
+use weft_deploy::progress::Progress;
 
 /// Minimum time between two lines on the progress of a service. The logs of pipelines would otherwise
 /// list every step of every task.
@@ -37,6 +37,13 @@ impl Throttle {
 /// The terminal area that shows one progress bar per service.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ProgressScreen(MultiProgress);
+
+impl ProgressScreen {
+    /// Prints above the bars.
+    pub(crate) fn above<T>(&self, print: impl FnOnce() -> T) -> T {
+        self.0.suspend(print)
+    }
+}
 
 /// Progress output for one service.
 #[derive(Debug)]
@@ -72,11 +79,15 @@ impl ProgressReporter {
     }
 
     pub(crate) fn show(&mut self, progress: &Progress) {
+        self.show_line(progress.done.len() as u64, progress.total as u64, progress.line());
+    }
+
+    pub(crate) fn show_line(&mut self, done: u64, total: u64, line: String) {
         if let Output::Bar(bar) = &self.output {
-            bar.set_length(progress.total.try_into().unwrap_or(u64::MAX));
-            bar.set_position(progress.done.len().try_into().unwrap_or(u64::MAX));
-            self.say(&progress.line());
-        } else if let Some(line) = self.throttle.offer(progress.line(), Instant::now()) {
+            bar.set_length(total);
+            bar.set_position(done);
+            self.say(&line);
+        } else if let Some(line) = self.throttle.offer(line, Instant::now()) {
             self.say(&line);
         }
     }

@@ -1,8 +1,6 @@
 //! Waits until a service has converged.
 
 use crate::cli_context::CliContext;
-use crate::convergence::progress;
-use crate::convergence::progress::{Goal, Progress};
 use crate::convergence::progress_reporter::ProgressReporter;
 use crate::error::Interrupted;
 use crate::fetch;
@@ -12,6 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_client::{Client, RequestError};
+use weft_deploy::progress;
+use weft_deploy::progress::{Goal, Progress};
 use weft_proto::object::{Node, NodeState, Service, Task};
 use weft_proto::{NodeId, TaskId};
 
@@ -30,13 +30,13 @@ const STABLE_FOR: Duration = Duration::from_secs(1);
 pub(crate) struct WaitArgs {
     /// Exit immediately instead of waiting for the service to converge
     #[arg(short, long)]
-    detach: bool,
+    pub(super) detach: bool,
     /// Suppress progress output
     #[arg(short, long)]
     quiet: bool,
     /// Maximum time to wait, e.g. 30s or 10m
     #[arg(long, value_name = "DURATION", value_parser = weft_units::duration, default_value = "5m")]
-    wait_timeout: Duration,
+    pub(super) wait_timeout: Duration,
 }
 
 impl WaitArgs {
@@ -45,7 +45,7 @@ impl WaitArgs {
         if self.detach { Duration::ZERO } else { self.wait_timeout }
     }
 
-    fn progress_reporter(&self, context: &CliContext, name: &str) -> ProgressReporter {
+    pub(super) fn progress_reporter(&self, context: &CliContext, name: &str) -> ProgressReporter {
         ProgressReporter::new(name, !self.quiet, context.terminal.as_ref())
     }
 
@@ -157,7 +157,14 @@ async fn watch(
                 progress_reporter.show(last);
                 if let Some(reason) = &last.failure {
                     let advice = progress::advice(&now.service, &now.tasks, &goal);
-                    bail!("service {name} cannot converge: {reason}; {advice}");
+                    let failed = now
+                        .tasks
+                        .iter()
+                        .filter(|it| progress::has_failed(it) && it.meta.created_at >= goal.since);
+                    let task = failed.max_by_key(|task| task.meta.created_at);
+                    let output =
+                        last_output(client, task.map_or("", |task| task.id.as_str())).await;
+                    bail!("service {name} cannot converge: {reason}; {advice}{output}");
                 }
                 watched.retain(|task, _| last.unproven.contains_key(task));
                 for (task, started) in &last.unproven {
@@ -183,8 +190,17 @@ async fn watch(
     }
 }
 
+/// Returns the last lines of a task, indented, to follow the error about it.
+pub(super) async fn last_output(client: &Client, task: &str) -> String {
+    if task.is_empty() {
+        return String::new();
+    }
+    let lines = weft_client::release::last_lines(client, task).await;
+    lines.iter().flat_map(|line| ["\n    | ", line]).collect()
+}
+
 /// Returns the time until the next poll, for a wait that started at `begun`.
-fn poll_interval(started: Instant) -> Duration {
+pub(super) fn poll_interval(started: Instant) -> Duration {
     (started.elapsed() / POLL_DIVISOR).clamp(POLL_MIN, POLL_MAX)
 }
 

@@ -95,6 +95,7 @@ pub(crate) fn snapshot(object: wire::Object) -> Option<ObjectSnapshot> {
             ("backup-repository", &repository.id, &repository.meta)
         }
         Kind::VolumeJob(job) => ("volume-job", &job.id, &job.meta),
+        Kind::Release(release) => ("release", &release.id, &release.meta),
     };
     let key = Key { kind, id: id.clone() };
     let meta = meta.unwrap_or_default();
@@ -115,6 +116,7 @@ fn read(kind: Kind) -> (String, Value) {
         Kind::BackupTarget(target) => (target.name, Value::Null),
         Kind::BackupRepository(repository) => (repository.volume, Value::Null),
         Kind::VolumeJob(job) => (job.kind, Value::Null),
+        Kind::Release(release) => (release.stack, Value::Null),
         Kind::Node(node) => {
             body(Node::try_from(node).ok(), |node| node.description.hostname.clone())
         }
@@ -174,6 +176,7 @@ pub(crate) fn removed(key: wire::ObjectKey) -> Option<Key> {
         KeyKind::BackupTarget(id) => ("backup-target", id),
         KeyKind::BackupRepository(id) => ("backup-repository", id),
         KeyKind::VolumeJob(id) => ("volume-job", id),
+        KeyKind::Release(id) => ("release", id),
     };
     Some(Key { kind, id })
 }

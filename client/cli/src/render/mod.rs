@@ -20,6 +20,7 @@ pub mod node;
 mod port;
 pub(crate) mod protection;
 pub(crate) mod receiver;
+pub(crate) mod release;
 pub(crate) mod route;
 pub(crate) mod route_certificate;
 pub(crate) mod route_contexts;

@@ -22,6 +22,7 @@ pub(super) fn routes() -> Router<Console> {
         .route("/api/services/{id}/stop", post(stop))
         .route("/api/services/{id}/start", post(start))
         .route("/api/services/{id}/rollback", post(roll_back))
+        .route("/api/stacks/{name}/releases/{number}/rollback", post(roll_back_stack))
         .route("/api/services/{id}/remove", post(remove))
 }
 
@@ -173,5 +174,17 @@ async fn roll_back(caller: Caller, Path(target): Path<String>) -> Result<Notes> 
 async fn remove(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
     let request = wire::RemoveServiceRequest { target, request_id: caller.request_id() };
     let sent = caller.client.send(&request, Control::remove_service);
+    Ok(Json(sent.await?.warnings))
+}
+
+/// Submits the release. The stack's page shows its progress and its outcome.
+async fn roll_back_stack(caller: Caller, Path((stack, to)): Path<(String, u64)>) -> Result<Notes> {
+    let request = wire::RollbackStackRequest {
+        stack,
+        to,
+        request_id: caller.request_id(),
+        ..Default::default()
+    };
+    let sent = caller.client.send(&request, Control::rollback_stack);
     Ok(Json(sent.await?.warnings))
 }

@@ -133,3 +133,16 @@ async fn a_backup_names_its_volume_and_no_removal_is_forced() {
     assert!(!fake.requests::<wire::RemoveVolumeRequest>("RemoveVolume")[0].force);
     assert!(!fake.requests::<wire::RemoveImageRequest>("RemoveImage")[0].force);
 }
+
+#[tokio::test]
+async fn looking_at_the_rollback_of_a_stack_changes_nothing() {
+    let (fake, browser) = open().await;
+    fake.set_response("RollbackStack", &wire::RollbackStackResponse::default());
+    assert_eq!(browser.get("/api/stacks/shop/releases/3/changes").await.status(), StatusCode::OK);
+    assert_eq!(
+        browser.post("/api/stacks/shop/releases/3/rollback", "{}").await.status(),
+        StatusCode::OK
+    );
+    let sent = fake.requests::<wire::RollbackStackRequest>("RollbackStack");
+    assert_eq!(Vec::from_iter(sent.iter().map(|it| (it.to, it.dry_run))), [(3, true), (3, false)]);
+}

@@ -21,7 +21,13 @@ async fn views_need_a_session_and_the_live_stream_does_not_read_them() {
     browser.live().await.next().await.unwrap();
     let anonymous = Browser { routes: browser.routes.clone(), cookie: String::new() };
     let lists = ["routes", "volumes", "images", "secrets", "configs"];
-    let details = ["services/s1/spec", "volumes/db/backups", "configs/f1/data"];
+    let details = [
+        "services/s1/spec",
+        "volumes/db/backups",
+        "configs/f1/data",
+        "stacks/shop/releases",
+        "stacks/shop/releases/1/changes",
+    ];
     for path in lists.into_iter().chain(details) {
         let response = anonymous.get(&format!("/api/{path}")).await;
         assert_eq!(response.status(), StatusCode::UNAUTHORIZED, "{path}");

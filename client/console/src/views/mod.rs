@@ -1,6 +1,7 @@
 //! Serves what the live stream leaves out. A page asks for it only while it shows it.
 
 mod images;
+mod releases;
 mod routes;
 mod secrets;
 mod service;
@@ -16,6 +17,8 @@ use weft_proto::wire;
 pub(crate) fn routes() -> Router<Console> {
     Router::new()
         .route("/api/services/{id}/spec", get(service::spec))
+        .route("/api/stacks/{name}/releases", get(releases::list))
+        .route("/api/stacks/{name}/releases/{number}/changes", get(releases::rollback))
         .route("/api/routes", get(routes::list))
         .route("/api/volumes", get(volumes::list))
         .route("/api/volumes/{id}/backups", get(volumes::backups))

@@ -68,6 +68,7 @@ impl Observed {
             | Kind::Image(_)
             | Kind::BackupTarget(_)
             | Kind::BackupRepository(_)
+            | Kind::Release(_)
             | Kind::VolumeJob(_)
             | Kind::Volume(_) => return None,
         })
@@ -125,6 +126,7 @@ pub(super) fn removed(
         | Key::Image(_)
         | Key::BackupTarget(_)
         | Key::BackupRepository(_)
+        | Key::Release(_)
         | Key::VolumeJob(_)
         | Key::Volume(_) => {
             return None;

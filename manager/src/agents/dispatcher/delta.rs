@@ -87,6 +87,7 @@ impl AssignmentDelta {
                 // Nodes fetch their jobs.
                 ObjectKey::BackupTarget(_)
                 | ObjectKey::BackupRepository(_)
+                | ObjectKey::Release(_)
                 | ObjectKey::VolumeJob(_) => {}
                 // Their options travel with the tasks that mount them.
                 ObjectKey::Volume(_) => {}

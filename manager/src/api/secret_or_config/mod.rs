@@ -29,6 +29,8 @@ use weft_proto::time::Timestamp;
 
 /// Maximum versions of a secret or config in use at a time: every manager holds them in memory.
 const MAX_VERSIONS: usize = 16;
+/// Maximum further versions that releases keep: all must fit into the 64 MiB of a snapshot's field.
+const MAX_RELEASED_VERSIONS: usize = 100;
 /// Maximum number of services that an error names.
 const MAX_LISTED: usize = 5;
 
@@ -260,7 +262,11 @@ pub(super) fn replace_data(
     secret_or_config.versions.insert(next, version(data));
     let needed = secret_or_config::needed(state);
     let mut kept = secret_or_config::kept(&secret_or_config, needed.get(&old.id));
-    if kept.versions.len() > MAX_VERSIONS {
+    // Releases have limits of their own, but several stacks may name it.
+    let released = state.released_specs().flat_map(|spec| &spec.files);
+    let released = released.filter(|file| file.secret_or_config == old.id);
+    let released: std::collections::BTreeSet<u64> = released.map(|file| file.version).collect();
+    if kept.versions.len() > MAX_VERSIONS + released.len().min(MAX_RELEASED_VERSIONS) {
         let name = old.spec.name.clone();
         return Err(SecretOrConfigError::TooManyVersions { kind, name }.into());
     }

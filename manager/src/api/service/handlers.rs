@@ -316,6 +316,24 @@ pub(in crate::api) async fn remove(
     }))
 }
 
+/// Returns warnings about a release that writes these services.
+pub(in crate::api) fn release_warnings(
+    before: &State,
+    after: &State,
+    scope: &Scope,
+    written: &[&Service],
+) -> Vec<String> {
+    let mut all = dependents::warnings(Some(before), Some(after), scope, None);
+    for service in written {
+        all.extend(warnings(after, scope, service, false));
+        if before.service(service.id).is_some() {
+            all.extend(image_volumes::warnings(before, service));
+            all.extend(mount_changes::hidden_image_volumes(before, service));
+        }
+    }
+    all
+}
+
 /// Returns warnings about the last change of a service.
 fn warnings(state: &State, scope: &Scope, service: &Service, sent_login: bool) -> Vec<String> {
     let mut warnings = Vec::new();

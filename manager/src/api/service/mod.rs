@@ -144,15 +144,25 @@ pub(super) fn rollback(
     let old = find_at_version(state, scope, target, version)?;
     let target = orchestrator::rollback_target(&old)
         .map_err(|none| ApiError::NoPrevious { name: old.spec.name.clone(), why: none.0 })?;
+    restore(state, scope, &old, target)
+}
+
+/// Rolls a service back to a spec that it has had.
+pub(super) fn restore(
+    state: &State,
+    scope: &Scope,
+    old: &Service,
+    target: ServiceSpec,
+) -> Result<Decision<Service>, ApiError> {
     feature_gate::check_task_options(state, &target.task)?;
-    let admitted = admission::rollback(state, scope, &old, target)?;
-    let service = orchestrator::rolled_back(state, &old, admitted);
+    let admitted = admission::rollback(state, scope, old, target)?;
+    let service = orchestrator::rolled_back(state, old, admitted);
     let networks = &service.spec.task.networks;
     if let Some(gone) = networks.iter().find(|n| !orchestrator::is_there(state, n.id)) {
         return Err(ApiError::RollbackImpossible { name: old.spec.name.clone(), network: gone.id });
     }
     file_refs::check_files_exist(state, &service)?;
-    write(state, scope, &old, service)
+    write(state, scope, old, service)
 }
 
 /// Stops or starts a service. Does nothing if it is already in that state.
@@ -284,7 +294,7 @@ pub(super) fn listings(
 
 /// Validates a spec for this cluster, with names resolved to IDs. The caller can name the objects
 /// in `scope`, and those that the service's current task spec `held` has.
-fn read(
+pub(super) fn read(
     state: &State,
     scope: &Scope,
     spec: &wire::ServiceSpec,

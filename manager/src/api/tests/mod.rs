@@ -20,6 +20,7 @@ mod network;
 mod node;
 mod reads;
 mod registry_login;
+mod releases;
 mod secret_or_config;
 mod service;
 mod shared_routes;
@@ -93,6 +94,9 @@ impl Members for FakeMembers {
     }
     fn leader(&self) -> Option<NodeId> {
         Some(fixture::node_id(1))
+    }
+    fn applied(&self) -> Option<std::collections::BTreeMap<NodeId, u64>> {
+        Some([(fixture::node_id(1), u64::MAX)].into())
     }
     fn members(&self) -> Vec<ManagerMember> {
         let received = self.0.lock().clone();

@@ -73,6 +73,7 @@ impl WatchFilter {
             Item::Image(_)
             | Item::BackupTarget(_)
             | Item::BackupRepository(_)
+            | Item::Release(_)
             | Item::VolumeJob(_) => false,
             Item::Network(network) => self.scope.has(&network.spec.labels),
             Item::Volume(volume) => self.scope.has(&volume.spec.labels),
@@ -180,6 +181,7 @@ pub(in crate::api) fn kind_of(key: ObjectKey) -> ObjectKind {
         ObjectKey::Image(_)
         | ObjectKey::BackupTarget(_)
         | ObjectKey::BackupRepository(_)
+        | ObjectKey::Release(_)
         | ObjectKey::VolumeJob(_) => ObjectKind::Unspecified,
     }
 }

@@ -108,6 +108,11 @@ pub(super) const TABLE: &[Rpc] = &[
     // The manager contacts a registry with the cluster's credentials.
     rpc("/weft.v1.Control/ResolveServiceImage", OPERATORS).in_stack().cli("stack deploy"),
     rpc("/weft.v1.Control/CheckDeployment", OPERATORS).in_stack().cli("stack deploy"),
+    rpc("/weft.v1.Control/SubmitRelease", OPERATORS).in_stack().cli("stack deploy"),
+    rpc("/weft.v1.Control/RollbackStack", OPERATORS).in_stack().cli("stack rollback"),
+    rpc("/weft.v1.Control/UpdateRelease", OPERATORS).in_stack().cli("stack promote"),
+    rpc("/weft.v1.Control/ListReleases", VIEWERS).in_stack().cli("stack history"),
+    rpc("/weft.v1.Control/DiffReleases", VIEWERS).in_stack().cli("stack diff"),
     rpc("/weft.v1.Control/RollbackService", OPERATORS).in_stack().cli("service rollback"),
     rpc("/weft.v1.Control/RemoveService", OPERATORS).in_stack().cli("service rm"),
     rpc("/weft.v1.Control/StopService", OPERATORS).in_stack().cli("service stop"),

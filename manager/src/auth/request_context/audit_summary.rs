@@ -35,7 +35,8 @@ pub(super) fn of(state: &State, changes: &[Change]) -> String {
 
 fn step(state: &State, change: &Change) -> Option<String> {
     match change {
-        Change::Guard { .. } => None,
+        // The progress of a release is written along with each of its services.
+        Change::Guard { .. } | Change::Put { object: Object::Release(_), .. } => None,
         Change::Delete { key, .. } => {
             let item = state.item(*key)?;
             Some(format!("removed {} {}", kind(*key), name(&item)))

@@ -26,6 +26,8 @@ pub(crate) struct FakeProposer {
     old: Mutex<Option<View>>,
     fresh_reads: AtomicUsize,
     cut_off: AtomicBool,
+    /// The time of commands; by default, their index in seconds.
+    pub(crate) time: Mutex<Option<Timestamp>>,
 }
 
 impl FakeProposer {
@@ -91,7 +93,10 @@ impl FakeProposer {
         let index = self.store.view().revision() + 1;
         let command = Command {
             id,
-            at: Timestamp::from_millis(1_000 * i64::try_from(index).unwrap()),
+            at: self
+                .time
+                .lock()
+                .unwrap_or(Timestamp::from_millis(1_000 * i64::try_from(index).unwrap())),
             actor: request_context::current_actor(
                 &self.store.view(),
                 crate::fixture::node_id(1),

@@ -10,7 +10,9 @@ use crate::volumes;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use weft_proto::command::{Change, Command, Conflict, StoreSnapshot};
-use weft_proto::object::{Cluster, ManagerStatus, Node, NodeDescription};
+use weft_proto::object::{
+    Cluster, ManagerStatus, Node, NodeDescription, ReleaseState, StackRelease,
+};
 use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, NodeId, Role};
 
@@ -120,6 +122,15 @@ fn take_over_without(
         .collect();
     let index = state.revision().saturating_add(INDEX_JUMP);
     let mut changes: Vec<Change> = fenced.iter().cloned().map(Change::remove).collect();
+    // The state may be old, and the next step of a release long outdated.
+    let open = state.releases().filter(|release| !release.state.has_ended());
+    changes.extend(open.map(|release| {
+        Change::update(StackRelease {
+            closing: Some(ReleaseState::Paused),
+            reason: "the cluster was recovered while it ran".to_owned(),
+            ..StackRelease::clone(release)
+        })
+    }));
     // Nobody has given the data of these nodes up, so its tasks wait.
     let (lost, records) = volumes::lost_with(state, &Vec::from_iter(fenced.iter().map(|it| it.id)));
     cluster.lost_copies.extend(lost);

@@ -39,6 +39,7 @@ impl State {
                 self.backup_repositories.insert_mut(repository.id, repository)
             }
             Item::VolumeJob(job) => self.put_volume_job(job),
+            Item::Release(release) => self.put_release(release),
         }
     }
 
@@ -105,6 +106,7 @@ impl State {
             Item::BackupRepository(repository) => {
                 _ = self.backup_repositories.remove_mut(&repository.id)
             }
+            Item::Release(release) => self.remove_release(release),
             Item::VolumeJob(job) => {
                 self.volume_jobs.remove_mut(&job.id);
                 self.open_jobs.remove_mut(&job.id);

@@ -13,6 +13,7 @@ mod lookups;
 mod node_access;
 mod node_index;
 mod recent_commands;
+mod releases;
 mod required_features;
 mod route_references;
 mod service_routes;
@@ -37,13 +38,13 @@ use weft_proto::audit::AuditRecord;
 use weft_proto::command::{AppliedCommand, CommandResult};
 use weft_proto::object::{
     BackupRepository, BackupTarget, Cluster, DataPorts, IssuedToken, KeyRing, Network, Node,
-    Object, ObjectKey, RemovedNode, SecretOrConfig, Service, StoredImage, Task, User, Volume,
-    VolumeJob,
+    Object, ObjectKey, RemovedNode, SecretOrConfig, Service, StackRelease, StoredImage, Task, User,
+    Volume, VolumeJob,
 };
 use weft_proto::spec::Protocol;
 use weft_proto::{
     BackupRepositoryId, BackupTargetId, CommandId, ImageId, JoinTokenId, NetworkId, NodeId,
-    SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId, VolumeJobId,
+    ReleaseId, SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId, VolumeJobId,
 };
 
 type Table<K, V> = RedBlackTreeMapSync<K, Arc<V>>;
@@ -70,6 +71,9 @@ pub struct State {
     images: Table<ImageId, StoredImage>,
     backup_targets: Table<BackupTargetId, BackupTarget>,
     backup_repositories: Table<BackupRepositoryId, BackupRepository>,
+    releases: Table<ReleaseId, StackRelease>,
+    /// The same, by stack and number.
+    stack_releases: Table<(String, u64), StackRelease>,
     volume_jobs: Table<VolumeJobId, VolumeJob>,
     open_jobs: Table<VolumeJobId, VolumeJob>,
     tasks_by_service: RedBlackTreeSetSync<(ServiceId, TaskId)>,
@@ -287,6 +291,7 @@ impl State {
             | ObjectKey::Image(_)
             | ObjectKey::BackupTarget(_)
             | ObjectKey::BackupRepository(_)
+            | ObjectKey::Release(_)
             | ObjectKey::VolumeJob(_)
             | ObjectKey::Volume(_) => None,
         })
@@ -328,6 +333,7 @@ impl State {
             | Object::Image(_)
             | Object::BackupTarget(_)
             | Object::BackupRepository(_)
+            | Object::Release(_)
             | Object::VolumeJob(_)
             | Object::Volume(_) => object,
             Object::SecretOrConfig(mut secret_or_config) => {
@@ -374,6 +380,7 @@ impl State {
                 self.backup_repositories.get(&id).cloned().map(Item::BackupRepository)
             }
             ObjectKey::VolumeJob(id) => self.volume_jobs.get(&id).cloned().map(Item::VolumeJob),
+            ObjectKey::Release(id) => self.releases.get(&id).cloned().map(Item::Release),
         }
     }
 
@@ -396,6 +403,7 @@ impl State {
             .chain(self.backup_targets.values().cloned().map(Item::BackupTarget))
             .chain(self.backup_repositories.values().cloned().map(Item::BackupRepository))
             .chain(self.volume_jobs.values().cloned().map(Item::VolumeJob))
+            .chain(self.releases.values().cloned().map(Item::Release))
     }
 
     /// Returns the recently applied commands, oldest first.
@@ -426,6 +434,7 @@ impl State {
                 self.backup_repositories.get(&id).map(|o| o.meta.version)
             }
             ObjectKey::VolumeJob(id) => self.volume_jobs.get(&id).map(|o| o.meta.version),
+            ObjectKey::Release(id) => self.releases.get(&id).map(|o| o.meta.version),
         }
     }
 

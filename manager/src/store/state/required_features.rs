@@ -141,7 +141,6 @@ impl State {
             Feature::Access
             | Feature::AttachedRuns
             | Feature::NodeHealth
-            | Feature::Releases
             | Feature::SpecVersions
             | Feature::Stats => false,
             Feature::RouteGuards => {
@@ -178,6 +177,7 @@ impl State {
                     || self.users().any(|user| !user.allow.is_empty())
                     || services().any(|spec| spec.task.has_confined_image())
             }
+            Feature::Releases => self.releases().next().is_some(),
             Feature::NetworkGrowth => self.has_grown_network(),
             // An older manager would send its agents other keys than the rest have.
             Feature::DerivedKeys => {

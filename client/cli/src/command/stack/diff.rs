@@ -1,15 +1,14 @@
 //! Decides what has to change in the cluster for a stack. Pure.
 
 use crate::render::service::Counts;
-use std::collections::{BTreeMap, BTreeSet};
-use weft_proto::object::{
-    Data, Network, SecretOrConfig, SecretOrConfigVersion, Service, Task, UpdateState, Volume,
-};
+use std::collections::BTreeMap;
+use weft_deploy::plan::{is_paused, is_replaced, takes_over};
+use weft_proto::object::{Data, Network, SecretOrConfig, SecretOrConfigVersion, Service, Volume};
 use weft_proto::spec::{
     DataSource, Labels, RUN_LABEL, SecretOrConfigKind, ServiceSpec, VolumeSpec, stack_of,
 };
 use weft_proto::time::Timestamp;
-use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, wire};
+use weft_proto::{NetworkId, SecretOrConfigId, wire};
 use weft_stack::{Stack, changes, preserve_unmanaged_fields};
 
 /// Existing objects that the stack may use, regardless of their owner.
@@ -51,14 +50,14 @@ impl Cluster {
         self.files.iter().find(|file| file.kind == kind && file.spec.name.as_str() == name)
     }
 
-    /// Adds a version to a secret or config, as an update would.
-    pub(super) fn renew(&mut self, kind: SecretOrConfigKind, name: &str) {
+    /// Sets the version of a secret or config that services get.
+    pub(super) fn set_version(&mut self, kind: SecretOrConfigKind, name: &str, number: u64) {
         let mut files = self.files.iter_mut();
         let same =
             |file: &&mut SecretOrConfig| file.kind == kind && file.spec.name.as_str() == name;
         if let Some(file) = files.find(same) {
             let version = SecretOrConfigVersion { at: Timestamp::default(), data: Data::default() };
-            file.versions.insert(file.current().saturating_add(1), version);
+            file.versions = BTreeMap::from([(number, version)]);
         }
     }
 
@@ -70,12 +69,7 @@ impl Cluster {
     /// Decides what happens to a service of the stack.
     pub(super) fn change(&self, service: &weft_stack::Service) -> ServiceChange<'_> {
         let is_job = service.spec.replicated_job.is_some() || service.spec.global_job.is_some();
-        // Nothing is interrupted by replacing what only ever runs to completion.
-        let changes_mode = |old: &&Service| match (old.spec.mode.is_job(), is_job) {
-            (false, true) => service.awaited,
-            (true, false) => old.spec.schedule.is_none(),
-            (true, true) | (false, false) => false,
-        };
+        let changes_mode = |old: &&Service| is_replaced(&old.spec, is_job, service.awaited);
         match self.existing(&service.spec.name).filter(changes_mode) {
             Some(old) => ServiceChange::Replace(old),
             None => self.service(&service.spec),
@@ -89,7 +83,7 @@ impl Cluster {
         let Some((old, counts)) = services.find(same) else {
             return ServiceChange::Create;
         };
-        let new = self.complete_spec(&preserve_unmanaged_fields(spec.clone(), &old.spec), old);
+        let new = self.complete_spec(spec, Some(old));
         match read(&new).map(|new| new.written_like(&old.spec)) {
             Some(new) if new == old.spec && is_paused(old) => ServiceChange::Resume(old),
             Some(new) if new == old.spec => {
@@ -105,9 +99,15 @@ impl Cluster {
 
     /// Completes a spec with what only the cluster knows: IDs, versions, the resolved digest, and
     /// settings of `old` made by other commands. Otherwise every deployment would restart tasks.
-    fn complete_spec(&self, spec: &wire::ServiceSpec, old: &Service) -> wire::ServiceSpec {
-        let mut spec = spec.clone();
-        let before = wire::ServiceSpec::from(&old.spec).task.unwrap_or_default();
+    pub(super) fn complete_spec(
+        &self,
+        spec: &wire::ServiceSpec,
+        old: Option<&Service>,
+    ) -> wire::ServiceSpec {
+        let mut spec = old
+            .map_or_else(|| spec.clone(), |old| preserve_unmanaged_fields(spec.clone(), &old.spec));
+        let before =
+            old.and_then(|old| wire::ServiceSpec::from(&old.spec).task).unwrap_or_default();
         let task = spec.task.get_or_insert_default();
         task.force_update = before.force_update;
         for attachment in &mut task.networks {
@@ -178,15 +178,17 @@ impl Cluster {
     /// files is about to start writing to. Usually the latter is the same service under a new name.
     pub(super) fn predecessors<'a>(&'a self, stack: &'a Stack) -> Vec<Predecessor<'a>> {
         let running = self.leftovers(stack).filter(|service| !service.stopped);
-        let writers: Vec<_> = running.map(|old| (old, written_data(&old.spec))).collect();
+        let writers: Vec<_> = running.collect();
         let mut predecessors = Vec::new();
         for successor in stack.services.iter().filter(|_| !writers.is_empty()) {
-            let old = self.existing(&successor.spec.name);
-            let before = old.map(|old| written_data(&old.spec)).unwrap_or_default();
-            let after = read(&successor.spec).as_ref().map(written_data).unwrap_or_default();
-            predecessors.extend(writers.iter().filter_map(|(service, written)| {
-                let data = after.difference(&before).find(|data| written.contains(data))?;
-                Some(Predecessor { service, successor, data: data.clone() })
+            let old = self.existing(&successor.spec.name).map(|old| &old.spec);
+            let Some(new) = read(&successor.spec) else { continue };
+            predecessors.extend(writers.iter().filter_map(|service| {
+                Some(Predecessor {
+                    service,
+                    successor,
+                    data: takes_over(old, &new, &service.spec)?,
+                })
             }));
         }
         predecessors
@@ -210,23 +212,6 @@ pub(super) struct Predecessor<'a> {
     pub(super) service: &'a Service,
     pub(super) successor: &'a weft_stack::Service,
     pub(super) data: DataSource,
-}
-
-/// Returns the volumes and bind mounts that the tasks of a service write to.
-fn written_data(spec: &ServiceSpec) -> BTreeSet<DataSource> {
-    let written = |task: Task| -> Vec<DataSource> {
-        // Any node will do: two services have the same name there if they have it everywhere.
-        let mounts = task.data_mounts(Some((NodeId::FIRST, "node"))).into_iter();
-        let named = mounts.filter(|mount| mount.volume.is_none_or(|volume| volume.name.is_some()));
-        named.filter(|mount| mount.writable).map(|mount| mount.source).collect()
-    };
-    Task::all_planned(ServiceId::FIRST, spec).flat_map(written).collect()
-}
-
-/// Checks whether the update or rollback of a service is paused, and can be resumed.
-pub(super) fn is_paused(service: &Service) -> bool {
-    let state = service.update.as_ref().map(|update| update.state);
-    !service.stopped && matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused))
 }
 
 /// Converts a spec for comparison. A dry run creates no networks, secrets or configs, so

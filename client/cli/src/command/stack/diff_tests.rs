@@ -124,7 +124,7 @@ fn settings_that_compose_cannot_express_are_preserved() {
 #[test]
 fn a_dry_run_lists_changes_without_creating_objects() {
     let (mut cluster, mut spec) = cluster();
-    cluster.renew(SecretOrConfigKind::Secret, "pw");
+    cluster.set_version(SecretOrConfigKind::Secret, "pw", 99);
     let task = spec.task.as_mut().unwrap();
     let missing = wire::NetworkAttachment {
         network_id: "shop_new".to_owned(),

@@ -11,6 +11,7 @@ pub(super) mod files;
 mod ls;
 mod members;
 mod preflight;
+mod releases;
 mod requests;
 mod rm;
 mod unused_binds;
@@ -40,6 +41,18 @@ pub(crate) enum StackCommand {
     /// List the services of a stack
     #[command(mut_arg("filter", with_filter_keys::<ServiceRow>))]
     Services(StackArgs),
+    /// List the releases of a stack
+    History(releases::HistoryArgs),
+    /// Show what differs between two releases of a stack
+    Diff(releases::DiffArgs),
+    /// Return a stack to the images, secrets, configs and settings of an earlier release
+    Rollback(releases::RollbackArgs),
+    /// Continue a release that holds as a canary
+    Promote(releases::OpenReleaseArgs),
+    /// End a release where it is, and stop its running jobs
+    Cancel(releases::OpenReleaseArgs),
+    /// Remove old releases from the history, so that their secrets and images can expire
+    Forget(releases::ForgetArgs),
     /// Remove one or more stacks; volumes are kept unless --volumes is given
     #[command(visible_aliases = ["remove", "down"])]
     Rm(rm::RmArgs),
@@ -62,6 +75,12 @@ pub(super) async fn run(context: &CliContext, command: StackCommand) -> anyhow::
         StackCommand::Ls(args) => ls::run(context, args).await,
         StackCommand::Ps(args) => ps(context, args).await,
         StackCommand::Services(args) => services(context, args).await,
+        StackCommand::History(args) => releases::history(context, args).await,
+        StackCommand::Diff(args) => releases::diff(context, args).await,
+        StackCommand::Rollback(args) => releases::roll_back(context, args).await,
+        StackCommand::Promote(args) => releases::promote(context, args).await,
+        StackCommand::Cancel(args) => releases::cancel(context, args).await,
+        StackCommand::Forget(args) => releases::forget(context, args).await,
         StackCommand::Rm(args) => rm::run(context, args).await,
     }
 }

@@ -3,7 +3,7 @@
 use crate::cli_context::CliContext;
 use crate::command::secret_or_config;
 use crate::command::stack::requests::Requests;
-use crate::command::stack::{members, unused_binds};
+use crate::command::stack::{members, releases, unused_binds};
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
 use crate::{fetch, output};
@@ -46,6 +46,7 @@ pub(super) async fn run(context: &CliContext, args: RmArgs) -> anyhow::Result<()
     let client = context.connect().await?;
     let requests = Requests { context, client: &client };
     for stack in &args.stacks {
+        releases::cancel_all(context, &client, stack).await?;
         let members = find(&client, stack, args.volumes).await?;
         remove(requests, stack, members, &args.wait).await?;
     }

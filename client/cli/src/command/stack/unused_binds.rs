@@ -1,5 +1,5 @@
 //! Removes the secrets, configs and volumes that stood for relative bind mounts, when neither a
-//! service nor its rollback needs them. A volume goes only if no task has written to it.
+//! service nor a rollback needs them. A volume goes only if no task has written to it.
 
 use crate::command::secret_or_config;
 use crate::command::stack::members;
@@ -7,7 +7,7 @@ use crate::command::stack::requests::Requests;
 use crate::{fetch, output};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use weft_client::{RequestError, is_denied};
+use weft_client::{RequestError, is_denied, release};
 use weft_proto::object::{Service, Volume};
 use weft_proto::spec::{BIND_PATH_LABEL, MountSource, SecretOrConfigKind, TaskSpec};
 use weft_proto::{Name, wire};
@@ -29,6 +29,10 @@ pub(super) async fn remove(requests: Requests<'_>, stack: &Name) -> anyhow::Resu
             Err(error) if is_denied(&error) => {}
             Err(error) => return Err(error),
         }
+    }
+    if !sent.is_empty() {
+        let history = release::history(requests.client, stack.as_str()).await?.unwrap_or_default();
+        sent.retain(|file| !history.files.iter().any(|name| name == file.spec.name.as_str()));
     }
     let services = fetch::services(requests.client, "").await?;
     for file in sent {

@@ -35,6 +35,15 @@ pub(crate) struct DeployArgs {
     /// Remove services that are no longer in the files; services of inactive profiles are kept
     #[arg(long)]
     pub(super) prune: bool,
+    /// Deploy only this service of the files, and the jobs that it waits for (repeatable)
+    #[arg(long, value_name = "SERVICE", conflicts_with = "prune")]
+    pub(super) service: Vec<String>,
+    /// Description of the release, for "weft stack history"
+    #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
+    pub(super) message: Option<String>,
+    /// Replace only this many tasks of each service, until "weft stack promote"
+    #[arg(long, value_name = "TASKS", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(super) canary: Option<u32>,
     /// Show which objects and keys would change without making changes
     #[arg(long)]
     pub(super) dry_run: bool,

@@ -111,7 +111,9 @@ impl Deployment<'_> {
         let mut updated = false;
         // Each gets all of its changes in one update, when its turn comes.
         let services = self.stack.services.iter();
-        let deferred: Vec<String> = services.map(|service| service.spec.name.clone()).collect();
+        let mut deferred: Vec<String> = services.map(|service| service.spec.name.clone()).collect();
+        deferred.extend(self.stack.unselected().filter(|_| !self.args.service.is_empty()).cloned());
+        let mut written = Vec::new();
         for file in &self.stack.files {
             let Some(data) = &file.data else { continue };
             let (kind, name) = (file.kind, file.spec.name.as_str());
@@ -123,6 +125,7 @@ impl Deployment<'_> {
                         .create_file(file, data.bytes())
                         .await
                         .with_context(|| format!("{}: cannot create the {kind}", file.place))?;
+                    written.push((file, 1));
                     updated = true;
                 }
                 continue;
@@ -132,7 +135,7 @@ impl Deployment<'_> {
                 if kind == SecretOrConfigKind::Config && self.config_differs(file).await? {
                     self.announce("update", "config", name)?;
                     // Also report the services that use it.
-                    self.cluster.renew(kind, name);
+                    self.cluster.set_version(kind, name, version.saturating_add(1));
                 }
                 continue;
             }
@@ -142,6 +145,7 @@ impl Deployment<'_> {
                 .update_file(file, data.bytes(), &deferred)
                 .await
                 .with_context(|| format!("{}: cannot update the {kind}", file.place))?;
+            written.push((file, newest));
             if newest > version {
                 self.announce("update", &kind.to_string(), name)?;
                 updated = true;
@@ -151,6 +155,10 @@ impl Deployment<'_> {
             // The specs of the services that use them differ now.
             self.cluster = Cluster::fetch(self.requests.client, self.stack).await?;
         }
+        // A concurrent deployment may have added its own versions since.
+        written.into_iter().for_each(|(file, version)| {
+            self.cluster.set_version(file.kind, &file.spec.name, version)
+        });
         Ok(())
     }
 

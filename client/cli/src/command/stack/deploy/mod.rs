@@ -8,6 +8,7 @@ mod logins;
 mod moved_tags;
 mod order;
 mod prune;
+mod release;
 mod rollout;
 mod services;
 mod volumes;
@@ -16,15 +17,22 @@ pub(super) use args::DeployArgs;
 
 use crate::cli_context::CliContext;
 use crate::command::stack::deploy::deployment::{ATTEMPTS, Deployment};
+use crate::command::stack::deploy::release::{Beginning, Submitted};
 use crate::command::stack::deploy::rollout::Rollout;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::requests::Requests;
-use crate::command::stack::{binds, files};
+use crate::command::stack::{binds, files, releases};
+use crate::convergence::release::{conclude, print_urls, watch};
 use crate::interrupt::Interrupt;
+use anyhow::ensure;
 use std::collections::BTreeSet;
 use weft_client::RequestError;
+use weft_proto::object::ReleaseState;
+use weft_stack::Placed;
 
 pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Result<()> {
+    let began = tokio::time::Instant::now();
+    releases::print_cluster(context, &args.stack)?;
     let project = args.files.read_as(args.stack.as_str())?;
     files::print_hints(&project.hints);
     let mut stack = project.stack(args.stack.as_str(), &args.profile, files::SOURCES)?;
@@ -44,6 +52,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         }
         None => context.connect().await?,
     };
+    let beginning = Beginning::now(&client, &stack, began).await?;
     if args.with_registry_auth && !args.dry_run {
         logins::attach(&client, &mut stack).await?;
     }
@@ -62,32 +71,92 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     for hint in deployment.cluster.volume_hints(&stack) {
         eprintln!("weft: {hint}");
     }
-    let applied = apply_with_retries(&mut deployment);
-    let rollout = match &mut interrupt {
+    let applied = apply_with_retries(&mut deployment, beginning.as_ref());
+    let applied = match &mut interrupt {
         Some(interrupt) => interrupt.during("deploy again to finish", applied).await?,
         None => applied.await?,
     };
+    match applied {
+        Applied::ByLeader(submitted) => {
+            finish_release(&deployment, submitted, beginning.and_then(|it| it.newest), &placed)
+                .await
+        }
+        Applied::ByClient(rollout) => {
+            let would_build = args.dry_run && !args.no_build && !jobs.is_empty();
+            finish_rollout(&deployment, rollout, would_build, &placed).await
+        }
+    }
+}
+
+/// Who writes the services.
+enum Applied {
+    ByLeader(Submitted),
+    ByClient(Rollout),
+}
+
+async fn finish_release(
+    deployment: &Deployment<'_>,
+    submitted: Submitted,
+    newest: Option<weft_proto::wire::ReleaseListing>,
+    placed: &Placed,
+) -> anyhow::Result<()> {
+    let Deployment { requests, stack, args, .. } = *deployment;
+    let Requests { context, client } = requests;
+    let watched =
+        async { Some(watch(context, client, &args.wait, &args.stack, submitted.number?).await) };
+    let listed = watched.await.transpose()?;
+    let moved = deployment.moved_tags(&submitted.pinned).await;
+    // These are only hints, and must not hide how the release has ended.
+    for (deployed, _) in crate::fetch::services(client, "").await.unwrap_or_default() {
+        let name = deployed.spec.name.as_str();
+        let Some(service) = stack.services.iter().find(|it| it.spec.name == name) else { continue };
+        files::print_hints(build::unbuilt_hint(service, &deployed).as_slice());
+        files::print_hints(services::stopped_hint(&deployed).as_slice());
+    }
+    let succeeded = listed
+        .as_ref()
+        .is_none_or(|it| weft_client::release::state(it) == Some(ReleaseState::Succeeded));
+    binds::finish(requests, &args.stack, placed, succeeded).await;
+    if let Some(listed) = listed {
+        return conclude(client, &args.stack, &listed).await;
+    }
+    if deployment.announced.is_empty() && !moved {
+        eprintln!("weft: stack {} is up to date", stack.name);
+    }
+    newest.iter().for_each(print_urls);
+    Ok(())
+}
+
+async fn finish_rollout(
+    deployment: &Deployment<'_>,
+    rollout: Rollout,
+    would_build: bool,
+    placed: &Placed,
+) -> anyhow::Result<()> {
+    let Deployment { requests, stack, args, .. } = *deployment;
     let moved = deployment.moved_tags(&rollout.pinned).await;
     if deployment.announced.is_empty() && !moved && !rollout.has_failed() {
-        let would_build = args.dry_run && !args.no_build && !jobs.is_empty();
         let unless = if would_build { ", unless a build gives a new image" } else { "" };
         eprintln!("weft: stack {} is up to date{unless}", stack.name);
     }
-    let unbuilt = rollout.unbuilt_hints(&stack);
-    let print_unbuilt = || unbuilt.iter().for_each(|hint| eprintln!("weft: {hint}"));
-    print_unbuilt();
+    let unbuilt = rollout.unbuilt_hints(stack);
+    files::print_hints(&unbuilt);
     // By then, the errors of pulls have pushed the hints off the screen.
-    let converged = deployment.converge(rollout).await.inspect_err(|_| print_unbuilt());
+    let converged =
+        deployment.converge(rollout).await.inspect_err(|_| files::print_hints(&unbuilt));
     if !args.dry_run {
-        binds::finish(deployment.requests, &args.stack, &placed, converged.is_ok()).await;
+        binds::finish(requests, &args.stack, placed, converged.is_ok()).await;
     }
     converged
 }
 
-async fn apply_with_retries(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
+async fn apply_with_retries(
+    deployment: &mut Deployment<'_>,
+    beginning: Option<&Beginning>,
+) -> anyhow::Result<Applied> {
     let mut attempt = 1;
     loop {
-        match apply(deployment).await {
+        match apply(deployment, beginning).await {
             // A concurrent deployment or a rolling update changed an object. Compare the rest
             // again.
             Err(error) if attempt < ATTEMPTS && is_overtaken(&error) => {
@@ -102,15 +171,32 @@ async fn apply_with_retries(deployment: &mut Deployment<'_>) -> anyhow::Result<R
 }
 
 /// Applies all changes.
-async fn apply(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
+async fn apply(
+    deployment: &mut Deployment<'_>,
+    beginning: Option<&Beginning>,
+) -> anyhow::Result<Applied> {
     // Only a manager can check their labels, so a mistake in those should find nothing else changed.
     deployment.volumes().await?;
     deployment.networks().await?;
     deployment.files().await?;
+    if !deployment.args.dry_run {
+        let obstacle = match beginning {
+            Some(beginning) => match deployment.submit(beginning).await? {
+                Some(submitted) => return Ok(Applied::ByLeader(submitted)),
+                None => "the stack is too large for a release",
+            },
+            None => "a manager is too old for releases",
+        };
+        ensure!(
+            deployment.args.canary.is_none(),
+            "{obstacle}, which --canary needs: deploy without it"
+        );
+        eprintln!("weft: {obstacle}, so this command updates the services itself: let it finish");
+    }
     deployment.renew_logins().await?;
     // Before the services, because new ones may need the same ports and data.
     deployment.prune().await?;
-    deployment.services().await
+    deployment.services().await.map(Applied::ByClient)
 }
 
 fn is_overtaken(error: &anyhow::Error) -> bool {

@@ -1,4 +1,5 @@
-//! Takes the services of a stack through their turns, and waits until they run.
+//! Takes the services of a stack through their turns, and waits until they run: in a dry run, and
+//! where the managers cannot store a release.
 
 use crate::command::stack::deploy::build;
 use crate::command::stack::deploy::deployment::Deployment;

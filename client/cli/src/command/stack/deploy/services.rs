@@ -1,13 +1,14 @@
-//! Creates or updates one service of a stack.
+//! Creates or updates one service of a stack, where managers do not; see [`super::rollout`].
 
 use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::deploy::moved_tags::has_tag;
 use crate::command::stack::deploy::rollout::Rollout;
-use crate::command::stack::diff::{Cluster, ServiceChange, ServiceUpdate, is_paused};
+use crate::command::stack::diff::{Cluster, ServiceChange, ServiceUpdate};
+use crate::command::stack::files;
 use crate::fetch;
 use anyhow::Context as _;
-use weft_proto::object::{Service, Task, UpdateState};
-use weft_proto::spec::RestartCondition;
+use weft_deploy::plan::{ended_in_failure, is_paused, is_repeated};
+use weft_proto::object::{Service, UpdateState};
 use weft_proto::wire;
 
 impl<'a> Deployment<'a> {
@@ -44,12 +45,7 @@ impl<'a> Deployment<'a> {
                     rollout.pinned.push(old.clone());
                     None
                 };
-                if old.stopped {
-                    eprintln!(
-                        "weft: service {name} stays stopped: start it with \"weft service start \
-                         {name}\""
-                    );
-                }
+                files::print_hints(stopped_hint(old).as_slice());
                 if runs && renewed.is_none() {
                     rollout.settled.insert(old.id);
                 }
@@ -125,20 +121,17 @@ impl<'a> Deployment<'a> {
 
     /// Checks whether a service has failed and stays so, unless the deployment runs it again as
     /// `docker compose up` would. Other jobs may be unsafe to repeat.
-    async fn has_failed(
+    pub(super) async fn has_failed(
         &self,
         service: &weft_stack::Service,
         old: &Service,
     ) -> anyhow::Result<bool> {
-        let restart = old.spec.task.restart;
-        let gives_up = restart.condition == RestartCondition::None || restart.max_attempts > 0;
-        let repeats = if old.spec.mode.is_job() { service.awaited } else { gives_up };
-        if !repeats || old.stopped || old.spec.schedule.is_some() {
+        if !is_repeated(old, service.awaited) {
             return Ok(false);
         }
         // The counts do not tell a task that is starting from one that has failed.
         let (tasks, _) = fetch::tasks(self.requests.client, old.id.as_str()).await?;
-        Ok(ended_in_failure(old, &tasks))
+        Ok(ended_in_failure(old, &Vec::from_iter(&tasks)))
     }
 
     /// Replaces the spec of a service. With `resolve`, the manager resolves its image again.
@@ -176,17 +169,12 @@ impl<'a> Deployment<'a> {
     }
 }
 
-/// Checks whether no task of a service is alive, and a slot has ended without success.
-fn ended_in_failure(service: &Service, tasks: &[Task]) -> bool {
-    let run = service.run.map_or(0, |run| run.iteration);
-    let succeeded =
-        |slot| tasks.iter().any(|task| task.slot == slot && service.is_completed_by(task));
-    let failed = |task: &Task| {
-        task.iteration == run
-            && service.spec.task.keeps_tasks_of(&task.spec)
-            && !succeeded(task.slot)
-    };
-    tasks.iter().all(|task| task.status.state.is_terminal()) && tasks.iter().any(failed)
+/// Says that a deployment has not started a service which a user has stopped.
+pub(super) fn stopped_hint(service: &Service) -> Option<String> {
+    let name = &service.spec.name;
+    service.stopped.then(|| {
+        format!("service {name} stays stopped: start it with \"weft service start {name}\"")
+    })
 }
 
 /// Makes an update replace the tasks.
@@ -196,20 +184,20 @@ fn force(spec: &mut wire::ServiceSpec) {
 }
 
 /// Checks whether the last change of a service gave it its image.
-fn has_new_image(service: &Service) -> bool {
+pub(super) fn has_new_image(service: &Service) -> bool {
     service.previous.as_ref().is_none_or(|previous| previous.task.image != service.spec.task.image)
 }
 
 /// Checks whether the paused update of a service changes its image. A rollback keeps its digest,
 /// because the tag may name the very image that it gets away from.
-fn rolls_out_image(service: &Service) -> bool {
+pub(super) fn rolls_out_image(service: &Service) -> bool {
     let forward = service.update.as_ref().is_some_and(|update| update.state == UpdateState::Paused);
     let previous = service.previous.as_ref().map(|previous| &previous.task.image);
     forward && previous.is_some_and(|image| *image != service.spec.task.image)
 }
 
 /// Clears the digest, so that the manager resolves the image again.
-fn clear_digest(spec: &mut wire::ServiceSpec) {
+pub(super) fn clear_digest(spec: &mut wire::ServiceSpec) {
     let image = spec.task.as_mut().and_then(|task| task.image.as_mut());
     if let Some(image) = image {
         image.digest.clear();

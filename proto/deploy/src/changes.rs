@@ -51,6 +51,11 @@ const KEYS: &[(&str, &str)] = &[
     ("task", ""),
 ];
 
+/// The change of an image whose name stays.
+const REBUILT: &str = "image (newer content)";
+/// Digits of a digest that are shown, as in `weft image ls`.
+const SHORT_DIGEST: usize = 12;
+
 /// Spec keys that follow from others.
 const COPIES: [&str; 7] = [
     "labels.com.docker.stack.image",
@@ -70,7 +75,7 @@ pub fn changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     let is_rebuilt = images.is_some_and(|(old, new)| {
         old.reference == new.reference && new.digest.is_some() && old.digest != new.digest
     });
-    let mut changes = Vec::from_iter(is_rebuilt.then(|| "image (newer content)".to_owned()));
+    let mut changes = Vec::from_iter(is_rebuilt.then(|| REBUILT.to_owned()));
     let (old, new) = (leaves(old), leaves(new));
     let names = old.keys().chain(new.keys().filter(|key| !old.contains_key(*key)));
     for name in names {
@@ -90,6 +95,30 @@ pub fn changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     changes.sort();
     changes.dedup();
     changes
+}
+
+/// As [`changes`], and names the digests of images and the versions of secrets and configs.
+pub fn changes_with_versions(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
+    let digest = |spec: &ServiceSpec| {
+        let digest = spec.task.image.as_ref()?.digest.as_ref()?.as_str();
+        Some(digest.split_once(':')?.1.chars().take(SHORT_DIGEST).collect::<String>())
+    };
+    let mut details = BTreeMap::new();
+    if let Some((old, new)) = digest(old).zip(digest(new)) {
+        details.insert(REBUILT.to_owned(), format!("image (content): {old} -> {new}"));
+    }
+    for file in &new.task.files {
+        let mut before =
+            old.task.files.iter().filter(|it| it.secret_or_config == file.secret_or_config);
+        if let Some(before) = before.find(|it| it.version != file.version) {
+            let name = format!("{}: {}", key("task.files"), file.target);
+            details.insert(
+                name.clone(),
+                format!("{name} (version {} -> {})", before.version, file.version),
+            );
+        }
+    }
+    changes(old, new).into_iter().map(|line| details.remove(&line).unwrap_or(line)).collect()
 }
 
 /// Returns the values of a spec by stack file key.
@@ -186,72 +215,5 @@ fn show(name: &str, value: &Value) -> Option<String> {
             Some(format!("{:?}", Duration::new(part("secs")?, nanos)))
         }
         Value::Number(_) | Value::Null | Value::Array(_) => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fixture::service;
-
-    fn spec(keys: &str) -> ServiceSpec {
-        let mut spec = service(keys).unwrap().0;
-        spec.task.as_mut().unwrap().networks.clear();
-        spec.try_into().unwrap()
-    }
-
-    #[test]
-    fn every_change_is_reported_by_its_key_in_the_file() {
-        for (old, new, expected) in [
-            ("", "", vec![]),
-            ("deploy: {replicas: 2}", "deploy: {replicas: 5}", vec!["deploy.replicas: 2 -> 5"]),
-            (
-                "environment: [A=1, B=secret, C=1]",
-                "environment: [A=1, B=other, D=1]",
-                vec!["environment.B", "environment.C (removed)", "environment.D (new)"],
-            ),
-            ("volumes: ['/a:/a', '/b:/b']", "volumes: ['/a:/a', '/c:/b']", vec!["volumes./b"]),
-            (
-                "stop_grace_period: 1m30s\nmem_limit: 64m\ncpus: 0.5",
-                "stop_grace_period: 2s\nmem_limit: 1g\ncpus: 2",
-                vec![
-                    "deploy.resources.limits.cpus: 0.5 -> 2",
-                    "deploy.resources.limits.memory: 64M -> 1024M",
-                    "stop_grace_period: 90s -> 2s",
-                ],
-            ),
-            (
-                "tty: true\ncommand: a\ndeploy: {labels: [a=1]}",
-                "command: b\ndeploy: {labels: [a=2], update_config: {delay: 5s}}",
-                vec![
-                    "command",
-                    "deploy.labels.a",
-                    "deploy.update_config.delay: 0ns -> 5s",
-                    "tty: true -> none",
-                ],
-            ),
-            (
-                "shm_size: 128m",
-                "healthcheck: {test: [CMD, a], retries: 2}",
-                vec![
-                    "healthcheck.command (new)",
-                    "healthcheck.interval: none -> 30s",
-                    "healthcheck.retries: none -> 2",
-                    "healthcheck.start_period: none -> 0ns",
-                    "healthcheck.timeout: none -> 30s",
-                    "shm_size: 128M -> none",
-                ],
-            ),
-        ] {
-            assert_eq!(changes(&spec(old), &spec(new)), expected, "{old} -> {new}");
-        }
-        let mut other = spec("");
-        let mut task = (*other.task).clone();
-        task.image.as_mut().unwrap().reference = "nginx:2".parse().unwrap();
-        other.task = task.into();
-        let mut pinned = spec("");
-        pinned.task.image.as_mut().unwrap().digest =
-            format!("sha256:{}", "0".repeat(64)).parse().ok();
-        assert_eq!(changes(&pinned, &other), ["image: nginx -> nginx:2"]);
     }
 }

@@ -1,9 +1,9 @@
 //! Evaluates how far a service has converged, from the tasks that a manager lists. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
-use weft_client::terminal_text::one_line;
 use weft_proto::TaskId;
 use weft_proto::object::{Service, Task, UpdateState};
+use weft_proto::plain_text::one_line;
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::{Mode, RestartCondition};
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -20,22 +20,22 @@ const NO_NODES: &str =
 
 /// State to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Goal {
+pub struct Goal {
     /// Number of tasks that should run, or should complete.
-    pub(crate) wanted: u32,
+    pub wanted: u32,
     /// Time of the change: earlier failures do not count.
-    pub(crate) since: Timestamp,
+    pub since: Timestamp,
     /// State of the rolling update or rollback that the change started.
-    pub(crate) update: Option<UpdateState>,
+    pub update: Option<UpdateState>,
     /// Wait for as long as the restart policy tries again, however often tasks fail.
-    pub(crate) patient: bool,
+    pub patient: bool,
     /// Other services start once this one works.
-    pub(crate) is_dependency: bool,
+    pub is_dependency: bool,
 }
 
 impl Goal {
     /// State to wait for after a change.
-    pub(crate) fn of(changed: &Service) -> Goal {
+    pub fn of(changed: &Service) -> Goal {
         let update = changed.update.as_ref().map(|status| status.state);
         Goal {
             wanted: slots(changed).unwrap_or_default(),
@@ -48,57 +48,57 @@ impl Goal {
 }
 
 /// Returns the desired number of tasks; `None` if it depends on the number of eligible nodes.
-pub(crate) fn slots(service: &Service) -> Option<u32> {
+pub fn slots(service: &Service) -> Option<u32> {
     if service.stopped { Some(0) } else { service.spec.mode.slots() }
 }
 
 /// Convergence of a service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Progress {
+pub struct Progress {
     /// The service is a job, whose tasks complete.
-    pub(crate) is_job: bool,
+    pub is_job: bool,
     /// State of the rolling update in progress; `None` when it is complete.
-    pub(crate) update_status: Option<String>,
+    pub update_status: Option<String>,
     /// The run of a global job has not started, so its number of tasks is not known yet.
-    pub(crate) not_started: bool,
+    pub not_started: bool,
     /// The service is global, and no node may run it.
-    pub(crate) no_nodes: bool,
+    pub no_nodes: bool,
     /// Tasks that are up to date and running, or complete.
-    pub(crate) done: BTreeSet<TaskId>,
+    pub done: BTreeSet<TaskId>,
     /// Start times of the `done` tasks that started after the change and are not yet known to work:
     /// they have no health check and no published port, and the managers did not monitor them.
-    pub(crate) unproven: BTreeMap<TaskId, Timestamp>,
+    pub unproven: BTreeMap<TaskId, Timestamp>,
     /// Number of tasks needed.
-    pub(crate) total: usize,
+    pub total: usize,
     /// Outdated tasks that keep serving until the update replaces them.
-    pub(crate) outdated: usize,
+    pub outdated: usize,
     /// Other outdated or surplus tasks that have not stopped.
-    pub(crate) surplus: usize,
+    pub surplus: usize,
     /// Reasons why the others are not running, as `web.1: reason`.
-    pub(crate) reasons: Vec<String>,
+    pub reasons: Vec<String>,
     /// Nodes whose data plane does not know the current tasks yet, by name.
-    pub(crate) unprogrammed: Vec<String>,
+    pub unprogrammed: Vec<String>,
     /// Reason why the service cannot converge.
-    pub(crate) failure: Option<String>,
+    pub failure: Option<String>,
     /// Warnings about running tasks, as `web.1: reason`.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 impl Progress {
     /// Reports whether all tasks are up to date and every node balances over them.
-    pub(crate) fn is_converged(&self) -> bool {
+    pub fn is_converged(&self) -> bool {
         self.is_complete() && self.unprogrammed.is_empty()
     }
 
     /// Reports whether all tasks are up to date.
-    pub(crate) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         let left = self.outdated + self.surplus;
         let started = self.update_status.is_none() && !self.not_started;
         started && self.done.len() == self.total && left == 0
     }
 
     /// Formats the progress line.
-    pub(crate) fn line(&self) -> String {
+    pub fn line(&self) -> String {
         let verb = if self.is_job { "completed" } else { "running" };
         // Until the managers have chosen which tasks to stop, too many are running.
         let done = self.done.len().min(self.total);
@@ -139,7 +139,7 @@ impl Progress {
     }
 
     /// Formats the first few reasons.
-    pub(crate) fn reasons(&self) -> String {
+    pub fn reasons(&self) -> String {
         let shown: Vec<&str> = self.reasons.iter().take(MAX_REASONS).map(|r| &**r).collect();
         let mut text = shown.join("; ");
         if let Some(more @ 1..) = self.reasons.len().checked_sub(MAX_REASONS) {
@@ -150,13 +150,20 @@ impl Progress {
 }
 
 /// Evaluates `service`, given tasks of any services.
-pub(crate) fn evaluate(service: &Service, tasks: &[Task], goal: &Goal) -> Progress {
+pub fn evaluate<'a>(
+    service: &Service,
+    tasks: impl IntoIterator<Item = &'a Task>,
+    goal: &Goal,
+) -> Progress {
     if service.stopped {
         let alive = |task: &&Task| task.service == service.id && !task.status.state.is_terminal();
-        return Progress { surplus: tasks.iter().filter(alive).count(), ..Progress::default() };
+        return Progress {
+            surplus: tasks.into_iter().filter(alive).count(),
+            ..Progress::default()
+        };
     }
     let mut slots: BTreeMap<u32, Vec<&Task>> = BTreeMap::new();
-    for task in tasks.iter().filter(|task| task.service == service.id) {
+    for task in tasks.into_iter().filter(|task| task.service == service.id) {
         slots.entry(task.slot).or_default().push(task);
     }
     let mut progress = Progress {
@@ -191,7 +198,7 @@ pub(crate) fn evaluate(service: &Service, tasks: &[Task], goal: &Goal) -> Progre
 }
 
 /// Returns the commands that help with a service that cannot converge.
-pub(crate) fn advice(service: &Service, tasks: &[Task], goal: &Goal) -> String {
+pub fn advice(service: &Service, tasks: &[Task], goal: &Goal) -> String {
     let name = &service.spec.name;
     let has_run = |task: &Task| task.service == service.id && task.status.exit_code.is_some();
     let output = if tasks.iter().any(has_run) {
@@ -321,19 +328,7 @@ fn shows_readiness(service: &Service) -> bool {
 /// `patient`, only the latter.
 fn failure(service: &Service, tasks: &[&Task], patient: bool) -> Option<String> {
     let restart = &service.spec.task.restart;
-    let ended = |task: &&&Task| match task.status.state {
-        TaskState::Failed | TaskState::Rejected => true,
-        TaskState::Complete => restart.condition == RestartCondition::Any,
-        TaskState::New
-        | TaskState::Pending
-        | TaskState::Assigned
-        | TaskState::Accepted
-        | TaskState::Preparing
-        | TaskState::Starting
-        | TaskState::Running
-        | TaskState::Shutdown
-        | TaskState::Orphaned => false,
-    };
+    let ended = |task: &&&Task| has_failed(task);
     let attempts = usize::try_from(restart.max_attempts).unwrap_or(usize::MAX);
     let limit = if patient { usize::MAX } else { FAILURE_LIMIT };
     let enough = match (restart.condition, attempts) {
@@ -358,7 +353,25 @@ fn failure(service: &Service, tasks: &[&Task], patient: bool) -> Option<String> 
     Some(format!("{} ended {times}: {}{advice}", last.name(), why(last)))
 }
 
-fn reason(task: &Task) -> String {
+/// Checks whether a task has ended, and should not have.
+pub fn has_failed(task: &Task) -> bool {
+    match task.status.state {
+        TaskState::Failed | TaskState::Rejected => true,
+        TaskState::Complete => task.spec.restart.condition == RestartCondition::Any,
+        TaskState::New
+        | TaskState::Pending
+        | TaskState::Assigned
+        | TaskState::Accepted
+        | TaskState::Preparing
+        | TaskState::Starting
+        | TaskState::Running
+        | TaskState::Shutdown
+        | TaskState::Orphaned => false,
+    }
+}
+
+/// Says why a task is not running, as in `web.1: exit code 1`.
+pub fn reason(task: &Task) -> String {
     format!("{}: {}", task.name(), why(task))
 }
 

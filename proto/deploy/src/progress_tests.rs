@@ -1,5 +1,5 @@
 use super::{Goal, Progress};
-use crate::test_objects::{service, task};
+use weft_proto::fixture::web::{service, task};
 use weft_proto::object::{Service, Task, UpdateState, UpdateStatus};
 use weft_proto::spec::{Mode, RestartCondition};
 use weft_proto::task_state::{DesiredState, TaskState};

@@ -1,0 +1,72 @@
+//! Serves the releases of a stack, and what a rollback to one of them would do.
+
+use crate::error::Result;
+use crate::json::Json;
+use crate::state::User;
+use axum::extract::Path;
+use serde::Serialize;
+use tonic::Code;
+use weft_client::release;
+use weft_proto::wire;
+
+#[derive(Debug, Serialize)]
+pub(super) struct Release {
+    number: u64,
+    state: String,
+    kind: String,
+    restores: Option<u64>,
+    created: i64,
+    author: String,
+    commit: String,
+    message: String,
+    /// Names of the services that it changes.
+    services: Vec<String>,
+    /// Why it waits, or has not succeeded.
+    reasons: Vec<String>,
+    can_return: bool,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Rollback {
+    /// As in `update shop_web`, each with the keys that change.
+    changes: Vec<(String, Vec<String>)>,
+    warnings: Vec<String>,
+}
+
+/// Lists the releases, newest first.
+pub(super) async fn list(user: User, Path(stack): Path<String>) -> Result<Json<Vec<Release>>> {
+    let request = wire::ListReleasesRequest { stack, number: 0 };
+    let releases = match user.cluster.control().await?.list_releases(request).await {
+        Ok(response) => response.into_inner().releases,
+        // Older managers store none, and deny calls that they do not know.
+        Err(status) if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) => {
+            Vec::new()
+        }
+        Err(status) => return Err(status.into()),
+    };
+    let row = |listed: wire::ReleaseListing| Release {
+        reasons: release::reasons(&listed),
+        number: listed.number,
+        state: listed.state,
+        kind: listed.kind,
+        restores: listed.restores,
+        created: listed.at_ms,
+        author: listed.author,
+        commit: listed.commit,
+        message: listed.message,
+        services: listed.changes.into_iter().map(|change| change.service).collect(),
+        can_return: listed.cannot_return.is_empty(),
+    };
+    Ok(Json(releases.into_iter().rev().map(row).collect()))
+}
+
+pub(super) async fn rollback(
+    user: User,
+    Path((stack, to)): Path<(String, u64)>,
+) -> Result<Json<Rollback>> {
+    let request = wire::RollbackStackRequest { stack, to, dry_run: true, ..Default::default() };
+    let planned = user.cluster.control().await?.rollback_stack(request).await?.into_inner();
+    let changes =
+        planned.changes.into_iter().map(|it| (format!("{} {}", it.action, it.service), it.keys));
+    Ok(Json(Rollback { changes: changes.collect(), warnings: planned.warnings }))
+}

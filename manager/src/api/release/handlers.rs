@@ -1,0 +1,272 @@
+//! Handles the RPCs about the releases of a stack.
+
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::error::ApiError;
+use crate::api::feature_gate;
+use crate::api::idempotency::RequestId;
+use crate::api::image::registry_login;
+use crate::api::release::error::ReleaseError;
+use crate::api::release::history::History;
+use crate::api::release::step::Writer;
+use crate::api::release::verdict::Observed;
+use crate::api::release::{commands, listing, members, rollback, submit};
+use crate::auth::request_context::{self, Scope};
+use crate::consensus::propose::retry::{Consistency, Decision, Idempotent};
+use crate::store::State;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tonic::{Request, Response};
+use weft_proto::convert::ConvertError;
+use weft_proto::object::{Author, Feature, ReleaseSource, ReleaseStep, StackRelease};
+use weft_proto::wire::update_release_request::Action;
+use weft_proto::{Name, wire};
+
+/// Maximum length of a message, in characters. Pipelines pass whole commit messages, so a longer one
+/// is cut and not refused.
+const MAX_MESSAGE: usize = 1000;
+
+/// Reads the name of a stack that the caller may see.
+fn stack(name: &str, scope: &Scope) -> Result<Name, ApiError> {
+    let stack =
+        name.parse::<Name>().map_err(|error| ConvertError::at("stack", error.to_string()))?;
+    match scope.only().filter(|own| **own != stack) {
+        Some(own) => Err(ReleaseError::OtherStack { stack, own: own.clone() }.into()),
+        None => Ok(stack),
+    }
+}
+
+fn caller_name(state: &State, scope: &Scope) -> String {
+    match scope.author() {
+        Some(Author::User(id)) => {
+            state.user(id).map(|user| user.name.to_string()).unwrap_or_default()
+        }
+        Some(Author::Root) | None => Author::Root.to_string(),
+    }
+}
+
+impl ControlService {
+    pub(super) fn observed(&self) -> Observed {
+        Observed { now: self.now(), applied: self.applied(), ..Observed::default() }
+    }
+
+    async fn release_source(
+        &self,
+        scope: &Scope,
+        message: &str,
+        request_id: &str,
+    ) -> Result<ReleaseSource, ApiError> {
+        let view = self.view().await?;
+        feature_gate::check(&view, Feature::Releases)?;
+        Ok(ReleaseSource {
+            author: scope.author(),
+            author_name: caller_name(&view, scope),
+            at: self.now(),
+            message: message.chars().take(MAX_MESSAGE).collect(),
+            commit: String::new(),
+            request_id: request_id.to_owned(),
+        })
+    }
+}
+
+/// Returns the release that an earlier attempt of a request has stored, or else has found under way.
+fn submitted_by<'a>(
+    state: &'a State,
+    stack: &Name,
+    request_id: &str,
+) -> Option<&'a Arc<StackRelease>> {
+    let own =
+        state.releases_of(stack.as_str()).into_iter().find(|it| it.source.request_id == request_id);
+    own.or_else(|| state.open_releases(stack.as_str()).pop())
+}
+
+pub(in crate::api) async fn submit(
+    api: &ControlService,
+    request: Request<wire::SubmitReleaseRequest>,
+) -> RpcResult<wire::SubmitReleaseResponse> {
+    let mut request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("submit release");
+    let scope = &Scope::current();
+    let stack = stack(&request.stack, scope)?;
+    let mut source = api.release_source(scope, &request.message, &request.request_id).await?;
+    source.at = source.at.before(Duration::from_millis(request.age_ms));
+    source.commit = request.commit.chars().take(MAX_MESSAGE).collect();
+    let mut logins = Vec::new();
+    let mut warnings = Vec::new();
+    for sent in &mut request.services {
+        let spec = sent.spec.as_mut().ok_or(ApiError::Incomplete("service spec"))?;
+        let (name, login) = (spec.name.clone(), registry_login::take_sent(spec, scope)?);
+        warnings.extend(api.pin_image(spec, Some(&name), sent.resolve_image, login.as_ref()).await);
+        logins.push(login);
+    }
+    let decide = |state: &State| {
+        let writer = Writer { scope, now: api.now(), new_id: &|| api.bits() };
+        let history = History::of(state, &stack, writer.now);
+        let mut release = submit::read(state, writer, &history, &request, source.clone())?;
+        let mut dry_run = submit::dry_run(state, writer, &mut release)?;
+        submit::check_not_overtaken(&history, &release, request.newest_seen.unwrap_or(u64::MAX))?;
+        let mut changes = submit::store_logins(state, writer, &release, &dry_run, &logins)?;
+        let queued = submit::enqueue(state, &history, release, &dry_run, &api.observed())?;
+        if !queued.changes.is_empty() {
+            request_context::set_summary(format!(
+                "deployed release {} of stack {stack}",
+                queued.outcome
+            ));
+        }
+        if logins.iter().any(Option::is_some) {
+            dry_run.warnings.extend(registry_login::not_stored_warning(state));
+        }
+        changes.extend(queued.changes);
+        Ok(Decision { changes, outcome: (queued.outcome, dry_run.warnings) })
+    };
+    let (number, more) = match api.transact_idempotent(id, Consistency::Linearizable, decide).await
+    {
+        Ok(Idempotent::Applied(committed)) => committed.outcome,
+        Ok(Idempotent::Duplicate(view)) => {
+            (submitted_by(&view, &stack, &request.request_id).map_or(0, |it| it.number), Vec::new())
+        }
+        Err(ApiError::Release(ReleaseError::TooLarge(_))) => {
+            return Ok(Response::new(wire::SubmitReleaseResponse {
+                too_large: true,
+                ..Default::default()
+            }));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    warnings.extend(more);
+    warnings.dedup();
+    Ok(Response::new(wire::SubmitReleaseResponse { number, too_large: false, warnings }))
+}
+
+pub(in crate::api) async fn roll_back(
+    api: &ControlService,
+    request: Request<wire::RollbackStackRequest>,
+) -> RpcResult<wire::RollbackStackResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("roll back stack");
+    let scope = &Scope::current();
+    let stack = stack(&request.stack, scope)?;
+    let source = api.release_source(scope, &request.message, &request.request_id).await?;
+    let decide = |state: &State| {
+        let writer = Writer { scope, now: api.now(), new_id: &|| api.bits() };
+        let history = History::of(state, &stack, writer.now);
+        let target = rollback::target(&history, request.to)?;
+        let mut release = rollback::release(state, &history, target, source.clone())?;
+        let dry_run = submit::dry_run(state, writer, &mut release)?;
+        let queued = match request.dry_run {
+            true => Decision { changes: Vec::new(), outcome: 0 },
+            false => submit::enqueue(state, &history, release, &dry_run, &api.observed())?,
+        };
+        request_context::set_summary(format!(
+            "rolled back stack {stack} to release {}",
+            target.number
+        ));
+        let outcome = wire::RollbackStackResponse {
+            number: queued.outcome,
+            to: target.number,
+            changes: listing::changes(&dry_run.taken),
+            warnings: [rollback::warnings(state, &history, target), dry_run.warnings].concat(),
+        };
+        Ok(Decision { changes: queued.changes, outcome })
+    };
+    Ok(Response::new(
+        match api.transact_idempotent(id, Consistency::Linearizable, decide).await? {
+            Idempotent::Applied(committed) => committed.outcome,
+            Idempotent::Duplicate(view) => {
+                let release = submitted_by(&view, &stack, &request.request_id)
+                    .ok_or(ApiError::CreatedButRemoved("release"))?;
+                let to = release.restores.unwrap_or_default();
+                wire::RollbackStackResponse { number: release.number, to, ..Default::default() }
+            }
+        },
+    ))
+}
+
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateReleaseRequest>,
+) -> RpcResult<wire::UpdateReleaseResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("update release");
+    let scope = &Scope::current();
+    let stack = stack(&request.stack, scope)?;
+    let decide = |state: &State| {
+        feature_gate::check(state, Feature::Releases)?;
+        let history = History::of(state, &stack, api.now());
+        let decision = commands::apply(
+            &history,
+            request.number,
+            request.action(),
+            &caller_name(state, scope),
+        )?;
+        let verb = match request.action() {
+            Action::Promote => "promoted",
+            Action::Cancel | Action::Unspecified => "cancelled",
+            Action::Forget => "forgot the history up to",
+        };
+        request_context::set_summary(format!(
+            "{verb} release {} of stack {stack}",
+            decision.outcome
+        ));
+        Ok(decision)
+    };
+    let number = match api.transact_idempotent(id, Consistency::Linearizable, decide).await? {
+        Idempotent::Applied(committed) => committed.outcome,
+        Idempotent::Duplicate(_) if request.number != 0 => request.number,
+        Idempotent::Duplicate(view) => {
+            History::of(&view, &stack, api.now()).current().map_or(0, |it| it.number)
+        }
+    };
+    Ok(Response::new(wire::UpdateReleaseResponse { number }))
+}
+
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListReleasesRequest>,
+) -> RpcResult<wire::ListReleasesResponse> {
+    let request = request.into_inner();
+    let stack = stack(&request.stack, &Scope::current())?;
+    let (view, seen) = (api.view().await?, api.observed());
+    let history = History::of(&view, &stack, seen.now);
+    let releases = match request.number {
+        0 => history.releases.iter().collect(),
+        number => vec![rollback::target(&history, number).map_err(ApiError::from)?],
+    };
+    let specs = releases.iter().flat_map(|release| release.specs());
+    let files: BTreeSet<String> =
+        specs.flat_map(|(_, spec)| &spec.task.files).map(|it| it.name.to_string()).collect();
+    Ok(Response::new(wire::ListReleasesResponse {
+        releases: releases.iter().map(|it| listing::release(&view, &history, it, &seen)).collect(),
+        supported: feature_gate::check(&view, Feature::Releases).is_ok(),
+        files: files.into_iter().collect(),
+    }))
+}
+
+pub(in crate::api) async fn diff(
+    api: &ControlService,
+    request: Request<wire::DiffReleasesRequest>,
+) -> RpcResult<wire::DiffReleasesResponse> {
+    let request = request.into_inner();
+    let stack = stack(&request.stack, &Scope::current())?;
+    let view = api.view().await?;
+    let history = History::of(&view, &stack, api.now());
+    let content = |number| {
+        let release = rollback::target(&history, number)?;
+        if !release.started {
+            return Err(ReleaseError::NotStarted(number));
+        }
+        Ok((
+            release.number,
+            Vec::from_iter(release.services.iter().filter_map(ReleaseStep::content)),
+        ))
+    };
+    let (from, before) = content(request.from)?;
+    let after = match request.to {
+        0 => members::of_stack(&view, &stack).into_iter().map(|service| &service.spec).collect(),
+        number => content(number)?.1,
+    };
+    Ok(Response::new(wire::DiffReleasesResponse {
+        from,
+        changes: listing::differences(&before, &after),
+    }))
+}

@@ -1,0 +1,146 @@
+//! Advances the open releases, and maintains the histories. Runs on the leader.
+
+use crate::api::control_service::ControlService;
+use crate::api::release::advance::advance;
+use crate::api::release::history;
+use crate::api::release::verdict::Observed;
+use crate::auth::request_context::{self, Origin, RequestContext};
+use crate::store::State;
+use futures::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use weft_proto::object::{Feature, ReleaseStep, StackRelease, StepAction, StepState};
+use weft_proto::time::Timestamp;
+use weft_proto::{Name, ServiceId};
+
+/// Shortest time between two rounds, which bounds their cost while the state keeps changing.
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+/// Time between rounds while it does not, and between the checks of histories and error rates.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of transactions for one stack in a round, so that a large one delays no other.
+const MAX_TRANSACTIONS: usize = 16;
+
+/// When the loop last did what it need not do in every round.
+#[derive(Debug, Default)]
+pub(in crate::api) struct LastChecks {
+    at: Timestamp,
+    /// The revision at which the histories needed nothing.
+    maintained: Option<u64>,
+}
+
+impl ControlService {
+    /// Rolls out releases while this manager is the leader, until `stop`.
+    pub async fn run_releases(self: Arc<Self>, stop: CancellationToken) {
+        let mut changes = self.replica.store.subscribe();
+        let mut last = LastChecks::default();
+        let rounds = async {
+            loop {
+                changes.mark_unchanged();
+                let is_leader = self.members.leader() == Some(self.members.this_node());
+                if !is_leader {
+                    sleep(INTERVAL).await;
+                    continue;
+                }
+                if !self.release_round(&mut last).await {
+                    tokio::select! {
+                        biased;
+                        Ok(()) = changes.changed() => {}
+                        () = sleep(INTERVAL) => continue,
+                    }
+                }
+                sleep(MIN_INTERVAL).await;
+            }
+        };
+        stop.run_until_cancelled(rounds).await;
+    }
+
+    /// Runs one round, and returns whether a release is open.
+    pub(in crate::api) async fn release_round(&self, last: &mut LastChecks) -> bool {
+        let (view, now) = (self.proposer.local_view(), self.now());
+        let is_due = now < last.at || now.since(last.at) >= INTERVAL;
+        let open = view.releases().filter(|release| !release.state.has_ended());
+        let stacks: BTreeSet<&Name> = open.map(|release| &release.stack).collect();
+        join_all(stacks.iter().map(|stack| self.advance_stack(stack, is_due))).await;
+        if is_due {
+            last.at = self.now();
+            if last.maintained != Some(view.revision()) {
+                last.maintained = self.maintain_histories().await;
+            }
+        }
+        !stacks.is_empty()
+    }
+
+    async fn advance_stack(&self, stack: &Name, checks_errors: bool) {
+        let mut error_rates = BTreeMap::new();
+        let view = self.proposer.local_view();
+        if let Some(release) = view.open_releases(stack.as_str()).first().filter(|_| checks_errors)
+        {
+            error_rates = self.error_rates(&view, release).await;
+        }
+        for _ in 0..MAX_TRANSACTIONS {
+            // They are about the steps as they were.
+            let seen =
+                Observed { error_rates: std::mem::take(&mut error_rates), ..self.observed() };
+            let view = self.proposer.local_view();
+            let Some(release) = view.open_releases(stack.as_str()).first().copied() else { return };
+            if advance(&view, stack, &seen, &|| self.bits()).changes.is_empty() {
+                return;
+            }
+            // A verdict reads tasks that the transaction does not guard, so a deposed leader must
+            // not reach one.
+            let Ok(view) = self.view().await else { return };
+            let decision = advance(&view, stack, &seen, &|| self.bits());
+            if decision.changes.is_empty() {
+                return;
+            }
+            let actor = format!("{}/release/{}", release.source.author_name, release.number);
+            let context = decision
+                .outcome
+                .then(|| RequestContext::new(actor, Origin::Manager, "Control/SubmitRelease"));
+            let commit = async { self.proposer.propose(decision.changes).await };
+            if let Err(error) = request_context::serve(context, commit).await {
+                tracing::debug!(%stack, %error, "cannot advance the release, retrying");
+                return;
+            }
+        }
+    }
+
+    async fn error_rates(
+        &self,
+        state: &State,
+        release: &StackRelease,
+    ) -> BTreeMap<ServiceId, String> {
+        let has_new_tasks = |step: &&ReleaseStep| {
+            let is_new =
+                step.before.as_ref().is_none_or(|old| !step.spec.task.keeps_tasks_of(&old.task));
+            matches!(step.state, StepState::Applied | StepState::Ready)
+                && (is_new || step.action == StepAction::Resume)
+        };
+        // Errors after a rollback are no reason to stop it halfway.
+        let steps = release.steps().iter().filter(|_| !release.goes_back()).filter(has_new_tasks);
+        let checks = steps.map(|step| async {
+            let service = state.service(step.id)?;
+            Some((service.id, None::<String>?))
+        });
+        join_all(checks).await.into_iter().flatten().collect()
+    }
+
+    /// Returns the revision if the histories need nothing until the state changes.
+    async fn maintain_histories(&self) -> Option<u64> {
+        let view = self.proposer.local_view();
+        if view.manager_without(Feature::Releases).is_some() {
+            return Some(view.revision());
+        }
+        let (transactions, waits) = history::maintain(&view, self.now());
+        let is_done = transactions.is_empty() && !waits;
+        for changes in transactions {
+            if let Err(error) = self.proposer.propose(changes).await {
+                tracing::debug!(%error, "cannot update the history of a stack, retrying");
+            }
+        }
+        is_done.then(|| view.revision())
+    }
+}

@@ -1,0 +1,6 @@
+//! Releases through the API, with the real control loops and a fake node.
+
+mod history;
+mod outcomes;
+mod queue;
+mod world;

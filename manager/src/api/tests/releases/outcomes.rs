@@ -1,0 +1,207 @@
+//! How a release ends, and what runs then.
+
+use super::world::{World, migrating, plain, request, service};
+use weft_proto::spec::{
+    Image, Mode, Mount, MountSource, Port, Protocol, RestartCondition, ServiceSpec, VolumeSource,
+};
+use weft_proto::wire;
+use weft_proto::wire::update_release_request::Action;
+
+#[tokio::test]
+async fn a_failed_release_goes_back_as_a_whole() {
+    for broken in ["v2 missing", "v2 0 1", "v2 12 1", "v2 12 0"] {
+        let mut world = World::with(vec![plain("web", "v1"), plain("worker", "v1")]).await;
+        let second = vec![plain("new", "v2"), plain("web", "v2"), plain("worker", broken)];
+        assert_eq!(world.deploy(second).await, "rolled-back", "{broken}");
+        assert_eq!(world.running(), "web:v1 worker:v1", "{broken}");
+        world.pass(5).await;
+        assert_eq!(world.history().await.len(), 2, "the rollback is no manual change");
+    }
+}
+
+#[tokio::test]
+async fn a_new_service_that_keeps_exiting_fails_however_often_it_is_deployed() {
+    let mut world = World::new(Vec::new());
+    for _ in 0..3 {
+        assert_eq!(world.deploy(vec![plain("worker", "v1 3 1")]).await, "paused");
+    }
+}
+
+#[tokio::test]
+async fn a_crash_loop_that_began_after_the_release_is_not_up_to_date() {
+    let mut world = World::with(vec![plain("web", "v1")]).await;
+    assert_eq!(world.deploy(vec![plain("web", "v2 40 1")]).await, "succeeded");
+    world.pass(45).await;
+    assert_eq!(world.running(), "web:v2");
+    assert_eq!(world.deploy(vec![plain("web", "v2 40 1")]).await, "paused");
+    assert_eq!(world.roll_back(0).await.unwrap().to, 1);
+}
+
+#[tokio::test]
+async fn after_a_migration_a_failure_pauses_and_the_rollback_runs_no_job() {
+    for (job, web) in [("v2 2 0", "v2 missing"), ("v2 2 1", "v2")] {
+        let mut world = World::with(migrating("v1 2 0", "v1")).await;
+        assert_eq!(world.deploy(migrating(job, web)).await, "paused");
+        assert!(world.release(2).await.reason.contains("migrate has run"));
+        assert_eq!(world.running(), "web:v1");
+        assert!(world.roll_back(0).await.unwrap().warnings[0].contains("migrate ran in release 2"));
+        assert_eq!(world.deploy(migrating("v1 2 0", "v1")).await, "up to date");
+        assert_eq!(world.migrations.len(), 2, "{:?}", world.migrations);
+        assert_eq!(world.deploy(migrating("v3 2 0", "v3")).await, "succeeded");
+        assert_eq!(world.migrations[2..], ["v3 running", "v3 complete"]);
+    }
+}
+
+#[tokio::test]
+async fn a_migration_that_never_started_is_rolled_back_but_not_to_one_that_failed() {
+    let mut world = World::with(migrating("v1 2 0", "v1")).await;
+    assert_eq!(world.deploy(migrating("v2 missing", "v2")).await, "rolled-back");
+    assert_eq!(world.migrations, ["v2 rejected"]);
+    assert_eq!(world.deploy(migrating("v3 1 1", "v3")).await, "paused");
+    assert_eq!(world.deploy(migrating("v4 missing", "v4")).await, "paused");
+    assert_eq!(world.deploy(migrating("v3 1 1", "v3")).await, "paused");
+    assert_eq!(world.running(), "web:v1");
+}
+
+#[tokio::test]
+async fn a_one_shot_service_is_awaited_and_never_run_by_a_rollback() {
+    let once = |command: &str, env: &str| {
+        service("migrate", command, |spec| {
+            spec.task.restart.condition = RestartCondition::None;
+            spec.task.env = vec![env.to_owned()];
+        })
+    };
+    let mut world = World::with(vec![once("job 30 0", "V=1"), plain("web", "v1")]).await;
+    world.pass(30).await;
+    world.migrations.clear();
+    assert_eq!(world.deploy(vec![once("job 30 0", "V=2"), plain("web", "v2")]).await, "succeeded");
+    assert_eq!(world.migrations, ["job running", "job complete"]);
+    world.roll_back(0).await.unwrap();
+    assert_eq!((world.running().as_str(), world.migrations.len()), ("web:v1", 2));
+    assert_eq!(world.deploy(vec![once("other 3 1", "V=3"), plain("web", "v1")]).await, "paused");
+    assert_eq!(world.migrations[2..], ["other running", "other failed"]);
+}
+
+fn with_data(name: &str, command: &str, image: &str) -> wire::SubmittedService {
+    service(name, command, |spec| {
+        let source = MountSource::Volume(VolumeSource {
+            name: Some("data".to_owned()),
+            ..Default::default()
+        });
+        spec.task.mounts = vec![Mount { target: "/data".to_owned(), read_only: false, source }];
+        spec.task.image = Some(Image::of(image.parse().unwrap()));
+    })
+}
+
+#[tokio::test]
+async fn data_that_a_new_image_has_opened_keeps_a_release_from_going_back() {
+    for (name, image, end, running) in [
+        ("db", "pg:1", "rolled-back", "db:v1 web:v1"),
+        ("db", "pg:2", "paused", "db:v2 web:v1"),
+        ("renamed", "pg:1", "rolled-back", "db:v1 web:v1"),
+        ("renamed", "pg:2", "paused", "renamed:v2 web:v1"),
+    ] {
+        let mut world = World::with(vec![with_data("db", "v1", "pg:1"), plain("web", "v1")]).await;
+        let after =
+            vec![wire::StepDependency { service: name.to_owned(), waits: true, required: true }];
+        let web = wire::SubmittedService { after, ..plain("web", "v2 missing") };
+        assert_eq!(
+            world.deploy(vec![with_data(name, "v2", image), web]).await,
+            end,
+            "{name} {image}"
+        );
+        assert_eq!(world.running(), running);
+    }
+}
+
+#[tokio::test]
+async fn a_rollback_stops_an_added_database_and_the_next_release_starts_it() {
+    let mut world = World::with(vec![plain("web", "v1")]).await;
+    let second = || vec![with_data("db", "v2", "pg:1"), plain("web", "v2")];
+    world.deploy(second()).await;
+    let id = world.service("db").id;
+    world.roll_back(0).await.unwrap();
+    assert_eq!(world.running(), "web:v1");
+    assert_eq!(world.deploy(second()).await, "succeeded");
+    assert_eq!((world.running().as_str(), world.service("db").id), ("db:v2 web:v2", id));
+}
+
+#[tokio::test]
+async fn an_upgraded_cluster_pauses_as_it_did() {
+    let mut world = World::with(vec![plain("web", "v1"), plain("worker", "v1")]).await;
+    world
+        .configure(wire::UpdateClusterRequest { safe_deploys: Some(false), ..Default::default() })
+        .await;
+    assert_eq!(
+        world.deploy(vec![plain("web", "v2 missing"), plain("worker", "v2")]).await,
+        "paused"
+    );
+    assert_eq!(world.running(), "web:v1 worker:v2");
+}
+
+#[tokio::test]
+async fn a_change_by_another_command_fails_the_release_and_stays() {
+    let mut world = World::with(vec![plain("web", "v1")]).await;
+    let number = world.submit(request(vec![plain("web", "v2")])).await.unwrap();
+    world.pass(3).await;
+    world.update("web", |spec| spec.task.command = vec!["hotfix".to_owned()]).await;
+    assert_eq!(world.finish(number).await, "paused");
+    world.pass(10).await;
+    assert_eq!(world.running(), "web:hotfix");
+}
+
+#[tokio::test]
+async fn a_port_moves_between_services_in_either_direction() {
+    let port = |spec: &mut ServiceSpec| {
+        spec.ports = vec![Port {
+            protocol: Protocol::Tcp,
+            target: 80,
+            published: Some(8080),
+            address: None,
+        }];
+    };
+    let mut world = World::with(vec![plain("a", "v1"), service("b", "v1", port)]).await;
+    assert_eq!(world.deploy(vec![service("a", "v1", port), plain("b", "v1")]).await, "succeeded");
+    world.roll_back(0).await.unwrap();
+    assert_eq!(["a", "b"].map(|name| world.service(name).ports.len()), [0, 1]);
+}
+
+#[tokio::test]
+async fn a_service_that_becomes_a_job_is_replaced() {
+    let mut world = World::with(vec![plain("migrate", "v1"), plain("web", "v1")]).await;
+    assert_eq!(world.deploy(migrating("v2 1 0", "v2")).await, "succeeded");
+    assert_eq!(world.migrations, ["v1 shutdown", "v2 running", "v2 complete"]);
+}
+
+#[tokio::test]
+async fn a_canary_holds_until_it_is_promoted_cancelled_rolled_back_or_fails() {
+    let web = |command| {
+        vec![service("web", command, |spec| {
+            spec.mode = Mode::Replicated { replicas: 3 };
+            spec.update.parallelism = 0;
+        })]
+    };
+    for (command, action, end, running) in [
+        ("v2", Some(Action::Promote), "succeeded", "web:v2 web:v2 web:v2"),
+        ("v2", Some(Action::Cancel), "cancelled", "web:v1 web:v1 web:v2"),
+        ("v2", None, "superseded", "web:v1 web:v1 web:v1"),
+        ("v2 60 1", Some(Action::Unspecified), "rolled-back", "web:v1 web:v1 web:v1"),
+    ] {
+        let mut world = World::with(web("v1")).await;
+        let canary = wire::SubmitReleaseRequest { canary: Some(1), ..request(web(command)) };
+        let number = world.submit(canary).await.unwrap();
+        assert_eq!(world.finish(number).await, "canary");
+        world.pass(30).await;
+        assert_eq!(world.running(), "web:v1 web:v1 web:v2");
+        match action {
+            Some(Action::Unspecified) => {}
+            Some(action) => assert_eq!(world.command(action, 0).await.unwrap(), number),
+            None => drop(world.roll_back(0).await.unwrap()),
+        }
+        world.pass(40).await;
+        assert_eq!(
+            (world.release(number).await.state.as_str(), world.running().as_str()),
+            (end, running)
+        );
+    }
+}

@@ -1,0 +1,56 @@
+//! Looks up the releases of stacks.
+
+use crate::store::state::State;
+use std::sync::Arc;
+use weft_proto::ReleaseId;
+use weft_proto::object::{Service, StackRelease};
+use weft_proto::spec::{TaskSpec, stack_of};
+
+impl State {
+    /// Returns all releases, by stack and number.
+    pub fn releases(&self) -> impl Iterator<Item = &Arc<StackRelease>> {
+        self.stack_releases.values()
+    }
+
+    /// Returns a release.
+    pub fn stack_release(&self, id: ReleaseId) -> Option<&Arc<StackRelease>> {
+        self.releases.get(&id)
+    }
+
+    /// Returns the releases of a stack, oldest first.
+    pub fn releases_of(&self, stack: &str) -> Vec<&Arc<StackRelease>> {
+        let numbers = (stack.to_owned(), 0)..=(stack.to_owned(), u64::MAX);
+        self.stack_releases.range(numbers).map(|(_, release)| release).collect()
+    }
+
+    /// Returns the releases of a stack that have not ended. Only the first can have started.
+    pub fn open_releases(&self, stack: &str) -> Vec<&Arc<StackRelease>> {
+        let mut releases = self.releases_of(stack);
+        releases.retain(|release| !release.state.has_ended());
+        releases
+    }
+
+    /// Returns the specs whose images and versions of secrets are kept for releases.
+    pub fn released_specs(&self) -> impl Iterator<Item = &TaskSpec> {
+        self.releases().flat_map(|release| release.specs()).map(|(_, spec)| &*spec.task)
+    }
+
+    /// Returns how many tasks of a service may be updated before its release is promoted.
+    pub fn canary(&self, service: &Service) -> Option<usize> {
+        service.update.as_ref().filter(|update| !update.state.is_rollback())?;
+        let release = *self.open_releases(stack_of(&service.spec.labels)?).first()?;
+        let tasks = release.canary?;
+        release.step(&service.spec.name).filter(|step| step.has_acted())?;
+        usize::try_from(tasks).ok()
+    }
+
+    pub(super) fn put_release(&mut self, release: Arc<StackRelease>) {
+        self.releases.insert_mut(release.id, Arc::clone(&release));
+        self.stack_releases.insert_mut((release.stack.to_string(), release.number), release);
+    }
+
+    pub(super) fn remove_release(&mut self, release: &StackRelease) {
+        self.releases.remove_mut(&release.id);
+        self.stack_releases.remove_mut(&(release.stack.to_string(), release.number));
+    }
+}

@@ -1,0 +1,284 @@
+//! Defines a release: one version of a stack, and how far the leader has come with rolling it out.
+
+use crate::id::{ReleaseId, ServiceId, TaskId};
+use crate::name::Name;
+use crate::named_enum::named_enum;
+use crate::object::{Author, Meta};
+use crate::spec::ServiceSpec;
+use crate::time::Timestamp;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// A release of a stack.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StackRelease {
+    /// Metadata maintained by the store.
+    pub meta: Meta,
+    /// Follows from the stack and the number, so that no number is given twice.
+    pub id: ReleaseId,
+    /// Its stack.
+    pub stack: Name,
+    /// Its number in the stack, from 1.
+    pub number: u64,
+    /// How it came about.
+    pub kind: ReleaseKind,
+    /// Of a rollback: the release that first had its content.
+    pub restores: Option<u64>,
+    /// Who made it, and from what.
+    pub source: ReleaseSource,
+    /// State.
+    pub state: ReleaseState,
+    /// The state in which it ends as soon as its rolling updates are paused.
+    pub closing: Option<ReleaseState>,
+    /// Why it has not succeeded, beyond the errors of its services.
+    pub reason: String,
+    /// Its turn has come. From then on, `services` has every service of the stack.
+    pub started: bool,
+    /// Number of tasks of each service that are replaced before it is promoted.
+    pub canary: Option<u32>,
+    /// Services that are not in the files are removed.
+    pub prune: bool,
+    /// Services that are in the files, but are left as they are.
+    pub unselected: BTreeSet<Name>,
+    /// What it does to each service.
+    pub services: Vec<ReleaseStep>,
+    /// What its automatic rollback does.
+    pub undo: Vec<ReleaseStep>,
+}
+
+/// Who made a release, and from what.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReleaseSource {
+    /// Whose rights its steps have; `None` if it only records what others did.
+    pub author: Option<Author>,
+    /// For display.
+    pub author_name: String,
+    /// When the author's command began, before any build.
+    pub at: Timestamp,
+    /// The author's description.
+    pub message: String,
+    /// The git commit, with `-dirty` if files differed from it.
+    pub commit: String,
+    /// The request that submitted it.
+    pub request_id: String,
+}
+
+/// What a release does to one service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReleaseStep {
+    /// What is to become of the service.
+    pub goal: StepGoal,
+    /// Its spec in this release, with the image's digest and the versions of secrets and configs.
+    pub spec: ServiceSpec,
+    /// Its spec when the release started.
+    pub before: Option<ServiceSpec>,
+    /// Its ID. Before it is created, this only names the registry login that was sent for it.
+    pub id: ServiceId,
+    /// The services whose steps come first.
+    pub after: Vec<StepDependency>,
+    /// Another service waits for it to complete.
+    pub awaited: bool,
+    /// It keeps whichever digest the service has for the same tag when its turn comes.
+    pub keeps_digest: bool,
+    /// Its failure rolls the release back.
+    pub rolls_back: bool,
+    /// How long its new tasks must run.
+    pub monitor: Duration,
+    /// It is not a job, but its command has been seen to run to completion.
+    pub one_shot: bool,
+    /// A release has stopped it, so a release may start it.
+    pub stopped: bool,
+    /// `before` was itself failing, or not rolled out.
+    pub unproven_before: bool,
+    /// It is a job or a one-shot service, and a task of this release has run.
+    pub has_run: bool,
+    /// State.
+    pub state: StepState,
+    /// What was done.
+    pub action: StepAction,
+    /// When that was.
+    pub since: Timestamp,
+    /// Why it has failed or was skipped.
+    pub error: String,
+    /// The task whose output may explain the error.
+    pub failed_task: Option<TaskId>,
+}
+
+/// A step that another one comes after.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StepDependency {
+    /// Name of its service in the cluster.
+    pub service: Name,
+    /// It must be healthy or have completed, and not only have been written.
+    pub waits: bool,
+    /// Its failure keeps the other one from being deployed.
+    pub required: bool,
+}
+
+named_enum! {
+    /// How a release came about.
+    ReleaseKind {
+        /// `weft stack deploy`.
+        Deploy = "deploy",
+        /// `weft stack rollback`.
+        Rollback = "rollback",
+        /// Changes to single services.
+        Manual = "manual",
+    }
+}
+
+named_enum! {
+    /// State of a release.
+    ReleaseState {
+        /// An earlier release has not ended.
+        Waiting = "waiting",
+        /// It is being rolled out.
+        Running = "running",
+        /// Its first tasks run, and it waits to be promoted.
+        Canary = "canary",
+        /// It has failed, and is being undone.
+        RollingBack = "rolling-back",
+        /// All of its services work.
+        Succeeded = "succeeded",
+        /// It has failed, and was undone.
+        RolledBack = "rolled-back",
+        /// It has failed, and what it has changed stays until the next release.
+        Paused = "paused",
+        /// A newer release has taken its place.
+        Superseded = "superseded",
+        /// A user has ended it.
+        Cancelled = "cancelled",
+    }
+}
+
+named_enum! {
+    /// What is to become of a service.
+    StepGoal {
+        /// It runs with the step's spec.
+        Deploy = "deploy",
+        /// It stays as it is, and is only recorded.
+        Leave = "leave",
+        /// It has no tasks.
+        Stop = "stop",
+        /// It is removed.
+        Remove = "remove",
+    }
+}
+
+named_enum! {
+    /// State of a step.
+    StepState {
+        /// Its turn has not come.
+        Pending = "pending",
+        /// The service has been written.
+        Applied = "applied",
+        /// The service has converged.
+        Ready = "ready",
+        /// It was refused, or the service does not work.
+        Failed = "failed",
+        /// It is not taken, because another step has failed.
+        Skipped = "skipped",
+    }
+}
+
+named_enum! {
+    /// What a step has done to its service.
+    StepAction {
+        /// Nothing.
+        Keep = "keep",
+        /// Created it.
+        Create = "create",
+        /// Changed its spec.
+        Update = "update",
+        /// Created it anew, because it became a job or stopped being one.
+        Replace = "replace",
+        /// Continued with a spec that had failed or was paused.
+        Resume = "resume",
+        /// Ran it again, because it had failed for good.
+        Restart = "restart",
+        /// Started it after a release had stopped it.
+        Start = "start",
+        /// Stopped it.
+        Stop = "stop",
+        /// Removed it.
+        Remove = "remove",
+    }
+}
+
+impl ReleaseState {
+    /// Checks whether the leader has nothing more to do for it.
+    pub fn has_ended(self) -> bool {
+        !matches!(self, Self::Waiting | Self::Running | Self::Canary | Self::RollingBack)
+    }
+}
+
+impl StackRelease {
+    /// Returns the steps that are being taken: those of its automatic rollback once that has begun.
+    pub fn steps(&self) -> &[ReleaseStep] {
+        if self.undo.is_empty() { &self.services } else { &self.undo }
+    }
+
+    /// See [`StackRelease::steps`].
+    pub fn steps_mut(&mut self) -> &mut [ReleaseStep] {
+        if self.undo.is_empty() { &mut self.services } else { &mut self.undo }
+    }
+
+    /// Checks whether those steps return to earlier specs.
+    pub fn goes_back(&self) -> bool {
+        self.kind == ReleaseKind::Rollback || !self.undo.is_empty()
+    }
+
+    /// Returns the last step for a service.
+    pub fn step(&self, service: &Name) -> Option<&ReleaseStep> {
+        self.undo.iter().chain(&self.services).find(|step| step.spec.name == *service)
+    }
+
+    /// Returns the specs that it may yet write or be returned to, with the IDs of their services.
+    pub fn specs(&self) -> impl Iterator<Item = (ServiceId, &ServiceSpec)> {
+        self.services.iter().flat_map(|step| {
+            let before = step.before.as_ref().filter(|_| !self.state.has_ended());
+            step.content().into_iter().chain(before).map(|spec| (step.id, spec))
+        })
+    }
+}
+
+impl ReleaseStep {
+    /// Returns a pending step.
+    pub fn new(goal: StepGoal, id: ServiceId, spec: ServiceSpec) -> Self {
+        ReleaseStep {
+            goal,
+            spec,
+            before: None,
+            id,
+            after: Vec::new(),
+            awaited: false,
+            keeps_digest: false,
+            rolls_back: false,
+            monitor: Duration::ZERO,
+            one_shot: false,
+            stopped: false,
+            unproven_before: false,
+            has_run: false,
+            state: StepState::Pending,
+            action: StepAction::Keep,
+            since: Timestamp::default(),
+            error: String::new(),
+            failed_task: None,
+        }
+    }
+
+    /// Returns the spec that the service has in this release; `None` if it is removed.
+    pub fn content(&self) -> Option<&ServiceSpec> {
+        (self.goal != StepGoal::Remove).then_some(&self.spec)
+    }
+
+    /// Checks whether it has done anything to its service.
+    pub fn has_acted(&self) -> bool {
+        self.action != StepAction::Keep
+    }
+
+    /// Checks whether a new spec makes the service do some work once, as a migration does.
+    pub fn runs_once(&self) -> bool {
+        self.one_shot || self.spec.mode.is_job() && self.spec.schedule.is_none()
+    }
+}
