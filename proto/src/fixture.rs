@@ -278,5 +278,6 @@ pub fn stored_image(reference: &str, stack: Option<&str>, content: &str) -> Stor
         blobs: vec![blob],
         origin: ImageOrigin::Pushed,
         replaced: None,
+        built: false,
     }
 }

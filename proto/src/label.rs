@@ -37,6 +37,8 @@ labels! {
     FollowTag = "weft.follow-tag",
     /// Of a service: which tasks are near.
     Prefer = "weft.prefer",
+    /// Of a job: its cron schedule.
+    Schedule = "weft.schedule",
     /// Of a service: how long its tasks wait for a node that is down.
     RescheduleDelay = "weft.reschedule-delay",
     /// Of a service: it leaves its published ports to another program.

@@ -4,15 +4,20 @@ use crate::convergence::progress_reporter::ProgressScreen;
 use crate::environment;
 use crate::render::time;
 use anyhow::bail;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Args;
 use std::io::IsTerminal;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_client::Client;
-use weft_client::contexts::{Bundle, ContextError, Contexts, LOCAL, Remote};
+use weft_client::contexts::{
+    BUNDLE_VARIABLE, Bundle, BundleError, ContextError, Contexts, LOCAL, Remote,
+};
 use weft_proto::Name;
 use weft_proto::time::{Clock, SystemClock, Timestamp};
+use zeroize::Zeroizing;
 
 /// Global options that select the daemon or remote cluster to connect to.
 #[derive(Clone, Debug, Default, Args)]
@@ -27,8 +32,8 @@ pub struct ConnectionArgs {
         hide_env_values = true
     )]
     socket: Option<PathBuf>,
-    /// Name of the context to use; `local` selects the daemon socket [default: set with `weft
-    /// context use`]
+    /// Name of the context to use; `local` selects the daemon socket [default: the bundle in
+    /// WEFT_BUNDLE, or the one set with `weft context use`]
     #[arg(
         long,
         global = true,
@@ -97,8 +102,18 @@ impl CliContext {
         self.connection.context.is_some() || self.connection.socket.is_some()
     }
 
-    /// Loads the active context.
+    /// Returns the bundle in the environment, unless an option overrides it. An empty variable is an
+    /// error: a pipeline whose secret is missing must not reach another cluster.
+    pub(crate) fn bundle_from_variable(&self) -> Result<Option<Bundle>, ContextError> {
+        let text = environment::variable(BUNDLE_VARIABLE).filter(|_| !self.is_chosen());
+        text.map(|text| parse_bundle(&Zeroizing::new(text))).transpose()
+    }
+
+    /// Loads the active context. A bundle from the environment is named after its user.
     pub(crate) fn context_in_use(&self) -> Result<Option<(Name, Remote)>, ContextError> {
+        if let Some(bundle) = self.bundle_from_variable()? {
+            return Ok(Some((bundle.credentials.identity().name.clone(), Remote::Bundle(bundle))));
+        }
         let Some(name) = self.context_name()? else {
             return Ok(None);
         };
@@ -126,7 +141,10 @@ impl CliContext {
         };
         match remote {
             Remote::Bundle(bundle) => {
-                if let Some(note) = expiry_warning(&name, &bundle, self.now()) {
+                let credentials = &bundle.credentials;
+                let valid = credentials.not_before().into()..credentials.not_after().into();
+                let is_variable = self.bundle_from_variable()?.is_some();
+                if let Some(note) = expiry_warning(&name, valid, is_variable, self.now()) {
                     eprintln!("{note}");
                 }
                 Ok(Client::connect_remote(&name, &bundle).await?)
@@ -148,17 +166,49 @@ impl CliContext {
     }
 }
 
-/// Returns a warning if the certificate is in the last quarter of its lifetime.
-fn expiry_warning(name: &Name, bundle: &Bundle, now: Timestamp) -> Option<String> {
-    let from = Timestamp::from(bundle.credentials.not_before());
-    let until = Timestamp::from(bundle.credentials.not_after());
-    let left = until.since(now);
-    if left == Duration::ZERO || left > until.since(from) / 4 {
-        return None;
+/// GitLab masks only values without spaces and line breaks, hence base64.
+fn parse_bundle(text: &str) -> Result<Bundle, ContextError> {
+    let compact = Zeroizing::new(text.split_whitespace().collect::<String>());
+    let bytes = Zeroizing::new(BASE64_STANDARD.decode(&*compact).unwrap_or_else(|_| text.into()));
+    Bundle::from_text(&String::from_utf8_lossy(&bytes)).map_err(|error| {
+        // The errors of JSON may quote the key, and this goes to the log of a pipeline.
+        ContextError::Variable(Some(error).filter(|it| !matches!(it, BundleError::Json(_))))
+    })
+}
+
+/// Returns a warning if the certificate is in the last quarter of its lifetime. One in a variable
+/// gets it for a third, since it takes an admin to replace it.
+fn expiry_warning(
+    name: &Name,
+    valid: Range<Timestamp>,
+    is_variable: bool,
+    now: Timestamp,
+) -> Option<String> {
+    let (left, lifetime) = (valid.end.since(now), valid.end.since(valid.start));
+    let until = time::rfc3339(valid.end);
+    if is_variable {
+        let verb = if left == Duration::ZERO { "expired" } else { "expires" };
+        return (left <= lifetime / 3).then(|| format!(
+            "weft: the certificate in {BUNDLE_VARIABLE} {verb} at {until}: have an admin run \"weft \
+             user renew {name} --out FILE\", and put that file into the variable"
+        ));
     }
-    Some(format!(
-        "weft: the certificate of context {name} expires at {}: renew it with \"weft --context \
-         {name} user renew\"",
-        time::rfc3339(until)
+    (left > Duration::ZERO && left <= lifetime / 4).then(|| format!(
+        "weft: the certificate of context {name} expires at {until}: renew it with \"weft --context \
+         {name} user renew\""
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pipeline_is_warned_for_the_last_third_of_its_certificate() {
+        let day = |day: i64| Timestamp::from_millis(day * 86_400_000);
+        let on = |now| expiry_warning(&"ci".parse().unwrap(), day(0)..day(90), true, day(now));
+        assert_eq!(on(59), None);
+        assert!(on(60).unwrap().contains("weft user renew ci --out"));
+        assert!(on(91).unwrap().contains("expired"));
+    }
 }

@@ -24,6 +24,9 @@ use weft_proto::Name;
 /// Reserved context name for the socket of this machine.
 pub const LOCAL: &str = "local";
 
+/// Environment variable with a bundle, which takes the place of the current context.
+pub const BUNDLE_VARIABLE: &str = "WEFT_BUNDLE";
+
 /// Extensions of the files of the two kinds of context.
 const BUNDLE: &str = "json";
 const SSH: &str = "ssh";
@@ -75,6 +78,11 @@ pub enum ContextError {
         #[source]
         source: BundleError,
     },
+    #[error(
+        "{BUNDLE_VARIABLE} is empty or invalid: set it to the content of a bundle from \"weft user \
+         create\", plain or in base64"
+    )]
+    Variable(#[source] Option<BundleError>),
     #[error("invalid context {}", path.display())]
     Ssh {
         path: PathBuf,

@@ -97,7 +97,12 @@ fn quote(word: &&str) -> String {
 }
 
 /// Messages of `ssh`, `sudo` and shells, and what the user can do about each.
-const REMEDIES: [(&[&str], &str); 7] = [
+const REMEDIES: [(&[&str], &str); 8] = [
+    (
+        &["port 22: Connection refused"],
+        "port 22: Connection refused: start sshd, or if a firewall limits logins (ufw limit), share \
+         one with ControlMaster, ControlPath and ControlPersist in ~/.ssh/config",
+    ),
     (
         &["REMOTE HOST IDENTIFICATION HAS CHANGED"],
         "its host key has changed: if the machine was reinstalled, remove the old key with \

@@ -93,7 +93,7 @@ pub fn changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
 }
 
 /// Returns the values of a spec by stack file key.
-fn leaves(spec: &ServiceSpec) -> BTreeMap<String, Value> {
+pub(crate) fn leaves(spec: &ServiceSpec) -> BTreeMap<String, Value> {
     let mut leaves = BTreeMap::new();
     // Specs contain nothing that JSON cannot express.
     let value = serde_json::to_value(spec).unwrap_or_default();

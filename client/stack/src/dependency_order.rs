@@ -87,6 +87,7 @@ mod tests {
             awaited: false,
             gpus_as_generic: None,
             build: None,
+            gaps: Vec::new(),
             place: Place { file: "f".into(), line: 1, column: 1 },
         };
         let report = Report::default();

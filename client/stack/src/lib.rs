@@ -43,6 +43,7 @@ pub use binds::{DataPlace, Here, NodeData, Placed, Surroundings};
 pub use changes::changes;
 pub use load::{LoadError, Selection};
 pub use networks::Network;
+pub use paths::Bind;
 pub use preserve::preserve_unmanaged_fields;
 pub use project::{Project, SourceFile, Sources};
 pub use report::{Place, Problem, Problems};

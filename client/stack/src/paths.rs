@@ -58,14 +58,17 @@ pub(crate) struct Relative {
 
 /// A bind mount in the merged files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Bind {
-    pub(crate) service: String,
-    pub(crate) place: Place,
-    pub(crate) target: String,
+pub struct Bind {
+    /// Name of its service in the file.
+    pub service: String,
+    /// Where it is declared.
+    pub place: Place,
+    /// Path in the container.
+    pub target: String,
     /// The absolute path of its source.
-    pub(crate) path: PathBuf,
+    pub path: PathBuf,
     /// A relative source, in a form that is the same on every machine: `./data`, `../x`, `~/y`.
-    pub(crate) relative: Option<String>,
+    pub relative: Option<String>,
     /// It is written as `SOURCE:TARGET`, for which Compose creates a missing source.
     pub(crate) short: bool,
 }

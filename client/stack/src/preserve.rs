@@ -2,19 +2,22 @@
 
 use ipnet::IpNet;
 use std::collections::BTreeSet;
+use weft_proto::label::KnownLabel;
 use weft_proto::spec::{Mode, ServiceSpec};
 use weft_proto::wire;
 
-/// Copies the settings that Compose cannot express from `old` into `spec`: a job's schedule and
+/// Copies the settings that Compose cannot express from `old` into `spec`: a job's
 /// concurrency, the load-balancing algorithm, the PROXY protocol, and the address ranges of
-/// published ports. The preference for near tasks stays too, unless the file has one.
+/// published ports. The schedule and the preference for near tasks stay too, unless a label sets them.
 #[must_use]
 pub fn preserve_unmanaged_fields(
     mut spec: wire::ServiceSpec,
     old: &ServiceSpec,
 ) -> wire::ServiceSpec {
     let before = wire::ServiceSpec::from(old);
-    if spec.replicated_job.is_some() || spec.global_job.is_some() {
+    let mut labels = spec.labels.iter().chain(&before.labels);
+    let is_from_file = labels.any(|label| KnownLabel::Schedule.matches(&label.key));
+    if !is_from_file && (spec.replicated_job.is_some() || spec.global_job.is_some()) {
         spec.schedule = before.schedule;
     }
     if let (Some(job), Mode::ReplicatedJob { completions, max_concurrent }) =
@@ -136,5 +139,19 @@ mod tests {
         let old = ServiceSpec::try_from(old).unwrap();
         assert_eq!(preserve_unmanaged_fields(service("").unwrap().0, &old).schedule, "");
         assert_eq!(preserve_unmanaged_fields(job, &old).schedule, "30 4 * * *");
+    }
+
+    #[test]
+    fn a_schedule_from_the_file_changes_and_ends_with_its_label() {
+        let job = |label| format!("deploy: {{mode: replicated-job, labels: [{label}]}}");
+        let (old, _) = again(&job("weft.schedule=30 4 * * *"), |it| it.schedule.clear());
+        assert_eq!(old.schedule.as_ref().unwrap().to_string(), "30 4 * * *");
+        for (label, schedule) in [("weft.schedule=0 5 * * *", "0 5 * * *"), ("", "")] {
+            let file = service(&job(label)).unwrap().0;
+            assert_eq!(preserve_unmanaged_fields(file, &old).schedule, schedule);
+        }
+        assert!(service(&job("weft.schedule=soon")).unwrap_err().contains("weft.schedule"));
+        let error = service("deploy: {labels: [weft.schedule=@daily]}").unwrap_err();
+        assert!(error.contains("replicated-job"), "{error}");
     }
 }

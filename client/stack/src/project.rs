@@ -2,7 +2,7 @@
 
 use crate::load::{Loaded, Loader};
 use crate::paths::Bind;
-use crate::report::{Place, Problems, Report};
+use crate::report::{Place, Problems, Report, Unset};
 use crate::variable_lookup::Defaults;
 use crate::variables::{Lookup, Variables};
 use crate::yaml::{Content, Node};
@@ -41,6 +41,7 @@ pub struct Project {
     pub(crate) binds: Vec<Bind>,
     /// Variables from `.env` files.
     pub(crate) defaults: Defaults,
+    pub(crate) unset: Unset,
     /// Settings that are valid but may not behave as intended.
     pub hints: Vec<String>,
     /// Profiles from `COMPOSE_PROFILES`.
@@ -86,6 +87,7 @@ impl Project {
                 unset.join(", ")
             ));
         }
+        let unset = report.unset.take();
         let (tree, hints) = report.finish(tree)?;
         let nowhere = Place { file: "".into(), line: 1, column: 1 };
         let tree = tree.unwrap_or_else(|| Node::new(nowhere, Content::Null));
@@ -93,7 +95,7 @@ impl Project {
         let profiles = profiles.split(',').map(str::trim).filter(|name| !name.is_empty());
         let (profiles, verbatim) = (profiles.map(str::to_owned).collect(), variables.is_verbatim());
         let binds = paths::binds(&tree, &relative, dir);
-        Ok(Project { binds, tree, defaults, hints, profiles, verbatim })
+        Ok(Project { binds, tree, defaults, unset, hints, profiles, verbatim })
     }
 
     /// Returns the active profiles: those of the command line, or else of `COMPOSE_PROFILES`.

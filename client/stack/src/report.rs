@@ -2,7 +2,7 @@
 
 use crate::limits::{Budget, Size};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -46,6 +46,10 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
+/// Names of unset variables, by the place of the value that refers to them. In an env file, it is
+/// the name of that line instead: what looks like a variable there may be part of a password.
+pub(crate) type Unset = BTreeMap<Place, BTreeSet<String>>;
+
 /// Collects problems and hints while files are read. After a problem, readers continue with a
 /// harmless default value.
 #[derive(Debug, Default)]
@@ -54,6 +58,8 @@ pub(crate) struct Report {
     hints: RefCell<Vec<String>>,
     /// The same hints, to find repetitions.
     noted: RefCell<BTreeSet<String>>,
+    /// The values that lack something because a variable is not set.
+    pub(crate) unset: RefCell<Unset>,
     /// What the files have expanded to so far.
     pub(crate) budget: Budget,
     /// Whether it has been reported that the budget is spent.
@@ -85,6 +91,11 @@ impl Report {
     /// Records a setting that is valid but may not behave as intended.
     pub(crate) fn hint(&self, place: &Place, text: impl fmt::Display) {
         self.note(format!("{place}: {text}"));
+    }
+
+    /// Records that a value refers to an unset variable.
+    pub(crate) fn lacks(&self, place: &Place, variable: &str) {
+        self.unset.borrow_mut().entry(place.clone()).or_default().insert(variable.to_owned());
     }
 
     /// Records a hint without a location.

@@ -6,7 +6,7 @@ use crate::paths::Bind;
 use crate::report::{Problems, Report};
 use crate::scope::Scope;
 use crate::secrets_and_configs::File;
-use crate::service::{Service, depends_on, foreign_templates, links};
+use crate::service::{Service, depends_on, foreign_templates, gaps, links};
 use crate::validate::check;
 use crate::variable_lookup::Values;
 use crate::volumes::Volume;
@@ -34,7 +34,7 @@ pub struct Stack {
     /// Cluster names of all services in the files, including those of inactive profiles.
     names: BTreeSet<String>,
     /// Bind mounts as they are written, until [`Stack::place_binds`] has decided what they become.
-    pub(crate) binds: Vec<Bind>,
+    pub binds: Vec<Bind>,
     /// Settings that are valid but may not behave as intended, in addition to the project's hints.
     pub hints: Vec<String>,
 }
@@ -60,6 +60,7 @@ impl Project {
     ) -> Result<Stack, Problems> {
         let values = Values { sources, defaults: &self.defaults };
         let report = Report::default();
+        report.unset.replace(self.unset.clone());
         let mut fields = Field::new("the file", &self.tree, &report).fields();
         // Every schema version is accepted.
         fields.skip(&["version", "name"]);
@@ -103,6 +104,7 @@ impl Project {
             let mut service = service::read(entry, &scope)?;
             links::read(entry, &scope, &mut service);
             foreign_templates::keep_as_text(entry, &mut service.spec);
+            service.gaps = gaps::find(entry.node, &report.unset.borrow());
             Some(service)
         });
         let services: Vec<Service> = services.collect();
@@ -129,6 +131,8 @@ impl Project {
         };
         let (mut stack, hints) = report.finish(stack)?;
         stack.hints = hints;
+        // `.env` is read again, by its absolute path, if it is also an `env_file`.
+        stack.hints.retain(|hint| !self.hints.iter().any(|given| hint.ends_with(given)));
         Ok(stack)
     }
 }

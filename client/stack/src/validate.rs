@@ -23,7 +23,7 @@ impl Service {
 }
 
 /// Converts the spec, with placeholder IDs in place of names.
-fn read(service: &Service) -> Result<ServiceSpec, ConvertError> {
+pub(crate) fn read(service: &Service) -> Result<ServiceSpec, ConvertError> {
     let mut spec = service.spec.clone();
     let task = spec.task.get_or_insert_default();
     for (number, network) in (1..).zip(&mut task.networks) {

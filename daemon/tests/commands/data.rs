@@ -62,7 +62,7 @@ fn a_moved_tag_is_reported_and_rolled_out_with_pull_policy_always() {
         let fake = Fake::start();
         deploy(&fake, "web", keys, &[]);
         change_service(&fake, |service| image(service).digest = digest("a"));
-        let found = wire::ResolveServiceImageResponse { digest: digest(found) };
+        let found = wire::ResolveServiceImageResponse { digest: digest(found), unresolved: false };
         fake.cluster.set_response("ResolveServiceImage", &found);
         for options in [&["--dry-run"][..], &[]] {
             let run = deploy(&fake, "web", keys, options);

@@ -1,7 +1,8 @@
 //! Decides which stored image a name means, who may read it, and when it is removed. Pure.
 
 use crate::store::State;
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::object::{ImageOrigin, StoredImage};
@@ -12,6 +13,8 @@ use weft_proto::{ImageId, Name, NodeId};
 /// How long an image without a name or a user is kept: a deployment that has pushed it may not have
 /// reached its services yet.
 const UNUSED_KEPT: Duration = Duration::from_secs(60 * 60);
+/// How long an old tag that a user pushed is kept. No deployment can build it again.
+const PUSHED_KEPT: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// The stored images that a service can run.
 #[derive(Clone, Copy, Debug)]
@@ -79,17 +82,34 @@ pub(crate) fn node_may_read(state: &State, node: NodeId, digest: &Digest) -> boo
         .any(|image| image.blobs.iter().any(|blob| blob.digest == *digest))
 }
 
-/// Returns the images that have had no name for a while, and that nothing uses.
+/// Returns the [`unwanted`] images that are old enough to be removed.
 pub(crate) fn expired(state: &State, now: Timestamp) -> Vec<&Arc<StoredImage>> {
-    let is_old = |image: &&Arc<StoredImage>| {
-        !image.is_current() && now.since(image.meta.updated_at) >= UNUSED_KEPT
-    };
-    let mut old: Vec<_> = state.images().filter(is_old).collect();
-    if !old.is_empty() {
-        let used = in_use(state);
-        old.retain(|image| !used.contains(&image.id));
+    let mut images = unwanted(state);
+    images.retain(|image| {
+        let kept = if image.is_current() && !image.built { PUSHED_KEPT } else { UNUSED_KEPT };
+        now.since(image.meta.updated_at) >= kept
+    });
+    images
+}
+
+/// Returns the unused images without a name. With safe deploys, also those that are not among the
+/// newest tags of their repository, of which as many are kept as releases.
+pub(crate) fn unwanted(state: &State) -> Vec<&Arc<StoredImage>> {
+    let settings = state.cluster().map(|cluster| &cluster.settings).filter(|it| it.safe_deploys);
+    let kept = settings.map_or(u32::MAX, |settings| settings.release_history());
+    let (mut named, mut images): (Vec<_>, Vec<_>) = state.images().partition(|it| it.is_current());
+    named.sort_by_key(|image| Reverse((image.meta.version, &image.name)));
+    let mut tags = BTreeMap::new();
+    for image in named {
+        let count = tags.entry((&image.stack, image.name.repository())).or_insert(0);
+        *count += 1;
+        images.extend((*count > kept).then_some(image));
     }
-    old
+    if !images.is_empty() {
+        let used = in_use(state);
+        images.retain(|image| !used.contains(&image.id));
+    }
+    images
 }
 
 /// Returns the images, pushed or cached, that a service, its rollback or a task needs.
@@ -176,5 +196,27 @@ mod tests {
         };
         assert_eq!(after(59), BTreeSet::new());
         assert_eq!(after(61), BTreeSet::from([unused.id, cached("x").id]));
+    }
+
+    #[test]
+    fn old_unused_tags_expire_only_with_safe_deploys_and_pushed_ones_later() {
+        let tag = |version: u64, stack, built| {
+            let mut image = stored_image(&format!("app:{version}"), Some(stack), "layer");
+            (image.meta.version, image.built) = (version, built);
+            image
+        };
+        let images = [tag(1, "blog", true), tag(2, "shop", false)].into_iter();
+        let images: Vec<_> = images.chain((3..=6).map(|n| tag(n, "shop", true))).collect();
+        let after = |safe_deploys, hours: i64| {
+            let mut cluster = crate::fixture::cluster();
+            cluster.settings.safe_deploys = safe_deploys;
+            cluster.settings.release_history = Some(2);
+            let others = [cluster.into(), running(&images[2]).into()];
+            let state = state(images.iter().cloned().map(Into::into).chain(others).collect());
+            let expired = expired(&state, Timestamp::from_millis(hours * 3_600_000));
+            Vec::from_iter(expired.iter().map(|image| image.name.as_str())).join(" ")
+        };
+        assert_eq!([0, 2, 31 * 24].map(|hours| after(true, hours)), ["", "app:4", "app:4 app:2"]);
+        assert_eq!(after(false, 31 * 24), "");
     }
 }

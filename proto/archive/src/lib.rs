@@ -11,7 +11,7 @@ mod unpack;
 pub use pack::{describe, pack};
 pub use target_path::{BadDestination, Existing, Placement, existing, place};
 pub use tree::{Item, ItemKind, MAX_TREE_BYTES, MAX_TREE_ITEMS, Owner, Tree};
-pub use tree_reader::{Found, Local, read_tree};
+pub use tree_reader::{Found, Local, read_tree, read_tree_without};
 pub use unpack::{Unpack, unpack};
 
 use std::io;

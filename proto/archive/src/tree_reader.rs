@@ -37,17 +37,26 @@ pub struct Local {
 
 /// Reads what is at a path.
 pub fn read_tree(root: &Path) -> Found {
+    read_tree_without(root, &mut |_| false)
+}
+
+/// Like [`read_tree`], without the paths below the root that `skips` selects.
+pub fn read_tree_without(root: &Path, skips: &mut dyn FnMut(&Path) -> bool) -> Found {
     match fs::metadata(root) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Found::Missing,
         Err(error) => Found::Unfit(format!("cannot be read ({error})")),
         Ok(meta) if !meta.is_dir() && !meta.is_file() => {
             Found::Unfit("is a socket, a pipe or a device".to_owned())
         }
-        Ok(meta) => walk(root, meta).map_or_else(Found::Unfit, Found::Tree),
+        Ok(meta) => walk(root, meta, skips).map_or_else(Found::Unfit, Found::Tree),
     }
 }
 
-fn walk(root: &Path, meta: Metadata) -> Result<Local, String> {
+fn walk(
+    root: &Path,
+    meta: Metadata,
+    skips: &mut dyn FnMut(&Path) -> bool,
+) -> Result<Local, String> {
     let mut local = Local { owner: (meta.uid(), meta.gid()), ..Local::default() };
     let (mut bytes_left, mut count) = (MAX_TREE_BYTES, 0);
     let mut pending = vec![(PathBuf::new(), root.to_owned(), meta)];
@@ -56,7 +65,7 @@ fn walk(root: &Path, meta: Metadata) -> Result<Local, String> {
         let kind = if meta.is_dir() {
             for entry in fs::read_dir(&whole).map_err(unreadable)? {
                 let entry = entry.map_err(unreadable)?;
-                if IGNORED.iter().any(|name| entry.file_name() == *name) {
+                if IGNORED.iter().any(|name| entry.file_name() == *name) || skips(&entry.path()) {
                     continue;
                 }
                 count += 1;

@@ -193,6 +193,27 @@ pub(super) fn read_spec_with(
 try_from_wire!(ServiceSpec => ServiceSpec, read_spec, "service");
 
 impl wire::ServiceSpec {
+    /// Sets the schedule that the label `weft.schedule` has. The label stays, so that a deployment
+    /// can tell a schedule that was removed from the file from one that never was in it.
+    ///
+    /// # Errors
+    /// Its value is invalid, or this is no job.
+    pub fn apply_schedule_label(&mut self) -> Result<(), ConvertError> {
+        let key = crate::label::KnownLabel::Schedule.key();
+        let Some(label) = self.labels.iter().rfind(|label| label.key == key) else {
+            return Ok(());
+        };
+        let schedule = field::optional(key, &label.value, field::parse::<Schedule>)?;
+        if schedule.is_some() && self.replicated_job.is_none() && self.global_job.is_none() {
+            return Err(ConvertError::at(
+                key,
+                "only jobs have a schedule: use the mode replicated-job",
+            ));
+        }
+        self.schedule = field::shown_or_empty(schedule.as_ref());
+        Ok(())
+    }
+
     /// Moves the label [`PREFER_LABEL`] into `prefer`.
     ///
     /// # Errors

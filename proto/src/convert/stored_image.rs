@@ -23,6 +23,7 @@ impl From<&StoredImage> for wire::StoredImage {
             blobs: image.blobs.iter().map(Into::into).collect(),
             origin: origin.into(),
             replaced_ms: image.replaced.map(Timestamp::as_millis),
+            built: image.built,
         }
     }
 }
@@ -44,6 +45,7 @@ pub(super) fn read(wire: wire::StoredImage) -> Result<StoredImage, ConvertError>
         blobs: field::list("blobs", wire.blobs, read_blob)?,
         origin,
         replaced: wire.replaced_ms.map(Timestamp::from_millis),
+        built: wire.built,
     })
 }
 

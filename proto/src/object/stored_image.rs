@@ -57,6 +57,8 @@ pub struct StoredImage {
     pub origin: ImageOrigin,
     /// When its name went to another image, or to none.
     pub replaced: Option<Timestamp>,
+    /// A deployment of its stack built it, as opposed to a user who pushed it.
+    pub built: bool,
 }
 
 impl StoredImage {

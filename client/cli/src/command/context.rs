@@ -59,7 +59,7 @@ pub(crate) struct CreateArgs {
 /// Options of `weft context import`.
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
-    /// Bundle file
+    /// Bundle file, or - for standard input
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// Name of the context [default: the user's name]
@@ -104,7 +104,8 @@ pub(super) fn run(context: &CliContext, command: ContextCommand) -> anyhow::Resu
             print_ready(&name)
         }
         ContextCommand::Import(args) => {
-            let bundle = contexts::read(&args.file)?;
+            let file = if args.file.as_os_str() == "-" { "/dev/stdin".into() } else { args.file };
+            let bundle = contexts::read(&file)?;
             let own = bundle.credentials.identity().name.clone();
             let name = args.name.unwrap_or(own);
             contexts.add(&name, &bundle)?;

@@ -26,13 +26,45 @@ pub(crate) async fn services_and_routes(
     client: &Client,
     target: &str,
 ) -> anyhow::Result<ListedServices> {
+    let response = list(client, target).await?;
+    let contexts = RouteContexts::of(&response);
+    let certificates: Result<Vec<_>, _> =
+        response.certificates.into_iter().map(AcmeCertificate::try_from).collect();
+    Ok((with_counts(response.services)?, certificates?, contexts))
+}
+
+/// What a deployment finds before it starts.
+#[derive(Debug, Default)]
+pub(crate) struct Deployed {
+    /// The services of all stacks that the user sees.
+    pub(crate) services: Vec<(Service, Counts)>,
+    pub(crate) safe_deploys: bool,
+    /// The user is limited to a stack.
+    pub(crate) is_limited: bool,
+}
+
+impl Deployed {
+    /// Returns the service of a stack with this name in the cluster.
+    pub(crate) fn service(&self, stack: &str, name: &str) -> Option<&(Service, Counts)> {
+        let found = self.services.iter().find(|(service, _)| service.spec.name.as_str() == name);
+        found.filter(|(service, _)| weft_proto::spec::stack_of(&service.spec.labels) == Some(stack))
+    }
+}
+
+pub(crate) async fn deployed(client: &Client) -> anyhow::Result<Deployed> {
+    let wire::ListServicesResponse { services, safe_deploys, stack, .. } = list(client, "").await?;
+    Ok(Deployed { services: with_counts(services)?, safe_deploys, is_limited: !stack.is_empty() })
+}
+
+async fn list(client: &Client, target: &str) -> Result<wire::ListServicesResponse, RequestError> {
     let request =
         wire::ListServicesRequest { target: target.to_owned(), read: client.read_options() };
-    let response =
-        client.control().list_services(request).await.map_err(RequestError::from)?.into_inner();
+    let response = client.control().list_services(request).await?.into_inner();
     client.report_revision(response.shown.as_ref());
-    let contexts = RouteContexts::of(&response);
-    let listings = response.services;
+    Ok(response)
+}
+
+fn with_counts(listings: Vec<wire::ServiceListing>) -> anyhow::Result<Vec<(Service, Counts)>> {
     let mut services = Vec::with_capacity(listings.len());
     for listing in listings {
         let service = Service::try_from(listing.service.unwrap_or_default())?;
@@ -43,9 +75,7 @@ pub(crate) async fn services_and_routes(
         };
         services.push((service, counts));
     }
-    let certificates: Result<Vec<_>, _> =
-        response.certificates.into_iter().map(AcmeCertificate::try_from).collect();
-    Ok((services, certificates?, contexts))
+    Ok(services)
 }
 
 /// Fetches a single service.

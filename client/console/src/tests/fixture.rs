@@ -300,7 +300,7 @@ pub(super) fn add_storage(fake: &FakeCluster) {
         ..wire::StoredImage::default()
     };
     let images = vec![wire::ImageListing { image: Some(image), copies: 1, services: Vec::new() }];
-    let images = wire::ListImagesResponse { images, managers: 1, architectures: Vec::new() };
+    let images = wire::ListImagesResponse { images, managers: 1, ..Default::default() };
     fake.set_response("ListImages", &images);
 
     // Managers never send the data of a secret. Here it shows that the console would not either.

@@ -24,6 +24,8 @@ pub struct Placed {
     pub hints: Vec<String>,
     /// A sentence for each file or directory that is sent.
     pub sent: BTreeSet<String>,
+    /// Their paths on this machine.
+    pub sent_paths: BTreeSet<std::path::PathBuf>,
     /// Where tasks write.
     pub data: Vec<DataPlace>,
 }
@@ -202,6 +204,7 @@ fn describe(
         SecretOrConfigKind::Secret => "; a dry run cannot tell whether it has changed",
         SecretOrConfigKind::Config => "",
     };
+    placed.sent_paths.insert(source.bind.path.clone());
     placed.sent.insert(format!("{name} ({size}) goes to the nodes as {kind} {object}{blind}"));
     if !local.left_out.is_empty() {
         let paths: Vec<String> =

@@ -3,6 +3,7 @@
 use crate::load::{DOT_ENV, dot_env};
 use crate::report::{Problems, Report};
 use crate::variables::{EnvFile, Variables};
+use crate::yaml::{Content, Node};
 use crate::{Project, SourceFile, Sources, encoding, yaml};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
@@ -109,7 +110,14 @@ impl Project {
         let name = name.unwrap_or_else(|| project_name(&files, &project, &variables));
         // A name that is set stays, since volumes may be named after it.
         variables.provide(PROJECT_NAME, name.clone());
+        let dot_env = project.join(DOT_ENV);
         let mut project = Project::load(&files, &project, sources, &variables, report)?;
+        if !uses_dot_env {
+            let listed = variables.get(ENV_FILES).unwrap_or_default();
+            let listed = listed.rsplit(',').find(|path| !path.is_empty()).map(Path::new);
+            let chosen = selection.env_files.last().map(PathBuf::as_path).or(listed);
+            project.hints.extend(chosen.and_then(|it| env_file_hint(&project.tree, &dot_env, it)));
+        }
         if lacks_pwd && variables.is_used(PWD) {
             project.hints.push(format!(
                 "{PWD} is not set, and defaults to the current directory; Weft 0.2.0 left it empty, \
@@ -126,6 +134,25 @@ impl Project {
 /// Returns the directory of the first stack file, relative to the current one.
 fn directory(file: Option<&PathBuf>) -> &Path {
     file.and_then(|file| file.parent()).unwrap_or(Path::new(""))
+}
+
+/// Points out a service that gets the values of `.env`, although another env file was chosen.
+fn env_file_hint(tree: &Node, dot_env: &Path, chosen: &Path) -> Option<String> {
+    tree.get("services")?.entries().iter().find_map(|service| {
+        let node = service.value.get("env_file")?;
+        let items =
+            if let Content::List(items) = &node.content { items.as_slice() } else { std::slice::from_ref(node) };
+        let paths = || items.iter().filter_map(|it| it.get("path").unwrap_or(it).text()).map(Path::new);
+        let has_chosen = paths().any(|path| path.ends_with(chosen.strip_prefix(".").unwrap_or(chosen)));
+        (paths().any(|path| path == dot_env) && !has_chosen).then(|| {
+            let (place, name, chosen) = (&node.place, &service.key, chosen.display());
+            format!(
+                "{place}: {name} still gets the values of {DOT_ENV}, since --env-file only sets the \
+                 variables of the stack file: write env_file: ${{ENV_FILE:-{DOT_ENV}}}, and add \
+                 ENV_FILE={chosen} to {chosen}"
+            )
+        })
+    })
 }
 
 fn name_hint(own: Option<String>, name: &str, is_stack: bool) -> Option<String> {

@@ -43,6 +43,24 @@ pub struct Recipe {
     pub hints: Vec<String>,
 }
 
+impl Recipe {
+    /// Returns the path of its Dockerfile.
+    pub fn dockerfile_path(&self) -> PathBuf {
+        self.dockerfile.clone().unwrap_or_else(|| Path::new(&self.context).join("Dockerfile"))
+    }
+
+    /// Checks whether both give the same image, however they are written.
+    pub fn is_same_as(&self, other: &Recipe) -> bool {
+        let normal = |recipe: &Recipe| {
+            let dockerfile = Some(recipe.dockerfile_path());
+            let mut normal = Recipe { dockerfile, hints: Vec::new(), ..recipe.clone() };
+            normal.flags.sort();
+            normal
+        };
+        normal(self) == normal(other)
+    }
+}
+
 /// Returns the name of the image that is built for a service without an `image`.
 pub(crate) fn image_name(service: &str) -> String {
     let name = service.to_ascii_lowercase();

@@ -83,3 +83,10 @@ fn a_secret_that_only_a_build_uses_stays_on_this_machine() {
     assert_eq!((secrets[0].0.as_str(), secrets[0].1.bytes()), ("npm", &b"secret"[..]));
     assert_eq!(with("secrets: [pw]").files.len(), 1);
 }
+
+#[test]
+fn recipes_are_compared_by_what_they_build() {
+    let one = recipe("{args: [A=1, B=2]}");
+    assert!(one.is_same_as(&recipe("{dockerfile: ./Dockerfile, args: {B: 2, A: 1}, tags: [x]}")));
+    assert!(!one.is_same_as(&recipe("{args: [A=1, B=3]}")));
+}

@@ -39,13 +39,13 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec, device
     };
     if let Some(field) = fields.get("labels") {
         spec.labels = labels::read(field);
-        if let Err(error) = spec.take_prefer_label() {
+        if let Err(error) = spec.take_prefer_label().and_then(|()| spec.apply_schedule_label()) {
             field.reject(error.to_string());
         }
         if spec.labels.iter().any(|label| label.key == CRON_LABEL) {
             field.hint(
                 "schedules are built in, so swarm-cronjob is not needed: use mode: \
-                 replicated-job, and \"weft service update --schedule CRON\"",
+                 replicated-job, and the label weft.schedule",
             );
         }
     }

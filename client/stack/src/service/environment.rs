@@ -70,6 +70,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
         };
         let text = format!("{name} has no value here, so it is not set in the service{remedy}");
         scope.report.hint(&pair.node.place, text);
+        scope.report.lacks(&pair.node.place, name);
     }
     env.extend(own.ordered());
     env.ordered().map(|(name, value)| format!("{name}={value}")).collect()

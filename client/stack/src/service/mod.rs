@@ -9,6 +9,7 @@ pub(crate) mod depends_on;
 pub(crate) mod deploy;
 pub(crate) mod environment;
 pub(crate) mod foreign_templates;
+pub(crate) mod gaps;
 pub(crate) mod gpus;
 pub(crate) mod links;
 pub(crate) mod mounts;
@@ -50,9 +51,16 @@ pub struct Service {
     pub gpus_as_generic: Option<wire::GenericResource>,
     /// Where it is declared.
     pub place: Place,
+    /// Its values that refer to unset variables.
+    pub(crate) gaps: Vec<gaps::Gap>,
 }
 
 impl Service {
+    /// Returns the name that it has in the cluster if the file is deployed as `stack`.
+    pub fn name_in(&self, stack: &str) -> String {
+        crate::object_name::of_service(stack, &self.name)
+    }
+
     /// Reports whether a constraint pins the service to one node.
     pub fn is_pinned(&self) -> bool {
         self.spec
@@ -144,6 +152,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         awaited,
         gpus_as_generic: devices.gpus_as_generic,
         place: entry.node.place.clone(),
+        gaps: Vec::new(),
     })
 }
 

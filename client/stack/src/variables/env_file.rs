@@ -85,7 +85,7 @@ impl Remark {
         match self {
             Remark::Unset => format!(
                 "an unset variable in {names} is replaced by an empty string, as in Compose: set \
-                 it, or put the value in single quotes to keep its $, as Weft 0.2.0 did"
+                 it, or put the value in single quotes to keep its $"
             ),
             Remark::Changed => format!(
                 "Weft 0.2.0 read {names} differently from Compose, whose reading applies now: if a \
@@ -145,6 +145,9 @@ impl EnvFile<'_> {
             {
                 let (_, names) = remarks.entry(remark).or_insert((statement.line, BTreeSet::new()));
                 names.insert(statement.name);
+                if remark == Remark::Unset {
+                    self.report.lacks(&self.place(statement.line), statement.name);
+                }
             }
             if let Some(value) = value {
                 latest.insert(statement.name, read.len());
@@ -215,6 +218,10 @@ impl EnvFile<'_> {
         ];
         remarks
             .extend(others.into_iter().filter_map(|(remark, applies)| applies.then_some(remark)));
+        if remarks.contains(&Remark::Unset) {
+            // Single quotes are the remedy for all three.
+            remarks.retain(|remark| !matches!(remark, Remark::Changed | Remark::NotLiteral));
+        }
         (Some(value), remarks)
     }
 }

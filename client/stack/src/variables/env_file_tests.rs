@@ -56,7 +56,7 @@ fn a_value_that_differs_from_the_last_release_gets_a_hint_that_does_not_show_it(
         let (values, hints) = read(&format!("A=1\nPASSWORD={written}\n")).unwrap();
         assert_eq!(values[1], format!("PASSWORD={value}"));
         let [hint] = hints.as_slice() else { panic!("{written}: {hints:?}") };
-        let parts = ["f:2:1: ", "PASSWORD", "0.2.0", "single quotes"];
+        let parts = ["f:2:1: ", "PASSWORD", "single quotes"];
         assert!(parts.iter().all(|part| hint.contains(part)) && !hint.contains("sesame"), "{hint}");
     }
 }

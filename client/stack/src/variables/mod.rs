@@ -105,10 +105,21 @@ impl<'a> Variables<'a> {
         text: &str,
         budget: &Budget,
     ) -> Result<String, Vec<TemplateError>> {
+        self.replace_with(text, budget, |_| ())
+    }
+
+    /// Like [`Variables::replace`], and passes the names of unset variables to `unset`.
+    pub(crate) fn replace_with(
+        &self,
+        text: &str,
+        budget: &Budget,
+        unset: impl Fn(&String),
+    ) -> Result<String, Vec<TemplateError>> {
         if self.verbatim || !text.contains('$') {
             return Ok(text.to_owned());
         }
         let expansion = template::expand(text, &|name| self.get(name), Keep::Nothing, budget);
+        expansion.unset.iter().for_each(unset);
         self.unset.borrow_mut().extend(expansion.unset);
         if expansion.errors.is_empty() { Ok(expansion.text) } else { Err(expansion.errors) }
     }

@@ -233,7 +233,9 @@ impl<'a> Composer<'a> {
         if tag.is_some_and(|tag| tag.suffix().ends_with("binary")) {
             return self.binary(written, span);
         }
-        let text = self.variables.replace(written, &self.report.budget).unwrap_or_else(|errors| {
+        let unset = |name: &String| self.report.lacks(&self.place(&span.start), name);
+        let replaced = self.variables.replace_with(written, &self.report.budget, unset);
+        let text = replaced.unwrap_or_else(|errors| {
             for fault in errors {
                 self.report.reject(&self.dollar(span, written, fault.offset), fault.text);
             }

@@ -38,7 +38,11 @@ pub(in crate::api) async fn put(
         // A layer may have been collected before it was pinned.
         Ok(listed.iter().all(|blob| store.has(blob)))
     });
-    if !written.await.map_err(api.disk_error())? || !blobs.replicate(id, &image.blobs).await? {
+    let is_whole = written.await.map_err(api.disk_error())?;
+    if let Some(source) = push.source.as_ref().filter(|_| !is_whole) {
+        return Err(image::ImageError::NoData(source.name.clone()).into());
+    }
+    if !is_whole || !blobs.replicate(id, &image.blobs).await? {
         return Ok(Response::new(wire::PutImageResponse::default()));
     }
     let stack = image.stack.as_ref().map(|stack| format!(" for stack {stack}")).unwrap_or_default();
@@ -160,6 +164,7 @@ pub(in crate::api) async fn list(
         images: image::listings(&view, &Scope::current(), &copies),
         managers: u32::try_from(managers).unwrap_or(u32::MAX),
         architectures: push::architectures(&view),
+        surplus_ids: image::surplus_ids(&view, &Scope::current()),
     }))
 }
 

@@ -40,6 +40,10 @@ pub(super) enum ImageError {
     OtherStack(Name),
     #[error("the cluster has no image {0:?}: list them with \"weft image ls\"")]
     NotFound(String),
+    #[error(
+        "this manager lacks the data of image {0}: try again, or push it again if \"weft image ls\" shows it as missing"
+    )]
+    NoData(ImageRef),
     #[error("{0:?} matches several images: add --stack, or more of the digest")]
     Ambiguous(String),
     #[error(
@@ -59,7 +63,7 @@ impl From<ImageError> for Status {
             ImageError::TooMany => Status::resource_exhausted(text),
             ImageError::OtherStack(_) => Status::permission_denied(text),
             ImageError::NotFound(_) => Status::not_found(text),
-            ImageError::Used { .. } => Status::failed_precondition(text),
+            ImageError::Used { .. } | ImageError::NoData(_) => Status::failed_precondition(text),
         }
     }
 }
@@ -88,15 +92,24 @@ fn users(state: &State, scope: &Scope) -> BTreeMap<ImageId, BTreeSet<String>> {
     users
 }
 
+fn is_visible(scope: &Scope, image: &StoredImage) -> bool {
+    scope.only().is_none() || image.stack.as_ref() == scope.only()
+}
+
+/// Lists the images in the scope that expire although they have a name.
+pub(super) fn surplus_ids(state: &State, scope: &Scope) -> Vec<String> {
+    let unwanted = lookup_and_expiry::unwanted(state).into_iter();
+    let named = unwanted.filter(|image| image.is_current() && is_visible(scope, image));
+    named.map(|image| image.id.to_string()).collect()
+}
+
 /// Lists the images in the scope by name, the newest first. `copies` has their managers.
 pub(super) fn listings(
     state: &State,
     scope: &Scope,
     copies: &BTreeMap<String, Vec<NodeId>>,
 ) -> Vec<wire::ImageListing> {
-    let is_visible =
-        |image: &&Arc<StoredImage>| scope.only().is_none() || image.stack.as_ref() == scope.only();
-    let mut images: Vec<_> = state.images().filter(is_visible).collect();
+    let mut images: Vec<_> = state.images().filter(|image| is_visible(scope, image)).collect();
     images.sort_by_key(|image| {
         (&image.name, &image.stack, !image.is_current(), std::cmp::Reverse(image.meta.version))
     });

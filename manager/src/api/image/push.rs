@@ -41,6 +41,9 @@ pub(in crate::api) struct Push {
     pub(in crate::api) uploader: Uploader,
     /// Sorted by platform, each with its bytes.
     configs: Vec<(Config, Vec<u8>)>,
+    /// The stored image that gets another name, if there are no configs.
+    pub(in crate::api) source: Option<StoredImage>,
+    built: bool,
 }
 
 impl Push {
@@ -59,7 +62,15 @@ impl Push {
         {
             return Err(ImageError::Name(name).into());
         }
-        if !(1..=MAX_PLATFORMS).contains(&request.configs.len()) {
+        let source = match request.source_id.as_str() {
+            "" => None,
+            id => {
+                let mut own = state.images().filter(|image| super::is_visible(scope, image));
+                let found = own.find(|it| it.id.as_str() == id && it.origin != ImageOrigin::Cached);
+                Some(StoredImage::clone(found.ok_or_else(|| ImageError::NotFound(id.to_owned()))?))
+            }
+        };
+        if source.is_none() && !(1..=MAX_PLATFORMS).contains(&request.configs.len()) {
             return Err(invalid("configs", format!("expected 1 to {MAX_PLATFORMS} platforms")));
         }
         let mut configs = Vec::new();
@@ -77,7 +88,9 @@ impl Push {
         }
         let stack = super::stack(scope, &request.stack)?;
         let uploader = Uploader(scope.only().cloned());
-        let push = Push { name: name.short_name(), stack, uploader, configs };
+        // An older manager would drop the mark.
+        let built = request.built && state.manager_without(Feature::Releases).is_none();
+        let push = Push { name: name.short_name(), stack, uploader, configs, source, built };
         if push.diff_ids().len() > MAX_LAYERS {
             return Err(invalid("configs", format!("have more than {MAX_LAYERS} layers")));
         }
@@ -113,6 +126,9 @@ impl Push {
     /// Returns the record, and the configs and manifests to store with the layers; `None` if a
     /// layer is missing.
     pub(in crate::api) fn assemble(&self, layers: &Layers) -> Option<(StoredImage, Vec<Vec<u8>>)> {
+        if let Some(StoredImage { digest, processors, blobs, .. }) = self.source.clone() {
+            return Some((self.record(digest, processors, blobs), Vec::new()));
+        }
         let (mut documents, mut manifests) = (Vec::new(), Vec::new());
         for (config, bytes) in &self.configs {
             let own = config.diff_ids().iter().map(|id| layers.get(id).cloned());
@@ -127,21 +143,28 @@ impl Push {
         let mut processors: Vec<_> = manifests.into_iter().map(|(it, _)| it.architecture).collect();
         processors.dedup();
         let layers = layers.values().map(|(layer, _)| layer.clone());
-        let image = StoredImage {
+        let blobs = layers.chain(documents.iter().map(|bytes| Blob::of(bytes))).collect();
+        Some((self.record(digest, processors, blobs), documents))
+    }
+
+    fn record(&self, digest: Digest, processors: Vec<String>, blobs: Vec<Blob>) -> StoredImage {
+        StoredImage {
             meta: Meta::default(),
             id: StoredImage::id_of(self.stack.as_ref(), &self.name, &digest),
             name: self.name.clone(),
             stack: self.stack.clone(),
             digest,
             processors,
-            blobs: layers.chain(documents.iter().map(|bytes| Blob::of(bytes))).collect(),
-            origin: match self.uploader.0 {
-                Some(_) => ImageOrigin::Confined,
-                None => ImageOrigin::Pushed,
+            blobs,
+            origin: match (&self.uploader.0, &self.source) {
+                (Some(_), _) => ImageOrigin::Confined,
+                // Another name does not vouch for the content.
+                (None, Some(source)) => source.origin,
+                (None, None) => ImageOrigin::Pushed,
             },
             replaced: None,
-        };
-        Some((image, documents))
+            built: self.built,
+        }
     }
 
     /// Gives the name to the image. The outcome is whether it had the name already.
@@ -162,7 +185,11 @@ impl Push {
             // An admin's push vouches for what the user of a stack pushed, but not the reverse.
             Some(old)
                 if unchanged
+                    && old.built == image.built
                     && (old.origin == ImageOrigin::Pushed || old.origin == image.origin) => {}
+            Some(old) if unchanged && old.origin == ImageOrigin::Pushed => {
+                changes.push(Change::update(StoredImage { built: image.built, ..(**old).clone() }))
+            }
             Some(old) => {
                 changes.push(Change::update(StoredImage { meta: old.meta, ..image.clone() }))
             }

@@ -97,6 +97,7 @@ pub(in crate::api) async fn list(
         _ => Vec::new(),
     };
     Ok(Response::new(wire::ListServicesResponse {
+        safe_deploys: view.cluster().is_some_and(|cluster| cluster.settings.safe_deploys),
         route_contexts: contexts::of_services(&view, &services),
         cluster_route_context: request.target.is_empty().then(|| contexts::of_cluster(&view)),
         services,
@@ -197,16 +198,22 @@ pub(in crate::api) async fn resolve_image(
     api: &ControlService,
     request: Request<wire::ResolveServiceImageRequest>,
 ) -> RpcResult<wire::ResolveServiceImageResponse> {
-    let service =
-        lookup::service(&*api.view().await?, &Scope::current(), &request.get_ref().target)?;
-    let mut spec = wire::ServiceSpec::from(&service.spec);
+    let wire::ResolveServiceImageRequest { target, spec } = request.into_inner();
+    let (view, is_given) = (api.view().await?, spec.is_some());
+    let mut spec = match spec {
+        Some(spec) => spec,
+        None => (&lookup::service(&view, &Scope::current(), &target)?.spec).into(),
+    };
     if let Some(image) = spec.task.as_mut().and_then(|task| task.image.as_mut()) {
         image.digest.clear();
     }
-    api.pin_image(&mut spec, Some(service.id.as_str()), true, None).await;
+    api.pin_image(&mut spec, Some(&target), true, None).await;
     let image = spec.task.and_then(|task| task.image);
     let digest = image.map(|image| image.digest).unwrap_or_default();
-    Ok(Response::new(wire::ResolveServiceImageResponse { digest }))
+    Ok(Response::new(wire::ResolveServiceImageResponse {
+        unresolved: is_given && digest.is_empty(),
+        digest,
+    }))
 }
 
 /// Rolls a service back to the spec before its last update.

@@ -292,6 +292,7 @@ fn read(
 ) -> Result<ServiceSpec, ApiError> {
     let mut spec = spec.clone();
     spec.take_prefer_label().map_err(ApiError::Field)?;
+    spec.apply_schedule_label().map_err(ApiError::Field)?;
     mode_validation::set_defaults(&mut spec);
     file_refs::resolve(state, scope, held, &mut spec)?;
     let lookup = |target: &str| find_network(state, scope, held, target);

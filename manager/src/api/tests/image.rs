@@ -101,7 +101,7 @@ async fn a_moved_tag_is_found_without_changing_the_service() {
     let revision = harness.fake.store().view().revision();
     for found in ["", &new] {
         *registries.0.lock() = found.parse().ok();
-        let request = wire::ResolveServiceImageRequest { target: "svc1".to_owned() };
+        let request = wire::ResolveServiceImageRequest { target: "svc1".to_owned(), spec: None };
         let response = harness.control.resolve_service_image(tonic::Request::new(request)).await;
         assert_eq!(response.unwrap().into_inner().digest, found);
     }

@@ -54,8 +54,12 @@ impl Harness {
         let diff_ids: Vec<_> = layers.iter().map(|layer| Digest::of(layer.as_bytes())).collect();
         let config = serde_json::json!({"architecture": "amd64", "os": "linux", "rootfs": {"diff_ids": diff_ids}});
         let configs = vec![config.to_string().into_bytes()];
-        let request =
-            wire::PutImageRequest { name: name.to_owned(), stack: stack.to_owned(), configs };
+        let request = wire::PutImageRequest {
+            name: name.to_owned(),
+            stack: stack.to_owned(),
+            configs,
+            ..Default::default()
+        };
         Ok(self.control.put_image(Request::new(request)).await?.into_inner())
     }
 
@@ -325,4 +329,23 @@ async fn a_tag_that_cannot_be_followed_is_refused() {
     {
         refused(harness.create(following(image, interval)).await, Code::InvalidArgument, &[why]);
     }
+}
+
+#[tokio::test]
+async fn a_copy_keeps_digest_and_origin_and_needs_access_to_the_source_and_its_data() {
+    let (harness, dir) = cluster();
+    let (blog, _) = as_user(&harness, BLOG, harness.push("app:1", "", &["private"])).await;
+    let copy = || {
+        let (name, stack, source_id) = ("web".to_owned(), "shop".to_owned(), blog.id.clone());
+        let request = wire::PutImageRequest { name, stack, source_id, ..Default::default() };
+        harness.control.put_image(Request::new(request))
+    };
+    assert_eq!(as_user(&harness, SHOP, copy()).await.unwrap_err().code(), Code::NotFound);
+    let copied = copy().await.unwrap().into_inner().image.unwrap();
+    assert_eq!(
+        (&copied.digest, copied.origin, &*copied.stack),
+        (&blog.digest, blog.origin, "shop")
+    );
+    std::fs::remove_dir_all(dir.path()).unwrap();
+    assert_eq!(copy().await.unwrap_err().code(), Code::FailedPrecondition);
 }

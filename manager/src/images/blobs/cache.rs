@@ -205,6 +205,7 @@ impl Wanted {
                 blobs: Vec::new(),
                 origin: ImageOrigin::Cached,
                 replaced: None,
+                built: false,
             },
             |old| StoredImage::clone(old),
         );

@@ -300,7 +300,7 @@ async fn change_volumes(socket: &mut Socket) {
 
 async fn change_images(socket: &mut Socket) {
     let configs = vec![br#"{"architecture":"amd64","os":"linux","rootfs":{}}"#.to_vec()];
-    let push = wire::PutImageRequest { name: "app:1".to_owned(), stack: String::new(), configs };
+    let push = wire::PutImageRequest { name: "app:1".to_owned(), configs, ..Default::default() };
     socket.put_image(push).await.unwrap();
     let remove = wire::RemoveImageRequest { target: "app:1".to_owned(), ..Default::default() };
     socket.remove_image(remove).await.unwrap();

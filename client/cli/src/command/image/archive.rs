@@ -82,7 +82,7 @@ impl Read for Section {
 }
 
 /// One image for one platform.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct SavedImage {
     pub(super) config: Vec<u8>,
     /// As in `amd64`.

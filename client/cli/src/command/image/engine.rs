@@ -2,17 +2,18 @@
 //! and `DOCKER_HOST` along.
 
 use crate::command::image::archive::{self, SavedImage};
+use crate::command::image::dockerfile::Dockerfile;
 use crate::environment;
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
 use tokio::process::Command;
-use weft_proto::spec::ImageRef;
+use weft_proto::spec::{Digest, ImageRef};
 use weft_stack::Recipe;
 
 /// The engines, in order of preference.
@@ -31,6 +32,15 @@ pub(crate) struct EngineArgs {
 /// The command-line program of an engine.
 #[derive(Debug)]
 pub(crate) struct Engine(PathBuf);
+
+/// The builder that an engine uses for a recipe.
+#[derive(Debug)]
+pub(crate) struct Builder<'a> {
+    engine: &'a Engine,
+    recipe: &'a Recipe,
+    /// Its help text, which tells what it is.
+    help: String,
+}
 
 impl EngineArgs {
     pub(crate) fn find(&self) -> anyhow::Result<Engine> {
@@ -75,37 +85,73 @@ impl Engine {
         SavedImage::read(file, name).with_context(|| format!("cannot read image {image}"))
     }
 
-    fn builder(&self, recipe: &Recipe) -> Command {
+    /// Exports the image of a build by its ID, since another build may have taken its tag.
+    pub(crate) async fn save_built(
+        &self,
+        id: Option<&Digest>,
+        tag: &ImageRef,
+    ) -> anyhow::Result<SavedImage> {
+        let Some(id) = id else {
+            return Ok(self.save(tag.as_str(), tag).await?.swap_remove(0));
+        };
+        let error = match self.save(id.as_str(), tag).await {
+            Ok(mut images) => return Ok(images.swap_remove(0)),
+            Err(error) => error,
+        };
+        // Some builders report the digest of the config, which is no ID in containerd's image store.
+        let tagged = self.save(tag.as_str(), tag).await.unwrap_or_default();
+        tagged.into_iter().find(|image| Digest::of(&image.config) == *id).ok_or(error)
+    }
+
+    fn build_command(&self, recipe: &Recipe) -> Command {
         let mut command = self.command("build");
         // Podman's default format has no health check.
         command.env("BUILDAH_FORMAT", "docker");
         let is_new = |flag: &String| BUILDKIT_FLAGS.iter().any(|new| flag.starts_with(new));
-        if !recipe.secrets.is_empty() || recipe.flags.iter().any(is_new) {
+        if !recipe.secrets.is_empty()
+            || recipe.flags.iter().any(is_new)
+            || Dockerfile::of(recipe).needs_buildkit()
+        {
             command.env("DOCKER_BUILDKIT", "1");
         }
         command
     }
 
-    /// Builds an image. The engine's output goes to standard error.
-    pub(crate) async fn build(
-        &self,
-        recipe: &Recipe,
-        name: &ImageRef,
-        platform: &str,
-    ) -> anyhow::Result<()> {
+    pub(crate) async fn builder<'a>(&'a self, recipe: &'a Recipe) -> anyhow::Result<Builder<'a>> {
         if recipe.context.starts_with('/') && !Path::new(&recipe.context).is_dir() {
             bail!("its build context {} is no directory", recipe.context);
         }
-        let mut command = self.builder(recipe);
+        let help = self.build_command(recipe).arg("--help").output().await;
+        let help = String::from_utf8_lossy(&help.with_context(|| self.cannot_run())?.stdout).into();
+        Ok(Builder { engine: self, recipe, help })
+    }
+}
+
+impl Builder<'_> {
+    /// Checks whether it is BuildKit, and neither Docker's legacy builder nor Podman's.
+    pub(crate) fn is_buildkit(&self) -> bool {
+        self.help.contains("--ssh") && !self.help.contains("--layers")
+    }
+
+    /// Builds an image, and returns its ID unless the program runs where it cannot write to our files.
+    /// Its output goes to standard error, with `prefix` before each line.
+    pub(crate) async fn build(
+        &self,
+        tags: &[ImageRef],
+        platform: &str,
+        prefix: Option<&str>,
+    ) -> anyhow::Result<Option<Digest>> {
+        let Builder { engine, recipe, help } = self;
+        let id_file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
+        let mut command = engine.build_command(recipe);
         command
-            .args([format!("--tag={name}"), format!("--platform={platform}")])
+            .args(tags.iter().map(|tag| format!("--tag={tag}")))
+            .arg(format!("--platform={platform}"))
+            .arg(format!("--iidfile={}", id_file.path().display()))
             .args(&recipe.flags);
-        // Some builders of buildx keep the image to themselves otherwise, and `save` would export
-        // an older one. Builders without the flag reject it.
-        let help = self.builder(recipe).arg("--help").output().await;
-        if String::from_utf8_lossy(&help.with_context(|| self.cannot_run())?.stdout)
-            .contains("--load")
-        {
+        // Some builders of buildx keep the image to themselves otherwise. Those without the flag
+        // reject it.
+        if help.contains("--load") {
             command.arg("--load");
         }
         // Through the environment, so that they are neither on a disk nor in the list of processes.
@@ -120,19 +166,30 @@ impl Engine {
             command.arg("--file").arg(path);
         }
         command.arg(&recipe.context).stdout(io::stderr());
-        let mut child = command.spawn().with_context(|| self.cannot_run())?;
+        if prefix.is_some() {
+            command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        }
+        let mut child = command.spawn().with_context(|| engine.cannot_run())?;
         if let Some((mut input, text)) = child.stdin.take().zip(recipe.inline.as_ref()) {
             // If the engine does not read it, its exit code tells why.
             drop(input.write_all(text.as_bytes()).await);
         }
-        let status = child.wait().await?;
-        if !status.success() {
-            bail!(
-                "\"{} build\" failed for {platform} ({status}), as shown above",
-                self.0.display()
-            );
-        }
-        Ok(())
+        tokio::join!(relay(child.stdout.take(), prefix), relay(child.stderr.take(), prefix));
+        let (status, program) = (child.wait().await?, engine.0.display());
+        ensure!(
+            status.success(),
+            "\"{program} build\" failed for {platform} ({status}), as shown above"
+        );
+        let id = std::fs::read_to_string(id_file.path()).unwrap_or_default();
+        Ok(format!("sha256:{}", id.trim().trim_start_matches("sha256:")).parse().ok())
+    }
+}
+
+async fn relay(output: Option<impl AsyncRead + Unpin>, prefix: Option<&str>) {
+    let Some((output, prefix)) = output.zip(prefix) else { return };
+    let mut lines = BufReader::new(output).split(b'\n');
+    while let Ok(Some(line)) = lines.next_segment().await {
+        eprintln!("{prefix} | {}", String::from_utf8_lossy(&line));
     }
 }
 
@@ -154,7 +211,8 @@ mod tests {
             fs::set_permissions(&engine.0, fs::Permissions::from_mode(0o755)).unwrap();
             let mut recipe = Recipe::default();
             recipe.context.push('/');
-            engine.build(&recipe, &"app".parse().unwrap(), "linux/amd64").await.unwrap();
+            let builder = engine.builder(&recipe).await.unwrap();
+            builder.build(&["app".parse().unwrap()], "linux/amd64", None).await.unwrap();
             let args = fs::read_to_string(dir.path().join("engine.args")).unwrap();
             assert_eq!(args.contains("--load"), expected, "{args}");
         }

@@ -1,6 +1,7 @@
 //! `weft image`.
 
-mod archive;
+pub(crate) mod archive;
+pub(crate) mod dockerfile;
 pub(crate) mod engine;
 pub(crate) mod push;
 
@@ -45,7 +46,7 @@ pub(crate) enum ImageCommand {
     /// Remove one or more stored images
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
-    /// Remove replaced and cached images that no service runs or could roll back to
+    /// Remove replaced and cached images, and old tags that would expire, that no service runs or could roll back to
     Prune(PruneArgs),
 }
 
@@ -153,7 +154,7 @@ async fn read_archive(path: PathBuf, image: ImageRef) -> anyhow::Result<Vec<Save
 }
 
 async fn ls(context: &CliContext, args: &LsArgs) -> anyhow::Result<()> {
-    let rows = rows(&context.connect().await?).await?;
+    let rows = rows(fetch::images(&context.connect().await?).await?)?;
     if args.quiet && !args.output.is_json() {
         return output::lines(&rows.iter().map(|row| row.id).collect::<Vec<_>>());
     }
@@ -161,8 +162,7 @@ async fn ls(context: &CliContext, args: &LsArgs) -> anyhow::Result<()> {
     args.output.print(&rows, |_| DisplayFields::new(), table)
 }
 
-async fn rows(client: &Client) -> anyhow::Result<Vec<ImageRow>> {
-    let response = fetch::images(client).await?;
+fn rows(response: wire::ListImagesResponse) -> anyhow::Result<Vec<ImageRow>> {
     let rows = response.images.into_iter().map(|listing| render::row(listing, response.managers));
     Ok(rows.collect::<Result<_, _>>()?)
 }
@@ -182,8 +182,11 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
 
 async fn prune(context: &CliContext, args: &PruneArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    let unused = rows(&client).await?.into_iter().filter(|row| row.used_by.is_empty());
-    let (named, nameless): (Vec<_>, Vec<_>) = unused.partition(|row| row.current && !args.all);
+    let mut listed = fetch::images(&client).await?;
+    let surplus = std::mem::take(&mut listed.surplus_ids);
+    let unused = rows(listed)?.into_iter().filter(|row| row.used_by.is_empty());
+    let (named, nameless): (Vec<_>, Vec<_>) =
+        unused.partition(|row| row.current && !args.all && !surplus.contains(&row.id.to_string()));
     if !named.is_empty() {
         eprintln!(
             "Keeping {} unused, since they have a name; --all removes them too.",

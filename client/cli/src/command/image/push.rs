@@ -59,7 +59,12 @@ impl<'a> Push<'a> {
         Push {
             context,
             name,
-            request: wire::PutImageRequest { name: name.to_string(), stack, configs },
+            request: wire::PutImageRequest {
+                name: name.to_string(),
+                stack,
+                configs,
+                ..Default::default()
+            },
             layers: layers.into_iter().flatten().collect(),
             packed: BTreeMap::new(),
             missing: Vec::new(),
@@ -67,6 +72,18 @@ impl<'a> Push<'a> {
             sent_bytes: 0,
             reporter: TransferReporter::new(name.as_str(), context.terminal.as_ref()),
         }
+    }
+
+    /// Marks it as built by a deployment.
+    pub(crate) fn built(mut self) -> Self {
+        self.request.built = true;
+        self
+    }
+
+    /// Gives the name to an image that the cluster has, instead of sending one.
+    pub(crate) fn copy_of(mut self, source: &StoredImage) -> Self {
+        self.request.source_id = source.id.to_string();
+        self
     }
 
     /// Pushes the image. If the connection breaks, `client` is replaced.
@@ -94,7 +111,10 @@ impl<'a> Push<'a> {
             }
         };
         let image = StoredImage::try_from(response.image.unwrap_or_default())?;
-        self.reporter.finish(&match (self.packed.len(), response.unchanged) {
+        self.reporter.finish(&match (
+            self.packed.len(),
+            response.unchanged || self.request.configs.is_empty(),
+        ) {
             (0, true) => "the cluster has this image already".to_owned(),
             (sent, _) => {
                 let size = unit::rounded_bytes(self.sent_bytes);

@@ -9,6 +9,7 @@ use anyhow::bail;
 use clap::{Args, ValueEnum};
 use std::time::Duration;
 use weft_proto::convert::signal_name;
+use weft_proto::label::KnownLabel;
 use weft_proto::object::FOLLOW_TAG_LABEL;
 use weft_proto::spec::{Hostname, Prefer, Schedule};
 use weft_proto::{defaults, wire};
@@ -206,6 +207,9 @@ impl ServiceFlags {
         set(&mut restart.window_ms, self.restart_window);
 
         task.max_per_node = self.replicas_max_per_node.unwrap_or(task.max_per_node);
+        if self.schedule.is_some() {
+            spec.labels.retain(|label| !KnownLabel::Schedule.matches(&label.key));
+        }
         set(&mut spec.schedule, self.schedule);
         self.health.apply(spec.task.get_or_insert_default())?;
         self.update.apply(spec);

@@ -115,4 +115,23 @@ mod tests {
         let error = gone.read(false).unwrap_err().to_string();
         assert!(error.contains("cannot read stack file"), "{error}");
     }
+
+    #[test]
+    fn dot_env_as_an_env_file_gets_each_hint_once_and_one_if_another_was_chosen() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
+        write("a.yml", "services: {web: {image: a, env_file: '${WEFT_TEST_FILE:-.env}'}}");
+        write(".env", "A=open$sesame\n");
+        write("staging", "");
+        let mut args = FileArgs::of(&dir.path().join("a.yml"));
+        let project = args.read_as("shop").unwrap();
+        assert_eq!(
+            project.hints.len() + project.stack("shop", &[], SOURCES).unwrap().hints.len(),
+            1
+        );
+        args.env_file.push(dir.path().join("staging"));
+        assert!(args.read_as("shop").unwrap().hints[0].contains("still gets the values of .env"));
+        write("staging", "WEFT_TEST_FILE=staging");
+        assert!(args.read_as("shop").unwrap().hints.is_empty());
+    }
 }

@@ -334,6 +334,12 @@ pub(super) async fn renew_context(
     let Some((name, Remote::Bundle(old))) = context.context_in_use()? else {
         return Ok(None);
     };
+    if context.bundle_from_variable()?.is_some() {
+        bail!(
+            "a bundle in a variable cannot be renewed in place: have an admin run \"weft user renew \
+             {name} --out FILE\", and put that file into the variable"
+        );
+    }
     let key = old.credentials.key().clone();
     let request = wire::RenewUserRequest { csr_der: certificate_request(&key)? };
     let client = context.connect().await?;

@@ -3,6 +3,7 @@
 
 mod breaks;
 mod from_registry;
+mod pipelines;
 
 use anyhow::{Context, ensure};
 use serde_json::Value;

@@ -29,6 +29,9 @@ pub(super) enum Target {
 
 impl Target {
     pub(super) async fn find(context: &CliContext) -> anyhow::Result<Target> {
+        if context.bundle_from_variable()?.is_some() {
+            return Ok(Target::Connected(context.connect().await.map_err(unreachable)?));
+        }
         let Some(name) = context.context_name()? else {
             return Target::find_local(context).await;
         };

@@ -38,12 +38,18 @@ pub(crate) struct DeployArgs {
     /// Show which objects and keys would change without making changes
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Also build the services that have both build and image; those without an image are always built
+    /// Also build the images that a registry has, or that were pushed
     #[arg(long)]
     pub(super) build: bool,
     /// Build nothing, and use the images that were last pushed
     #[arg(long, conflicts_with = "build")]
     pub(super) no_build: bool,
+    /// Build nothing, and use the images that the same services run in this stack, such as staging
+    #[arg(long, value_name = "STACK", conflicts_with_all = ["build", "no_build"])]
+    pub(super) images_from: Option<Name>,
+    /// Deploy although it looks like a mistake, such as a missing variable or another project's file
+    #[arg(long)]
+    pub(super) force: bool,
     #[command(flatten)]
     pub(super) engine: EngineArgs,
     /// When to query the registry to resolve image digests

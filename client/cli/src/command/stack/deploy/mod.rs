@@ -5,6 +5,7 @@ mod build;
 mod deployment;
 mod dry_run;
 mod logins;
+mod mistakes;
 mod moved_tags;
 mod order;
 mod prune;
@@ -35,20 +36,22 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
             stack.name
         );
     }
-    let jobs = build::jobs(&stack, &args)?;
-    let mut interrupt = (!jobs.is_empty()).then(Interrupt::listen).transpose()?;
-    let client = match &mut interrupt {
-        Some(interrupt) => {
-            let note = "no service has changed; deploy again to continue where this stopped";
-            interrupt.during(note, build::run(context, &args, &jobs, &mut stack)).await?
-        }
-        None => context.connect().await?,
-    };
+    let mut client = context.connect().await?;
+    let deployed = crate::fetch::deployed(&client).await?;
+    mistakes::check(&deployed, &stack, &args)?;
+    let placed = binds::place(context, &client, &deployed, &mut stack, args.dry_run).await?;
+    let jobs = build::jobs(&client, &deployed, &stack, &args).await?;
+    let has_images = !jobs.is_empty() || args.images_from.is_some();
+    let mut interrupt = has_images.then(Interrupt::listen).transpose()?;
+    if let Some(interrupt) = &mut interrupt {
+        let note = "no service has changed; deploy again to continue where this stopped";
+        let built = build::run(context, &mut client, &deployed, &args, &jobs, &mut stack);
+        interrupt.during(note, built).await?;
+    }
     if args.with_registry_auth && !args.dry_run {
         logins::attach(&client, &mut stack).await?;
     }
     crate::gpus::place(&client, &mut stack.services).await?;
-    let placed = binds::place(context, &client, &mut stack, args.dry_run).await?;
     let mut deployment = Deployment {
         requests: Requests { context, client: &client },
         cluster: Cluster::fetch(&client, &stack).await?,

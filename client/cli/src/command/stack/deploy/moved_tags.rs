@@ -30,7 +30,8 @@ impl Deployment<'_> {
     ) -> Option<(&'s Image, String)> {
         let image = service.spec.task.image.as_ref().filter(|image| has_tag(image))?;
         let running = image.digest.as_ref()?.to_string();
-        let request = wire::ResolveServiceImageRequest { target: service.id.to_string() };
+        let request =
+            wire::ResolveServiceImageRequest { target: service.id.to_string(), spec: None };
         let response = self.requests.client.control().resolve_service_image(request).await.ok()?;
         let digest = response.into_inner().digest;
         (!digest.is_empty() && digest != running).then_some((image, digest))

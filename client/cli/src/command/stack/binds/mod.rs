@@ -1,13 +1,17 @@
 //! Asks this machine and the cluster what decides about a stack's bind mounts, and tells the user
 //! where the data is.
 
+mod ignore_rules;
+mod local_files;
+
 use crate::cli_context::CliContext;
+use crate::command::stack::binds::local_files::LocalFiles;
 use crate::command::stack::requests::Requests;
 use crate::command::stack::{files, unused_binds};
 use crate::fetch;
+use crate::fetch::Deployed;
 use crate::render::volume::{CopyRow, VolumeRow};
 use std::collections::BTreeSet;
-use weft_archive::read_tree;
 use weft_client::{Client, RequestError, is_denied};
 use weft_proto::object::{Feature, Node, NodeState};
 use weft_proto::spec::{Constraint, stack_of};
@@ -18,9 +22,11 @@ use weft_stack::{DataPlace, Here, NodeData, Placed, Problems, Stack, Surrounding
 pub(super) async fn place(
     context: &CliContext,
     client: &Client,
+    deployed: &Deployed,
     stack: &mut Stack,
     dry_run: bool,
 ) -> anyhow::Result<Placed> {
+    files::print_hints(&local_files::hidden_code(stack));
     let mut mounts =
         stack.services.iter().flat_map(|it| &it.spec.task).flat_map(|task| &task.mounts);
     if !mounts.any(|mount| mount.kind() == wire::mount::Kind::Bind) {
@@ -34,7 +40,7 @@ pub(super) async fn place(
     };
     let here = this_node(context, &nodes).await;
     let meets = |constraint: &Constraint| here.is_some_and(|node| node.meets(constraint));
-    let specs = fetch::services(client, "").await?.into_iter().map(|(service, _)| service.spec);
+    let specs = deployed.services.iter().map(|(service, _)| &service.spec);
     let older = nodes.iter().find(|node| {
         node.manager.is_some() && !node.description.features.contains(&Feature::FileTrees)
     });
@@ -42,10 +48,14 @@ pub(super) async fn place(
         Some(older) if !older.description.features.contains(&Feature::Volumes) => Vec::new(),
         Some(_) | None => fetch::volumes(client, "").await?,
     };
+    let local = LocalFiles::of(stack, deployed.safe_deploys);
     let around = Surroundings {
-        look: &read_tree,
+        look: &|path| local.read(path),
         here: here.map(|node| Here { id: node.id, meets: &meets }),
-        services: specs.filter(|spec| stack_of(&spec.labels) == Some(&stack.name)).collect(),
+        services: specs
+            .filter(|spec| stack_of(&spec.labels) == Some(&stack.name))
+            .cloned()
+            .collect(),
         volumes: volumes
             .iter()
             .map(|row| (row.name.clone(), row.copies.iter().any(may_have_data)))
@@ -57,6 +67,7 @@ pub(super) async fn place(
         older_manager: older.map(|node| node.description.hostname.clone()),
     };
     let placed = stack.place_binds(&around)?;
+    files::print_hints(&local.hints(&placed));
     files::print_hints(&placed.hints);
     if dry_run {
         placed.sent.iter().for_each(|line| eprintln!("weft: {line}"));
@@ -70,7 +81,10 @@ pub(super) async fn place(
 pub(super) fn check(stack: &mut Stack) -> Result<Vec<String>, Problems> {
     let here = Here { id: NodeId::FIRST, meets: &|_| true };
     let here = weft_client::default_socket().exists().then_some(here);
-    Ok(stack.place_binds(&Surroundings { here, ..Surroundings::new(&read_tree) })?.hints)
+    let (hidden, local) = (local_files::hidden_code(stack), LocalFiles::of(stack, true));
+    let placed =
+        stack.place_binds(&Surroundings { here, ..Surroundings::new(&|path| local.read(path)) })?;
+    Ok([hidden, local.hints(&placed), placed.hints].concat())
 }
 
 /// Returns the node that this machine is. Commands on a worker reach the cluster through a context.

@@ -1,0 +1,76 @@
+//! Tells which files `.gitignore` and `.dockerignore` exclude. It needs neither Git nor a repository,
+//! which the containers of pipelines often lack.
+
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The rules for the files below a directory.
+pub(super) struct IgnoreRules {
+    /// The outermost directory whose `.gitignore` counts.
+    top: PathBuf,
+    /// The `.gitignore` of each directory that was needed so far.
+    git: RefCell<BTreeMap<PathBuf, Gitignore>>,
+    docker: Vec<DockerIgnore>,
+}
+
+/// A `.dockerignore`.
+pub(super) struct DockerIgnore {
+    context: PathBuf,
+    patterns: Gitignore,
+    /// The exceptions, up to their first wildcard. Unlike Git's, they reach into excluded directories.
+    exceptions: Vec<PathBuf>,
+}
+
+impl DockerIgnore {
+    /// Reads the Dockerfile's own file, or else that of the context.
+    pub(super) fn read(context: &Path, dockerfile: &Path) -> Self {
+        let text = fs::read_to_string(dockerfile.with_added_extension("dockerignore"));
+        let text =
+            text.or_else(|_| fs::read_to_string(context.join(".dockerignore"))).unwrap_or_default();
+        let (mut builder, mut exceptions) = (GitignoreBuilder::new(context), Vec::new());
+        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+        for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            let (sign, pattern) = line.strip_prefix('!').map_or(("", line), |rest| ("!", rest));
+            let pattern = pattern.trim_start_matches("./").trim_matches('/');
+            if !sign.is_empty() {
+                exceptions.extend(pattern.split(['*', '?', '[']).next().map(|it| context.join(it)));
+            }
+            // Docker's patterns start at the context. The build reports those that are invalid.
+            for below in ["", "/**"] {
+                drop(builder.add_line(None, &format!("{sign}/{pattern}{below}")));
+            }
+        }
+        let patterns = builder.build().unwrap_or_else(|_| Gitignore::empty());
+        DockerIgnore { context: context.to_owned(), patterns, exceptions }
+    }
+
+    pub(super) fn excludes(&self, path: &Path) -> bool {
+        let inner = path.strip_prefix(&self.context).ok().filter(|_| path != self.context);
+        inner.is_some_and(|inner| self.patterns.matched(inner, false).is_ignore())
+            && !(path.is_dir() && self.exceptions.iter().any(|it| it.starts_with(path)))
+    }
+}
+
+impl IgnoreRules {
+    /// Outside of a repository, the rules start at `project`.
+    pub(super) fn new(project: &Path, docker: Vec<DockerIgnore>) -> Self {
+        let top = project.ancestors().find(|dir| dir.join(".git").exists()).unwrap_or(project);
+        IgnoreRules { top: top.to_owned(), git: RefCell::default(), docker }
+    }
+
+    pub(super) fn excludes(&self, path: &Path) -> bool {
+        let (mut known, is_dir) = (self.git.borrow_mut(), path.is_dir());
+        let mut above = path.ancestors().skip(1).take_while(|dir| dir.starts_with(&self.top));
+        let by_git = above.find_map(|dir| {
+            let rules = known
+                .entry(dir.to_owned())
+                .or_insert_with(|| Gitignore::new(dir.join(".gitignore")).0);
+            let found = rules.matched(path, is_dir);
+            (!found.is_none()).then(|| found.is_ignore())
+        });
+        by_git == Some(true) || self.docker.iter().any(|rules| rules.excludes(path))
+    }
+}

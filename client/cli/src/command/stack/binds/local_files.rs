@@ -1,0 +1,198 @@
+//! Reads the sources of bind mounts, and points out what a mount for development does in a cluster:
+//! it hides the code that was built, and takes ignored files along.
+
+use crate::command::image::dockerfile::Dockerfile;
+use crate::command::stack::binds::ignore_rules::{DockerIgnore, IgnoreRules};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Component, Path, PathBuf};
+use weft_archive::{Found, read_tree, read_tree_without};
+use weft_proto::wire::mount::Kind;
+use weft_stack::{Bind, Placed, Recipe, Service, Stack};
+
+/// Maximum number of files that a hint names.
+const MAX_LISTED: usize = 10;
+
+/// The relative sources of a stack, by their paths.
+pub(super) struct LocalFiles(BTreeMap<PathBuf, Source>);
+
+struct Source {
+    bind: Bind,
+    rules: IgnoreRules,
+    leaves_out: bool,
+    /// What reading it has found.
+    ignored: RefCell<BTreeSet<PathBuf>>,
+}
+
+fn recipe(service: &Service) -> Option<&Recipe> {
+    service.build.as_ref()?.recipe.as_ref().ok()
+}
+
+fn docker_ignore(recipe: &Recipe) -> DockerIgnore {
+    DockerIgnore::read(Path::new(&recipe.context), &recipe.dockerfile_path())
+}
+
+fn has_context(bind: &Bind, recipe: &Recipe) -> bool {
+    Path::new(&recipe.context).starts_with(&bind.path)
+}
+
+impl LocalFiles {
+    /// With safe deploys, a source with a whole build context is read without its ignored files. Other
+    /// directories are often mounted for just those: certificates, or what a bundler has written.
+    pub(super) fn of(stack: &Stack, safe_deploys: bool) -> Self {
+        let recipes = || stack.services.iter().filter_map(recipe);
+        let source = |bind: &Bind| {
+            let written = Path::new(bind.relative.as_ref()?).components();
+            let depth = written.filter(|part| matches!(part, Component::Normal(_))).count();
+            let project = bind.path.ancestors().nth(depth)?;
+            let mut docker: Vec<_> = recipes().map(docker_ignore).collect();
+            if docker.is_empty() {
+                docker.push(DockerIgnore::read(project, &project.join("Dockerfile")));
+            }
+            // Those of another image, which does not want this directory at all.
+            docker.retain(|rules| !rules.excludes(&bind.path));
+            let source = Source {
+                bind: bind.clone(),
+                rules: IgnoreRules::new(project, docker),
+                leaves_out: safe_deploys && recipes().any(|recipe| has_context(bind, recipe)),
+                ignored: RefCell::default(),
+            };
+            Some((bind.path.clone(), source))
+        };
+        LocalFiles(stack.binds.iter().filter_map(source).collect())
+    }
+
+    pub(super) fn read(&self, root: &Path) -> Found {
+        let Some(source) = self.0.get(root) else { return read_tree(root) };
+        let mut ignored = source.ignored.borrow_mut();
+        read_tree_without(root, &mut |path| {
+            let inner = path.strip_prefix(root).unwrap_or(path);
+            let is_named = inner.ancestors().skip(1).any(|dir| ignored.contains(dir));
+            let is_ignored = !is_named && source.rules.excludes(path);
+            ignored.extend(is_ignored.then(|| inner.to_owned()));
+            is_ignored && source.leaves_out
+        })
+    }
+
+    /// Names the ignored files of the sources that are sent.
+    pub(super) fn hints(&self, placed: &Placed) -> Vec<String> {
+        let hint = |Source { bind, leaves_out, ignored, .. }: &Source| {
+            let (ignored, place, name) = (ignored.borrow(), &bind.place, bind.relative.as_ref()?);
+            ignored.first()?;
+            let mut listed: Vec<_> =
+                ignored.iter().take(MAX_LISTED).map(|it| format!("{it:?}")).collect();
+            listed.extend(
+                (ignored.len() > MAX_LISTED)
+                    .then(|| format!("and {} more", ignored.len() - MAX_LISTED)),
+            );
+            let (with, remedy) = match leaves_out {
+                true => ("without", "to send one, mount it by itself"),
+                false => ("with", "if they are private, mount only what the service needs"),
+            };
+            Some(format!(
+                "{place}: {name} is sent {with} what .dockerignore or .gitignore excludes ({}): {remedy}",
+                listed.join(", ")
+            ))
+        };
+        placed.sent_paths.iter().filter_map(|path| hint(self.0.get(path)?)).collect()
+    }
+}
+
+/// Names the mounts that cover what a Dockerfile copies into its image.
+pub(super) fn hidden_code(stack: &Stack) -> Vec<String> {
+    let mut hints = Vec::new();
+    for (service, recipe) in stack.services.iter().filter_map(|it| Some((it, recipe(it)?))) {
+        let (dockerfile, ignore, name) =
+            (Dockerfile::of(recipe), docker_ignore(recipe), &service.name);
+        let has_files = |path: &Path| {
+            let mut entries = path.read_dir().into_iter().flatten().flatten();
+            !ignore.excludes(path)
+                && entries.any(|it| !it.file_name().to_string_lossy().starts_with('.'))
+        };
+        for mount in service.spec.task.iter().flat_map(|task| &task.mounts) {
+            let target = &mount.target;
+            let covers = dockerfile.copies_to(Path::new(target), has_files);
+            let bind = stack.binds.iter().find(|it| it.service == *name && it.target == *target);
+            if let Some(bind) =
+                bind.filter(|bind| covers || bind.relative.is_some() && has_context(bind, recipe))
+            {
+                let remedy = match &service.place.file {
+                    main if *main != bind.place.file => format!("deploy with -c {main}"),
+                    main => format!("move it to an override file, and deploy with -c {main}"),
+                };
+                hints.push(format!(
+                    "{}: this mount hides what was built into {target} of {name}: if it is for \
+                     development, {remedy}",
+                    bind.place
+                ));
+            } else if covers && mount.kind() == Kind::Volume && !mount.source.is_empty() {
+                hints.push(format!(
+                    "{}: volume {} keeps what the first image of {name} had in {target}, as in Docker: \
+                     to get the files of later builds, remove the mount, or copy them there at each start",
+                    service.place, mount.source
+                ));
+            }
+        }
+    }
+    hints
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::stack::files::SOURCES;
+    use std::fs;
+    use weft_stack::{Project, SourceFile};
+
+    /// Returns the files that the first mount sends, and all hints.
+    fn mounted(volumes: &str, safe_deploys: bool) -> (String, String) {
+        let dir = tempfile::tempdir().unwrap();
+        let empty =
+            ["app/.env", "app/lib/a.md", "app/a.md", "app/doc/keep", "app/doc/x", "tls/.env"];
+        let files = [
+            (".gitignore", ".env"),
+            ("app/.dockerignore", "*.md\r\n./doc/\n!doc/keep\n.dockerignore\nDockerfile"),
+            ("app/Dockerfile", "FROM a\nCOPY . /www"),
+        ];
+        for (name, text) in files.into_iter().chain(empty.map(|name| (name, ""))) {
+            fs::create_dir_all(dir.path().join(name).parent().unwrap()).unwrap();
+            fs::write(dir.path().join(name), text).unwrap();
+        }
+        let files = [("main", "build: app".to_owned()), ("dev", format!("volumes: [{volumes}]"))];
+        let files = files.map(|(name, keys)| SourceFile {
+            name: name.to_owned(),
+            bytes: format!("services: {{web: {{{keys}}}}}\nvolumes: {{static: }}").into_bytes(),
+        });
+        let project = Project::read(&files, dir.path(), SOURCES, false).unwrap();
+        let stack = project.stack("shop", &[], SOURCES).unwrap();
+        let (local, path) = (LocalFiles::of(&stack, safe_deploys), &stack.binds[0].path);
+        let Found::Tree(read) = local.read(path) else { panic!() };
+        let sent = Vec::from_iter(read.tree.files().map(|(path, _)| path.to_str().unwrap()));
+        let placed = Placed { sent_paths: [path.clone()].into(), ..Placed::default() };
+        (sent.join(" "), [hidden_code(&stack), local.hints(&placed)].concat().join("\n"))
+    }
+
+    #[test]
+    fn a_build_context_is_sent_without_ignored_files_and_others_are_named() {
+        let (sent, hints) = mounted("./app:/www", true);
+        assert_eq!(sent, "doc/keep lib/a.md");
+        assert!(
+            hints.contains("development, deploy with -c main") && hints.contains("\".env\""),
+            "{hints}"
+        );
+        for (volume, safe_deploys) in [("./app:/www", false), ("./tls:/tls", true)] {
+            let (sent, hints) = mounted(volume, safe_deploys);
+            assert!(sent.contains(".env") && hints.contains("is sent with what"), "{sent} {hints}");
+            assert_eq!(hints.contains("hides"), !safe_deploys);
+        }
+    }
+
+    #[test]
+    fn a_part_of_the_code_can_be_hidden_too_and_a_volume_keeps_the_old_one() {
+        let (_, hints) = mounted("./app/lib:/www/lib, static:/www", true);
+        assert!(
+            hints.contains("built into /www/lib") && hints.contains("shop_static keeps"),
+            "{hints}"
+        );
+    }
+}

@@ -1,0 +1,76 @@
+//! Stops a deployment that is valid, but hardly what its user means.
+
+use crate::command::stack::deploy::args::DeployArgs;
+use crate::fetch::Deployed;
+use crate::output;
+use anyhow::bail;
+use std::collections::BTreeSet;
+use weft_proto::spec::{Labels, RUN_LABEL, ServiceSpec, stack_of};
+use weft_routes::{Context, PLACEHOLDER_PORT, host_patterns};
+use weft_stack::Stack;
+
+/// Refuses likely mistakes if the cluster has safe deploys, and warns of them otherwise.
+pub(super) fn check(deployed: &Deployed, stack: &Stack, args: &DeployArgs) -> anyhow::Result<()> {
+    let emptied = stack.services.iter().filter_map(|service| {
+        Some(service.emptied_values(&deployed.service(&stack.name, &service.spec.name)?.0.spec))
+    });
+    let mut mistakes: Vec<_> = emptied.flatten().map(|problem| problem.to_string()).collect();
+    let specs = deployed.services.iter().map(|(service, _)| &service.spec);
+    let own = specs.filter(|it| {
+        stack_of(&it.labels) == Some(&stack.name) && !it.labels.contains_key(RUN_LABEL)
+    });
+    match dropped_routes(own.collect(), stack, args.prune) {
+        Some(Dropped::WithTheRest(text)) => mistakes.push(text),
+        Some(Dropped::Alone(text)) => output::warnings(&[text]),
+        None => {}
+    }
+    if deployed.safe_deploys && !args.force && !mistakes.is_empty() {
+        bail!("{}\nnothing was deployed: to deploy this anyway, use --force", mistakes.join("\n"));
+    }
+    output::warnings(&mistakes);
+    Ok(())
+}
+
+/// Describes host names that the stack would stop serving.
+enum Dropped {
+    Alone(String),
+    /// The files have none of the stack's other services either.
+    WithTheRest(String),
+}
+
+fn dropped_routes(old: Vec<&ServiceSpec>, stack: &Stack, prune: bool) -> Option<Dropped> {
+    let is_absent = |old: &&ServiceSpec| !stack.has(old.name.as_str());
+    let stays = |old: &&ServiceSpec| {
+        !(stack.services.iter().any(|it| it.spec.name == old.name.as_str())
+            || prune && is_absent(old))
+    };
+    let new = stack.services.iter().flat_map(|service| {
+        hosts(&service.spec.labels.iter().map(|it| (it.key.clone(), it.value.clone())).collect())
+    });
+    let served: BTreeSet<_> =
+        old.iter().copied().filter(stays).flat_map(|it| hosts(&it.labels)).chain(new).collect();
+    let lost_by = |old: &ServiceSpec| &hosts(&old.labels) - &served;
+    let lost: BTreeSet<_> = old.iter().flat_map(|old| lost_by(old)).collect();
+    lost.first()?;
+    let text = format!(
+        "with these files, stack {} no longer serves {}",
+        stack.name,
+        Vec::from_iter(lost).join(", ")
+    );
+    let rest: Vec<_> =
+        old.into_iter().filter(|old| is_absent(old) || lost_by(old).is_empty()).collect();
+    if rest.is_empty() || !rest.iter().all(is_absent) {
+        return Some(Dropped::Alone(text));
+    }
+    Some(Dropped::WithTheRest(format!(
+        "{text}, and they lack {}, as if they were another project's: check the directory and the \
+         name of the stack",
+        Vec::from_iter(rest.iter().map(|old| old.name.as_str())).join(", ")
+    )))
+}
+
+fn hosts(labels: &Labels) -> BTreeSet<String> {
+    let context = Context { ports: vec![PLACEHOLDER_PORT], ..Context::default() };
+    let routes = weft_routes::read(labels, &context).routes;
+    routes.iter().flat_map(host_patterns).map(|pattern| pattern.host().to_owned()).collect()
+}
