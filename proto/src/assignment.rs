@@ -6,7 +6,9 @@ use crate::defaults;
 use crate::id::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
 use crate::key::{SecretKey, TunnelKey};
 use crate::name::{DnsName, Name};
-use crate::object::{AcmeChallenge, Data, DataPorts, ExternalAddrs, Task, may_cross_nat};
+use crate::object::{
+    AcmeChallenge, Data, DataPorts, ExternalAddrs, MovedPort, Task, may_cross_nat,
+};
 use crate::spec::{Labels, Protocol, SecretOrConfigKind, SecretOrConfigName, VipScheduler};
 use crate::subnets::Subnets;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
@@ -386,6 +388,8 @@ pub struct HttpBackend {
     pub name: String,
     /// Task address in the ingress pool.
     pub addr: Ipv4Addr,
+    /// Set if the task is from before a change of the routes' port.
+    pub moved: Option<MovedPort>,
 }
 
 /// A secret that a route uses: a certificate, a private key, or users with their passwords.

@@ -111,10 +111,13 @@ pub const UPDATE: UpdateConfig = UpdateConfig {
     parallelism: 1,
     delay: Duration::ZERO,
     order: UpdateOrder::StopFirst,
+    automatic_order: false,
     monitor: MONITOR,
     failure_action: FailureAction::Pause,
     max_failure_ratio: Ratio::NONE,
 };
+/// What Weft's own commands start from, for updates and rollbacks.
+pub const AUTOMATIC_UPDATE: UpdateConfig = UpdateConfig { automatic_order: true, ..UPDATE };
 /// Rollback: the same as a rolling update.
 pub const ROLLBACK: UpdateConfig = UPDATE;
 /// Time for which an updated task is monitored for failure; the same as Swarm mode's.

@@ -41,6 +41,8 @@ labels! {
     RescheduleDelay = "weft.reschedule-delay",
     /// Of a service: it leaves its published ports to another program.
     WithholdPorts = "weft.withhold-ports",
+    /// Of a service: it may publish the ports on which HTTP routes are served.
+    TakeHttpPorts = "weft.take-http-ports",
     /// Of a service: the former name of `weft.withhold-ports`.
     ServiceStandby = "weft.standby",
     /// Of a service and its containers: the service that `weft run` has copied.

@@ -52,7 +52,9 @@ const KEYS: &[(&str, &str)] = &[
 ];
 
 /// Spec keys that follow from others.
-const COPIES: [&str; 7] = [
+const COPIES: [&str; 9] = [
+    "update.automatic_order",
+    "rollback.automatic_order",
     "labels.com.docker.stack.image",
     "task.image.digest",
     "task.image.processors",
@@ -71,6 +73,13 @@ pub fn changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
         old.reference == new.reference && new.digest.is_some() && old.digest != new.digest
     });
     let mut changes = Vec::from_iter(is_rebuilt.then(|| "image (newer content)".to_owned()));
+    for (key, old, new) in
+        [("update", old.update, new.update), ("rollback", old.rollback, new.rollback)]
+    {
+        if old.automatic_order && !new.automatic_order && old.order == new.order {
+            changes.push(format!("deploy.{key}_config.order: automatic -> stop-first"));
+        }
+    }
     let (old, new) = (leaves(old), leaves(new));
     let names = old.keys().chain(new.keys().filter(|key| !old.contains_key(*key)));
     for name in names {

@@ -86,6 +86,8 @@ mod tests {
                 .collect(),
             awaited: false,
             gpus_as_generic: None,
+            failure_action: None,
+            monitor: None,
             build: None,
             place: Place { file: "f".into(), line: 1, column: 1 },
         };

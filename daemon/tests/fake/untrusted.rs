@@ -186,8 +186,13 @@ fn service() -> wire::Service {
     task.command = vec!["fail".to_owned(), text()];
     task.env = vec![format!("NOTE={UNTRUSTED}")];
     let state = wire::update_status::State::Paused.into();
-    service.update =
-        Some(wire::UpdateStatus { state, started_ms: NOW, ended_ms: Some(NOW), message: text() });
+    service.update = Some(wire::UpdateStatus {
+        state,
+        started_ms: NOW,
+        ended_ms: Some(NOW),
+        message: text(),
+        restart_from: None,
+    });
     service
 }
 

@@ -3,6 +3,8 @@
 
 #[path = "planner_update_rig.rs"]
 mod rig;
+#[path = "planner_safe_update_tests.rs"]
+mod safe_updates;
 #[path = "planner_sick_node_tests.rs"]
 mod sick_nodes;
 

@@ -180,6 +180,7 @@ mod tests {
             started: Timestamp::from_millis(7_000),
             ended: None,
             message: String::new(),
+            restart_from: None,
         });
         let runs = fixture::task(1, &web).on(&node).state(TaskState::Running);
         let mut drained = fixture::node(2);

@@ -134,6 +134,7 @@ fn a_paused_update_and_its_failing_tasks_are_one_problem() {
         started: at(-10),
         ended: Some(at(0)),
         message: String::new(),
+        restart_from: None,
     });
     let mut objects = crash_loop(&service, &node);
     assert_eq!(titles(objects.clone(), None), ["Service svc1 is failing"]);

@@ -50,7 +50,7 @@ pub(super) fn placement_spec<'a>(state: &State, service: &'a Service) -> &'a Tas
         matches!(node_eligibility(node, &service.spec.task), NodeEligibility::Exclude(_))
     };
     let nowhere = || state.nodes().all(excluded) && supports_preparing(state);
-    &service.previous.as_deref().filter(|_| !complete && nowhere()).unwrap_or(&service.spec).task
+    &service.fallback_spec().filter(|_| !complete && nowhere()).unwrap_or(&service.spec).task
 }
 
 /// Returns true if the old task was told to stop, and its replacement has yet to start.

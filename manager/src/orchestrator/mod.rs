@@ -36,6 +36,7 @@ mod reconcile;
 mod replacement_order;
 mod replica_count;
 mod replicated;
+mod required_ports;
 mod restart;
 mod rollback;
 mod rolling_update;

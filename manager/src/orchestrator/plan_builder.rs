@@ -148,6 +148,11 @@ impl<'a> PlanBuilder<'a> {
         self.created.push(Task { replaces, ..task });
     }
 
+    /// Returns the tasks that the plan creates so far.
+    pub(super) fn created_mut(&mut self) -> &mut [Task] {
+        &mut self.created
+    }
+
     /// Adds all changes to the plan: the service first, so that it precedes its dependents; stops
     /// before starts.
     pub(super) fn finish(self, id: ServiceId, plan: &mut Plan) {

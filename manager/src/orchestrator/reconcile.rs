@@ -9,7 +9,7 @@ use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::rolling_update::UpdateProgress;
 use crate::orchestrator::slot_history::may_have_run;
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
-use crate::orchestrator::{handover, replacement_order, rolling_update};
+use crate::orchestrator::{handover, replacement_order, required_ports, rolling_update};
 use crate::volumes;
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -35,6 +35,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, mut slots: 
     let histories = slots.iter_mut().map(|slot| &mut slot.history);
     let taken_over = update_in_place(builder.state, service, histories);
     plan_slots(builder, service, &slots, paused);
+    required_ports::plan(builder, service, &slots);
     taken_over.into_iter().for_each(|task| builder.update_in_place(task));
 }
 
@@ -137,6 +138,18 @@ impl SlotReconciler<'_, '_> {
             Some(old) if handover::waits_for_stop(state, old, current) => Reconciled::AwaitsStop,
             Some(old) if handover::needs_address_of(state, old, current) => {
                 Reconciled::AwaitsAddress
+            }
+            Some(old)
+                if replacement_order::lacks_room_to_overlap(
+                    state,
+                    self.progress.config,
+                    tasks,
+                    current,
+                ) =>
+            {
+                self.builder.remove(current);
+                self.create(slot, Some(old.id));
+                Reconciled::Done
             }
             Some(_) => Reconciled::Done,
             None => {
@@ -362,7 +375,8 @@ impl SlotReconciler<'_, '_> {
         let can_prepare =
             *self.can_prepare.get_or_init(|| replacement_order::supports_preparing(state));
         let spec = slot.spec(state, service, self.progress.paused);
-        let requested = self.progress.config.order;
+        let requested =
+            replacement_order::requested(state, service, self.progress.config, can_prepare);
         match replacement_order::choose(state, service, spec, outdated, requested, can_prepare) {
             FirstStep::Start => self.create(slot, None),
             FirstStep::Prepare => self.create(slot, Some(outdated.task.id)),

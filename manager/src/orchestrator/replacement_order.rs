@@ -2,13 +2,15 @@
 
 use crate::orchestrator::node_eligibility::{NodeEligibility, is_up, node_eligibility};
 use crate::orchestrator::plan_builder::{SlotKey, new_task};
-use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause};
+use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, SlotTasks};
 use crate::store::State;
 use crate::volumes;
 use std::sync::Arc;
 use weft_proto::TaskId;
 use weft_proto::object::{Feature, Node, Service, Task};
-use weft_proto::spec::{HostPort, ServiceSpec, UpdateOrder};
+use weft_proto::reason::TaskReason;
+use weft_proto::spec::{HostPort, ServiceSpec, UpdateConfig, UpdateOrder};
+use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
 /// How the replacement of a task begins.
@@ -20,6 +22,43 @@ pub(super) enum FirstStep {
     Prepare,
     /// The new task is created once the old one has stopped.
     Stop,
+}
+
+/// Returns the order of an update. Unless one was stated, a service that takes requests starts
+/// first, if its tasks hold nothing of their node that two cannot share. [`choose`] looks at data.
+pub(super) fn requested(
+    state: &State,
+    service: &Service,
+    config: UpdateConfig,
+    can_prepare: bool,
+) -> UpdateOrder {
+    let task = &service.spec.task;
+    let is_routed =
+        || state.service_routes(service.id).is_some_and(|routes| !routes.read().routes.is_empty());
+    let starts_first = config.automatic_order
+        && can_prepare
+        && state.has_safe_deploys()
+        && (!service.spec.ports.is_empty() || is_routed())
+        && task.host_ports.is_empty()
+        && !task.options.host_network
+        && task.options.devices.is_empty();
+    if starts_first { UpdateOrder::StartFirst } else { config.order }
+}
+
+/// Returns true if a replacement was to start first only by default, and has found no address or no
+/// node beside the old task.
+pub(super) fn lacks_room_to_overlap(
+    state: &State,
+    config: UpdateConfig,
+    tasks: &SlotTasks,
+    new: &Task,
+) -> bool {
+    config.automatic_order
+        && new.replaces.is_none()
+        && new.status.state <= TaskState::Pending
+        && new.status.reason != Some(TaskReason::Queued)
+        && tasks.outdated.iter().all(|old| old.cause == ReplaceCause::SpecChanged)
+        && supports_preparing(state)
 }
 
 /// Chooses how to replace a task with one of `spec`. `can_prepare`: see [`supports_preparing`].

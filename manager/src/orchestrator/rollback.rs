@@ -35,7 +35,10 @@ pub(super) fn automatic(
     reason: &str,
     now: Timestamp,
 ) -> Result<Service, String> {
-    let previous = service.previous.as_deref().ok_or("there is no previous spec")?;
+    let restart_from = service.restart_from();
+    let before_restart = restart_from.map(|count| service.spec.with_force_update(count));
+    let previous =
+        before_restart.as_ref().or(service.fallback_spec()).ok_or("there is no previous spec")?;
     let spec = admission::automatic_rollback(state, service, restored(&service.spec, previous))
         .map_err(|refusal| {
             let what = refusal.subject();
@@ -76,12 +79,13 @@ pub(super) fn automatic(
         vips,
         spec,
         // A failed spec is no target for a rollback.
-        previous: None,
+        previous: restart_from.and(service.previous.clone()),
         update: Some(UpdateStatus {
             state: UpdateState::RollingBack,
             started: now,
             ended: None,
             message: reason.to_owned(),
+            restart_from,
         }),
         ..service.clone()
     })

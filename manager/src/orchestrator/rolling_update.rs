@@ -161,6 +161,7 @@ fn handle_failure(
         started: status.started,
         ended: Some(builder.now),
         message: reason,
+        restart_from: status.restart_from,
     });
     service
 }

@@ -109,7 +109,7 @@ impl Slot {
         paused: bool,
     ) -> &'a ServiceSpec {
         let reached = || self.history.holder().is_some_and(|task| is_current(task, service));
-        let previous = service.previous.as_deref().filter(|_| paused && !reached());
+        let previous = service.fallback_spec().filter(|_| paused && !reached());
         previous
             .filter(|previous| admission::may_fall_back(state, service, previous))
             .unwrap_or(&service.spec)

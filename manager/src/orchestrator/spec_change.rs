@@ -6,7 +6,7 @@ use crate::orchestrator::{job, restored};
 use crate::store::State;
 use std::collections::BTreeMap;
 use weft_proto::ServiceId;
-use weft_proto::object::{JobRun, Meta, Service, UpdateState, UpdateStatus};
+use weft_proto::object::{Feature, JobRun, Meta, Service, UpdateState, UpdateStatus};
 use weft_proto::spec::ServiceSpec;
 use weft_proto::time::Timestamp;
 
@@ -60,12 +60,13 @@ fn run_after_change(state: &State, old: &Service, spec: &ServiceSpec) -> Option<
     Some(run)
 }
 
-fn begun(state: UpdateState, message: &str) -> Option<UpdateStatus> {
+fn begun(state: UpdateState, message: &str, restart_from: Option<u64>) -> Option<UpdateStatus> {
     Some(UpdateStatus {
         state,
         started: Timestamp::default(),
         ended: None,
         message: message.to_owned(),
+        restart_from,
     })
 }
 
@@ -85,17 +86,8 @@ fn with_spec(state: &State, old: &Service, spec: ServiceSpec) -> Service {
         service.run = if forced { Some(next()) } else { run_after_change(state, old, &spec) };
     }
     let rolls = spec.task != old.spec.task;
+    let restart_from = set_previous(state, &mut service, &spec);
     let state = old.update.as_ref().map(|status| status.state);
-    // The number of replicas is not part of a rollback.
-    if restored(&old.spec, &spec) != old.spec {
-        service.previous = match state {
-            // A spec whose update never completed is no target for a rollback.
-            Some(UpdateState::Updating | UpdateState::Paused) if old.previous.is_some() => {
-                old.previous.clone()
-            }
-            Some(_) | None => Some(Box::new(old.spec.clone())),
-        };
-    }
     let paused =
         state.filter(|state| matches!(state, UpdateState::Paused | UpdateState::RollbackPaused));
     let only_scaled = paused.is_some()
@@ -104,17 +96,47 @@ fn with_spec(state: &State, old: &Service, spec: ServiceSpec) -> Service {
     if spec.mode.is_job() {
         // A job has runs instead of updates.
     } else if rolls {
-        service.update = begun(UpdateState::Updating, "");
+        service.update = begun(UpdateState::Updating, "", restart_from);
     } else if let (Some(paused), false) = (paused, only_scaled) {
         let resumed =
             if paused.is_rollback() { UpdateState::RollingBack } else { UpdateState::Updating };
-        service.update = begun(resumed, "resumed");
+        service.update = begun(resumed, "resumed", restart_from);
     } else if let (Some(_), true, Some(update)) = (paused, only_scaled, &mut service.update) {
         // Do not report the earlier pause as the outcome of this scaling.
         update.ended = None;
     }
     service.spec = spec;
     service
+}
+
+/// Sets the spec that a rollback returns to, for a service that is about to get `spec`. Returns
+/// [`UpdateStatus::restart_from`] for the update that this starts or resumes.
+fn set_previous(state: &State, service: &mut Service, spec: &ServiceSpec) -> Option<u64> {
+    // The number of replicas is not part of a rollback.
+    let content = restored(&service.spec, spec);
+    if content == service.spec {
+        return service.restart_from();
+    }
+    let update = service.update.as_ref().map(|status| status.state);
+    let unfinished = matches!(update, Some(UpdateState::Updating | UpdateState::Paused));
+    // A spec whose update never completed is no target for a rollback.
+    if unfinished && service.fallback_spec().is_some() {
+        return None;
+    }
+    let count = service.spec.task.force_update;
+    let settled = service.restart_from().filter(|_| unfinished).unwrap_or(count);
+    if service.previous.is_some()
+        && content.with_force_update(count) == service.spec
+        // An older leader would answer a failed restart with the previous spec.
+        && state.manager_without(Feature::Releases).is_none()
+    {
+        return Some(settled);
+    }
+    service.previous = Some(Box::new(match settled == count {
+        true => service.spec.clone(),
+        false => service.spec.with_force_update(settled),
+    }));
+    None
 }
 
 /// Returns the service with new versions of the secrets and configs it uses, which starts a rolling
@@ -154,11 +176,12 @@ pub fn rolled_back(state: &State, old: &Service, target: Admitted) -> Service {
             | UpdateState::RollbackPaused,
         ) => false,
     };
-    service.previous = succeeded.then(|| Box::new(old.spec.clone()));
+    service.previous =
+        (succeeded || old.restart_from().is_some()).then(|| Box::new(old.spec.clone()));
     if service.spec.mode.is_job() {
         service.run = run_after_change(state, old, &service.spec);
     } else {
-        service.update = begun(UpdateState::RollingBack, "asked for");
+        service.update = begun(UpdateState::RollingBack, "asked for", None);
     }
     service
 }

@@ -15,8 +15,8 @@ use crate::convert::arbitrary_service::*;
 use crate::convert::arbitrary_volume_job::*;
 use crate::id::UserId;
 use crate::object::{
-    ContainerId, ContainerStatus, Fingerprint, KeyDigest, Object, ObjectKey, RemovedNode, Task,
-    TaskNaming, TaskStatus, User, UserRole,
+    ContainerId, ContainerStatus, Fingerprint, KeyDigest, MovedPort, Object, ObjectKey, PortSource,
+    RemovedNode, Task, TaskNaming, TaskPort, TaskStatus, User, UserRole,
 };
 use crate::spec::VipScheduler;
 use crate::task_state::{DesiredState, TASK_STATES};
@@ -37,6 +37,7 @@ pub(super) fn task_status() -> impl Strategy<Value = TaskStatus> {
             reason: exit_code.map(|_| crate::reason::TaskReason::NotStarted),
             error,
             exit_code,
+            listening: exit_code.iter().map(|_| (crate::spec::Protocol::Udp, 53)).collect(),
             image_port: exit_code.map(|_| 8080),
             container: exit_code.and_then(|code| {
                 let pid = code.unsigned_abs();
@@ -75,6 +76,14 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
             desired,
             addresses: place.1,
             ingress_addr: place.2,
+            ports: [PortSource::Route, PortSource::Published(place.4.1.then_some(8080))]
+                .map(|source| TaskPort {
+                    protocol: crate::spec::Protocol::Tcp,
+                    target: 80,
+                    source,
+                    required: place.4.0,
+                })
+                .into(),
             gpus: place.2.iter().map(|_| "nvidia.com/gpu=0".to_owned()).collect(),
             released: place.4.0,
             moving: place.4.1,
@@ -378,8 +387,13 @@ fn http_router_record() -> impl Strategy<Value = HttpRouterRecord> {
 }
 
 fn http_service_record() -> impl Strategy<Value = HttpServiceRecord> {
-    let backend = (task_id(), text(), any::<Ipv4Addr>())
-        .prop_map(|(task, name, addr)| HttpBackend { task, name, addr });
+    let backend =
+        (task_id(), text(), any::<Ipv4Addr>()).prop_map(|(task, name, addr)| HttpBackend {
+            moved: name.is_empty().then_some(MovedPort { old: 80, new: 81 }),
+            task,
+            name,
+            addr,
+        });
     let secret = (text(), secret_or_config_id(), any::<u64>())
         .prop_map(|(name, id, version)| HttpSecret { name, id, version });
     let parts = (vec(backend, 0..3), vec(secret, 0..3), preference());

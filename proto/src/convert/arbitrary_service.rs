@@ -205,6 +205,7 @@ fn update_config(actions: Vec<FailureAction>) -> impl Strategy<Value = UpdateCon
             parallelism,
             delay,
             order,
+            automatic_order: parallelism % 2 == 1,
             monitor: failure.0,
             failure_action: failure.1,
             max_failure_ratio: failure.2,
@@ -274,7 +275,7 @@ fn update_status() -> impl Strategy<Value = UpdateStatus> {
         UpdateState::RollbackCompleted,
     ]);
     (state, at(), option::of(at()), text()).prop_map(|(state, started, ended, message)| {
-        UpdateStatus { state, started, ended, message }
+        UpdateStatus { state, started, ended, message, restart_from: None }
     })
 }
 

@@ -4,7 +4,7 @@
 use crate::assignment::{HttpBackend, HttpRouterRecord, HttpSecret, HttpServiceRecord};
 use crate::convert::assignment_record::read_preference;
 use crate::convert::{ConvertError, acme, field, try_from_wire};
-use crate::object::{HttpSettings, RouteSettings};
+use crate::object::{HttpSettings, MovedPort, RouteSettings};
 use crate::wire;
 
 impl From<&HttpRouterRecord> for wire::HttpRouterRecord {
@@ -73,6 +73,8 @@ impl From<&HttpBackend> for wire::HttpBackend {
             task_id: backend.task.to_string(),
             name: backend.name.clone(),
             addr: backend.addr.to_string(),
+            new_port: backend.moved.map_or(0, |port| port.new.into()),
+            old_port: backend.moved.map_or(0, |port| port.old.into()),
         }
     }
 }
@@ -82,6 +84,13 @@ fn read_backend(wire: wire::HttpBackend) -> Result<HttpBackend, ConvertError> {
         task: field::parse("task_id", &wire.task_id)?,
         name: wire.name,
         addr: field::ipv4("addr", &wire.addr)?,
+        moved: match wire.new_port {
+            0 => None,
+            new => Some(MovedPort {
+                old: field::port("old_port", wire.old_port)?,
+                new: field::port("new_port", new)?,
+            }),
+        },
     })
 }
 

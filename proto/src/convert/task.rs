@@ -1,10 +1,12 @@
 //! Converts tasks.
 
 use crate::convert::{ConvertError, attachment, field, older_records, task_spec, try_from_wire};
-use crate::object::{ContainerId, ContainerStatus, DataEpoch, Task, TaskNaming, TaskStatus};
+use crate::object::{
+    ContainerId, ContainerStatus, DataEpoch, PortSource, Task, TaskNaming, TaskPort, TaskStatus,
+};
 use crate::reason::TaskReason;
 use crate::shared::Shared;
-use crate::spec::TaskSpec;
+use crate::spec::{Protocol, TaskSpec};
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
 use crate::wire;
@@ -39,6 +41,7 @@ pub(super) fn without_spec(task: &Task) -> wire::Task {
             })
             .collect(),
         ingress_addr: task.ingress_addr.map(|addr| addr.to_string()).unwrap_or_default(),
+        ports: task.ports.iter().map(write_port).collect(),
         gpus: task.gpus.clone(),
         released: task.released,
         moving: task.moving,
@@ -87,6 +90,7 @@ pub(super) fn read_with(
         })?,
         addresses: field::addresses("addresses", addresses)?,
         ingress_addr: field::optional("ingress_addr", &wire.ingress_addr, field::ipv4)?,
+        ports: field::list("ports", wire.ports, read_port)?,
         gpus: wire.gpus,
         released: wire.released,
         moving: wire.moving,
@@ -107,6 +111,32 @@ pub(super) fn read_with(
 
 try_from_wire!(Task => Task, read, "task");
 
+fn write_socket((protocol, target): (Protocol, u16)) -> wire::TaskPort {
+    let protocol = wire::Protocol::from(protocol).into();
+    wire::TaskPort { protocol, target: target.into(), ..wire::TaskPort::default() }
+}
+
+fn write_port(port: &TaskPort) -> wire::TaskPort {
+    let published = match port.source {
+        PortSource::Route => None,
+        PortSource::Published(number) => Some(number.map_or(0, u32::from)),
+    };
+    wire::TaskPort { published, required: port.required, ..write_socket(port.socket()) }
+}
+
+fn read_port(wire: wire::TaskPort) -> Result<TaskPort, ConvertError> {
+    Ok(TaskPort {
+        protocol: field::enumeration::<wire::Protocol, Protocol>("protocol", wire.protocol)?,
+        target: field::port("target", wire.target)?,
+        source: match wire.published {
+            None => PortSource::Route,
+            Some(0) => PortSource::Published(None),
+            Some(number) => PortSource::Published(Some(field::port("published", number)?)),
+        },
+        required: wire.required,
+    })
+}
+
 impl From<&TaskStatus> for wire::TaskStatus {
     fn from(status: &TaskStatus) -> Self {
         let container = status.container.as_ref();
@@ -120,6 +150,7 @@ impl From<&TaskStatus> for wire::TaskStatus {
             error: status.error.clone(),
             exit_code: status.exit_code,
             image_port: status.image_port.map_or(0, u32::from),
+            listening: status.listening.iter().copied().map(write_socket).collect(),
             container_id: container.map(|found| found.id.as_str().to_owned()).unwrap_or_default(),
             container_pid: container.map_or(0, |found| found.pid),
         }
@@ -145,6 +176,12 @@ fn read_status(wire: wire::TaskStatus) -> Result<TaskStatus, ConvertError> {
         error: wire.error,
         exit_code: wire.exit_code,
         image_port: u16::try_from(wire.image_port).ok().filter(|port| *port > 0),
+        listening: wire
+            .listening
+            .into_iter()
+            .take(TaskPort::MAX)
+            .map(|port| read_port(port).map(|port| port.socket()))
+            .collect::<Result<_, _>>()?,
         container: ContainerId::new(wire.container_id)
             .map(|id| ContainerStatus { id, pid: wire.container_pid }),
     })

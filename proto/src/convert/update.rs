@@ -13,9 +13,29 @@ impl From<&UpdateConfig> for wire::UpdateConfig {
             parallelism: update.parallelism,
             delay_ms: field::millis(update.delay),
             order: wire::UpdateOrder::from(update.order).into(),
+            automatic_order: update.automatic_order,
             monitor_ms: Some(field::millis(update.monitor)),
             failure_action: wire::FailureAction::from(update.failure_action).into(),
             max_failure_thousandths: update.max_failure_ratio.thousandths().into(),
+        }
+    }
+}
+
+impl wire::UpdateConfig {
+    /// Sets an order that a user has asked for.
+    pub fn state_order(&mut self, order: wire::UpdateOrder) {
+        self.set_order(order);
+        self.automatic_order = false;
+    }
+}
+
+impl wire::ServiceSpec {
+    /// Applies a stated `stop-first` of updates to rollbacks without an order: the service may not
+    /// tolerate two tasks at once.
+    pub fn keep_rollbacks_from_overlapping(&mut self) {
+        if let (Some(update), Some(rollback)) = (&self.update, &mut self.rollback) {
+            rollback.automatic_order &=
+                update.automatic_order || update.order() == wire::UpdateOrder::StartFirst;
         }
     }
 }
@@ -29,6 +49,7 @@ pub(super) fn read(wire: wire::UpdateConfig) -> Result<UpdateConfig, ConvertErro
             wire.order,
             defaults::UPDATE.order,
         )?,
+        automatic_order: wire.automatic_order,
         monitor: wire.monitor_ms.map_or(defaults::UPDATE.monitor, Duration::from_millis),
         failure_action: field::enumeration_or::<wire::FailureAction, FailureAction>(
             "failure_action",
@@ -49,6 +70,7 @@ impl From<&UpdateStatus> for wire::UpdateStatus {
             started_ms: status.started.as_millis(),
             ended_ms: status.ended.map(Timestamp::as_millis),
             message: status.message.clone(),
+            restart_from: status.restart_from,
         }
     }
 }
@@ -59,6 +81,7 @@ pub(super) fn read_status(wire: wire::UpdateStatus) -> Result<UpdateStatus, Conv
         started: Timestamp::from_millis(wire.started_ms),
         ended: wire.ended_ms.map(Timestamp::from_millis),
         message: wire.message,
+        restart_from: wire.restart_from,
     })
 }
 

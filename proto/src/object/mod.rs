@@ -26,6 +26,7 @@ mod stored_image;
 mod task;
 mod task_container;
 mod task_network;
+mod task_port;
 mod user;
 mod volume;
 mod volume_job;
@@ -74,6 +75,7 @@ pub use service::{
 pub use stored_image::{Blob, ImageOrigin, StoredImage};
 pub use task::{Task, TaskStatus};
 pub use task_container::{ContainerId, ContainerStatus, TaskNaming};
+pub use task_port::{MovedPort, PortSource, TaskPort};
 pub use user::{KeyDigest, ParseUserRoleError, User, UserRole, UserSession};
 pub use volume::{Volume, VolumeCopy};
 pub use volume_job::{CopyMode, JobEvent, JobKind, JobPhase, JobProgress, JobVolume, VolumeJob};

@@ -91,6 +91,16 @@ impl Service {
             }
     }
 
+    /// See [`UpdateStatus::restart_from`].
+    pub fn restart_from(&self) -> Option<u64> {
+        self.update.as_ref()?.restart_from
+    }
+
+    /// Returns the spec for the tasks that the latest update cannot replace.
+    pub fn fallback_spec(&self) -> Option<&ServiceSpec> {
+        self.previous.as_deref().filter(|_| self.restart_from().is_none())
+    }
+
     /// Returns the label that withholds its ports.
     pub fn withholding_label(&self) -> Option<&'static str> {
         let is_set =
@@ -128,6 +138,10 @@ pub struct UpdateStatus {
     pub ended: Option<Timestamp>,
     /// Reason for waiting or pausing.
     pub message: String,
+    /// Set if it only restarts the tasks: the count of forced updates before that. The previous spec
+    /// is then from an earlier update, and nothing to fall back to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart_from: Option<u64>,
 }
 
 /// State of a rolling update.

@@ -3,14 +3,14 @@
 use crate::attachment::StandaloneContainer;
 use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::name::Name;
-use crate::object::{ContainerStatus, DataEpoch, Meta, TaskNaming};
+use crate::object::{ContainerStatus, DataEpoch, Meta, PortSource, TaskNaming, TaskPort};
 use crate::reason::{TaskMessage, TaskReason};
 use crate::shared::Shared;
-use crate::spec::TaskSpec;
+use crate::spec::{Protocol, TaskSpec};
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
 /// One run of one replica of a service. A restart is a new task in the same slot.
@@ -42,6 +42,9 @@ pub struct Task {
     pub addresses: BTreeMap<NetworkId, IpAddr>,
     /// Address in the ingress pool, assigned together with the node.
     pub ingress_addr: Option<Ipv4Addr>,
+    /// The ports to which the cluster sends traffic. They stay as they are once its spec is outdated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ports: Vec<TaskPort>,
     /// CDI names of its GPUs, assigned together with the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,
@@ -85,6 +88,7 @@ impl Task {
             desired: DesiredState::Running,
             addresses: BTreeMap::new(),
             ingress_addr: None,
+            ports: Vec::new(),
             gpus: Vec::new(),
             released: false,
             moving: false,
@@ -103,6 +107,19 @@ impl Task {
     /// Counts as a replica of its service: desired state running, and not terminated.
     pub fn is_wanted(&self) -> bool {
         self.desired == DesiredState::Running && !self.status.state.is_terminal()
+    }
+
+    /// Checks whether it runs, although its node has waited in vain for it to open this TCP port.
+    pub fn fails_to_listen_on(&self, port: u16) -> bool {
+        self.status.reason == Some(TaskReason::NotListening)
+            && !self.status.listening.contains(&(Protocol::Tcp, port))
+    }
+
+    /// Checks whether that is so for a port of its HTTP routes.
+    pub fn fails_to_listen_for_routes(&self) -> bool {
+        self.ports
+            .iter()
+            .any(|it| it.source == PortSource::Route && self.fails_to_listen_on(it.target))
     }
 
     /// Checks whether it was running when its node went down, and may still stay. To the cluster it
@@ -133,6 +150,9 @@ pub struct TaskStatus {
     /// The lowest TCP port that its image exposes, once its node has the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_port: Option<u16>,
+    /// Those of the task's ports that it has opened.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub listening: BTreeSet<(Protocol, u16)>,
     /// Its container, once its node has created one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<ContainerStatus>,
@@ -150,8 +170,20 @@ impl TaskStatus {
             error: String::new(),
             exit_code: None,
             image_port: None,
+            listening: BTreeSet::new(),
             container: None,
         }
+    }
+
+    /// Checks whether this says something new about the ports of a task that keeps running.
+    pub fn updates_ports_of(&self, known: &TaskStatus) -> bool {
+        let runs = |status: &TaskStatus| {
+            status.state == TaskState::Running
+                && status.reason.is_none_or(|reason| reason == TaskReason::NotListening)
+        };
+        runs(self)
+            && runs(known)
+            && (self.reason, &self.listening) != (known.reason, &known.listening)
     }
 
     /// Replaces the message together with its reason.

@@ -19,7 +19,19 @@ impl ServiceSpec {
         if self.task == old.task {
             self.task = old.task.clone();
         }
-        self
+        // An automatic order alone is no change: the service may be from before that existed.
+        let mut as_before = self.clone();
+        as_before.update.automatic_order &= old.update.automatic_order;
+        as_before.rollback.automatic_order &= old.rollback.automatic_order;
+        if as_before == *old { as_before } else { self }
+    }
+
+    /// Returns this spec with another count of forced updates.
+    #[must_use]
+    pub fn with_force_update(&self, count: u64) -> ServiceSpec {
+        let mut spec = self.clone();
+        spec.task.force_update = count;
+        spec
     }
 }
 

@@ -76,7 +76,7 @@ impl LocalTask {
             network_timed_out: false,
             seen: self.seen.as_ref(),
             health: &TaskHealth::Unchecked,
-            slow_reported: false,
+            ports_reported: true,
             busy: false,
             pulls: false,
             abandoned: false,

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::time::Duration;
+use weft_proto::TaskId;
 
 /// A request and its response.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +31,7 @@ pub(crate) struct Exchange<'a> {
     pub(crate) service: Option<&'a str>,
     /// The task that responded, such as `web.1`.
     pub(crate) task: Option<&'a str>,
+    pub(crate) task_id: Option<TaskId>,
     pub(crate) request_id: &'a str,
     /// Why the router generated the response itself; empty if it did not.
     pub(crate) error: &'a str,

@@ -59,7 +59,8 @@ mod tests {
             task: TaskId::from_entropy(1),
             name: "web.1".to_owned(),
             addr: Ipv4Addr::LOCALHOST,
-            open: open.into(),
+            moved: None,
+            open: Arc::new(open.into()),
         })
     }
 

@@ -23,6 +23,7 @@ pub(crate) fn settings(service_cluster: Option<&str>) -> Assignment {
 /// A service named after its number, such as `s1`, with numbered tasks on localhost.
 pub(crate) fn service(number: u128, labels: &[(&str, &str)], tasks: &[u128]) -> HttpServiceRecord {
     let task = |task: &u128| HttpBackend {
+        moved: None,
         task: TaskId::from_entropy(*task),
         name: format!("s{number}.{task}"),
         addr: Ipv4Addr::LOCALHOST,

@@ -32,6 +32,7 @@ mod repair;
 mod router;
 mod services;
 mod state;
+mod task_traffic;
 #[cfg(test)]
 mod tests;
 mod threads;

@@ -3,11 +3,14 @@
 use crate::accept::Shared;
 use crate::completed_request::Exchange;
 use crate::state::RoutedService;
+use crate::task_traffic::TaskTraffic;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::{Display, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use weft_proto::TaskId;
+use weft_proto::wire::HttpTraffic;
 use weft_routes::{Action, Scheme};
 
 /// Upper bounds of the duration histogram's buckets, in milliseconds.
@@ -18,7 +21,7 @@ const BUCKETS: usize = BOUNDS_MS.len() + 1;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RequestCounts(Arc<Mutex<BTreeMap<String, ServiceCounts>>>);
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 struct ServiceCounts {
     /// Counts by status class, from 1xx to 5xx.
     statuses: [u64; 5],
@@ -26,6 +29,7 @@ struct ServiceCounts {
     time: Duration,
     sent: u64,
     failed: u64,
+    tasks: BTreeMap<TaskId, TaskTraffic>,
 }
 
 impl RequestCounts {
@@ -66,6 +70,13 @@ impl ServiceCounts {
         self.sent += exchange.sent;
         // The router responds on behalf of a task that is unreachable or resets the connection.
         self.failed += u64::from(exchange.status >= 500 && !exchange.error.is_empty());
+        if let Some(task) = exchange.task_id {
+            let now = Instant::now();
+            self.tasks
+                .entry(task)
+                .or_insert_with(|| TaskTraffic::new(now))
+                .add(exchange.status, now);
+        }
     }
 
     fn merge(&mut self, other: &Self) {
@@ -145,6 +156,7 @@ impl Metrics {
         self.requests(&mut page);
         self.connections(&mut page);
         self.tasks(&mut page);
+        self.task_traffic(&mut page);
         page.begin(
             "weft_http_certificate_expiry_timestamp_seconds",
             "gauge",
@@ -166,10 +178,7 @@ impl Metrics {
         let mut services: BTreeMap<String, ServiceCounts> = BTreeMap::new();
         for thread in &self.requests {
             for (name, counts) in thread.lock().iter() {
-                match services.get_mut(name) {
-                    Some(sum) => sum.merge(counts),
-                    None => _ = services.insert(name.clone(), *counts),
-                }
+                services.entry(name.clone()).or_default().merge(counts);
             }
         }
         page.begin(
@@ -211,6 +220,34 @@ impl Metrics {
         );
         for (name, counts) in services.iter().filter(|(name, _)| !name.is_empty()) {
             page.sample("", &[("service", name)], counts.failed);
+        }
+    }
+
+    fn task_traffic(&self, page: &mut Page) {
+        let now = Instant::now();
+        let mut tasks: BTreeMap<(String, TaskId), HttpTraffic> = BTreeMap::new();
+        for thread in &self.requests {
+            for (name, counts) in thread.lock().iter_mut() {
+                counts.tasks.retain(|_, traffic| !traffic.has_expired(now));
+                for (task, traffic) in &counts.tasks {
+                    let sum = tasks.entry((name.clone(), *task)).or_default();
+                    *sum = sum.plus(traffic.latest());
+                }
+            }
+        }
+        page.begin(
+            "weft_http_task_latest_requests",
+            "gauge",
+            "The latest requests to a task, by which releases are judged.",
+        );
+        for ((name, task), sum) in &tasks {
+            for (status, count) in [("5xx", sum.errors), ("other", sum.requests - sum.errors)] {
+                if count > 0 {
+                    let labels =
+                        [("service", &**name), ("task_id", task.as_str()), ("status", status)];
+                    page.sample("", &labels, count);
+                }
+            }
         }
     }
 

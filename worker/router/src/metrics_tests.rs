@@ -17,6 +17,7 @@ fn exchange(service: Option<&'static str>, status: u16, error: &'static str) -> 
         sent: 100,
         duration: Duration::from_millis(25),
         task_duration: None,
+        task_id: None,
         service,
         task: None,
         request_id: "",
@@ -96,4 +97,17 @@ fn each_service_with_routes_reports_its_ready_tasks() {
     let expected =
         ["weft_http_ready_tasks{service=\"s1\"} 2", "weft_http_ready_tasks{service=\"s2\"} 0"];
     assert_eq!(ready.collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn the_latest_requests_of_a_task_are_summed_over_the_threads() {
+    let (threads, task) = (vec![RequestCounts::default(), RequestCounts::default()], TaskId::FIRST);
+    for (thread, status) in [(0, 500), (1, 503), (1, 404)] {
+        threads[thread].add(&Exchange { task_id: Some(task), ..exchange(Some("web"), status, "") });
+    }
+    let page = metrics(threads).page();
+    for end in [r#""5xx"} 2"#, r#""other"} 1"#] {
+        let line = format!(r#"_latest_requests{{service="web",task_id="{task}",status={end}"#);
+        assert!(page.contains(&line), "{page}");
+    }
 }

@@ -176,7 +176,7 @@ async fn dial(
 ) -> io::Result<(TcpStream, Candidate)> {
     let mut failed = io::Error::other("the service has no ready task");
     for candidate in candidates {
-        let addr = SocketAddr::from((candidate.task.addr, candidate.route.port));
+        let addr = candidate.task.socket(candidate.route.port);
         let connecting = timeout(Timeouts::default().connect, TcpStream::connect(addr)).await;
         match connecting.map_err(io::Error::from).flatten() {
             Ok(mut task) => {

@@ -12,7 +12,8 @@ fn route(tasks: &[Ipv4Addr], port: u16, balance: Balance) -> Entry<Arc<RoutedSer
             task: TaskId::from_entropy(number),
             name: format!("web.{number}"),
             addr: *addr,
-            open: 0.into(),
+            moved: None,
+            open: Arc::new(0.into()),
         })
     };
     let service = RoutedService {

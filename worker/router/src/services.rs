@@ -6,7 +6,6 @@ use crate::tls::{
 };
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::time::SystemTime;
 use weft_proto::assignment::{
     Assignment, AssignmentKey, Assignments, HttpBackend, HttpRouterRecord, HttpServiceRecord,
@@ -56,7 +55,7 @@ impl Changes {
             now.into_iter()
                 .flat_map(|served| &served.service.backends)
                 .into_iter()
-                .any(|there| Arc::ptr_eq(there, task))
+                .any(|there| Arc::ptr_eq(&there.open, &task.open))
         };
         let gone = earlier.service.backends.iter();
         self.gone.extend(gone.filter(|task| !stays(task)).cloned());
@@ -300,18 +299,18 @@ fn hosts_without_secret(route: &Route) -> impl Iterator<Item = Scope> {
 
 /// Returns the existing backend for a task, to preserve its request count, or creates one.
 fn backend(task: &HttpBackend, known: &[Arc<Backend>]) -> Arc<Backend> {
-    known
+    let known = known
         .iter()
-        .find(|one| one.task == task.task && one.addr == task.addr && one.name == task.name)
-        .cloned()
-        .unwrap_or_else(|| {
-            Arc::new(Backend {
-                task: task.task,
-                name: task.name.clone(),
-                addr: task.addr,
-                open: AtomicUsize::new(0),
-            })
+        .find(|one| one.task == task.task && one.addr == task.addr && one.name == task.name);
+    known.filter(|known| known.moved == task.moved).cloned().unwrap_or_else(|| {
+        Arc::new(Backend {
+            task: task.task,
+            name: task.name.clone(),
+            addr: task.addr,
+            moved: task.moved,
+            open: known.map(|known| Arc::clone(&known.open)).unwrap_or_default(),
         })
+    })
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 //! Defines the routing state: one revision of the cluster's routes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use weft_proto::assignment::HttpRouterRecord;
-use weft_proto::object::Data;
+use weft_proto::object::{Data, MovedPort};
 use weft_proto::{ServiceId, TaskId};
 use weft_routes::Table;
 
@@ -42,6 +42,15 @@ pub(crate) struct Backend {
     /// Task name, as in `web.1`.
     pub(crate) name: String,
     pub(crate) addr: Ipv4Addr,
+    pub(crate) moved: Option<MovedPort>,
     /// Requests in flight to this task, across all threads. Upgraded connections do not count.
-    pub(crate) open: AtomicUsize,
+    pub(crate) open: Arc<AtomicUsize>,
+}
+
+impl Backend {
+    /// Returns where the task takes the requests of a route to this port.
+    pub(crate) fn socket(&self, port: u16) -> SocketAddr {
+        let moved = self.moved.filter(|moved| moved.new == port);
+        (self.addr, moved.map_or(port, |moved| moved.old)).into()
+    }
 }

@@ -7,6 +7,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -111,6 +112,10 @@ impl Runtime for Runtimes {
 
     fn image_health(&self, task: TaskId) -> Option<HealthCheck> {
         self.containers.image_health(task)
+    }
+
+    fn listeners(&self, task: TaskId) -> Vec<SocketAddr> {
+        self.of(task).listeners(task)
     }
 
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {

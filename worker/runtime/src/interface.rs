@@ -7,6 +7,7 @@ use crate::{
 use async_trait::async_trait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -106,6 +107,11 @@ pub trait Runtime: fmt::Debug + Send + Sync {
     /// Lists the ports on which a running task accepts traffic from other machines; empty if it
     /// does not run.
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port>;
+
+    /// Lists the addresses on which a running task accepts TCP connections, also on loopback.
+    fn listeners(&self, _task: TaskId) -> Vec<SocketAddr> {
+        Vec::new()
+    }
 
     /// Lists all tasks with their observed states.
     fn observe(&self) -> BTreeMap<TaskId, TaskObservation>;

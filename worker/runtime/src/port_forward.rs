@@ -2,7 +2,7 @@
 
 use crate::access::Ending;
 use crate::byte_source::ByteSource;
-use crate::process::tcp_listeners;
+use crate::process::{is_of_program, tcp_listeners};
 use crate::{AccessError, OpenProgram, Program, ProgramEvent, Runtime, TaskObservation};
 use async_trait::async_trait;
 use std::future::pending;
@@ -86,10 +86,8 @@ fn address(listeners: &[SocketAddr], port: u16) -> Option<SocketAddr> {
 }
 
 fn nothing_there(listeners: &[SocketAddr], port: u16) -> AccessError {
-    // The task's DNS resolver has its own loopback address, and is not part of the program.
-    let own = |ip: IpAddr| !ip.is_loopback() || ip == Ipv4Addr::LOCALHOST || ip.is_ipv6();
     let mut others: Vec<u16> =
-        listeners.iter().filter(|addr| own(addr.ip())).map(SocketAddr::port).collect();
+        listeners.iter().filter(|addr| is_of_program(addr.ip())).map(SocketAddr::port).collect();
     others.sort_unstable();
     others.dedup();
     let others: Vec<String> = others.iter().map(ToString::to_string).collect();

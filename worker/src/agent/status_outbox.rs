@@ -46,12 +46,14 @@ fn add(outbox: &watch::Sender<Outbox>, report: TaskReport) {
     });
 }
 
-/// Checks whether a status has a later state, or says anew what a task waits for before it runs.
+/// Checks whether a status has a later state, or says anew what a task waits for or listens on.
 fn is_news(known: &TaskStatus, status: &TaskStatus) -> bool {
     let waits = (TaskState::Accepted..TaskState::Running).contains(&known.state);
     let remark = waits && known.state == status.state && known.message != status.message;
     // A task ends once: one that has completed is not lost in a later reboot.
-    !known.state.is_terminal() && known.state < status.state || remark
+    !known.state.is_terminal() && known.state < status.state
+        || remark
+        || status.updates_ports_of(known)
 }
 
 /// Removes acknowledged reports and those of deleted tasks. Returns true if any was removed.

@@ -131,8 +131,6 @@ struct TaskRecord {
     stopping_since: Option<Instant>,
     /// True once it was reported that the task waits for a secret or config.
     waits_for_file: bool,
-    /// True once it was reported that the task is slow to listen on its ports.
-    slow_reported: bool,
     /// It was reported that its process has exited, although its engine says that it runs.
     exit_reported: bool,
 }
@@ -290,27 +288,28 @@ impl<N: Network> Reconciler<N> {
         outcome
     }
 
-    /// Starts health checks of running tasks; or readiness checks of their published ports, for
-    /// those without a health check.
+    /// Starts health checks of running tasks, and then checks of their ports.
     fn check(&mut self, desired: &Desired, seen: &BTreeMap<TaskId, TaskObservation>) {
         self.health_checker.retain(|task| seen.contains_key(&task));
         self.port_readiness.retain(|task| seen.contains_key(&task));
         let (now, at) = (Instant::now(), self.config.clock.timestamp());
         for task in desired.tasks.values() {
             let Some(TaskObservation::Running { started_at, .. }) = seen.get(&task.id) else {
+                if matches!(seen.get(&task.id), Some(TaskObservation::Exited(_))) {
+                    self.port_readiness.finish(task.id);
+                }
                 continue;
             };
             let known = self.tasks.get(&task.id);
             let served = known.is_some_and(|known| known.reported >= TaskState::Running);
-            if let Some(check) = self.health_check(task) {
+            let check = self.health_check(task);
+            if let Some(check) = &check {
                 let age = at.since((*started_at).into());
                 let started = now.checked_sub(age).unwrap_or(now);
-                self.health_checker.watch(task.id, &check, started, served);
-            } else if !served {
-                let ports = desired.targets(task);
-                if !ports.is_empty() {
-                    self.port_readiness.watch(task.id, ports);
-                }
+                self.health_checker.watch(task.id, check, started, served);
+            }
+            if check.is_none() || *self.health_checker.health(task.id) == TaskHealth::Healthy {
+                self.port_readiness.watch(task, check.is_some(), served, || desired.targets(task));
             }
         }
     }
@@ -343,7 +342,6 @@ impl<N: Network> Reconciler<N> {
                 network_failing_since: None,
                 stopping_since: None,
                 waits_for_file: false,
-                slow_reported: false,
                 exit_reported: false,
             };
             let record = tasks.entry(task.id).or_insert(fresh);
@@ -387,11 +385,15 @@ impl<N: Network> Reconciler<N> {
         let network_timed_out =
             has_passed(record.network_failing_since, self.config.network_timeout);
         loop {
-            let health = if checked {
-                self.health_checker.health(task.id)
-            } else {
-                self.port_readiness.health(task.id)
-            };
+            let health =
+                if checked { self.health_checker.health(task.id) } else { &TaskHealth::Unchecked };
+            let by_ports = self.port_readiness.health(task.id);
+            let health = by_ports
+                .filter(|it| {
+                    matches!(it, TaskHealth::Unhealthy(_))
+                        || !matches!(health, TaskHealth::Unhealthy(_))
+                })
+                .unwrap_or(health);
             let step = next_step(&TaskView {
                 task,
                 reported: record.reported,
@@ -400,7 +402,7 @@ impl<N: Network> Reconciler<N> {
                 drain_timed_out,
                 seen,
                 health,
-                slow_reported: record.slow_reported,
+                ports_reported: self.port_readiness.is_reported(task.id),
                 busy: self.controller.is_busy(task.id),
                 pulls: self.config.runtime.progress(task.id).is_some(),
                 abandoned: is_abandoned(&*self.config.runtime, task),
@@ -461,13 +463,13 @@ impl<N: Network> Reconciler<N> {
                     self.controller.begin(task.id, Job::Stop(record.stop));
                     return reports;
                 }
-                TaskStep::Report(status) => {
+                TaskStep::Report(mut status) => {
                     info!(
                         task = %task.id, name = %task.name(), from = %record.reported,
                         to = %status.state, error = %status.error, "task state changed"
                     );
                     record.reported = status.state;
-                    record.slow_reported |= matches!(health, TaskHealth::SlowToListen(_));
+                    status.listening = self.port_readiness.report(task.id);
                     record.exit_reported |= status.reason == Some(TaskReason::ExitUnreported);
                     reports.push(TaskReport { task: task.id, status });
                 }

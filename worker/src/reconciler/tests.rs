@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use weft_proto::SecretOrConfigId;
 use weft_proto::assignment::SecretOrConfigRecord;
-use weft_proto::object::{Data, TaskStatus};
+use weft_proto::object::{Data, PortSource, TaskPort, TaskStatus};
 use weft_proto::spec::{HostPort, Protocol, SecretOrConfigKind};
 use weft_proto::task_state::DesiredState;
 use weft_proto::time::SystemClock;
@@ -480,6 +480,35 @@ async fn a_task_that_never_listens_runs_after_a_timeout_with_a_message() {
     world.want(1, [serving(1)]);
     let running = world.reported(1, TaskState::Running).await;
     assert_eq!(running.message, "running, though nothing in it listens on port 80/tcp");
+}
+
+fn routed(task: Task, required: bool) -> Task {
+    let port =
+        TaskPort { protocol: Protocol::Tcp, target: 80, source: PortSource::Route, required };
+    Task { ports: vec![port], ..task }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_that_listens_late_is_reported_again() {
+    let mut world = World::start();
+    world.want(1, [routed(task(1), false)]);
+    assert_eq!(world.reported(1, TaskState::Running).await.reason, Some(TaskReason::NotListening));
+    world.runtime.open(task_id(1), (Protocol::Tcp, 80));
+    let running = world.reported(1, TaskState::Running).await;
+    assert_eq!((running.reason, running.listening), (None, [(Protocol::Tcp, 80)].into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_without_a_required_port_never_runs_even_if_it_is_healthy() {
+    for task in [task(1), checked(1)] {
+        let mut world = World::start();
+        world.want(1, [routed(task, true)]);
+        let mut status = world.reported(1, TaskState::Starting).await;
+        while status.state == TaskState::Starting {
+            status = world.reports.recv().await.unwrap().status;
+        }
+        assert!(status.state == TaskState::Failed && status.error.contains("80/tcp"), "{status:?}");
+    }
 }
 
 #[tokio::test]

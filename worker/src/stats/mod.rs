@@ -65,6 +65,10 @@ impl Sampler {
         request: wire::NodeStatsRequest,
         desired: &Desired,
     ) -> wire::NodeStats {
+        if request.task_traffic {
+            let task_traffic = reading::task_traffic(&self.router_page().await);
+            return wire::NodeStats { task_traffic, ..wire::NodeStats::default() };
+        }
         let (before, now) = self.window().await;
         let mut past: Vec<Arc<Reading>> = self.history.lock().iter().cloned().collect();
         // A shared reading may be older than the last of the history.
@@ -97,13 +101,18 @@ impl Sampler {
         window
     }
 
-    async fn read(&self) -> Arc<Reading> {
+    async fn router_page(&self) -> String {
         let page = match self.metrics.source("router") {
             Some(router) => timeout(ROUTER_TIMEOUT, router.page()).await.unwrap_or_default(),
             None => Default::default(),
         };
+        page.into_text()
+    }
+
+    async fn read(&self) -> Arc<Reading> {
+        let page = self.router_page().await;
         let (runtime, at) = (Arc::clone(&self.runtime), Instant::now());
-        let read = spawn_blocking(move || Reading::take(at, runtime.usage(), &page.into_text()));
+        let read = spawn_blocking(move || Reading::take(at, runtime.usage(), &page));
         // It fails only when the daemon stops.
         Arc::new(read.await.unwrap_or_else(|_| Reading::empty(at)))
     }

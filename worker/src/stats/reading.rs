@@ -5,7 +5,7 @@ use std::fs;
 use std::time::Duration;
 use tokio::time::Instant;
 use weft_proto::TaskId;
-use weft_proto::wire::HttpTraffic;
+use weft_proto::wire::{HttpTraffic, TaskTraffic};
 use weft_runtime::cgroup::Usage;
 
 /// Unit of `/proc/stat`, in milliseconds: `USER_HZ` is 100 on amd64 and arm64.
@@ -75,11 +75,7 @@ fn traffic(page: &str) -> BTreeMap<String, HttpTraffic> {
     let mut services: BTreeMap<String, HttpTraffic> = BTreeMap::new();
     for (metric, service, labels, value) in page.lines().filter_map(sample) {
         let more = match metric {
-            "weft_http_requests_total" => {
-                let requests: u64 = value.parse().unwrap_or_default();
-                let errors = if labels.contains("status=\"5xx\"") { requests } else { 0 };
-                HttpTraffic { requests, errors, duration_us: 0 }
-            }
+            "weft_http_requests_total" => requests(labels, value),
             "weft_http_request_duration_seconds_sum" => {
                 let seconds: f64 = value.parse().unwrap_or_default();
                 let micros = Duration::try_from_secs_f64(seconds).unwrap_or_default().as_micros();
@@ -92,6 +88,24 @@ fn traffic(page: &str) -> BTreeMap<String, HttpTraffic> {
         *sum = sum.plus(more);
     }
     services
+}
+
+/// Extracts the latest requests to each task from the router's metrics. A task may occur twice.
+pub(super) fn task_traffic(page: &str) -> Vec<TaskTraffic> {
+    page.lines()
+        .filter_map(sample)
+        .filter(|(metric, ..)| *metric == "weft_http_task_latest_requests")
+        .filter_map(|(_, _, labels, value)| {
+            let (task, _) = labels.strip_prefix(",task_id=\"")?.split_once('"')?;
+            Some(TaskTraffic { task_id: task.to_owned(), latest: Some(requests(labels, value)) })
+        })
+        .collect()
+}
+
+fn requests(labels: &str, value: &str) -> HttpTraffic {
+    let requests: u64 = value.parse().unwrap_or_default();
+    let errors = if labels.contains("status=\"5xx\"") { requests } else { 0 };
+    HttpTraffic { requests, errors, duration_us: 0 }
 }
 
 /// Splits a sample of a service into metric, service, other labels and value.
@@ -124,8 +138,11 @@ mod tests {
                     weft_http_requests_total{service=\"web\",status=\"5xx\"} 2\n\
                     weft_http_request_duration_seconds_bucket{service=\"web\",le=\"1\"} 9\n\
                     weft_http_request_duration_seconds_sum{service=\"web\"} 0.25\n\
+                    weft_http_task_latest_requests{service=\"web\",task_id=\"t\",status=\"5xx\"} 2\n\
                     weft_http_ready_tasks{service=\"idle\"} 1\n";
         let web = HttpTraffic { requests: 9, errors: 2, duration_us: 250_000 };
         assert_eq!(traffic(page), BTreeMap::from([("web".to_owned(), web)]));
+        let latest = Some(HttpTraffic { requests: 2, errors: 2, duration_us: 0 });
+        assert_eq!(task_traffic(page), [TaskTraffic { task_id: "t".to_owned(), latest }]);
     }
 }

@@ -48,6 +48,7 @@ pub(super) fn report(
         machine: Some(usage(history, current, |reading| reading.machine)),
         tasks: tasks.collect(),
         routes: routes.collect(),
+        task_traffic: Vec::new(),
     }
 }
 

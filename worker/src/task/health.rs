@@ -15,16 +15,17 @@ pub enum TaskHealth {
     Unchecked,
     /// No health check has succeeded yet.
     Starting,
-    /// No health check is configured, and the task does not listen on these published ports yet.
+    /// The task does not listen on these ports yet.
     NotListening(String),
     /// Like `NotListening`, for longer than most programs need. The ports are reported to the user.
     SlowToListen(String),
-    /// No health check is configured, and the task did not listen on these published ports in time.
+    /// The task did not listen on these ports in time, and none of them is required.
     /// It counts as running anyway, since some programs open a port only occasionally.
     NeverListened(String),
     /// A health check succeeded, and not too many have failed since.
     Healthy,
-    /// Too many consecutive health checks failed: the task must be stopped. Final.
+    /// Too many consecutive health checks failed, or a required port stayed closed: the task must be
+    /// stopped. Final.
     Unhealthy(String),
 }
 

@@ -9,6 +9,7 @@ mod health;
 mod health_checker;
 mod launch;
 mod port_readiness;
+mod port_wait;
 mod process;
 mod state_machine;
 mod templates;

@@ -1,17 +1,19 @@
-//! Checks the readiness of tasks without a health check: whether they listen on their published
-//! ports.
+//! Watches whether tasks listen on the ports to which the cluster sends traffic.
 //!
 //! A program takes a moment after starting to accept connections, and clients that are sent to it
-//! earlier are refused. A health check signals readiness; without one, the node checks which ports
-//! are open.
+//! earlier are refused. A health check does not settle that, since it can connect on loopback.
 
 use crate::task::health::TaskHealth;
+use crate::task::port_wait::{PortWait, WantedPorts};
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 use weft_proto::TaskId;
+use weft_proto::object::{Task, TaskPort};
+use weft_proto::reason::TaskReason;
 use weft_runtime::{Port, Runtime};
 
 /// The poll interval is the task's age divided by this, since most programs listen soon and clients
@@ -19,168 +21,181 @@ use weft_runtime::{Port, Runtime};
 const POLL_DIVISOR: u32 = 4;
 const POLL_MIN: Duration = Duration::from_millis(10);
 const POLL_MAX: Duration = Duration::from_millis(160);
+/// The interval for a task that gets traffic already, and may never open the port.
+const POLL_RUNNING: Duration = Duration::from_secs(2);
 
-/// Delay before reporting which ports a task waits for. Most programs listen sooner, and a report
-/// for each would only load the managers.
-const REPORT_DELAY: Duration = Duration::from_secs(1);
-
-/// Tracks which tasks listen on their published ports. Dropping it cancels all checks.
+/// Tracks which tasks listen on their ports. Dropping it cancels all checks.
 #[derive(Debug)]
 pub struct PortReadiness {
     runtime: Arc<dyn Runtime>,
     timeout: Duration,
-    tasks: BTreeMap<TaskId, (TaskHealth, AbortHandle)>,
-    waits: JoinSet<(TaskId, PortWait, Result<(), String>)>,
+    tasks: BTreeMap<TaskId, Watched>,
+    polls: JoinSet<Poll>,
+}
+
+#[derive(Debug)]
+struct Watched {
+    /// The ports that the managers ask about.
+    asked: Vec<TaskPort>,
+    health: TaskHealth,
+    open: BTreeSet<Port>,
+    reported: bool,
+    poll: AbortHandle,
 }
 
 impl PortReadiness {
     /// Creates a tracker without tasks. Each task gets `timeout` to listen.
     pub fn new(runtime: Arc<dyn Runtime>, timeout: Duration) -> Self {
-        PortReadiness { runtime, timeout, tasks: BTreeMap::new(), waits: JoinSet::new() }
+        PortReadiness { runtime, timeout, tasks: BTreeMap::new(), polls: JoinSet::new() }
     }
 
-    /// Starts checking a running task, which is ready once it listens on all of these ports.
-    pub fn watch(&mut self, task: TaskId, ports: BTreeSet<Port>) {
-        if self.tasks.contains_key(&task) {
+    /// Checks a task whose process runs, anew if its ports have changed. `checked`: it has passed a
+    /// health check. `served`: it was reported as running. `known` lists the ports that this node
+    /// knows, since the managers do not name all.
+    pub fn watch(
+        &mut self,
+        task: &Task,
+        checked: bool,
+        served: bool,
+        known: impl FnOnce() -> BTreeSet<Port>,
+    ) {
+        let old = self.tasks.get(&task.id);
+        if let Some(old) = old {
+            if old.asked == task.ports || matches!(old.health, TaskHealth::Unhealthy(_)) {
+                return;
+            }
+            old.poll.abort();
+        }
+        let ready = checked || served;
+        let required = task.ports.iter().filter(|port| port.required && !served);
+        let mut wanted = WantedPorts {
+            all: task.ports.iter().map(TaskPort::socket).collect(),
+            required: required.map(TaskPort::socket).collect(),
+        };
+        if !ready {
+            wanted.all.extend(known());
+        }
+        if wanted.all.is_empty() && old.is_none() {
             return;
         }
-        let closed = TaskHealth::NotListening(format_ports(&ports));
-        let wait = self.wait(task, PortWait::until(ports, REPORT_DELAY.min(self.timeout)));
-        self.tasks.insert(task, (closed, wait));
+        let is_late = task.status.reason == Some(TaskReason::NotListening);
+        let timeout = if is_late { Duration::ZERO } else { self.timeout };
+        let mut wait = PortWait { wanted, timeout, ready, loopback_since: None };
+        let open = BTreeSet::new();
+        // One that is ready otherwise is not reported before the first look.
+        let waits = !ready && !wait.wanted.all.is_empty();
+        let health =
+            if waits { wait.step(Duration::ZERO, &open, &[]) } else { TaskHealth::Starting };
+        let poll = Poll {
+            task: task.id,
+            begun: Instant::now(),
+            wait,
+            health: health.clone(),
+            open: open.clone(),
+        };
+        let poll = self.polls.spawn(poll.until_change(Arc::clone(&self.runtime)));
+        self.tasks.insert(
+            task.id,
+            Watched { asked: task.ports.clone(), health, open, reported: true, poll },
+        );
     }
 
-    fn wait(&mut self, task: TaskId, mut wait: PortWait) -> AbortHandle {
-        let runtime = Arc::clone(&self.runtime);
-        self.waits.spawn(async move {
-            let result = wait.run(&*runtime, task).await;
-            (task, wait, result)
-        })
+    /// Returns the health of a task; `None` if it is not tracked.
+    pub fn health(&self, task: TaskId) -> Option<&TaskHealth> {
+        self.tasks.get(&task).map(|watched| &watched.health)
     }
 
-    /// Returns the health of a task; `Unchecked` if it is not tracked.
-    pub fn health(&self, task: TaskId) -> &TaskHealth {
-        self.tasks.get(&task).map_or(&TaskHealth::Unchecked, |(health, _)| health)
+    /// Returns false if something was found since [`PortReadiness::report`].
+    pub fn is_reported(&self, task: TaskId) -> bool {
+        self.tasks.get(&task).is_none_or(|watched| watched.reported)
+    }
+
+    /// Returns the open ports that the managers ask about, for a status report.
+    pub fn report(&mut self, task: TaskId) -> BTreeSet<Port> {
+        let Some(watched) = self.tasks.get_mut(&task) else {
+            return BTreeSet::new();
+        };
+        watched.reported = true;
+        watched
+            .asked
+            .iter()
+            .map(TaskPort::socket)
+            .filter(|port| watched.open.contains(port))
+            .collect()
     }
 
     /// Removes the tasks for which `known` returns false.
     pub fn retain(&mut self, known: impl Fn(TaskId) -> bool) {
-        self.tasks.retain(|task, (_, wait)| {
+        self.tasks.retain(|task, watched| {
             let stays = known(*task);
             if !stays {
-                wait.abort();
+                watched.poll.abort();
             }
             stays
         });
     }
 
-    /// Returns when the health of a task changed. Cancel-safe.
+    /// Stops looking at a task whose process has exited, and keeps what was found.
+    pub fn finish(&self, task: TaskId) {
+        if let Some(watched) = self.tasks.get(&task) {
+            watched.poll.abort();
+        }
+    }
+
+    /// Returns when something was found about a task. Cancel-safe.
     pub async fn changed(&mut self) {
-        loop {
-            match self.waits.join_next().await {
-                Some(Ok((task, wait, result))) => {
-                    let late = wait.begun.elapsed() >= self.timeout;
-                    let next = match (&result, self.tasks.contains_key(&task)) {
-                        (Err(_), true) if !late => Some(self.wait(task, wait.extend(self.timeout))),
-                        _ => None,
-                    };
-                    if let Some((health, handle)) = self.tasks.get_mut(&task) {
-                        *health = match (result, next) {
-                            (Ok(()), _) => TaskHealth::Healthy,
-                            (Err(ports), None) => TaskHealth::NeverListened(ports),
-                            (Err(ports), Some(next)) => {
-                                *handle = next;
-                                TaskHealth::SlowToListen(ports)
-                            }
-                        };
-                        return;
-                    }
+        while let Some(joined) = self.polls.join_next_with_id().await {
+            // Otherwise its task is gone, or has other ports now.
+            if let Ok((id, poll)) = joined
+                && let Some(watched) = self.tasks.get_mut(&poll.task)
+                && watched.poll.id() == id
+            {
+                (watched.health, watched.open) = (poll.health.clone(), poll.open.clone());
+                watched.reported = false;
+                if poll.open != poll.wait.wanted.all
+                    && !matches!(poll.health, TaskHealth::Unhealthy(_))
+                {
+                    watched.poll = self.polls.spawn(poll.until_change(Arc::clone(&self.runtime)));
                 }
-                // Cancelled because its task is gone.
-                Some(Err(_)) => {}
-                None => std::future::pending().await,
+                return;
             }
         }
+        std::future::pending().await
     }
 }
 
-/// A pending wait for the ports of one task.
+/// Looks at the ports of one task.
 #[derive(Debug)]
-struct PortWait {
+struct Poll {
+    task: TaskId,
     begun: Instant,
-    timeout: Duration,
-    closed: BTreeSet<Port>,
+    wait: PortWait,
+    health: TaskHealth,
+    open: BTreeSet<Port>,
 }
 
-impl PortWait {
-    fn until(closed: BTreeSet<Port>, timeout: Duration) -> Self {
-        PortWait { begun: Instant::now(), timeout, closed }
-    }
-
-    /// Continues the wait with a new timeout, measured from the same start.
-    fn extend(self, timeout: Duration) -> Self {
-        PortWait { timeout, ..self }
-    }
-
-    /// Waits until all ports are open. Fails with the ones that are still closed at the timeout.
-    async fn run(&mut self, runtime: &dyn Runtime, task: TaskId) -> Result<(), String> {
+impl Poll {
+    /// Returns when there is something to report. A port that opens only occasionally, beside
+    /// others, is not: the task's successor would have to open it too.
+    async fn until_change(mut self, runtime: Arc<dyn Runtime>) -> Self {
         loop {
-            let open = runtime.open_ports(task);
-            self.closed.retain(|port| !open.contains(port));
-            if self.closed.is_empty() {
-                return Ok(());
-            }
+            let open = &runtime.open_ports(self.task) & &self.wait.wanted.all;
+            let is_complete = open == self.wait.wanted.all;
+            let listeners = if is_complete { Vec::new() } else { runtime.listeners(self.task) };
             let waited = self.begun.elapsed();
-            if waited >= self.timeout {
-                return Err(format_ports(&self.closed));
+            let health = self.wait.step(waited, &open, &listeners);
+            if is_complete
+                || self.open.is_empty() && !open.is_empty()
+                || discriminant(&health) != discriminant(&self.health)
+                || matches!(health, TaskHealth::SlowToListen(_)) && health != self.health
+            {
+                return Poll { health, open, ..self };
             }
-            sleep((waited / POLL_DIVISOR).clamp(POLL_MIN, POLL_MAX)).await;
+            let runs = matches!(health, TaskHealth::Healthy | TaskHealth::NeverListened(_));
+            sleep(
+                (waited / POLL_DIVISOR).clamp(POLL_MIN, if runs { POLL_RUNNING } else { POLL_MAX }),
+            )
+            .await;
         }
-    }
-}
-
-/// Formats ports like `80/tcp, 53/udp`. A range may have thousands, and the text is replicated.
-fn format_ports(ports: &BTreeSet<Port>) -> String {
-    const NAMED: usize = 8;
-    let named = ports.iter().take(NAMED).map(|(protocol, port)| format!("{port}/{protocol}"));
-    let named = named.collect::<Vec<_>>().join(", ");
-    match ports.len().saturating_sub(NAMED) {
-        0 => named,
-        more => format!("{named} and {more} more"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fixture::task_id;
-    use weft_proto::spec::Protocol;
-    use weft_runtime::fake::FakeRuntime;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_slow_task_reports_which_ports_it_waits_for() {
-        let runtime = Arc::new(FakeRuntime::default());
-        let mut readiness = PortReadiness::new(runtime.clone(), Duration::from_secs(30));
-        let ports = [21, 40_000, 40_001].map(|port| (Protocol::Tcp, port));
-        readiness.watch(task_id(1), ports.into());
-        readiness.watch(task_id(2), ports.into());
-        runtime.open(task_id(1), ports[0]);
-        for port in ports {
-            runtime.open(task_id(2), port);
-        }
-        readiness.changed().await;
-        assert_eq!(*readiness.health(task_id(2)), TaskHealth::Healthy);
-        readiness.changed().await;
-        let closed = || "40000/tcp, 40001/tcp".to_owned();
-        let health = readiness.health(task_id(1));
-        assert_eq!(*health, TaskHealth::SlowToListen(closed()));
-        readiness.changed().await;
-        let health = readiness.health(task_id(1));
-        assert_eq!(*health, TaskHealth::NeverListened(closed()));
-    }
-
-    #[test]
-    fn only_the_first_ports_of_a_range_are_named() {
-        let text = format_ports(&(1..=1_000).map(|port| (Protocol::Udp, port)).collect());
-        assert!(text.ends_with("7/udp, 8/udp and 992 more"), "{text}");
     }
 }

@@ -27,8 +27,8 @@ pub struct TaskView<'a> {
     pub seen: Option<&'a TaskObservation>,
     /// The result of its health checks.
     pub health: &'a TaskHealth,
-    /// True once it was reported that the task is slow to listen on its ports.
-    pub slow_reported: bool,
+    /// False if something was found about its ports since the last report.
+    pub ports_reported: bool,
     /// True while a job runs for the task.
     pub busy: bool,
     /// True while that job pulls the task's image, which can be interrupted.
@@ -169,6 +169,7 @@ fn is_always_restarted(task: &Task) -> bool {
 /// health check, or because it listens on its published ports.
 fn while_running(view: &TaskView<'_>, started: Timestamp) -> TaskStep {
     let running = |at| TaskStep::Report(TaskStatus::new(TaskState::Running, at, "running"));
+    let is_news = view.reported < TaskState::Running || !view.ports_reported;
     match view.health {
         TaskHealth::Unhealthy(_) => TaskStep::Stop,
         TaskHealth::Starting | TaskHealth::NotListening(_)
@@ -177,13 +178,13 @@ fn while_running(view: &TaskView<'_>, started: Timestamp) -> TaskStep {
             report(view, TaskState::Starting, starting(view))
         }
         TaskHealth::SlowToListen(_)
-            if view.reported < TaskState::Running && !view.slow_reported =>
+            if view.reported < TaskState::Running && !view.ports_reported =>
         {
             report(view, TaskState::Starting, starting(view))
         }
         TaskHealth::Unchecked if view.reported < TaskState::Running => running(started),
-        TaskHealth::Healthy if view.reported < TaskState::Running => running(view.now),
-        TaskHealth::NeverListened(ports) if view.reported < TaskState::Running => {
+        TaskHealth::Healthy if is_news => running(view.now),
+        TaskHealth::NeverListened(ports) if is_news => {
             let message = format!("running, though nothing in it listens on port {ports}");
             report(view, TaskState::Running, TaskReason::NotListening.with(message))
         }
@@ -238,11 +239,11 @@ fn starting(view: &TaskView<'_>) -> String {
         _ if view.task.replaces.is_some() => {
             "ready, and starts once the task that it replaces has stopped".to_owned()
         }
-        _ if view.task.spec.health.as_ref().is_some_and(|check| !check.is_off()) => {
-            "starts, and runs once its health check succeeds".to_owned()
-        }
         TaskHealth::NotListening(ports) | TaskHealth::SlowToListen(ports) => {
             format!("waiting until it listens on port {ports}")
+        }
+        _ if view.task.spec.health.as_ref().is_some_and(|check| !check.is_off()) => {
+            "starts, and runs once its health check succeeds".to_owned()
         }
         TaskHealth::Unchecked
         | TaskHealth::NeverListened(_)

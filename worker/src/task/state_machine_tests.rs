@@ -71,7 +71,7 @@ impl World {
             drain_timed_out: self.drain_timed_out,
             seen: self.seen.as_ref(),
             health: &self.health,
-            slow_reported: false,
+            ports_reported: true,
             busy: self.busy,
             pulls: self.pulls,
             failure: None,
@@ -332,12 +332,13 @@ fn a_task_that_never_took_traffic_is_stopped_at_once() {
 fn a_task_that_is_slow_to_listen_is_reported_once() {
     let mut world = World::new(TaskState::Starting, DesiredState::Running, Some(running()));
     world.health = TaskHealth::SlowToListen("8000/tcp".to_owned());
-    let TaskStep::Report(status) = world.next() else {
+    let TaskStep::Report(status) = next_step(&TaskView { ports_reported: false, ..world.view() })
+    else {
         panic!("nothing was reported");
     };
     assert_eq!(status.state, TaskState::Starting);
     assert_eq!(status.message, "waiting until it listens on port 8000/tcp");
-    let view = TaskView { slow_reported: true, ..world.view() };
+    let view = TaskView { ports_reported: true, ..world.view() };
     assert_eq!(next_step(&view), TaskStep::Wait);
 }
 

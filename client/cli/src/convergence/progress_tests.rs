@@ -193,6 +193,7 @@ fn service_in_update(state: UpdateState, message: &str) -> Service {
         started: Timestamp::default(),
         ended: None,
         message: message.to_owned(),
+        restart_from: None,
     });
     service
 }

@@ -62,15 +62,15 @@ pub(crate) fn rows(
     tasks: &[Task],
     nodes: &[Node],
 ) -> Vec<RouteRow> {
-    let mut ready: BTreeMap<ServiceId, usize> = BTreeMap::new();
+    let mut ready: BTreeMap<ServiceId, Vec<&Task>> = BTreeMap::new();
     for task in tasks.iter().filter(|task| is_ready(task, nodes)) {
-        *ready.entry(task.service).or_default() += 1;
+        ready.entry(task.service).or_default().push(task);
     }
     let readings: Vec<Reading> = services.iter().map(|service| contexts.read(service)).collect();
     let neighbours = HostIndex::of(&readings);
     let mut rows = Vec::new();
     for (at, (service, reading)) in services.iter().zip(&readings).enumerate() {
-        let ready = ready.get(&service.id).copied().unwrap_or_default();
+        let ready = ready.get(&service.id).map(Vec::as_slice).unwrap_or_default();
         for route in &reading.routes {
             let others = neighbours.others(route, at).filter_map(|other| {
                 let name = services.get(other)?.spec.name.as_str();
@@ -122,7 +122,7 @@ fn hosts(route: &Route) -> impl Iterator<Item = Option<&HostPattern>> {
     hosts.iter().map(Some).chain(any)
 }
 
-fn row(service: &Service, route: &Route, ready: usize, problem: Option<String>) -> RouteRow {
+fn row(service: &Service, route: &Route, tasks: &[&Task], problem: Option<String>) -> RouteRow {
     let address = route.address();
     let (place, conditions) = address.split_once(", ").unwrap_or((&address, ""));
     let place = place.split_once("://").map_or(place, |(_, place)| place);
@@ -136,6 +136,9 @@ fn row(service: &Service, route: &Route, ready: usize, problem: Option<String>) 
     };
     let details: Vec<&str> =
         [conditions, target].into_iter().filter(|text| !text.is_empty()).collect();
+    let closed =
+        tasks.iter().filter(|task| port.is_some_and(|it| task.fails_to_listen_on(it))).count();
+    let ready = tasks.len() - closed;
     let status = match (problem, port, ready) {
         (Some(problem), ..) => problem,
         (None, None, _) if route.refuses() => route.target(""),
@@ -144,6 +147,7 @@ fn row(service: &Service, route: &Route, ready: usize, problem: Option<String>) 
         (None, Some(_), 1) => "1 task ready".to_owned(),
         (None, Some(_), ready) => format!("{ready} tasks ready"),
     };
+    let status = if closed > 0 { format!("{status}, {closed} not listening") } else { status };
     RouteRow {
         route: Some(place.to_owned()),
         service: service.spec.name.to_string(),

@@ -156,3 +156,14 @@ fn a_request_is_explained_with_its_candidate_tasks() {
     assert!(nobody.starts_with("No route matches http://other.example.com/"), "{nobody}");
     assert!(nobody.ends_with("Not shown: 3 for other hosts"), "{nobody}");
 }
+
+#[test]
+fn a_task_is_not_ready_for_a_port_on_which_it_does_not_listen() {
+    let (services, mut tasks, nodes) = world();
+    tasks[0].status.reason = Some(weft_proto::reason::TaskReason::NotListening);
+    let status =
+        |tasks: &[Task]| rows(&services, &RouteContexts::default(), tasks, &nodes).remove(1).status;
+    assert_eq!(status(&tasks), "no task ready, 1 not listening");
+    tasks[0].status.listening.insert((Protocol::Tcp, 80));
+    assert_eq!(status(&tasks), "1 task ready");
+}

@@ -416,6 +416,7 @@ fn update_config(config: &UpdateConfig) -> String {
         delay => format!(", {} delay", time::span(delay)),
     };
     let order = match config.order {
+        _ if config.automatic_order => "automatic order",
         UpdateOrder::StopFirst => "stop-first",
         UpdateOrder::StartFirst => "start-first",
     };

@@ -10,6 +10,7 @@ pub(crate) mod env;
 pub(crate) mod file;
 pub mod generic_resource;
 pub(crate) mod gpus;
+pub(crate) mod image;
 pub(crate) mod label;
 pub(crate) mod mount;
 pub(crate) mod network;

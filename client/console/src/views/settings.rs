@@ -266,6 +266,7 @@ fn update(config: &wire::UpdateConfig) -> String {
         count => format!("{count} at a time"),
     };
     let order = match config.order() {
+        _ if config.automatic_order => "automatic order",
         wire::UpdateOrder::StartFirst => "start-first",
         wire::UpdateOrder::StopFirst | wire::UpdateOrder::Unspecified => "stop-first",
     };

@@ -3,14 +3,28 @@
 use crate::field::{Field, Fields, amount};
 use crate::labels;
 use crate::service::gpus::Devices;
-use weft_proto::spec::{Constraint, SpreadPreference};
+use std::time::Duration;
+use weft_proto::spec::{Constraint, FailureAction, SpreadPreference};
 use weft_proto::{defaults, wire};
 
 /// Label by which swarm-cronjob finds the services that it starts.
 const CRON_LABEL: &str = "swarm.cronjob.schedule";
 
+/// What an `update_config` says itself, as opposed to its defaults.
+#[derive(Debug, Default)]
+pub(crate) struct StatedUpdate {
+    pub(crate) failure_action: Option<FailureAction>,
+    pub(crate) monitor: Option<Duration>,
+}
+
 /// Reads the deployment keys into `spec` and `devices`.
-pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec, devices: &mut Devices) {
+pub(crate) fn read(
+    fields: &mut Fields<'_>,
+    spec: &mut wire::ServiceSpec,
+    devices: &mut Devices,
+) -> StatedUpdate {
+    let default = Some(wire::UpdateConfig::from(&defaults::AUTOMATIC_UPDATE));
+    (spec.update, spec.rollback) = (default, default);
     let scale = fields.get("scale").and_then(|field| field.parse(amount::count));
     let old_restart =
         fields.get("restart").filter(|field| field.node.text() != Some("")).and_then(restart);
@@ -20,7 +34,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec, device
         let task = spec.task.get_or_insert_default();
         task.restart = old_restart;
         (task.limits, task.reservations) = old;
-        return;
+        return StatedUpdate::default();
     };
     let mut fields = field.fields();
     let replicas = fields.get("replicas");
@@ -49,8 +63,10 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec, device
             );
         }
     }
-    spec.update = fields.get("update_config").map(|f| update(f, &defaults::UPDATE));
-    spec.rollback = fields.get("rollback_config").map(|f| update(f, &defaults::ROLLBACK));
+    let (config, stated) = fields.get("update_config").map(update).unzip();
+    spec.update = config.or(default);
+    spec.rollback = fields.get("rollback_config").map(|field| update(field).0).or(default);
+    spec.keep_rollbacks_from_overlapping();
     let global = spec.global.is_some() || spec.global_job.is_some();
     let job = spec.replicated_job.is_some() || spec.global_job.is_some();
     let task = spec.task.get_or_insert_default();
@@ -77,6 +93,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec, device
         }
     }
     fields.finish();
+    stated.unwrap_or_default()
 }
 
 fn mode(
@@ -150,9 +167,9 @@ fn restart_policy(field: Field<'_>, job: bool) -> wire::RestartPolicy {
     policy
 }
 
-fn update(field: Field<'_>, default: &weft_proto::spec::UpdateConfig) -> wire::UpdateConfig {
+fn update(field: Field<'_>) -> (wire::UpdateConfig, StatedUpdate) {
     let mut fields = field.fields();
-    let mut config = wire::UpdateConfig::from(default);
+    let mut config = wire::UpdateConfig::from(&defaults::AUTOMATIC_UPDATE);
     let parallelism = fields.get("parallelism").and_then(|field| field.parse(amount::count));
     config.parallelism = parallelism.unwrap_or(config.parallelism);
     let delay = fields.get("delay").and_then(|field| field.parse(weft_units::millis));
@@ -175,11 +192,14 @@ fn update(field: Field<'_>, default: &weft_proto::spec::UpdateConfig) -> wire::U
             _ => Err("expected stop-first or start-first"),
         })
     });
-    config.order = order.map_or(config.order, Into::into);
+    if let Some(order) = order {
+        config.state_order(order);
+    }
     let ratio = fields.get("max_failure_ratio").and_then(|field| field.parse(thousandths));
     config.max_failure_thousandths = ratio.unwrap_or(config.max_failure_thousandths);
     fields.finish();
-    config
+    let failure_action = action.and_then(|action| action.try_into().ok());
+    (config, StatedUpdate { failure_action, monitor: monitor.map(Duration::from_millis) })
 }
 
 fn thousandths(text: &str) -> Result<u32, &'static str> {

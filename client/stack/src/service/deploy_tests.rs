@@ -100,3 +100,16 @@ fn a_global_service_ignores_what_spreads_replicas_as_in_swarm() {
     let task = spec.task.unwrap();
     assert_eq!((task.preferences.len(), task.max_per_node, hints.len()), (0, 0, 1));
 }
+
+#[test]
+fn the_order_is_automatic_unless_the_file_states_one() {
+    for (deploy, automatic) in [
+        ("{}", [true, true]),
+        ("{update_config: {delay: 1s}, rollback_config: {order: stop-first}}", [true, false]),
+        ("{update_config: {order: start-first}}", [false, true]),
+        ("{update_config: {order: stop-first}}", [false, false]),
+    ] {
+        let spec = spec(deploy);
+        assert_eq!([spec.update, spec.rollback].map(|it| it.unwrap().automatic_order), automatic);
+    }
+}

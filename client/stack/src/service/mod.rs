@@ -25,7 +25,8 @@ use crate::service::build::Build;
 use crate::service::depends_on::Dependency;
 use crate::service::gpus::Devices;
 use crate::{labels, secrets_and_configs};
-use weft_proto::spec::{CONTAINER_NAME_LABEL, SecretOrConfigKind};
+use std::time::Duration;
+use weft_proto::spec::{CONTAINER_NAME_LABEL, FailureAction, SecretOrConfigKind};
 use weft_proto::wire;
 
 /// Label that holds the image as written in the file. Docker compares it on the next deployment.
@@ -48,6 +49,10 @@ pub struct Service {
     /// If it reserves GPUs as devices: the generic resource that counts them in clusters which
     /// advertise it.
     pub gpus_as_generic: Option<wire::GenericResource>,
+    /// The `failure_action` that its `update_config` states.
+    pub failure_action: Option<FailureAction>,
+    /// The `monitor` that its `update_config` states.
+    pub monitor: Option<Duration>,
     /// Where it is declared.
     pub place: Place,
 }
@@ -119,7 +124,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     }
     let mut spec = wire::ServiceSpec { name, task: Some(task), ..wire::ServiceSpec::default() };
     let mut devices = Devices::read(&mut fields);
-    deploy::read(&mut fields, &mut spec, &mut devices);
+    let stated = deploy::read(&mut fields, &mut spec, &mut devices);
     let task = spec.task.get_or_insert_default();
     task.reserved_generic.extend(devices.generic);
     task.options.get_or_insert_default().gpus = devices.gpus;
@@ -142,6 +147,8 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         build,
         after: after.unwrap_or_default(),
         awaited,
+        failure_action: stated.failure_action,
+        monitor: stated.monitor,
         gpus_as_generic: devices.gpus_as_generic,
         place: entry.node.place.clone(),
     })

@@ -20,7 +20,7 @@ use weft_proto::assignment::{
     Assignment, AssignmentKey, Backend, EndpointRecord, NetworkRecord, PeerRecord, PublishedRecord,
     SecretOrConfigRecord, ServiceRecord,
 };
-use weft_proto::object::{Feature, NodeState, ObjectKey, Service, Task};
+use weft_proto::object::{Feature, NodeState, ObjectKey, PortSource, Service, Task};
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::{Protocol, VipScheduler};
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -288,7 +288,12 @@ pub(super) fn published(view: &State, protocol: Protocol, number: u16) -> Option
         .filter(|port| port.protocol == protocol && port.published == Some(number));
     let port = ports.next()?;
     let backend = |task: &Arc<Task>| {
-        Some(Backend { task: task.id, addr: backend(view, task)?, port: port.target })
+        let addr = backend(view, task)?;
+        let sources = [Some(number), None].map(PortSource::Published);
+        let moved = view.moved_port(service, task, |it| {
+            it.socket() == (protocol, port.target) && sources.contains(&it.source)
+        });
+        Some(Backend { task: task.id, addr, port: moved.map_or(port.target, |moved| moved.old) })
     };
     Some(Assignment::Published(PublishedRecord {
         protocol,

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use weft_proto::assignment::{
     Assignment, AssignmentKey, HttpBackend, HttpRouterRecord, HttpSecret, HttpServiceRecord,
 };
-use weft_proto::object::{Service, Task};
+use weft_proto::object::{PortSource, Service, Task};
 use weft_proto::{NodeId, ServiceId};
 
 /// Returns the settings of a node's router; `None` if the node does not route.
@@ -39,7 +39,12 @@ fn service(view: &State, id: ServiceId, cluster: &ServiceCluster) -> Option<Assi
     let (service, routes) = (view.service(id)?, view.service_routes(id));
     clusters_of(view, id).get(cluster)?;
     let to_backend = |task: &Arc<Task>| {
-        Some(HttpBackend { task: task.id, name: task.name(), addr: backend(view, task)? })
+        Some(HttpBackend {
+            task: task.id,
+            name: task.name(),
+            addr: backend(view, task)?,
+            moved: view.moved_port(service, task, |port| port.source == PortSource::Route),
+        })
     };
     Some(Assignment::HttpService(HttpServiceRecord {
         service: id,

@@ -62,6 +62,7 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
     let mut plan = Plan::default();
     let keeps_details = view.manager_without(Feature::RouteGuards).is_none();
     let keeps_exits = view.manager_without(Feature::NodeHealth).is_none();
+    let keeps_ports = view.manager_without(Feature::Releases).is_none();
     for (key @ (node, task), report) in reports {
         let Some((task, on)) = view.task(*task).and_then(|task| Some((task, task.node?))) else {
             plan.unknown.push(*key);
@@ -73,6 +74,7 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
             continue;
         } else if let Some(status) =
             updated_status(&task.status, &with_stop_reason(task, &report.status))
+                .or_else(|| updated_ports(task, &report.status).filter(|_| keeps_ports))
         {
             let mut task = Task::clone(task);
             // A restarted agent no longer knows the port, and an older manager would drop it.
@@ -80,7 +82,12 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
             // The container may be gone by the time that the task's end is reported.
             let container = status.container.clone().filter(|_| keeps_details);
             let container = container.or(task.status.container.take());
-            task.status = TaskStatus { image_port, container, ..status };
+            // Successors are held to the ports that it had open while it ran.
+            let listening = match status.state == TaskState::Running && keeps_ports {
+                true => status.listening.clone(),
+                false => std::mem::take(&mut task.status.listening),
+            };
+            task.status = TaskStatus { image_port, container, listening, ..status };
             plan.changes.insert(*key, Change::update(task));
         }
     }
@@ -100,6 +107,12 @@ fn with_stop_reason(task: &Task, reported: &TaskStatus) -> TaskStatus {
         status.set_message(why.as_str());
     }
     status
+}
+
+/// Returns the status after a report on the ports of a task that keeps running.
+fn updated_ports(task: &Task, reported: &TaskStatus) -> Option<TaskStatus> {
+    (task.is_wanted() && reported.updates_ports_of(&task.status))
+        .then(|| TaskStatus { at: task.status.at, ..reported.clone() })
 }
 
 /// Returns the status after a report; `None` if nothing changed. A task that is not running yet may

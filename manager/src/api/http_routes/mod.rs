@@ -7,6 +7,7 @@ pub(super) mod contexts;
 pub(super) mod dependents;
 mod older_routers;
 pub(super) mod route_settings;
+pub(super) mod router_ports;
 mod settings;
 mod warnings;
 
@@ -21,7 +22,7 @@ use std::collections::BTreeSet;
 use tonic::Status;
 use weft_proto::object::{RoutesChange, Service};
 use weft_proto::spec::ServiceSpec;
-use weft_proto::{ServiceId, wire};
+use weft_proto::{Name, ServiceId, wire};
 use weft_routes::{Certificate, Conflict, Problem, Reading, Route};
 
 /// Maximum number of problems that an error lists.
@@ -45,6 +46,14 @@ pub(super) enum RouteError {
          a certificate"
     )]
     NoOrders(String),
+    #[error(
+        "service {service} cannot publish port {port}: it would get all requests for the HTTP routes \
+         of {whose}. To share the port, replace the published port with the service labels \
+         weft.http.host=HOST and weft.http.port={target}; to take it anyway, add the service label \
+         {label}=true",
+        label = router_ports::LABEL
+    )]
+    RouterPort { service: Name, port: u16, target: u16, whose: String },
 }
 
 impl From<RouteError> for Status {
@@ -53,6 +62,7 @@ impl From<RouteError> for Status {
         match error {
             RouteError::Labels(_) | RouteError::NoOrders(_) => Status::invalid_argument(text),
             RouteError::Taken(_) => Status::already_exists(text),
+            RouteError::RouterPort { .. } => Status::failed_precondition(text),
             RouteError::NoSecret { .. } => Status::not_found(text),
         }
     }

@@ -85,6 +85,7 @@ fn create_as(
     service.vips = choose_vips(state, spec, &Vips::new(), &mut growth)?;
     changes.extend(growth.changes());
     service.ports = choose_ports(state, id, &spec.ports, &[], &GivenPorts::new())?;
+    http_routes::router_ports::check(state, scope, None, &service)?;
     service.routes = http_routes::check(state, scope, id, None, spec)?;
     service.dump_authors = dump_author::of_service(state, scope, None, spec);
     changes.push(Change::create(service.clone()));
@@ -167,6 +168,7 @@ pub(super) fn switch(
     }
     let old = lookup::service(state, scope, target)?;
     let service = if stop { orchestrator::stopped(&old) } else { orchestrator::started(&old) };
+    http_routes::router_ports::check(state, scope, Some(&old), &service)?;
     let changes = if service == *old { Vec::new() } else { vec![Change::update(service.clone())] };
     Ok(Decision { changes, outcome: service })
 }
@@ -224,6 +226,7 @@ fn write(
     changes.extend(growth.changes());
     let (requested, given) = (&service.spec.ports, GivenPorts::new());
     service.ports = choose_ports(state, old.id, requested, &old.ports, &given)?;
+    http_routes::router_ports::check(state, scope, Some(old), &service)?;
     service.routes = http_routes::check(state, scope, old.id, Some(old), &service.spec)?;
     service.dump_authors = dump_author::of_service(state, scope, Some(old), &service.spec);
     if service == *old {
@@ -297,6 +300,7 @@ fn read(
     let lookup = |target: &str| find_network(state, scope, held, target);
     host_network(&mut spec, |name| lookup(name).is_ok());
     let mut spec = resolve_networks(spec, lookup)?;
+    update_order::drop_automatic_if_off(state, &mut spec);
     attached_run::drop_if_unsupported(state, &mut spec);
     feature_gate::check_task_options(state, &spec.task)?;
     feature_gate::check_service(state, &spec)?;

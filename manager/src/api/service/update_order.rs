@@ -1,9 +1,17 @@
-//! Warns when a service asks for `start-first`, and its data makes its tasks stop first.
+//! Checks whether the update order that a service asks for can apply.
 
 use crate::orchestrator::exclusive_data_of_service;
 use crate::store::State;
 use weft_proto::object::Service;
-use weft_proto::spec::{IGNORE_DATA_LABEL, UpdateOrder};
+use weft_proto::spec::{IGNORE_DATA_LABEL, ServiceSpec, UpdateOrder};
+
+/// Leaves the order to the cluster only with safe deploys, and only for services that have updates.
+pub(super) fn drop_automatic_if_off(state: &State, spec: &mut ServiceSpec) {
+    let applies = state.has_safe_deploys() && !spec.mode.is_job();
+    for config in [&mut spec.update, &mut spec.rollback] {
+        config.automatic_order &= applies && config.order == UpdateOrder::StopFirst;
+    }
+}
 
 /// Returns a warning if the update or rollback order of a service cannot apply.
 pub(in crate::api) fn warning(state: &State, service: &Service) -> Option<String> {

@@ -21,7 +21,7 @@ pub(in crate::api) async fn get(
     for target in &request.services {
         named.insert(lookup::service(&view, &scope, target)?.id);
     }
-    let query = wire::NodeStatsRequest { history: request.history };
+    let query = wire::NodeStatsRequest { history: request.history, task_traffic: false };
     // Any node may route requests for a service, wherever its tasks run.
     let mut asked = Vec::new();
     for node in view.nodes() {
@@ -34,7 +34,7 @@ pub(in crate::api) async fn get(
 }
 
 /// Returns a node's report, or why there is none.
-async fn ask(
+pub(super) async fn ask(
     api: &ControlService,
     node: &Node,
     query: wire::NodeStatsRequest,

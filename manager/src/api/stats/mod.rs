@@ -1,5 +1,6 @@
 //! Joins the nodes' measurements with the state: names, reservations, limits and sums. Pure.
 
+pub(super) mod error_rate;
 pub(super) mod handlers;
 
 use crate::auth::request_context::Scope;
@@ -191,6 +192,7 @@ mod tests {
             machine: usage(9000),
             tasks: tasks.iter().map(task).collect(),
             routes: vec![route(1), route(2)],
+            task_traffic: Vec::new(),
         }
     }
 

@@ -171,7 +171,11 @@ async fn unserved_routes_produce_warnings() {
         [("weft.http.host", "eu.example.com"), PORT, ("weft.http.service-cluster", "eu")];
     let warned = warnings(&harness, labelled(2, &elsewhere)).await;
     assert_warns(&warned, "http.cluster=eu");
-    let on_80 = spec(3, &[], &[(80, 80)]);
+    let mut on_80 = spec(3, &[], &[(80, 80)]);
+    let request = wire::CreateServiceRequest { spec: Some(on_80.clone()), ..Default::default() };
+    let refusal = harness.control.create_service(Request::new(request)).await.unwrap_err();
+    assert!(refusal.message().contains("HTTP routes of service svc1"), "{refusal}");
+    on_80.labels = labelled(3, &[("weft.take-http-ports", "true")]).labels;
     assert_warns(&warnings(&harness, on_80).await, "port 80 is also used for HTTP routes");
     let late = [("weft.http.host", "late.example.com"), PORT];
     let warned = warnings(&harness, labelled(4, &late)).await;

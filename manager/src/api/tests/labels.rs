@@ -30,7 +30,9 @@ fn decide(label: KnownLabel) -> Unreadable {
     use KnownLabel as L;
     use Unreadable::{AnyText, Cautious, Internal, OnContainer, OnService, OnVolume};
     match label {
-        L::FollowTag | L::Prefer | L::RescheduleDelay | L::MeshRoute => OnService(label.key(), &[]),
+        L::TakeHttpPorts | L::FollowTag | L::Prefer | L::RescheduleDelay | L::MeshRoute => {
+            OnService(label.key(), &[])
+        }
         L::MeshRoutes => OnService("com.docker.ucp.mesh.http.80", &[]),
         L::Routes => OnService("weft.http.https-only", &[("weft.http.host", "a.test")]),
         L::TraefikRoutes => OnService("traefik.enable", &[]),

@@ -28,6 +28,7 @@ impl Harness {
             started: Timestamp::from_millis(1),
             ended: None,
             message: String::new(),
+            restart_from: None,
         });
         let object = service.into();
         let expect = Precondition::Any;

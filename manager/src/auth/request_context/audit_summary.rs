@@ -4,7 +4,7 @@ use crate::store::{Item, State};
 use std::fmt::Write;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
-use weft_proto::object::{Node, Object, ObjectKey, Service, User, Volume};
+use weft_proto::object::{Node, Object, ObjectKey, Service, UpdateState, User, Volume};
 use weft_proto::spec::DUMP_LABEL;
 
 /// Maximum number of objects to name; the others are counted.
@@ -127,8 +127,13 @@ fn of_service(old: &Service, new: &Service) -> Vec<String> {
     {
         summary_parts.push(format!("from {from} to {to} replicas"));
     }
+    let has_begun = new.update != old.update;
+    if has_begun && new.update.as_ref().is_some_and(|it| it.state == UpdateState::RollingBack) {
+        summary_parts.push("rolled back".to_owned());
+    }
     if old.spec.task != new.spec.task {
-        summary_parts.push("tasks".to_owned());
+        let restarts = new.spec.with_force_update(old.spec.task.force_update).task == old.spec.task;
+        summary_parts.push(if restarts { "restarted" } else { "tasks" }.to_owned());
     }
     if old.spec.ports != new.spec.ports {
         summary_parts.push("ports".to_owned());
@@ -221,6 +226,9 @@ mod tests {
             summarize(vec![Change::update(scaled)]),
             "changed service svc1: from 2 to 5 replicas"
         );
+        let mut restarted = service(1, 2);
+        restarted.spec.task.force_update += 1;
+        assert_eq!(summarize(vec![Change::update(restarted)]), "changed service svc1: restarted");
         let many = (2..9).map(|n| Change::create(network(n))).collect();
         assert!(summarize(many).ends_with("created network net5 and 3 more"));
         assert_eq!(summarize(Vec::new()), "");

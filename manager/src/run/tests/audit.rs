@@ -76,7 +76,7 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/CreateNetwork", "created network net7"),
     ("Control/CreateService", "created service svc1"),
     ("Control/UpdateService", "changed service svc1: tasks"),
-    ("Control/RollbackService", "changed service svc1: tasks"),
+    ("Control/RollbackService", "changed service svc1: rolled back, tasks"),
     ("Control/StopService", "changed service svc1: stopped"),
     ("Control/RemoveService", "removed service svc1"),
     ("Control/UpdateNetwork", "changed network net7: subnet 10.77.0.0/24"),

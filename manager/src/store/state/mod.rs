@@ -17,6 +17,7 @@ mod required_features;
 mod route_references;
 mod service_routes;
 mod snapshot;
+mod task_ports;
 mod tombstones;
 mod volume_jobs;
 

@@ -17,6 +17,12 @@ use weft_proto::template::{Template, TemplateContext};
 use weft_routes::{label_with_extended_units, label_with_new_guards};
 
 impl State {
+    /// Checks whether safe deploys are on, and all managers know them.
+    pub fn has_safe_deploys(&self) -> bool {
+        self.cluster().is_some_and(|cluster| cluster.settings.safe_deploys)
+            && self.manager_without(Feature::Releases).is_none()
+    }
+
     /// Returns a feature that is in use, is required for this role, and is not among the `known`
     /// ones. Workers need fewer, since they get no tasks that they cannot run.
     pub fn missing_feature(&self, known: &BTreeSet<Feature>, role: Role) -> Option<Feature> {

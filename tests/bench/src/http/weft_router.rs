@@ -111,6 +111,7 @@ fn assignments(
             stopped: false,
             context: Default::default(),
             backends: vec![HttpBackend {
+                moved: None,
                 task: TaskId::from_entropy(id),
                 name: format!("s{number}.1"),
                 addr,

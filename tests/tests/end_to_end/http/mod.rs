@@ -5,4 +5,5 @@ pub(crate) mod http_clients;
 pub(crate) mod http_load;
 pub(crate) mod http_routing;
 pub(crate) mod http_shared;
+pub(crate) mod http_updates;
 pub(crate) mod traefik_applications;

@@ -101,6 +101,7 @@ mod tests {
             sent: 5,
             duration: Duration::from_micros(1_500),
             task_duration: None,
+            task_id: None,
             service: None,
             task: None,
             request_id: "r1",

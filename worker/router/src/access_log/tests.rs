@@ -14,6 +14,7 @@ fn exchange(target: &str) -> Exchange<'_> {
         sent: 5,
         duration: Duration::from_micros(12_345),
         task_duration: None,
+        task_id: None,
         service: Some("web"),
         task: Some("web.1"),
         request_id: "r1",

@@ -131,6 +131,7 @@ impl Drop for RequestContext {
             task_duration: self.task_duration,
             service: self.service(),
             task: self.open.as_ref().map(ActiveRequest::task),
+            task_id: self.open.as_ref().map(ActiveRequest::task_id),
             request_id: self.request_id.to_str().unwrap_or_default(),
             error: if gone { "client-gone" } else { self.error },
             logged: self.logged,

@@ -91,6 +91,9 @@ impl Pool {
             target: Rc::new(Target::new(backend.clone(), transport.clone())),
             unused: false,
         });
+        if entry.target.addr != backend.socket(transport.port) {
+            entry.target = Rc::new(Target::new(backend.clone(), transport.clone()));
+        }
         entry.target.clone()
     }
 
@@ -103,7 +106,13 @@ impl Pool {
         let mut targets = self.targets.borrow_mut();
         let entry = targets.entry((task, transport.clone())).or_insert_with(|| {
             let name = addr.to_string();
-            let backend = Backend { task, name, addr: Ipv4Addr::UNSPECIFIED, open: 0.into() };
+            let backend = Backend {
+                task,
+                name,
+                addr: Ipv4Addr::UNSPECIFIED,
+                moved: None,
+                open: Arc::default(),
+            };
             let target = Target::new(Arc::new(backend), transport.clone());
             Entry { target: Rc::new(target.at((addr, transport.port).into())), unused: false }
         });

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Notify;
+use weft_proto::TaskId;
 use weft_proto::backoff::Backoff;
 
 /// Maximum number of idle connections per thread and target.
@@ -67,7 +68,7 @@ pub(crate) struct Target {
     /// Identifies the task in sticky cookies and consistent hashing.
     pub(crate) token: u64,
     transport: Rc<Transport>,
-    addr: SocketAddr,
+    pub(super) addr: SocketAddr,
     idle: RefCell<Vec<Idle>>,
     shared: RefCell<Vec<Shared>>,
     /// True if the task is known to speak HTTP/2.
@@ -126,7 +127,7 @@ impl Target {
     pub(crate) fn new(backend: Arc<Backend>, transport: Rc<Transport>) -> Self {
         Self {
             token: balance::hash(backend.task.to_string().as_bytes()),
-            addr: SocketAddr::from((backend.addr, transport.port)),
+            addr: backend.socket(transport.port),
             backend,
             http2: Cell::new(transport.is_http2()),
             transport,
@@ -322,6 +323,10 @@ impl ActiveRequest {
     /// The name of the task.
     pub(crate) fn task(&self) -> &str {
         &self.target.backend.name
+    }
+
+    pub(crate) fn task_id(&self) -> TaskId {
+        self.target.backend.task
     }
 
     /// The address and port of the task.

@@ -76,7 +76,7 @@ use crate::engine::pulled_images::PulledImages;
 use crate::engine::registry::pull_backoff::Pauses;
 use crate::engine::registry::{Failure, RegistryConfig};
 use crate::engine::task_entry::Entry;
-use crate::process::open_ports;
+use crate::process::{open_ports, own_listeners};
 use crate::shim::Clock;
 use crate::task_table::{TaskEntry, TaskTable};
 use crate::{
@@ -87,6 +87,7 @@ use async_trait::async_trait;
 use bollard::errors::Error;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -505,6 +506,13 @@ impl Runtime for EngineRuntime {
 
     fn image_health(&self, task: TaskId) -> Option<HealthCheck> {
         self.shared.tasks.get(task).ok()?.health?
+    }
+
+    fn listeners(&self, task: TaskId) -> Vec<SocketAddr> {
+        match self.shared.tasks.get(task).map(|entry| entry.observation) {
+            Ok(TaskObservation::Running { pid, .. }) => own_listeners(pid),
+            Ok(_) | Err(_) => Vec::new(),
+        }
     }
 
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {

@@ -25,7 +25,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use start_limiter::StartLimiter;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -190,6 +190,13 @@ impl Runtime for ProcessRuntime {
         self.shared.check(task, command, timeout).await
     }
 
+    fn listeners(&self, task: TaskId) -> Vec<SocketAddr> {
+        match self.shared.tasks.observe().get(&task) {
+            Some(TaskObservation::Running { pid, .. }) => own_listeners(*pid),
+            Some(_) | None => Vec::new(),
+        }
+    }
+
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {
         match self.shared.tasks.observe().get(&task) {
             Some(TaskObservation::Running { pid, .. }) => open_ports(*pid),
@@ -285,6 +292,16 @@ pub(crate) fn open_ports(pid: u32) -> BTreeSet<Port> {
 /// it has exited.
 pub(crate) fn tcp_listeners(pid: u32) -> Vec<SocketAddr> {
     ports::tcp_listeners(pid).unwrap_or_default()
+}
+
+/// The same, without the task's DNS resolver.
+pub(crate) fn own_listeners(pid: u32) -> Vec<SocketAddr> {
+    tcp_listeners(pid).into_iter().filter(|addr| is_of_program(addr.ip())).collect()
+}
+
+/// Returns false for the task's DNS resolver, which has a loopback address of its own.
+pub(crate) fn is_of_program(ip: IpAddr) -> bool {
+    !ip.is_loopback() || ip == Ipv4Addr::LOCALHOST || ip.is_ipv6()
 }
 
 /// Runs file system operations on a blocking thread.

@@ -124,6 +124,7 @@ mod tests {
                 backends.push(Backend { task, addr: [10, 255, *n, 10 + service].into(), port: 80 });
             }
             let routed = backends.iter().map(|to| HttpBackend {
+                moved: None,
                 task: to.task,
                 name: String::new(),
                 addr: to.addr,

@@ -163,8 +163,12 @@ mod tests {
             .values()
             .map(|one| Backend { task: one.task, addr: [10, 255, slot(one), 10].into(), port: 80 })
             .collect();
-        let routed =
-            |to: &Backend| HttpBackend { task: to.task, name: String::new(), addr: to.addr };
+        let routed = |to: &Backend| HttpBackend {
+            moved: None,
+            task: to.task,
+            name: String::new(),
+            addr: to.addr,
+        };
         let service = desired.services.values_mut().next().unwrap();
         service.prefer.clone_from(&prefer);
         let routes = HttpServiceRecord {

@@ -1,6 +1,7 @@
 //! Image and container options.
 
 use crate::command::service::list_changes::{Warnings, keep_order};
+use crate::value::image::ImageArg;
 use crate::value::label::Label;
 use crate::value::{entrypoint, gpus, mount};
 use anyhow::bail;
@@ -9,7 +10,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use weft_client::service_change::set_image;
 use weft_proto::convert::capability_name;
-use weft_proto::spec::{HostAddress, ImageRef, NODE_ACCESS_LABEL};
+use weft_proto::spec::{HostAddress, NODE_ACCESS_LABEL};
 use weft_proto::wire;
 
 /// Image pull policy.
@@ -30,7 +31,7 @@ pub(super) struct ContainerFlags {
     /// Container image to run, e.g. nginx:1.27; COMMAND becomes its arguments, and the image's
     /// defaults apply unless overridden [default: run COMMAND as a host process]
     #[arg(long, value_name = "IMAGE")]
-    image: Option<ImageRef>,
+    pub(super) image: Option<ImageArg>,
     /// Overwrite the default ENTRYPOINT of the image, split at whitespace (empty for none)
     #[arg(long, value_name = "COMMAND")]
     entrypoint: Option<String>,
@@ -85,7 +86,7 @@ impl ContainerFlags {
     /// # Errors
     /// An option requires another one.
     pub(super) fn apply(self, task: &mut wire::TaskSpec) -> anyhow::Result<()> {
-        if let Some(reference) = self.image {
+        if let Some(ImageArg { reference, .. }) = self.image {
             set_image(task, &reference);
         }
         match &mut task.image {

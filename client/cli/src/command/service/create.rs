@@ -197,6 +197,7 @@ fn generated_name() -> String {
 }
 
 pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::Result<()> {
+    image::complete_digest(context, args.flags.container.image.as_mut()).await?;
     let wait = std::mem::take(&mut args.wait);
     let with_login = args.with_registry_auth;
     let mut spec = spec(args, &environment::variable, generated_name)?;

@@ -33,7 +33,7 @@ fn a_command_is_all_a_service_needs() {
     assert_eq!(task.command, ["nginx", "-g", "daemon off;"]);
     // The managers fill in the documented defaults.
     let domain = weft_proto::spec::ServiceSpec::try_from(spec).unwrap();
-    assert_eq!(domain.update, weft_proto::defaults::UPDATE);
+    assert_eq!(domain.update, weft_proto::defaults::AUTOMATIC_UPDATE);
     assert_eq!(domain.task.restart, weft_proto::defaults::RESTART);
     assert_eq!(domain.task.stop_grace, weft_proto::defaults::STOP_GRACE);
     assert_eq!(domain.task.stop_signal.as_deref(), Some(weft_proto::defaults::STOP_SIGNAL));
@@ -109,7 +109,7 @@ fn every_flag_reaches_the_spec() {
             order: wire::UpdateOrder::StartFirst.into(),
             ..wire::UpdateConfig::from(&weft_proto::defaults::UPDATE)
         }),
-        rollback: Some(wire::UpdateConfig::from(&weft_proto::defaults::ROLLBACK)),
+        rollback: Some(wire::UpdateConfig::from(&weft_proto::defaults::AUTOMATIC_UPDATE)),
         endpoint_mode: wire::EndpointMode::Dnsrr.into(),
         ports: vec![
             port(wire::Protocol::Tcp, 8080, 80),
@@ -192,7 +192,7 @@ fn failure_limits_and_placement_reach_the_spec() {
         monitor_ms: Some(30_000),
         failure_action: wire::FailureAction::Rollback.into(),
         max_failure_thousandths: 250,
-        ..wire::UpdateConfig::from(&weft_proto::defaults::UPDATE)
+        ..wire::UpdateConfig::from(&weft_proto::defaults::AUTOMATIC_UPDATE)
     };
     let rollback = wire::UpdateConfig {
         parallelism: 0,
@@ -201,6 +201,7 @@ fn failure_limits_and_placement_reach_the_spec() {
         monitor_ms: Some(2000),
         failure_action: wire::FailureAction::Continue.into(),
         max_failure_thousandths: 1000,
+        automatic_order: false,
     };
     assert_eq!((spec.update, spec.rollback), (Some(update), Some(rollback)));
     let task = spec.task.unwrap();

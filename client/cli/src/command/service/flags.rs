@@ -119,7 +119,7 @@ pub(super) struct ServiceFlags {
     #[arg(long, value_name = "RUNTIME", value_parser = runtime)]
     runtime: Option<i32>,
     #[command(flatten)]
-    container: ContainerFlags,
+    pub(super) container: ContainerFlags,
     // Ends the heading of the container options.
     #[command(flatten, next_help_heading = None::<&str>)]
     health: HealthFlags,

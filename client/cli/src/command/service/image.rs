@@ -1,11 +1,26 @@
 //! Handles a service's image: sends registry credentials, and warns if nodes may run different
 //! versions.
 
+use crate::cli_context::CliContext;
 use crate::command::registry;
+use crate::fetch;
+use crate::value::image::ImageArg;
 use anyhow::bail;
 use weft_client::{Client, service_change};
 use weft_proto::spec::Image;
 use weft_proto::wire;
+
+/// Completes the digest of `--image`, if it is a short one.
+pub(super) async fn complete_digest(
+    context: &CliContext,
+    image: Option<&mut ImageArg>,
+) -> anyhow::Result<()> {
+    let Some(image) = image.filter(|image| image.short_digest.is_some()) else {
+        return Ok(());
+    };
+    let stored = fetch::images(&context.connect().await?).await?.images;
+    image.complete(stored.into_iter().filter_map(|listing| Some(listing.image?.digest)))
+}
 
 /// Adds the user's credentials for the image's registry to a spec, if `asked`.
 ///

@@ -5,10 +5,12 @@ use crate::command::service::update;
 use crate::command::service::update::UpdateArgs;
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
-use crate::output;
+use crate::{fetch, output};
 use clap::Args;
 use weft_client::Control;
+use weft_client::terminal_text::one_line;
 use weft_proto::object::Service;
+use weft_proto::spec::ServiceSpec;
 use weft_proto::wire;
 
 /// Options of `weft service rollback`.
@@ -41,6 +43,8 @@ pub(super) async fn update(context: &CliContext, args: UpdateOrRollback) -> anyh
 
 pub(super) async fn run(context: &CliContext, args: &RollbackArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
+    // The request reports what is wrong with the target.
+    let before = fetch::service(&client, &args.target).await.ok();
     let request = wire::RollbackServiceRequest {
         target: args.target.clone(),
         version: 0,
@@ -50,5 +54,27 @@ pub(super) async fn run(context: &CliContext, args: &RollbackArgs) -> anyhow::Re
     let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
     output::warnings(&response.warnings);
+    if let Some((before, _)) = before {
+        let restored = service.spec.with_force_update(before.spec.task.force_update);
+        eprintln!("{}", one_line(&summary(&before.spec, &restored)));
+    }
     wait::converge(context, &client, &args.wait, &service).await
+}
+
+/// Says what a rollback changes, by the keys of a stack file.
+fn summary(before: &ServiceSpec, after: &ServiceSpec) -> String {
+    let (mut before, mut changes) = (before.clone(), Vec::new());
+    if let (Some(old), Some(new)) = (&mut before.task.image, &after.task.image)
+        && let (Some(from), Some(to)) = (&old.digest, &new.digest)
+        && old.reference == new.reference
+        && from != to
+    {
+        changes.push(format!("image: {} -> {}", from.short(), to.short()));
+        old.digest.clone_from(&new.digest);
+    }
+    changes.extend(weft_stack::changes(&before, after));
+    if changes.is_empty() {
+        changes.push("the previous spec has the same settings".to_owned());
+    }
+    format!("Rolling back {}: {}", after.name, changes.join(", "))
 }

@@ -117,6 +117,7 @@ async fn network_names(client: &Client) -> anyhow::Result<Networks> {
 
 pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
+    image::complete_digest(context, args.flags.container.image.as_mut()).await?;
     let wait = std::mem::take(&mut args.wait);
     let rebalance = args.rebalance;
     let (old, response) = retry_on_conflict(async || send(context, &client, &args).await).await?;

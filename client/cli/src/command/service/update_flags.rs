@@ -51,7 +51,8 @@ pub(super) struct UpdateFlags {
     /// Delay between task updates, e.g. 10s [default: 0]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     update_delay: Option<u64>,
-    /// Update order [default: stop-first]
+    /// Update order [default: with safe deploys, start-first for a service that takes requests and has
+    /// no data; otherwise stop-first]
     #[arg(long, value_enum, value_name = "ORDER")]
     update_order: Option<Order>,
     /// Time to monitor each updated task for failure, e.g. 5s [default: 5s]
@@ -74,7 +75,7 @@ pub(super) struct RollbackFlags {
     /// Delay between task rollbacks, e.g. 10s [default: 0]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     rollback_delay: Option<u64>,
-    /// Rollback order [default: stop-first]
+    /// Rollback order [default: chosen like the default of --update-order]
     #[arg(long, value_enum, value_name = "ORDER")]
     rollback_order: Option<Order>,
     /// Time to monitor each rolled back task for failure, e.g. 5s [default: 5s]
@@ -104,7 +105,7 @@ impl UpdateOptions {
         set(&mut config.parallelism, self.parallelism);
         config.delay_ms = self.delay.unwrap_or(config.delay_ms);
         if let Some(order) = self.order {
-            config.set_order(order.into());
+            config.state_order(order.into());
         }
         config.monitor_ms = self.monitor.or(config.monitor_ms);
         if let Some(action) = self.action {
@@ -130,7 +131,7 @@ impl UpdateFlags {
             }),
             ratio: self.update_max_failure_ratio,
         };
-        let default = || wire::UpdateConfig::from(&defaults::UPDATE);
+        let default = || wire::UpdateConfig::from(&defaults::AUTOMATIC_UPDATE);
         options.apply(spec.update.get_or_insert_with(default));
     }
 }
@@ -149,7 +150,8 @@ impl RollbackFlags {
             }),
             ratio: self.rollback_max_failure_ratio,
         };
-        let default = || wire::UpdateConfig::from(&defaults::ROLLBACK);
+        let default = || wire::UpdateConfig::from(&defaults::AUTOMATIC_UPDATE);
         options.apply(spec.rollback.get_or_insert_with(default));
+        spec.keep_rollbacks_from_overlapping();
     }
 }

@@ -36,6 +36,8 @@ impl From<&wire::UpdateConfig> for UpdateConfig {
             monitor: update.monitor_ms.map(nanos).unwrap_or_default(),
             max_failure_ratio: f32::from(ratio.thousandths()) / 1000.0,
             order: match update.order() {
+                // Any other value would come back as a stated order.
+                _ if update.automatic_order => "",
                 wire::UpdateOrder::Unspecified | wire::UpdateOrder::StopFirst => "stop-first",
                 wire::UpdateOrder::StartFirst => "start-first",
             }
@@ -84,6 +86,7 @@ impl UpdateConfig {
                 millis("Delay", *delay)
             })?,
             order: order.into(),
+            automatic_order: stored.automatic_order && self.order.is_empty(),
             monitor_ms: merge_value(
                 &self.monitor,
                 &shown.monitor,

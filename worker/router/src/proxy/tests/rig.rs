@@ -74,7 +74,8 @@ pub(super) fn task(number: u8) -> Arc<Backend> {
         task: TaskId::from_entropy(u128::from(number)),
         name: format!("web.{number}"),
         addr: Ipv4Addr::new(127, 0, 0, number),
-        open: AtomicUsize::new(0),
+        moved: None,
+        open: Arc::new(AtomicUsize::new(0)),
     })
 }
 

@@ -1,0 +1,166 @@
+//! Finds out whether the new tasks of a service answer clearly more requests with 5xx than the old.
+//!
+//! The routers keep the counts, also of tasks that have ended, so any leader comes to the same result.
+
+use crate::api::control_service::ControlService;
+use crate::api::stats::handlers::ask;
+use crate::store::State;
+use futures::future::join_all;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::timeout;
+use weft_proto::object::{Feature, Service};
+use weft_proto::wire::HttpTraffic;
+use weft_proto::{TaskId, wire};
+
+/// Nodes that take longer are left out. They give their routers half a second.
+const NODE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Fewer requests, or errors, say nothing: one client that retries can cause them.
+const MIN_REQUESTS: u64 = 10;
+const MIN_ERRORS: u64 = 5;
+/// By how much the share of errors must rise,
+const MIN_RISE: f64 = 0.05;
+/// and by how many standard errors. More than the usual two, since the test is repeated every second.
+const MIN_Z: f64 = 4.0;
+/// The share of errors that is too much without old tasks to compare with.
+const BROKEN: f64 = 0.9;
+
+/// Compares the error rates of the tasks of one service.
+#[derive(Debug, Default)]
+pub(in crate::api) struct ErrorRates {
+    /// The last known traffic of the old tasks, for a canary that holds longer than routers keep it.
+    old: HttpTraffic,
+}
+
+impl ErrorRates {
+    /// Returns a sentence with the counts if the tasks with the current spec are clearly worse.
+    pub(in crate::api) async fn check(
+        &mut self,
+        api: &ControlService,
+        state: &State,
+        service: &Service,
+    ) -> Option<String> {
+        state.service_routes(service.id)?;
+        let query = wire::NodeStatsRequest { history: false, task_traffic: true };
+        let mut asked = Vec::new();
+        for node in state.nodes() {
+            if node.description.features.contains(&Feature::Releases) {
+                asked.push(timeout(NODE_TIMEOUT, ask(api, node, query)));
+            }
+        }
+        let reports = join_all(asked).await.into_iter().filter_map(|answer| answer.ok()?.1.ok());
+        let mut traffic: BTreeMap<TaskId, HttpTraffic> = BTreeMap::new();
+        for task in reports.flat_map(|report| report.task_traffic) {
+            if let Ok(id) = task.task_id.parse() {
+                let sum = traffic.entry(id).or_default();
+                *sum = sum.plus(task.latest.unwrap_or_default());
+            }
+        }
+        let (new, old) = new_and_old(state, service, &traffic);
+        if old.requests > 0 {
+            self.old = old;
+        }
+        verdict(new, self.old)
+    }
+}
+
+/// Sums the traffic of the current tasks, and of the last other task of each slot. Earlier ones may
+/// be from a release that failed.
+fn new_and_old(
+    state: &State,
+    service: &Service,
+    traffic: &BTreeMap<TaskId, HttpTraffic>,
+) -> (HttpTraffic, HttpTraffic) {
+    let mut tasks: Vec<_> = state.tasks_of_service(service.id).collect();
+    tasks.sort_by_key(|task| (task.is_wanted(), task.meta.created_at));
+    let (mut new, mut old) = (HttpTraffic::default(), BTreeMap::new());
+    for task in tasks {
+        let Some(latest) = traffic.get(&task.id) else { continue };
+        if task.spec != service.spec.task {
+            old.insert(task.slot, *latest);
+        } else if task.is_wanted() {
+            new = new.plus(*latest);
+        }
+    }
+    (new, old.into_values().fold(HttpTraffic::default(), HttpTraffic::plus))
+}
+
+/// Compares the shares of errors with a two-proportion z-test.
+fn verdict(new: HttpTraffic, old: HttpTraffic) -> Option<String> {
+    if new.requests < MIN_REQUESTS || new.errors < MIN_ERRORS {
+        return None;
+    }
+    let real = |count: u64| f64::from(u32::try_from(count).unwrap_or(u32::MAX));
+    let share = |traffic: HttpTraffic| real(traffic.errors) / real(traffic.requests.max(1));
+    let rise = share(new) - share(old);
+    let is_worse = if old.requests < MIN_REQUESTS {
+        rise >= BROKEN
+    } else {
+        let pooled = share(new.plus(old));
+        let variance =
+            pooled * (1.0 - pooled) * (real(new.requests).recip() + real(old.requests).recip());
+        rise >= MIN_RISE.max(MIN_Z * variance.sqrt())
+    };
+    let before = match old.requests {
+        0 => String::new(),
+        requests => format!(", the old ones {} of {requests}", old.errors),
+    };
+    is_worse.then(|| {
+        format!(
+            "the new tasks answered {} of {} requests with 5xx{before}",
+            new.errors, new.requests
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{service, state, task, task_id};
+    use weft_proto::object::Task;
+    use weft_proto::task_state::DesiredState;
+
+    fn traffic((errors, requests): (u64, u64)) -> HttpTraffic {
+        HttpTraffic { requests, errors, duration_us: 0 }
+    }
+
+    #[test]
+    fn only_clearly_more_errors_are_a_verdict() {
+        for (new, old, fails) in [
+            ((0, 0), (0, 0), false),
+            ((9, 9), (0, 500), false),
+            ((4, 10), (0, 500), false),
+            ((10, 10), (0, 10), true),
+            ((10, 100), (0, 200), true),
+            ((30, 100), (20, 100), false),
+            ((100, 100), (50, 100), true),
+            ((100, 100), (100, 100), false),
+            ((400, 10_000), (0, 10_000), false),
+            ((10, 10), (0, 0), true),
+            ((50, 100), (0, 0), false),
+            ((10, 10), (3, 3), false),
+        ] {
+            assert_eq!(verdict(traffic(new), traffic(old)).is_some(), fails, "{new:?} {old:?}");
+        }
+    }
+
+    #[test]
+    fn the_tasks_of_failed_releases_count_on_neither_side() {
+        let (new, mut old) = (service(1, 2), service(1, 2));
+        old.spec.task.force_update += 1;
+        let (runs, ended) = (DesiredState::Running, DesiredState::Shutdown);
+        let tasks = [
+            (1, &old, 1, runs),
+            (2, &old, 1, ended),
+            (4, &old, 2, ended),
+            (8, &new, 2, ended),
+            (16, &new, 2, runs),
+        ];
+        let counts =
+            tasks.map(|(n, ..): (u8, _, _, _)| (task_id(n.into()), traffic((0, n.into()))));
+        let tasks =
+            tasks.map(|(n, of, slot, desired)| Task { slot, desired, ..task(n.into(), of) }.into());
+        let state = state([new.clone().into()].into_iter().chain(tasks).collect());
+        assert_eq!(new_and_old(&state, &new, &counts.into()), (traffic((0, 16)), traffic((0, 5))));
+    }
+}

@@ -1,0 +1,58 @@
+//! Finds the ports of tasks to which the cluster sends traffic.
+
+use super::State;
+use weft_proto::object::{MovedPort, PortSource, Service, Task, TaskPort};
+use weft_proto::spec::{Protocol, ServiceSpec};
+
+impl State {
+    /// Returns the first few such ports for a task of `service` with this spec. None is required.
+    pub fn task_ports(&self, service: &Service, spec: &ServiceSpec) -> Vec<TaskPort> {
+        let routed = if *spec == service.spec {
+            self.service_routes(service.id).map(|routes| weft_routes::ports(routes.read()))
+        } else {
+            self.routes_of(spec).map(|routes| weft_routes::ports(routes.read()))
+        };
+        let mesh = spec
+            .ports
+            .iter()
+            .filter(|_| service.takes_its_ports())
+            .map(|port| (port.protocol, port.target, PortSource::Published(port.published)));
+        let host =
+            spec.task.host_ports.iter().map(|port| {
+                (port.protocol, port.target, PortSource::Published(Some(port.published)))
+            });
+        routed
+            .into_iter()
+            .flatten()
+            .map(|port| (Protocol::Tcp, port, PortSource::Route))
+            .chain(mesh)
+            .chain(host)
+            .take(TaskPort::MAX)
+            .map(|(protocol, target, source)| TaskPort {
+                protocol,
+                target,
+                source,
+                required: false,
+            })
+            .collect()
+    }
+
+    /// Returns the one of the `selected` ports of a service that has another number in an outdated
+    /// task. The task keeps getting its traffic there until it is replaced.
+    pub fn moved_port(
+        &self,
+        service: &Service,
+        task: &Task,
+        selected: impl Fn(&TaskPort) -> bool,
+    ) -> Option<MovedPort> {
+        if task.spec == service.spec.task {
+            return None;
+        }
+        let ports = self.task_ports(service, &service.spec);
+        let moved = ports.iter().filter(|port| selected(port)).find_map(|port| {
+            let old = port.formerly(&task.ports, &ports)?.target;
+            (old != port.target).then_some(MovedPort { old, new: port.target })
+        });
+        moved.filter(|_| !service.spec.task.keeps_tasks_of(&task.spec))
+    }
+}
