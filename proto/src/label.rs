@@ -37,10 +37,14 @@ labels! {
     FollowTag = "weft.follow-tag",
     /// Of a service: which tasks are near.
     Prefer = "weft.prefer",
+    /// Of a job: its cron schedule.
+    Schedule = "weft.schedule",
     /// Of a service: how long its tasks wait for a node that is down.
     RescheduleDelay = "weft.reschedule-delay",
     /// Of a service: it leaves its published ports to another program.
     WithholdPorts = "weft.withhold-ports",
+    /// Of a service: it may publish the ports on which HTTP routes are served.
+    TakeHttpPorts = "weft.take-http-ports",
     /// Of a service: the former name of `weft.withhold-ports`.
     ServiceStandby = "weft.standby",
     /// Of a service and its containers: the service that `weft run` has copied.

@@ -6,7 +6,7 @@ use crate::paths::Bind;
 use crate::report::{Problems, Report};
 use crate::scope::Scope;
 use crate::secrets_and_configs::File;
-use crate::service::{Service, depends_on, foreign_templates, links};
+use crate::service::{Service, depends_on, foreign_templates, gaps, links};
 use crate::validate::check;
 use crate::variable_lookup::Values;
 use crate::volumes::Volume;
@@ -34,7 +34,7 @@ pub struct Stack {
     /// Cluster names of all services in the files, including those of inactive profiles.
     names: BTreeSet<String>,
     /// Bind mounts as they are written, until [`Stack::place_binds`] has decided what they become.
-    pub(crate) binds: Vec<Bind>,
+    pub binds: Vec<Bind>,
     /// Settings that are valid but may not behave as intended, in addition to the project's hints.
     pub hints: Vec<String>,
 }
@@ -82,7 +82,16 @@ impl Stack {
                 needed.extend(service.after.iter().map(|dependency| &dependency.service));
             }
         }
-        self.services.retain(|service| kept.contains(&service.name));
+        let image = |it: &Service| Some(it.spec.task.as_ref()?.image.as_ref()?.reference.clone());
+        let others: Vec<Service>;
+        (self.services, others) = self.services.drain(..).partition(|it| kept.contains(&it.name));
+        // Another service may build the image that a chosen one only names.
+        for service in self.services.iter_mut().filter(|it| it.build.is_none()) {
+            service.build = others
+                .iter()
+                .filter(|it| image(it) == image(service))
+                .find_map(|it| it.build.clone());
+        }
         self.services.iter_mut().for_each(|it| it.after.retain(|it| kept.contains(&it.service)));
         let tasks = || self.services.iter().flat_map(|service| &service.spec.task);
         self.files.retain(|file| {
@@ -109,6 +118,7 @@ impl Project {
     ) -> Result<Stack, Problems> {
         let values = Values { sources, defaults: &self.defaults };
         let report = Report::default();
+        report.unset.replace(self.unset.clone());
         let mut fields = Field::new("the file", &self.tree, &report).fields();
         // Every schema version is accepted.
         fields.skip(&["version", "name"]);
@@ -152,6 +162,7 @@ impl Project {
             let mut service = service::read(entry, &scope)?;
             links::read(entry, &scope, &mut service);
             foreign_templates::keep_as_text(entry, &mut service.spec);
+            service.gaps = gaps::find(entry.node, &report.unset.borrow());
             Some(service)
         });
         let services: Vec<Service> = services.collect();
@@ -178,6 +189,8 @@ impl Project {
         };
         let (mut stack, hints) = report.finish(stack)?;
         stack.hints = hints;
+        // `.env` is read again, by its absolute path, if it is also an `env_file`.
+        stack.hints.retain(|hint| !self.hints.iter().any(|given| hint.ends_with(given)));
         Ok(stack)
     }
 }

@@ -170,6 +170,7 @@ pub fn failed_update(
         started: status.started,
         ended: Some(now),
         message: reason,
+        restart_from: status.restart_from,
     });
     service
 }

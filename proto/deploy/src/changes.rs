@@ -57,7 +57,9 @@ const REBUILT: &str = "image (newer content)";
 const SHORT_DIGEST: usize = 12;
 
 /// Spec keys that follow from others.
-const COPIES: [&str; 7] = [
+const COPIES: [&str; 9] = [
+    "update.automatic_order",
+    "rollback.automatic_order",
     "labels.com.docker.stack.image",
     "task.image.digest",
     "task.image.processors",
@@ -76,6 +78,13 @@ pub fn changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
         old.reference == new.reference && new.digest.is_some() && old.digest != new.digest
     });
     let mut changes = Vec::from_iter(is_rebuilt.then(|| REBUILT.to_owned()));
+    for (key, old, new) in
+        [("update", old.update, new.update), ("rollback", old.rollback, new.rollback)]
+    {
+        if old.automatic_order && !new.automatic_order && old.order == new.order {
+            changes.push(format!("deploy.{key}_config.order: automatic -> stop-first"));
+        }
+    }
     let (old, new) = (leaves(old), leaves(new));
     let names = old.keys().chain(new.keys().filter(|key| !old.contains_key(*key)));
     for name in names {
@@ -122,7 +131,7 @@ pub fn changes_with_versions(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String
 }
 
 /// Returns the values of a spec by stack file key.
-fn leaves(spec: &ServiceSpec) -> BTreeMap<String, Value> {
+pub fn leaves(spec: &ServiceSpec) -> BTreeMap<String, Value> {
     let mut leaves = BTreeMap::new();
     // Specs contain nothing that JSON cannot express.
     let value = serde_json::to_value(spec).unwrap_or_default();

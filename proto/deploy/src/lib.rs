@@ -6,4 +6,4 @@ mod changes;
 pub mod plan;
 pub mod progress;
 
-pub use changes::{changes, changes_with_versions};
+pub use changes::{changes, changes_with_versions, leaves};

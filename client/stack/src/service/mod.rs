@@ -9,6 +9,7 @@ pub(crate) mod depends_on;
 pub(crate) mod deploy;
 pub(crate) mod environment;
 pub(crate) mod foreign_templates;
+pub(crate) mod gaps;
 pub(crate) mod gpus;
 pub(crate) mod links;
 pub(crate) mod mounts;
@@ -25,7 +26,8 @@ use crate::service::build::Build;
 use crate::service::depends_on::Dependency;
 use crate::service::gpus::Devices;
 use crate::{labels, secrets_and_configs};
-use weft_proto::spec::{CONTAINER_NAME_LABEL, SecretOrConfigKind};
+use std::time::Duration;
+use weft_proto::spec::{CONTAINER_NAME_LABEL, FailureAction, SecretOrConfigKind};
 use weft_proto::wire;
 
 /// Label that holds the image as written in the file. Docker compares it on the next deployment.
@@ -48,11 +50,22 @@ pub struct Service {
     /// If it reserves GPUs as devices: the generic resource that counts them in clusters which
     /// advertise it.
     pub gpus_as_generic: Option<wire::GenericResource>,
+    /// The `failure_action` that its `update_config` states.
+    pub failure_action: Option<FailureAction>,
+    /// The `monitor` that its `update_config` states.
+    pub monitor: Option<Duration>,
     /// Where it is declared.
     pub place: Place,
+    /// Its values that refer to unset variables.
+    pub(crate) gaps: Vec<gaps::Gap>,
 }
 
 impl Service {
+    /// Returns the name that it has in the cluster if the file is deployed as `stack`.
+    pub fn name_in(&self, stack: &str) -> String {
+        crate::object_name::of_service(stack, &self.name)
+    }
+
     /// Reports whether a constraint pins the service to one node.
     pub fn is_pinned(&self) -> bool {
         self.spec
@@ -119,7 +132,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     }
     let mut spec = wire::ServiceSpec { name, task: Some(task), ..wire::ServiceSpec::default() };
     let mut devices = Devices::read(&mut fields);
-    deploy::read(&mut fields, &mut spec, &mut devices);
+    let stated = deploy::read(&mut fields, &mut spec, &mut devices);
     let task = spec.task.get_or_insert_default();
     task.reserved_generic.extend(devices.generic);
     task.options.get_or_insert_default().gpus = devices.gpus;
@@ -142,8 +155,11 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         build,
         after: after.unwrap_or_default(),
         awaited,
+        failure_action: stated.failure_action,
+        monitor: stated.monitor,
         gpus_as_generic: devices.gpus_as_generic,
         place: entry.node.place.clone(),
+        gaps: Vec::new(),
     })
 }
 

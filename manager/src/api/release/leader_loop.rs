@@ -4,6 +4,7 @@ use crate::api::control_service::ControlService;
 use crate::api::release::advance::advance;
 use crate::api::release::history;
 use crate::api::release::verdict::Observed;
+use crate::api::stats::error_rate;
 use crate::auth::request_context::{self, Origin, RequestContext};
 use crate::store::State;
 use futures::future::join_all;
@@ -123,7 +124,7 @@ impl ControlService {
         let steps = release.steps().iter().filter(|_| !release.goes_back()).filter(has_new_tasks);
         let checks = steps.map(|step| async {
             let service = state.service(step.id)?;
-            Some((service.id, None::<String>?))
+            Some((service.id, error_rate::check(self, state, service, step.unproven_before).await?))
         });
         join_all(checks).await.into_iter().flatten().collect()
     }

@@ -41,11 +41,10 @@ pub(super) fn named<'a>(state: &'a State, stack: &Name, name: &Name) -> Option<&
 
 /// Returns `spec` as it would be after the restarts that `current` has had.
 pub(super) fn restarted_like(spec: &ServiceSpec, current: &ServiceSpec) -> ServiceSpec {
-    let mut spec = spec.clone();
+    let count = current.task.force_update;
     // Writing to the task spec copies it.
-    if spec.task.force_update != current.task.force_update {
-        spec.task.force_update = current.task.force_update;
-    }
+    let spec =
+        if spec.task.force_update == count { spec.clone() } else { spec.with_force_update(count) };
     spec.written_like(current)
 }
 

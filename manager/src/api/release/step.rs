@@ -152,7 +152,11 @@ impl Writer<'_> {
             }
             (true, false) => return Ok(unchanged(old)),
         };
-        if has_failed {
+        // The routers still count the errors that failed its running tasks.
+        let has_errors = action == StepAction::Resume
+            && state.service_routes(old.id).is_some()
+            && state.tasks_of_service(old.id).any(|it| it.is_wanted() && it.spec == old.spec.task);
+        if has_failed || has_errors {
             spec.task.force_update = spec.task.force_update.saturating_add(1);
         }
         let mut written = service::update(state, self.scope, old.id.as_str(), 0, &(&spec).into())?;

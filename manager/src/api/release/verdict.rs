@@ -84,11 +84,15 @@ pub(super) fn judge(
     if service.stopped {
         return (Verdict::Works, progress);
     }
+    let closed = not_listening(state, service, &tasks).filter(|_| step.has_acted());
+    let is_late = |task: &&Task| seen.now.since(task.status.at) > LISTEN_DEADLINE;
     let failure = progress
         .failure
         .clone()
         .or_else(|| early_exit(step, service, &tasks, progress.total))
-        .or_else(|| missed_deadline(state, step, &tasks, seen.now))
+        .or_else(|| {
+            unplaced(step, &tasks, seen.now).or(closed.filter(is_late)).map(progress::reason)
+        })
         .or_else(|| seen.error_rates.get(&service.id).cloned());
     if let Some(error) = failure {
         return (Verdict::Failed { error, task: culprit(step, &tasks) }, progress);
@@ -101,8 +105,8 @@ pub(super) fn judge(
     // With another command, it may be meant to keep running.
     let must_complete = step.one_shot
         && step.before.as_ref().is_some_and(|old| old.task.command == step.spec.task.command);
-    let is_unfinished = |task: &&&Task| must_complete || is_not_listening(state, task);
-    if !(holds || progress.is_complete()) || running.iter().any(is_unfinished) {
+    let is_unfinished = closed.is_some() || must_complete && !running.is_empty();
+    if !(holds || progress.is_complete()) || is_unfinished {
         return (unconverged(step, service, &tasks, seen.now), progress);
     }
     if step.has_acted() && !progress.is_job {
@@ -161,25 +165,22 @@ fn early_exit(
     Some(format!("{} of {total} tasks failed: {}", slots.len(), progress::reason(first)))
 }
 
-fn missed_deadline(
-    state: &State,
-    step: &ReleaseStep,
-    tasks: &[&Task],
-    now: Timestamp,
-) -> Option<String> {
-    let is_late = |task: &&&Task| {
+fn unplaced<'a>(step: &ReleaseStep, tasks: &[&'a Task], now: Timestamp) -> Option<&'a Task> {
+    tasks.iter().copied().find(|task| {
         let waited = now.since(task.meta.created_at.max(step.since));
-        task.status.state <= TaskState::Pending && waited > PLACEMENT_DEADLINE
-            || is_not_listening(state, task) && now.since(task.status.at) > LISTEN_DEADLINE
-    };
-    let own = |task: &&&Task| task.is_wanted() && task.spec == step.spec.task;
-    tasks.iter().filter(own).find(is_late).map(|task| progress::reason(task))
+        task.is_wanted() && task.status.state <= TaskState::Pending && waited > PLACEMENT_DEADLINE
+    })
 }
 
-/// Checks whether a task runs, but cannot answer the requests of its routes.
-fn is_not_listening(state: &State, task: &Task) -> bool {
-    task.status.reason == Some(TaskReason::NotListening)
-        && state.service_routes(task.service).is_some_and(|it| !it.read().routes.is_empty())
+/// Returns a running task, if none of them can answer the requests of the service's routes. Some
+/// programs listen only in the replica that is their leader.
+fn not_listening<'a>(state: &State, service: &Service, tasks: &[&'a Task]) -> Option<&'a Task> {
+    let is_required = state.cluster().is_some_and(|cluster| cluster.settings.safe_deploys)
+        && service.spec.update.failure_action != FailureAction::Continue;
+    let running = || {
+        tasks.iter().copied().filter(|it| it.is_wanted() && it.status.state == TaskState::Running)
+    };
+    running().next().filter(|_| is_required && running().all(Task::fails_to_listen_for_routes))
 }
 
 fn unconverged(step: &ReleaseStep, service: &Service, tasks: &[&Task], now: Timestamp) -> Verdict {

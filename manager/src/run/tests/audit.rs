@@ -76,7 +76,7 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/CreateNetwork", "created network net7"),
     ("Control/CreateService", "created service svc1"),
     ("Control/UpdateService", "changed service svc1: tasks"),
-    ("Control/RollbackService", "changed service svc1: tasks"),
+    ("Control/RollbackService", "changed service svc1: rolled back, tasks"),
     ("Control/StopService", "changed service svc1: stopped"),
     ("Control/RemoveService", "removed service svc1"),
     ("Control/UpdateNetwork", "changed network net7: subnet 10.77.0.0/24"),
@@ -300,7 +300,7 @@ async fn change_volumes(socket: &mut Socket) {
 
 async fn change_images(socket: &mut Socket) {
     let configs = vec![br#"{"architecture":"amd64","os":"linux","rootfs":{}}"#.to_vec()];
-    let push = wire::PutImageRequest { name: "app:1".to_owned(), stack: String::new(), configs };
+    let push = wire::PutImageRequest { name: "app:1".to_owned(), configs, ..Default::default() };
     socket.put_image(push).await.unwrap();
     let remove = wire::RemoveImageRequest { target: "app:1".to_owned(), ..Default::default() };
     socket.remove_image(remove).await.unwrap();

@@ -119,10 +119,8 @@ impl Deployment<'_> {
             awaited: service.awaited,
             resolve_image,
             stays_on_failure: is_optional
-                || None::<FailureAction>.is_some_and(|it| it != FailureAction::Rollback),
-            monitor_ms: None::<std::time::Duration>
-                .map(|it| it.as_millis().try_into())
-                .transpose()?,
+                || service.failure_action.is_some_and(|it| it != FailureAction::Rollback),
+            monitor_ms: service.monitor.map(|it| it.as_millis().try_into()).transpose()?,
         })
     }
 
