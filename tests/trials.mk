@@ -10,7 +10,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 	- test(requests_stay_encrypted)
 
 .PHONY: release-check test-matrix test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
-	data-upgrade stacks compose-judge traefik-judge docker-py discovery from-swarm sim chaos power-cuts calm \
+	data-upgrade stacks compose-judge traefik-judge docker-py discovery from-swarm sim chaos releases power-cuts calm \
 	keys-soak http-soak nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
 	postgres-move bucket-restore bench cost scale failover full-node large-image large-run million-files
 
@@ -119,6 +119,10 @@ chaos: ## soak with faults: [SEED=..] [KILLS=1000] [MINUTES=..] [MANAGERS=3] [FA
 	$(EXAMPLES)/chaos $(if $(SICK),sick $(addprefix --sicknesses ,$(filter-out all,$(SICK)))) \
 		$(if $(SEED),--seed $(SEED)) $(if $(KILLS),--kills $(KILLS)) $(if $(MINUTES),--minutes $(MINUTES)) \
 		$(if $(MANAGERS),--managers $(MANAGERS)) $(if $(FAULTS),--faults $(FAULTS)) $(ARGS)
+
+releases: deps ## check stacks under requests after each of [STEPS=500] good, bad and interrupted releases [SEED=..] [STACKS=12] [WEFT_BINARY=..]
+	$(BUILD_WEFT) --example chaos
+	$(EXAMPLES)/chaos releases $(if $(STEPS),--steps $(STEPS)) $(if $(SEED),--seed $(SEED)) $(if $(STACKS),--stacks $(STACKS))
 
 power-cuts: ## cut the power of their managers [CUTS=10] times under load, and check the history; needs libvirt
 	$(if $(CHAOS),,$(BUILD_WEFT) --example chaos)

@@ -3,12 +3,14 @@
 
 use clap::Parser;
 use std::hash::{BuildHasher, RandomState};
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 use weft_chaos::leader_stability::{Work, measure_leader_stability};
 use weft_chaos::load::LoadOptions;
 use weft_chaos::plan::Family;
+use weft_chaos::releases;
 use weft_chaos::report::spread;
 use weft_chaos::run::{Options, run};
 use weft_chaos::sick::{self, Sickness};
@@ -20,6 +22,8 @@ enum Mode {
     Faults,
     /// Make machines sick, and check service and data
     Sick,
+    /// Release good and bad versions of stacks, and check what serves
+    Releases,
     /// Kill the leader repeatedly, and measure the time to the next write
     Failover,
     /// Check the recorded history of an earlier run
@@ -70,6 +74,12 @@ struct Arguments {
     /// Leave out PostgreSQL and Redis in sick mode
     #[arg(long)]
     no_databases: bool,
+    /// Number of steps in releases mode
+    #[arg(long, default_value_t = 500)]
+    steps: usize,
+    /// Number of stacks that share those steps
+    #[arg(long, default_value = "12")]
+    stacks: NonZeroUsize,
     /// Number of cycles
     #[arg(long, default_value_t = 200)]
     cycles: u32,
@@ -101,6 +111,11 @@ fn main() -> ExitCode {
     let done = match arguments.mode {
         Mode::Faults => faults(arguments),
         Mode::Sick => sick_machines(arguments),
+        Mode::Releases => releases::run(&releases::Options {
+            seed: arguments.seed(),
+            steps: arguments.steps,
+            stacks: arguments.stacks.get(),
+        }),
         Mode::Failover => failover(&arguments),
         Mode::Calm => leader_stability(&arguments),
         Mode::Judge => check_recording(&arguments),

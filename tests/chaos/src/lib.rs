@@ -21,6 +21,7 @@ pub mod manager_client;
 pub mod nemesis;
 pub mod plan;
 pub mod power_cuts;
+pub mod releases;
 pub mod report;
 pub mod rng;
 pub mod run;

@@ -10,18 +10,28 @@ use weft_tests::{Cluster, Docker, Machines};
 /// Name of the directory for bind mounts, in the directories of the rig and of each host.
 const BINDS: &str = "srv";
 
-/// One manager and two workers.
+/// Three nodes.
 #[derive(Debug)]
-pub(super) struct DockerCluster {
-    pub(super) cluster: Cluster,
+pub(crate) struct DockerCluster {
+    pub(crate) cluster: Cluster,
     engines: Vec<Docker>,
 }
 
 impl DockerCluster {
-    /// Starts it from the binary `weft`. `import` builds the images in each engine.
+    /// Starts one manager and two workers from the binary `weft`. `import` builds the images in each engine.
     pub(super) fn start(
         name: &str,
         weft: &Path,
+        import: impl Fn(&Docker) -> anyhow::Result<()> + Sync,
+    ) -> anyhow::Result<Self> {
+        Self::with_managers(name, weft, 1, import)
+    }
+
+    /// Like [`DockerCluster::start`], with this many of the nodes as managers.
+    pub(crate) fn with_managers(
+        name: &str,
+        weft: &Path,
+        managers: usize,
         import: impl Fn(&Docker) -> anyhow::Result<()> + Sync,
     ) -> anyhow::Result<Self> {
         let weft = weft.canonicalize().with_context(|| format!("no binary {}", weft.display()))?;
@@ -36,8 +46,8 @@ impl DockerCluster {
             Ok(engine)
         });
         let engines = engines.into_iter().collect::<anyhow::Result<_>>()?;
-        let workers = Node::ALL.len() - 1;
-        let cluster = Cluster::start_on_rig(rig, &Machines::Namespaces, 1, workers, &[])?;
+        let workers = Node::ALL.len() - managers;
+        let cluster = Cluster::start_on_rig(rig, &Machines::Namespaces, managers, workers, &[])?;
         for node in cluster.nodes() {
             cluster.wait(&format!("{} to use its engine", node.name()), || {
                 let shown = cluster.query_json(&["node", "inspect", node.name()]).ok()?;
@@ -53,7 +63,7 @@ impl DockerCluster {
     }
 
     /// Runs `weft` on the manager, with arguments that are separated by whitespace.
-    pub(super) fn weft(&self, line: &str) -> anyhow::Result<String> {
+    pub(crate) fn weft(&self, line: &str) -> anyhow::Result<String> {
         Ok(self.manager().weft_ok(&line.split_whitespace().collect::<Vec<_>>())?)
     }
 
@@ -98,7 +108,7 @@ impl DockerCluster {
     }
 
     /// Copies the logs of all daemons and engines to a directory.
-    pub(super) fn keep_logs(&self, dir: &Path) -> anyhow::Result<()> {
+    pub(crate) fn keep_logs(&self, dir: &Path) -> anyhow::Result<()> {
         fs::create_dir_all(dir)?;
         for node in Node::ALL {
             fs::write(dir.join(format!("{node}-weft.log")), self.host(node)?.log())?;
@@ -108,7 +118,7 @@ impl DockerCluster {
     }
 
     /// Removes the cluster, and checks that nothing is left behind.
-    pub(super) fn down(self) -> anyhow::Result<()> {
+    pub(crate) fn down(self) -> anyhow::Result<()> {
         self.cluster.down()
     }
 }

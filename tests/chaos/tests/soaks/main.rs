@@ -6,4 +6,5 @@ mod data_life;
 mod faults;
 mod keys;
 mod leader;
+mod releases;
 mod sick;
