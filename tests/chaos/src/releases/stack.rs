@@ -251,8 +251,11 @@ impl<'a> Stack<'a> {
         record.timed_out |= rows.iter().any(|it| it.state == State::Canary);
         record.paused = match rows.last() {
             Some(row) => row.state == State::Paused,
-            // Without a history, only the exit code can say so.
-            None => record.exits.iter().any(|it| it.last_at.is_some() && !it.success),
+            // Without a history, only the exit code of a bad release can say so.
+            None => record
+                .exits
+                .iter()
+                .any(|it| it.last_at.is_some() && !it.success && !it.must_succeed),
         };
         weft_rig::poll::until(TIMEOUT, || {
             record.end = self.observer.watch();
