@@ -190,6 +190,15 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Makes releases monitor their tasks for a second, in tests that are about something else.
+    ///
+    /// # Errors
+    /// The command fails.
+    pub fn with_short_releases(self) -> anyhow::Result<Self> {
+        self.first_manager().weft_ok(&["cluster", "update", "--release-monitor", "1s"])?;
+        Ok(self)
+    }
+
     /// Timeout of every condition on these machines.
     pub fn timeout(&self) -> Duration {
         self.machines.timeout()

@@ -89,6 +89,7 @@ mod tests {
             failure_action: None,
             monitor: None,
             build: None,
+            gaps: Vec::new(),
             place: Place { file: "f".into(), line: 1, column: 1 },
         };
         let report = Report::default();

@@ -46,7 +46,15 @@ fn plan_slots(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot], 
         // The spec was rolled back or the update paused: the next round continues from there.
         return;
     };
+    // Once one new task has outlasted it, the other slots need none.
+    let overlaps = builder.state.overlap(service).is_some_and(|overlap| {
+        let new = tasks.iter().flat_map(|tasks| &tasks.current);
+        let first =
+            new.filter(|it| it.status.state == TaskState::Running).map(|it| it.status.at).min();
+        first.is_some_and(|at| !builder.is_due(at.after(overlap)))
+    });
     let mut reconciler = SlotReconciler {
+        overlaps,
         builder,
         service,
         progress,
@@ -97,6 +105,8 @@ struct SlotReconciler<'a, 'b> {
     builder: &'a mut PlanBuilder<'b>,
     service: &'a Service,
     progress: UpdateProgress,
+    /// Old tasks still serve beside their running replacements; see [`crate::store::State::overlap`].
+    overlaps: bool,
     /// Whether the nodes support prepared tasks; looked up when a task is first replaced.
     can_prepare: OnceCell<bool>,
     /// Slots with a replacement in progress,
@@ -129,6 +139,11 @@ impl SlotReconciler<'_, '_> {
 
     /// Stops outdated tasks, since the current one runs.
     fn stop_outdated(&mut self, slot: &Slot, tasks: &SlotTasks, current: &Task) {
+        if self.overlaps && tasks.outdated.iter().any(|old| old.cause == ReplaceCause::SpecChanged)
+        {
+            self.replacing += 1;
+            return;
+        }
         for outdated in &tasks.outdated {
             self.builder.end(&outdated.task, DesiredState::Shutdown, &outdated.why);
         }

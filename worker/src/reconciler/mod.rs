@@ -385,15 +385,8 @@ impl<N: Network> Reconciler<N> {
         let network_timed_out =
             has_passed(record.network_failing_since, self.config.network_timeout);
         loop {
-            let health =
-                if checked { self.health_checker.health(task.id) } else { &TaskHealth::Unchecked };
-            let by_ports = self.port_readiness.health(task.id);
-            let health = by_ports
-                .filter(|it| {
-                    matches!(it, TaskHealth::Unhealthy(_))
-                        || !matches!(health, TaskHealth::Unhealthy(_))
-                })
-                .unwrap_or(health);
+            let by_check = checked.then(|| self.health_checker.health(task.id));
+            let health = TaskHealth::combined(by_check, self.port_readiness.health(task.id));
             let step = next_step(&TaskView {
                 task,
                 reported: record.reported,

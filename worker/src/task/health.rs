@@ -29,6 +29,15 @@ pub enum TaskHealth {
     Unhealthy(String),
 }
 
+impl TaskHealth {
+    /// Combines the result of a health check with that of the ports, which are checked after it.
+    pub fn combined<'a>(by_check: Option<&'a Self>, by_ports: Option<&'a Self>) -> &'a Self {
+        let failure =
+            by_ports.into_iter().chain(by_check).find(|it| matches!(it, Self::Unhealthy(_)));
+        failure.or(by_ports).or(by_check).unwrap_or(&TaskHealth::Unchecked)
+    }
+}
+
 /// Tracks the health checks of one task.
 #[derive(Debug)]
 pub(super) struct HealthState {

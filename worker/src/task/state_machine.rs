@@ -204,7 +204,7 @@ fn unprepared(view: &TaskView<'_>) -> TaskStep {
     match ready(view) {
         Ok(netns) if view.task.replaces.is_some() => TaskStep::Prepare(netns),
         Ok(netns) => TaskStep::Start(netns),
-        Err(step) => step,
+        Err(step) => *step,
     }
 }
 
@@ -215,21 +215,21 @@ fn prepared(view: &TaskView<'_>) -> TaskStep {
         }
         Ok(_) if view.task.replaces.is_some() => TaskStep::Wait,
         Ok(netns) => TaskStep::Start(netns),
-        Err(step) => step,
+        Err(step) => *step,
     }
 }
 
 /// Returns the network namespace to start in, or the step to take instead.
-fn ready(view: &TaskView<'_>) -> Result<PathBuf, TaskStep> {
+fn ready(view: &TaskView<'_>) -> Result<PathBuf, Box<TaskStep>> {
     if let Some(failure) = view.failure {
-        return Err(TaskStep::Report(final_status::start_failed(failure, view)));
+        return Err(Box::new(TaskStep::Report(final_status::start_failed(failure, view))));
     }
     match view.netns {
         Some(Ok(path)) => Ok(path.clone()),
         Some(Err(reason)) if view.network_timed_out => {
-            Err(TaskStep::Report(final_status::no_network(reason, view.now)))
+            Err(Box::new(TaskStep::Report(final_status::no_network(reason, view.now))))
         }
-        Some(Err(_)) | None => Err(TaskStep::Wait),
+        Some(Err(_)) | None => Err(Box::new(TaskStep::Wait)),
     }
 }
 

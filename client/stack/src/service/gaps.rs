@@ -1,10 +1,10 @@
 //! Finds the values that a running service would lose because a variable has gone missing.
 
-use weft_deploy::leaves;
 use crate::report::{Place, Problem, Unset};
 use crate::yaml::{Content, Node};
 use crate::{Service, validate};
 use serde_json::Value;
+use weft_deploy::leaves;
 use weft_proto::spec::ServiceSpec;
 
 /// A value that refers to an unset variable.

@@ -89,6 +89,12 @@ fn users(state: &State, scope: &Scope) -> BTreeMap<ImageId, BTreeSet<String>> {
             users.entry(id).or_default().insert(service.spec.name.to_string());
         }
     }
+    let released = state.releases().flat_map(|release| release.specs());
+    for (_, spec) in released.filter(|(_, spec)| scope.has(&spec.labels)) {
+        if let Some(id) = spec.task.image.as_ref().and_then(lookup_and_expiry::record_of) {
+            users.entry(id).or_default().insert(spec.name.to_string());
+        }
+    }
     users
 }
 
@@ -131,12 +137,15 @@ pub(super) fn remove(
 ) -> Result<Decision<wire::RemoveImageResponse>, ApiError> {
     let selected = select(state, stack(scope, &request.stack)?.as_ref(), &request.target)?;
     let used = lookup_and_expiry::in_use(state);
+    let running = state.images_in_use();
     let (mut changes, mut outcome) = (Vec::new(), wire::RemoveImageResponse::default());
     let has_current = selected.iter().any(|image| image.is_current());
     for image in selected {
         let is_cached = image.origin == ImageOrigin::Cached;
+        // Freeing a name is no reason to give up the earlier releases that had it.
+        let is_given_up = !running.contains(&image.id) && (image.is_current() || !has_current);
         // Nodes get a cached image from its registry again.
-        if !used.contains(&image.id) || (is_cached && request.force) {
+        if !used.contains(&image.id) || request.force && (is_cached || is_given_up) {
             changes.push(Change::remove(image.clone()));
             outcome.removed.push(image.into());
         } else if image.is_current() && request.force {

@@ -13,7 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use weft_proto::object::{Feature, ReleaseStep, StackRelease, StepAction, StepState};
+use weft_proto::command::Change;
+use weft_proto::object::{Feature, Object, ReleaseStep, StackRelease, StepAction, StepState};
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, ServiceId};
 
@@ -74,22 +75,21 @@ impl ControlService {
         !stacks.is_empty()
     }
 
-    async fn advance_stack(&self, stack: &Name, checks_errors: bool) {
-        let mut error_rates = BTreeMap::new();
-        let view = self.proposer.local_view();
-        if let Some(release) = view.open_releases(stack.as_str()).first().filter(|_| checks_errors)
-        {
-            error_rates = self.error_rates(&view, release).await;
-        }
+    async fn advance_stack(&self, stack: &Name, mut checks_errors: bool) {
         for _ in 0..MAX_TRANSACTIONS {
-            // They are about the steps as they were.
-            let seen =
-                Observed { error_rates: std::mem::take(&mut error_rates), ..self.observed() };
             let view = self.proposer.local_view();
             let Some(release) = view.open_releases(stack.as_str()).first().copied() else { return };
-            if advance(&view, stack, &seen, &|| self.bits()).changes.is_empty() {
+            let expected = advance(&view, stack, &self.observed(), &|| self.bits()).changes;
+            let mut error_rates = BTreeMap::new();
+            // No release succeeds on counts that are a second old, or that a new leader lacks.
+            let is_outcome = |change: &Change| matches!(change, Change::Put { object: Object::Release(new), .. } if new.state != release.state);
+            if std::mem::take(&mut checks_errors) || expected.iter().any(is_outcome) {
+                error_rates = self.error_rates(&view, release).await;
+            }
+            if expected.is_empty() && error_rates.is_empty() {
                 return;
             }
+            let seen = Observed { error_rates, ..self.observed() };
             // A verdict reads tasks that the transaction does not guard, so a deposed leader must
             // not reach one.
             let Ok(view) = self.view().await else { return };

@@ -14,10 +14,13 @@ pub(super) fn is_member(spec: &ServiceSpec, stack: &str) -> bool {
 
 /// Returns the services of a stack, by name.
 pub(super) fn of_stack<'a>(state: &'a State, stack: &Name) -> Vec<&'a Service> {
-    by_stack(state).remove(stack.as_str()).unwrap_or_default()
+    let all = state.services().map(|service| &**service);
+    let mut services: Vec<_> = all.filter(|it| is_member(&it.spec, stack.as_str())).collect();
+    services.sort_by_key(|service| &service.spec.name);
+    services
 }
 
-/// Returns the services of all stacks, by name.
+/// Returns the services of all stacks.
 pub(super) fn by_stack(state: &State) -> BTreeMap<&str, Vec<&Service>> {
     let mut stacks: BTreeMap<&str, Vec<&Service>> = BTreeMap::new();
     for service in state.services() {
@@ -27,7 +30,6 @@ pub(super) fn by_stack(state: &State) -> BTreeMap<&str, Vec<&Service>> {
             stacks.entry(stack).or_default().push(service);
         }
     }
-    stacks.values_mut().for_each(|services| services.sort_by_key(|it| &it.spec.name));
     stacks
 }
 

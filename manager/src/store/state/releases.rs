@@ -2,8 +2,9 @@
 
 use crate::store::state::State;
 use std::sync::Arc;
+use std::time::Duration;
 use weft_proto::ReleaseId;
-use weft_proto::object::{Service, StackRelease};
+use weft_proto::object::{ReleaseStep, Service, StackRelease};
 use weft_proto::spec::{TaskSpec, stack_of};
 
 impl State {
@@ -37,11 +38,23 @@ impl State {
 
     /// Returns how many tasks of a service may be updated before its release is promoted.
     pub fn canary(&self, service: &Service) -> Option<usize> {
+        usize::try_from(self.updating_release(service)?.0.canary?).ok()
+    }
+
+    /// Returns how long an old task serves beside the first new one. A release that cannot go back
+    /// by itself would otherwise have nothing left if that fails.
+    pub fn overlap(&self, service: &Service) -> Option<Duration> {
+        let (release, step) = self.updating_release(service)?;
+        let mut taken = release.services.iter().filter(|other| other.has_acted());
+        let is_one_way = taken.any(|other| other.runs_once() || other.unproven_before);
+        (step.rolls_back && is_one_way).then_some(step.monitor)
+    }
+
+    /// Returns the release and the step that have begun the update of a service.
+    fn updating_release(&self, service: &Service) -> Option<(&StackRelease, &ReleaseStep)> {
         service.update.as_ref().filter(|update| !update.state.is_rollback())?;
         let release = *self.open_releases(stack_of(&service.spec.labels)?).first()?;
-        let tasks = release.canary?;
-        release.step(&service.spec.name).filter(|step| step.has_acted())?;
-        usize::try_from(tasks).ok()
+        Some((release, release.step(&service.spec.name).filter(|step| step.has_acted())?))
     }
 
     pub(super) fn put_release(&mut self, release: Arc<StackRelease>) {

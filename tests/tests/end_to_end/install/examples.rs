@@ -26,7 +26,7 @@ fn import(docker: &Docker, image: &str) -> anyhow::Result<()> {
 
 #[test]
 fn the_example_stacks_are_deployed_and_do_what_they_say() -> anyhow::Result<()> {
-    let cluster = Cluster::start("examples", 1, 0)?;
+    let cluster = Cluster::start("examples", 1, 0)?.with_short_releases()?;
     let node = cluster.first_manager();
     let docker = Docker::start(&cluster.rig, node)?;
     for image in ["miniflux/miniflux:2.3.3", "postgres:17.6", "nginx:1.27", "traefik/whoami:v1.11"]

@@ -57,7 +57,7 @@ impl Trial {
         name: &str,
         start_engine: impl Fn(&Cluster, &Host) -> anyhow::Result<Docker>,
     ) -> anyhow::Result<Self> {
-        let cluster = Cluster::start(name, 1, 1)?;
+        let cluster = Cluster::start(name, 1, 1)?.with_short_releases()?;
         let worker = &cluster.workers[0];
         worker.stop_daemon()?;
         worker.mount_private(&worker.dir().join("cdi"), Path::new("/etc/cdi"))?;

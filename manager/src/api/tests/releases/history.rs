@@ -2,10 +2,13 @@
 
 use super::world::{World, plain, request, service};
 use crate::api::tests::refused;
-use crate::fixture::{file, secret};
+use crate::fixture::{file, secret, stored_image};
+use crate::images::lookup_and_expiry;
 use tonic::{Code, Request};
 use weft_proto::command::Change;
-use weft_proto::spec::Mode;
+use weft_proto::object::StoredImage;
+use weft_proto::spec::{Image, Mode, TaskSpec};
+use weft_proto::time::Timestamp;
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 use weft_proto::wire::update_release_request::Action;
@@ -130,4 +133,28 @@ async fn failed_releases_do_not_push_the_last_good_one_out() {
     world.pass(40).await;
     assert_eq!(Vec::from_iter(world.history().await.iter().map(|it| it.number)), [1, 4, 5]);
     assert_eq!(world.roll_back(0).await.unwrap().to, 1);
+}
+
+#[tokio::test]
+async fn the_image_of_a_kept_release_neither_expires_nor_is_pruned() {
+    let old = StoredImage {
+        replaced: Some(Timestamp::default()),
+        ..stored_image("app:1", Some("shop"), "a")
+    };
+    let mut world = World::new(vec![old.clone().into()]);
+    let image = Image { digest: Some(old.digest.clone()), ..Image::of(old.name.clone()) };
+    let task = TaskSpec { command: vec!["v1".to_owned()], ..TaskSpec::of_image(image) };
+    world.deploy(vec![service("web", "v1", |spec| spec.task = task.into())]).await;
+    for command in ["v2", "v3"] {
+        world.deploy(vec![plain("web", command)]).await;
+    }
+    assert!(lookup_and_expiry::unwanted(&world.api.fake.view()).is_empty());
+    let remove = |force| {
+        let request =
+            wire::RemoveImageRequest { target: old.id.to_string(), force, ..Default::default() };
+        world.api.control.remove_image(Request::new(request))
+    };
+    refused(remove(false).await, Code::FailedPrecondition, &["service web"]);
+    remove(true).await.unwrap();
+    refused(world.roll_back(1).await, Code::FailedPrecondition, &["the image of service web"]);
 }

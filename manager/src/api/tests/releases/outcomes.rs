@@ -2,7 +2,8 @@
 
 use super::world::{World, migrating, plain, request, service};
 use weft_proto::spec::{
-    Image, Mode, Mount, MountSource, Port, Protocol, RestartCondition, ServiceSpec, VolumeSource,
+    Image, Mode, Mount, MountSource, Port, Protocol, RestartCondition, ServiceSpec, TaskSpec,
+    VolumeSource,
 };
 use weft_proto::wire;
 use weft_proto::wire::update_release_request::Action;
@@ -39,7 +40,7 @@ async fn a_crash_loop_that_began_after_the_release_is_not_up_to_date() {
 
 #[tokio::test]
 async fn after_a_migration_a_failure_pauses_and_the_rollback_runs_no_job() {
-    for (job, web) in [("v2 2 0", "v2 missing"), ("v2 2 1", "v2")] {
+    for (job, web) in [("v2 2 0", "v2 missing"), ("v2 2 0", "v2 12 1"), ("v2 2 1", "v2")] {
         let mut world = World::with(migrating("v1 2 0", "v1")).await;
         assert_eq!(world.deploy(migrating(job, web)).await, "paused");
         assert!(world.release(2).await.reason.contains("migrate has run"));
@@ -88,8 +89,10 @@ fn with_data(name: &str, command: &str, image: &str) -> wire::SubmittedService {
             name: Some("data".to_owned()),
             ..Default::default()
         });
+        let command = spec.task.command.clone();
+        spec.task =
+            TaskSpec { command, ..TaskSpec::of_image(Image::of(image.parse().unwrap())) }.into();
         spec.task.mounts = vec![Mount { target: "/data".to_owned(), read_only: false, source }];
-        spec.task.image = Some(Image::of(image.parse().unwrap()));
     })
 }
 

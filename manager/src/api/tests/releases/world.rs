@@ -65,7 +65,9 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(mut objects: Vec<Object>) -> World {
-        objects.push(fixture::node(1).into());
+        let mut node = fixture::node(1);
+        node.description.runtimes.push(weft_proto::spec::Runtime::Container);
+        objects.push(node.into());
         let mut world =
             World { api: harness(objects), now: 10_000, ids: 0, migrations: Vec::new() };
         world.set_time();

@@ -82,7 +82,7 @@ impl Client<'_> {
 }
 
 fn with_docker() -> anyhow::Result<(Cluster, Docker)> {
-    let cluster = Cluster::start("docker-svc", 1, 1)?;
+    let cluster = Cluster::start("docker-svc", 1, 1)?.with_short_releases()?;
     let worker = &cluster.workers[0];
     let docker = Docker::start(&cluster.rig, worker)?;
     docker.import(

@@ -162,7 +162,7 @@ fn tasks_share_the_network_of_their_node(cluster: &Cluster, worker: &Host) -> an
 
 /// Starts a manager and a worker, with the objects that the services in this file need.
 fn cluster_with_net(name: &str) -> anyhow::Result<Cluster> {
-    let cluster = Cluster::start(name, 1, 1)?;
+    let cluster = Cluster::start(name, 1, 1)?.with_short_releases()?;
     let manager = cluster.first_manager();
     let secret = cluster.rig.layout().host_dir("n1").join("secret");
     fs::write(&secret, "hunter2\n")?;

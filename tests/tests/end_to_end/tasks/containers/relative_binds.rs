@@ -105,7 +105,7 @@ impl Shop<'_> {
 
 #[test]
 fn files_beside_a_compose_file_reach_the_nodes_and_data_stays() -> anyhow::Result<()> {
-    let cluster = Cluster::start("binds", 1, 1)?;
+    let cluster = Cluster::start("binds", 1, 1)?.with_short_releases()?;
     let mut engines = Vec::new();
     for node in cluster.nodes() {
         let docker = Docker::start(&cluster.rig, node)?;

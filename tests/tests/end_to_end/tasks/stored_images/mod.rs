@@ -100,7 +100,7 @@ fn a_folder_runs_on_every_node(
     builder: StartEngine,
     later: StartEngine,
 ) -> anyhow::Result<()> {
-    let mut cluster = Cluster::start(name, 3, 1)?;
+    let mut cluster = Cluster::start(name, 3, 1)?.with_short_releases()?;
     let (client, first) = (cluster.client.clone(), cluster.workers[0].clone());
     let engine = add_engine(&cluster, &first, builder)?;
     let mut builder = builder(&cluster.rig, &client)?;

@@ -132,7 +132,7 @@ async fn needed_builds<'s>(
         };
         is_needed.then_some(service.name.as_str())
     };
-    Ok(join_all(optional.into_iter().map(|it| decide(it))).await.into_iter().flatten().collect())
+    Ok(join_all(optional.into_iter().map(decide)).await.into_iter().flatten().collect())
 }
 
 fn could_be_built(service: &Service) -> bool {
