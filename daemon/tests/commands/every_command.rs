@@ -28,7 +28,7 @@ const NOT_RUN: [&str; 11] = [
 ];
 
 /// The arguments of commands for which `web` as every operand is not enough.
-const ARGUMENTS: [(&str, &str); 23] = [
+const ARGUMENTS: [(&str, &str); 24] = [
     ("backup target update", "--pause web"),
     ("cluster backup", "web"),
     ("cluster join", "--token web web"),
@@ -50,6 +50,7 @@ const ARGUMENTS: [(&str, &str); 23] = [
     ("service scale", "web=1"),
     ("service update", "--force web"),
     ("stack config", "--check ."),
+    ("stack forget", "web 1"),
     ("user create", "--role viewer web"),
     ("volume update", "--label-add a=b web"),
 ];
@@ -170,7 +171,8 @@ fn no_command_lets_text_from_the_cluster_control_the_terminal() {
     let others =
         ["audit", "events", "explain", "service logs", "service ps", "service update", "top"];
     let backups = ["backup ls", "backup target ls", "volume jobs", "volume ls", "volume move"];
-    let others = others.into_iter().chain(backups);
+    let others =
+        others.into_iter().chain(backups).chain(["stack history", "stack diff", "stack rollback"]);
     for run in details.chain(others.map(|name| format!("{name} (default)"))) {
         assert!(reached.contains(&run), "{run} is not among {reached:#?}");
     }

@@ -94,6 +94,39 @@ impl Fake {
         self.fill_reports();
         self.fill_backups();
         self.fill_receivers();
+        self.fill_releases();
+    }
+
+    fn fill_releases(&self) {
+        let changes =
+            vec![wire::ServiceDifference { service: text(), action: text(), keys: vec![text()] }];
+        let step = wire::StepListing {
+            service: "web".to_owned(),
+            error: text(),
+            progress: text(),
+            ..Default::default()
+        };
+        let release = wire::ReleaseListing {
+            state: "paused".to_owned(),
+            reason: text(),
+            author: text(),
+            message: text(),
+            commit: text(),
+            changes: changes.clone(),
+            steps: vec![step],
+            ..Default::default()
+        };
+        let listed = wire::ListReleasesResponse {
+            releases: vec![release],
+            supported: true,
+            files: Vec::new(),
+        };
+        self.cluster.set_response("ListReleases", &listed);
+        self.cluster.set_response("DiffReleases", &wire::DiffReleasesResponse { from: 1, changes });
+        self.cluster.set_response(
+            "RollbackStack",
+            &wire::RollbackStackResponse { number: 1, ..Default::default() },
+        );
     }
 
     fn fill_receivers(&self) {

@@ -21,6 +21,7 @@
 //! plan was committed as a whole. [`Orchestrator`] combines these four. `plan` plans for all services.
 
 mod abandoned_run;
+mod canary;
 mod cron;
 mod global;
 mod handover;

@@ -7,11 +7,12 @@ use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::replacement_order::{FirstStep, exclusive_data, stops_first_note};
 use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::rolling_update::UpdateProgress;
-use crate::orchestrator::slot_history::may_have_run;
+use crate::orchestrator::slot_history::{is_current, may_have_run};
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
-use crate::orchestrator::{handover, replacement_order, required_ports, rolling_update};
+use crate::orchestrator::{canary, handover, replacement_order, required_ports, rolling_update};
 use crate::volumes;
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::TaskId;
@@ -40,21 +41,27 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, mut slots: 
 }
 
 fn plan_slots(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot], paused: bool) {
-    let tasks: Vec<SlotTasks> =
-        slots.iter().map(|slot| slot.classify(builder.state, service, paused)).collect();
-    let Some(progress) = rolling_update::advance(builder, service, slots, &tasks) else {
+    let held = canary::held_slots(builder.state, service, slots);
+    let tasks: Vec<SlotTasks> = slots
+        .iter()
+        .map(|slot| slot.classify(builder.state, service, paused || held.contains(&slot.key.slot)))
+        .collect();
+    let Some(progress) = rolling_update::advance(builder, service, slots, &tasks, held.len())
+    else {
         // The spec was rolled back or the update paused: the next round continues from there.
         return;
     };
     // Once one new task has outlasted it, the other slots need none.
     let overlaps = builder.state.overlap(service).is_some_and(|overlap| {
-        let new = tasks.iter().flat_map(|tasks| &tasks.current);
+        let new =
+            tasks.iter().flat_map(|tasks| &tasks.current).filter(|it| is_current(it, service));
         let first =
             new.filter(|it| it.status.state == TaskState::Running).map(|it| it.status.at).min();
         first.is_some_and(|at| !builder.is_due(at.after(overlap)))
     });
     let mut reconciler = SlotReconciler {
         overlaps,
+        held,
         builder,
         service,
         progress,
@@ -72,22 +79,9 @@ fn plan_slots(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot], 
             Reconciled::AwaitsAddress => starved.push(tasks),
         }
     }
-    if let Some(canaries) = reconciler.builder.state.canary(service) {
-        hold_back(&mut waiting, slots.len(), canaries);
-    }
     reconciler.stop_for_prepared(&prepared);
     reconciler.stop_for_addresses(&starved);
     reconciler.start_replacements(&waiting);
-}
-
-/// Keeps an update from reaching more than `canaries` of the slots. Tasks that must move still do.
-fn hold_back(waiting: &mut Vec<(&Slot, &SlotTasks)>, slots: usize, canaries: usize) {
-    let can_wait = |(_, tasks): &(&Slot, &SlotTasks)| {
-        tasks.outdated.iter().all(|old| old.cause == ReplaceCause::SpecChanged)
-    };
-    let (old, others): (Vec<_>, Vec<_>) = waiting.drain(..).partition(can_wait);
-    let room = canaries.saturating_sub(slots - old.len());
-    waiting.extend(others.into_iter().chain(old.into_iter().take(room)));
 }
 
 /// What is left to do for a slot, once it is known what happens in the others.
@@ -107,6 +101,8 @@ struct SlotReconciler<'a, 'b> {
     progress: UpdateProgress,
     /// Old tasks still serve beside their running replacements; see [`crate::store::State::overlap`].
     overlaps: bool,
+    /// Slots that wait for a canary to be promoted.
+    held: BTreeSet<u32>,
     /// Whether the nodes support prepared tasks; looked up when a task is first replaced.
     can_prepare: OnceCell<bool>,
     /// Slots with a replacement in progress,
@@ -255,7 +251,7 @@ impl SlotReconciler<'_, '_> {
 
     /// Replaces an outdated task that nothing replaces yet.
     fn replace(&mut self, slot: &Slot, tasks: &SlotTasks) -> Reconciled {
-        let Some(ended) = slot.ended(self.service, self.progress.paused) else {
+        let Some(ended) = slot.ended(self.service, self.is_paused(slot)) else {
             return Reconciled::AwaitsReplacement;
         };
         let reason = match ended.status.error.as_str() {
@@ -291,7 +287,7 @@ impl SlotReconciler<'_, '_> {
             return;
         }
         let held_up = self.progress.active && !self.has_failed_slot(slot);
-        let restart = match slot.ended(self.service, self.progress.paused) {
+        let restart = match slot.ended(self.service, self.is_paused(slot)) {
             Some(ended) => self.decide(slot, ended),
             None => Restart::Now,
         };
@@ -324,11 +320,15 @@ impl SlotReconciler<'_, '_> {
             return Restart::Now;
         }
         // The replacement for a paused update never ran, and the slot returns to the old spec.
-        let spec = slot.spec(self.builder.state, self.service, self.progress.paused);
+        let spec = slot.spec(self.builder.state, self.service, self.is_paused(slot));
         if !may_have_run(ended) && ended.spec != spec.task {
             return Restart::Now;
         }
         decide(&slot.history, ended, self.builder.now)
+    }
+
+    fn is_paused(&self, slot: &Slot) -> bool {
+        self.progress.paused || self.held.contains(&slot.key.slot)
     }
 
     fn has_failed_slot(&self, slot: &Slot) -> bool {
@@ -402,7 +402,7 @@ impl SlotReconciler<'_, '_> {
         let (state, service) = (self.builder.state, self.service);
         let can_prepare =
             *self.can_prepare.get_or_init(|| replacement_order::supports_preparing(state));
-        let spec = slot.spec(state, service, self.progress.paused);
+        let spec = slot.spec(state, service, self.is_paused(slot));
         let requested =
             replacement_order::requested(state, service, self.progress.config, can_prepare);
         match replacement_order::choose(state, service, spec, outdated, requested, can_prepare) {
@@ -414,7 +414,7 @@ impl SlotReconciler<'_, '_> {
 
     fn create(&mut self, slot: &Slot, replaces: Option<TaskId>) {
         self.dismiss_ended(slot);
-        let spec = slot.spec(self.builder.state, self.service, self.progress.paused);
+        let spec = slot.spec(self.builder.state, self.service, self.is_paused(slot));
         self.builder.create_replacing(self.service, spec, slot.key, replaces);
     }
 

@@ -52,12 +52,13 @@ pub(super) fn is_paused(service: &Service) -> bool {
 }
 
 /// Updates the service's update status. Returns `None` if it paused or started a rollback, which
-/// changes what is to be done.
+/// changes what is to be done. `held` slots wait for a canary, and keep it from completing.
 pub(super) fn advance(
     builder: &mut PlanBuilder<'_>,
     service: &Service,
     slots: &[Slot],
     tasks: &[SlotTasks],
+    held: usize,
 ) -> Option<UpdateProgress> {
     let under_way = service.update.as_ref().filter(|s| !s.state.has_ended());
     let Some(old) = under_way else {
@@ -103,7 +104,7 @@ pub(super) fn advance(
         ));
         return None;
     }
-    let mut open = 0_usize;
+    let mut open = held;
     for ((slot, tasks), failure) in slots.iter().zip(tasks).zip(&failures) {
         open += usize::from(!monitor.is_settled(builder, slot, tasks, failure.is_some()));
     }

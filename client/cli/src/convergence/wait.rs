@@ -9,10 +9,12 @@ use clap::Args;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use weft_client::{Client, RequestError};
+use weft_client::{Client, RequestError, release};
 use weft_deploy::progress;
 use weft_deploy::progress::{Goal, Progress};
-use weft_proto::object::{Node, NodeState, Service, Task};
+use weft_proto::object::{Node, NodeState, ReleaseState, Service, Task};
+use weft_proto::spec::stack_of;
+use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId};
 
 /// The polling interval is this fraction of the time waited so far, so that it adds little latency.
@@ -140,6 +142,7 @@ async fn watch(
     last: &mut Progress,
 ) -> anyhow::Result<()> {
     let name = &service.spec.name;
+    let is_held = goal.update.is_some() && is_canary(client, service).await;
     let mut seen = false;
     let begun = Instant::now();
     // Local start times of the monitored tasks: the start of the wait, plus the time from the
@@ -166,6 +169,16 @@ async fn watch(
                         last_output(client, task.map_or("", |task| task.id.as_str())).await;
                     bail!("service {name} cannot converge: {reason}; {advice}{output}");
                 }
+                if is_held
+                    && last.surplus == 0
+                    && last.done.len() + last.outdated == last.total
+                    && !last.done.is_empty()
+                {
+                    eprintln!(
+                        "weft: {name} has a canary: its other tasks wait for \"weft stack promote\""
+                    );
+                    return Ok(());
+                }
                 watched.retain(|task, _| last.unproven.contains_key(task));
                 for (task, started) in &last.unproven {
                     let after = started.since(goal.since);
@@ -190,12 +203,27 @@ async fn watch(
     }
 }
 
+/// Checks whether the update of a service is held by a release, and so will not complete.
+async fn is_canary(client: &Client, service: &Service) -> bool {
+    let Some(stack) = stack_of(&service.spec.labels) else { return false };
+    let history = release::history(client, stack).await.ok().flatten().unwrap_or_default();
+    // A change beyond scaling has begun an update of its own.
+    let is_rolling = service.update.as_ref().is_some_and(|it| {
+        it.started != Timestamp::default() && it.started < service.meta.updated_at
+    });
+    is_rolling
+        && history.releases.iter().any(|it| {
+            release::state(it) == Some(ReleaseState::Canary)
+                && it.changes.iter().any(|change| change.service == service.spec.name.as_str())
+        })
+}
+
 /// Returns the last lines of a task, indented, to follow the error about it.
 pub(super) async fn last_output(client: &Client, task: &str) -> String {
     if task.is_empty() {
         return String::new();
     }
-    let lines = weft_client::release::last_lines(client, task).await;
+    let lines = release::last_lines(client, task).await;
     lines.iter().flat_map(|line| ["\n    | ", line]).collect()
 }
 

@@ -105,7 +105,7 @@ pub(crate) fn table(rows: &[ReleaseRow], stack: &str, now: Timestamp) -> String 
 fn changed_services(changes: &[ChangeRow], stack: &str) -> String {
     let name = |change: &ChangeRow| {
         let sign = match change.action.parse() {
-            Ok(StepAction::Create | StepAction::Start) => "+",
+            Ok(StepAction::Create) => "+",
             Ok(StepAction::Remove | StepAction::Stop) => "-",
             Ok(_) | Err(_) => "",
         };

@@ -221,6 +221,7 @@ mod tests {
     fn a_pause_is_shown_until_the_service_is_scaled() {
         let paused = |ended_ms| {
             let update = wire::UpdateStatus {
+                restart_from: None,
                 state: State::Paused.into(),
                 started_ms: 1,
                 ended_ms,

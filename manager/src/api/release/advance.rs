@@ -12,11 +12,13 @@ use crate::auth::request_context::{Grant, Scope};
 use crate::consensus::propose::retry::Decision;
 use crate::orchestrator;
 use crate::store::{State, status_update};
+use std::sync::Arc;
 use weft_deploy::plan::is_paused;
 use weft_proto::Name;
 use weft_proto::command::Change;
 use weft_proto::object::{
-    Author, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepGoal, StepState, UpdateState,
+    Author, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepGoal, StepState, Task,
+    UpdateState,
 };
 use weft_proto::spec::FailureAction;
 
@@ -274,7 +276,12 @@ impl Round<'_> {
                     self.release.state = ReleaseState::RollingBack;
                     return None;
                 }
-                Err(risk) => reason = format!("it was not rolled back, because {risk}"),
+                Err(risk) => {
+                    reason = format!(
+                        "the stack as a whole was not rolled back, because {risk}{}",
+                        outages(state, steps)
+                    )
+                }
             }
         }
         let rolls_back = |step: &ReleaseStep| {
@@ -327,6 +334,21 @@ impl Round<'_> {
         ended(&mut self.release, end);
         None
     }
+}
+
+/// Names the failed services that have no old task left.
+fn outages(state: &State, steps: &[ReleaseStep]) -> String {
+    let is_down = |step: &&ReleaseStep| {
+        let is_old = |task: &Arc<Task>| task.is_wanted() && task.spec != step.spec.task;
+        step.state == StepState::Failed
+            && step.has_acted()
+            && !step.runs_once()
+            && !state.tasks_of_service(step.id).any(is_old)
+    };
+    let text = |step: &ReleaseStep| {
+        format!("; {} has no old task left, and stays broken until you act", step.spec.name)
+    };
+    steps.iter().filter(is_down).map(text).collect()
 }
 
 /// Marks a release as ended. One that never started keeps no images and secrets.
@@ -383,7 +405,10 @@ fn pause(
     seen: &Observed,
 ) -> Option<Change> {
     let service = state.service(step.id).filter(|it| {
-        step.has_acted() && !is_paused(it) && members::same_content(&step.spec, &it.spec)
+        // A change on top of a canary, such as a new version of a secret, must not promote it.
+        let is_own = members::same_content(&step.spec, &it.spec)
+            || action == FailureAction::Pause && state.canary(it).is_some();
+        step.has_acted() && !is_paused(it) && is_own
     })?;
     let update = service.update.as_ref().filter(|it| it.ended.is_none_or(|at| at >= step.since))?;
     let failed = orchestrator::failed_update(state, service, update, action, why, seen.now);

@@ -2,13 +2,13 @@
 
 use crate::api::release::history::{History, is_good};
 use crate::api::release::verdict::{self, Observed, Verdict};
-use crate::api::release::{members, rollback};
+use crate::api::release::{members, rollback, start};
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::object::{
     ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepAction, StepGoal, StepState,
 };
-use weft_proto::spec::ServiceSpec;
+use weft_proto::spec::{RestartCondition, ServiceSpec};
 use weft_proto::{Name, wire};
 
 pub(super) fn release(
@@ -102,6 +102,27 @@ fn step(
         listing.done = u32::try_from(progress.done.len()).unwrap_or(u32::MAX);
         listing.total = u32::try_from(progress.total).unwrap_or(u32::MAX);
         listing.warnings = progress.warnings;
+        let has_new_tasks = step.before.as_ref().is_some_and(|old| old.task != step.spec.task);
+        if release.state == ReleaseState::Canary
+            && has_new_tasks
+            && !progress.is_job
+            && progress.outdated == 0
+        {
+            listing.warnings.push(format!(
+                "{} has too few replicas for a canary: all of its tasks are new",
+                step.spec.name
+            ));
+        }
+        let may_be_one_shot = step.spec.task.restart.condition == RestartCondition::None
+            && !step.spec.mode.is_job()
+            && state.service(step.id).is_some_and(|service| !start::takes_requests(state, service));
+        if verdict == Verdict::Works && may_be_one_shot && verdict::live_tasks(state, step.id) > 0 {
+            listing.warnings.push(format!(
+                "{} is still running: if it is meant to complete, give it deploy.mode: replicated-job, \
+                 so that releases wait for its exit code",
+                step.spec.name
+            ));
+        }
     } else if step.state == StepState::Pending && verdict::is_working(state, step) {
         listing.progress = "waiting for its earlier run to finish".to_owned();
     }

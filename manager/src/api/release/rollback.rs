@@ -99,7 +99,10 @@ pub(super) fn release(
         // A job that has not completed must not look as if it had.
         let is_undone = old.runs_once()
             && (old.state != StepState::Ready || !old.has_acted() && old.unproven_before);
-        let goal = match (old.stopped, old.one_shot || is_undone) {
+        let goal = match (
+            old.stopped,
+            old.one_shot || old.has_run && !old.spec.mode.is_job() || is_undone,
+        ) {
             (true, _) => StepGoal::Stop,
             (false, true) => StepGoal::Leave,
             (false, false) => StepGoal::Deploy,
@@ -110,7 +113,10 @@ pub(super) fn release(
     Ok(StackRelease {
         restores: Some(origin(target)),
         services: target.services.iter().filter_map(step).collect(),
-        ..history.next(ReleaseKind::Rollback, source)
+        ..history.next(
+            ReleaseKind::Rollback,
+            ReleaseSource { commit: target.source.commit.clone(), ..source },
+        )
     })
 }
 

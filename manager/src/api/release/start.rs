@@ -70,7 +70,8 @@ fn observe(
         !verdict::is_rolled_out(state, service) || earlier.is_some_and(has_failed);
 }
 
-fn takes_requests(state: &State, service: &Service) -> bool {
+/// Checks whether a service has a published port or a route.
+pub(super) fn takes_requests(state: &State, service: &Service) -> bool {
     !service.spec.published_targets().is_empty() || state.service_routes(service.id).is_some()
 }
 

@@ -7,12 +7,13 @@ use crate::orchestrator;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use weft_deploy::plan::{ended_in_failure, is_paused, is_repeated};
 use weft_deploy::progress::{self, Goal, Progress, has_failed};
 use weft_proto::object::{
     NodeState, ReleaseStep, Service, StackRelease, StepAction, StepGoal, Task, UpdateState,
 };
 use weft_proto::reason::TaskReason;
-use weft_proto::spec::FailureAction;
+use weft_proto::spec::{FailureAction, RestartCondition};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, ServiceId, TaskId};
@@ -21,8 +22,8 @@ use weft_proto::{NodeId, ServiceId, TaskId};
 /// in one.
 const PLACEMENT_DEADLINE: Duration = Duration::from_secs(10 * 60);
 /// How long a task with a route may run without listening, after its node has stopped waiting for
-/// that: enough for a large Java application.
-const LISTEN_DEADLINE: Duration = Duration::from_secs(90);
+/// that: three minutes in all, as in an update.
+const LISTEN_DEADLINE: Duration = Duration::from_secs(150);
 /// After this, a service that has not converged no longer keeps the next release waiting.
 const STALLED_AFTER: Duration = Duration::from_secs(60);
 /// A task that failed within this time may be part of a crash loop.
@@ -86,9 +87,12 @@ pub(super) fn judge(
     }
     let closed = not_listening(state, service, &tasks).filter(|_| step.has_acted());
     let is_late = |task: &&Task| seen.now.since(task.status.at) > LISTEN_DEADLINE;
-    let failure = progress
-        .failure
-        .clone()
+    // Whether it stays paused is up to the release.
+    let paused =
+        service.update.as_ref().filter(|_| is_paused(service) && progress.failure.is_some());
+    let failure = paused
+        .map(|update| update.message.clone())
+        .or_else(|| progress.failure.clone())
         .or_else(|| early_exit(step, service, &tasks, progress.total))
         .or_else(|| {
             unplaced(step, &tasks, seen.now).or(closed.filter(is_late)).map(progress::reason)
@@ -130,7 +134,8 @@ pub(super) fn judge(
 
 fn goal(state: &State, release: &StackRelease, step: &ReleaseStep, service: &Service) -> Goal {
     let update = service.update.as_ref();
-    let update = update.filter(|it| !it.state.has_ended() || it.ended >= Some(step.since));
+    let update = update
+        .filter(|it| !it.state.has_ended() || is_paused(service) && it.ended >= Some(step.since));
     let mut dependencies = release.steps().iter().flat_map(|other| &other.after);
     Goal {
         wanted: orchestrator::count(state, service).wanted,
@@ -175,8 +180,8 @@ fn unplaced<'a>(step: &ReleaseStep, tasks: &[&'a Task], now: Timestamp) -> Optio
 /// Returns a running task, if none of them can answer the requests of the service's routes. Some
 /// programs listen only in the replica that is their leader.
 fn not_listening<'a>(state: &State, service: &Service, tasks: &[&'a Task]) -> Option<&'a Task> {
-    let is_required = state.cluster().is_some_and(|cluster| cluster.settings.safe_deploys)
-        && service.spec.update.failure_action != FailureAction::Continue;
+    let is_required =
+        state.has_safe_deploys() && service.spec.update.failure_action != FailureAction::Continue;
     let running = || {
         tasks.iter().copied().filter(|it| it.is_wanted() && it.status.state == TaskState::Running)
     };
@@ -198,13 +203,17 @@ fn is_placeable(task: &Task) -> bool {
 }
 
 /// Returns when a running task has shown that it works: a new one must pass the monitoring time, and
-/// one that may be in a crash loop must outlive its predecessor by that much.
+/// one that may be in a crash loop, or a failing one-shot command, must outlive its predecessor by
+/// that much.
 fn proven_at(step: &ReleaseStep, task: &Task, tasks: &[&Task]) -> Timestamp {
     let earlier =
         tasks.iter().filter(|it| it.slot == task.slot && it.meta.created_at < task.meta.created_at);
     let crashed_after = earlier
         .max_by_key(|it| it.meta.created_at)
-        .filter(|it| it.spec == task.spec && has_failed(it))
+        .filter(|it| {
+            has_failed(it)
+                && (it.spec == task.spec || task.spec.restart.condition != RestartCondition::Any)
+        })
         .map(|it| it.status.at.since(it.meta.created_at))
         .filter(|life| *life < SHORT_LIFE);
     let new = (step.has_acted() || task.meta.created_at >= step.since).then_some(Duration::ZERO);
@@ -262,5 +271,6 @@ pub(super) fn is_rolled_out(state: &State, service: &Service) -> bool {
     let run = service.run.filter(|run| !run.closed && service.spec.schedule.is_none());
     let update = service.update.as_ref().map(|update| update.state);
     (run.is_none() || !service.stopped && count.completed >= count.wanted)
+        && !(is_repeated(service, false) && ended_in_failure(service, &tasks(state, service.id)))
         && !matches!(update, Some(UpdateState::Updating | UpdateState::Paused))
 }

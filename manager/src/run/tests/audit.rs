@@ -35,6 +35,8 @@ const READS: &[&str] = &[
     "Control/ListServices",
     "Control/ResolveServiceImage",
     "Control/CheckDeployment",
+    "Control/ListReleases",
+    "Control/DiffReleases",
     "Control/ListTasks",
     "Control/ServiceLogs",
     "Control/Watch",
@@ -55,8 +57,8 @@ const READS: &[&str] = &[
     "Membership/GetStanding",
 ];
 
-/// Calls that need a node with an agent, which this cluster lacks. The API's tests of volume jobs check
-/// their records.
+/// Calls that need a node with an agent, which this cluster lacks. The API's tests of volume jobs and of
+/// releases check their records.
 const NEED_AN_AGENT: &[&str] = &[
     "Control/AddBackupTarget",
     "Control/UpdateBackupTarget",
@@ -64,6 +66,9 @@ const NEED_AN_AGENT: &[&str] = &[
     "Control/RemoveBackupTarget",
     "Control/StartVolumeJob",
     "Control/CancelVolumeJob",
+    "Control/SubmitRelease",
+    "Control/RollbackStack",
+    "Control/UpdateRelease",
 ];
 
 /// The calls of this test, in order, and the expected audit entries.

@@ -72,6 +72,7 @@ impl UpdateConfig {
             }
         };
         let order = match self.order.as_str() {
+            "" if stored.automatic_order => stored.order(),
             "" => wire::UpdateOrder::Unspecified,
             "stop-first" => wire::UpdateOrder::StopFirst,
             "start-first" => wire::UpdateOrder::StartFirst,

@@ -208,3 +208,37 @@ async fn a_canary_holds_until_it_is_promoted_cancelled_rolled_back_or_fails() {
         );
     }
 }
+
+#[tokio::test]
+async fn added_replicas_a_second_canary_and_other_changes_do_not_widen_a_canary() {
+    let web = |command, replicas| {
+        vec![service("web", command, |spec| spec.mode = Mode::Replicated { replicas })]
+    };
+    let canary = |services| wire::SubmitReleaseRequest { canary: Some(1), ..request(services) };
+    let mut world = World::with(web("v1", 2)).await;
+    world.submit(canary(web("v2", 2))).await.unwrap();
+    world.finish(2).await;
+    world.update("web", |spec| spec.mode = Mode::Replicated { replicas: 3 }).await;
+    world.pass(10).await;
+    assert_eq!(world.running(), "web:v1 web:v1 web:v2");
+    world.submit(canary(web("v3", 3))).await.unwrap();
+    assert_eq!(world.finish(3).await, "canary");
+    assert_eq!(world.running(), "web:v1 web:v1 web:v3");
+    world.update("web", |spec| spec.task.env = vec!["A=1".to_owned()]).await;
+    world.pass(30).await;
+    assert_eq!(world.release(3).await.state, "paused");
+    assert_eq!(world.running(), "web:v1 web:v1 web:v3");
+}
+
+#[tokio::test]
+async fn a_one_shot_service_that_has_failed_late_must_do_better() {
+    let once = || {
+        vec![service("seed", "v1 25 1", |spec| {
+            spec.task.restart.condition = RestartCondition::None
+        })]
+    };
+    let mut world = World::with(once()).await;
+    assert!(world.release(1).await.steps[0].warnings[0].contains("replicated-job"));
+    world.pass(20).await;
+    assert_eq!(world.deploy(once()).await, "paused");
+}

@@ -3,6 +3,7 @@
 use super::world::{World, migrating, plain, request, service};
 use crate::api::tests::refused;
 use crate::api::tests::stack_users::as_user;
+use crate::auth::request_context::{Origin, RequestContext, serve};
 use crate::fixture::stack_user;
 use tonic::{Code, Request};
 use weft_proto::command::Change;
@@ -118,4 +119,28 @@ async fn a_stack_that_does_not_fit_into_a_record_is_left_to_the_client() {
         world.api.control.submit_release(Request::new(request((0..4).map(large).collect())));
     assert!(submitted.await.unwrap().into_inner().too_large);
     assert_eq!(world.history().await, []);
+}
+
+#[tokio::test]
+async fn the_audit_log_has_the_commands_and_the_steps() {
+    let mut world = World::with(vec![plain("web", "v1")]).await;
+    let caller = || Some(RequestContext::new("ada".to_owned(), Origin::Socket, "Any"));
+    serve(caller(), world.submit(request(vec![plain("web", "v2")]))).await.unwrap();
+    world.pass(1).await;
+    serve(caller(), world.command(Action::Cancel, 0)).await.unwrap();
+    let back = wire::RollbackStackRequest { stack: "shop".to_owned(), ..Default::default() };
+    serve(caller(), world.api.control.rollback_stack(Request::new(back))).await.unwrap();
+    let view = world.api.fake.view();
+    assert_eq!(
+        Vec::from_iter(
+            view.audit().map(|it| format!("{} {}", it.actor.identity, it.actor.summary))
+        ),
+        [
+            "root/release/1 created service web",
+            "ada deployed release 2 of stack shop",
+            "root/release/2 changed service web: tasks",
+            "ada cancelled release 2 of stack shop",
+            "ada rolled back stack shop to release 1",
+        ]
+    );
 }

@@ -88,7 +88,15 @@ pub(crate) fn deploy_and_remove(cluster: &Cluster, docker: &Docker) -> anyhow::R
     let own = ["stack", "deploy", "-c", &shop, "-c", &small];
     let within = cluster.timeout();
     manager.weft_ok_within(within, &[&own[..], &["own"]].concat())?;
-    manager.weft_ok_within(within, &["stack", "deploy", "-c", &blog, "blog"])?;
+    // The blog publishes port 80, on which the shop has a route.
+    let refused = manager.weft(&["stack", "deploy", "-c", &blog, "blog"])?;
+    ensure!(
+        !refused.success() && refused.stderr.contains("routes of service own_web"),
+        "{refused:?}"
+    );
+    let anyway = path("anyway.yml");
+    fs::write(&anyway, "services: {blog: {deploy: {labels: [weft.take-http-ports=true]}}}")?;
+    manager.weft_ok_within(within, &["stack", "deploy", "-c", &blog, "-c", &anyway, "blog"])?;
     for port in [8085, 80] {
         let url = format!("http://{}:{port}/health", manager.addr());
         cluster.wait("a response from the stack", || get_from(&cluster.client, &url).ok())?;

@@ -131,8 +131,9 @@ impl Deployment<'_> {
                 continue;
             };
             if self.args.dry_run {
-                // Only a manager can compare a secret.
-                if kind == SecretOrConfigKind::Config && self.config_differs(file).await? {
+                if kind == SecretOrConfigKind::Secret {
+                    eprintln!("weft: secret {name} cannot be read back, so it was not compared");
+                } else if self.config_differs(file).await? {
                     self.announce("update", "config", name)?;
                     // Also report the services that use it.
                     self.cluster.set_version(kind, name, version.saturating_add(1));

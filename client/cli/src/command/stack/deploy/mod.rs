@@ -115,12 +115,14 @@ async fn finish_release(
         async { Some(watch(context, client, &args.wait, &args.stack, submitted.number?).await) };
     let listed = watched.await.transpose()?;
     let moved = deployment.moved_tags(&submitted.pinned).await;
+    let is_cancelled =
+        listed.as_ref().and_then(weft_client::release::state) == Some(ReleaseState::Cancelled);
     // These are only hints, and must not hide how the release has ended.
     for (deployed, _) in crate::fetch::services(client, "").await.unwrap_or_default() {
         let name = deployed.spec.name.as_str();
         let Some(service) = stack.services.iter().find(|it| it.spec.name == name) else { continue };
         files::print_hints(build::unbuilt_hint(service, &deployed).as_slice());
-        files::print_hints(services::stopped_hint(&deployed).as_slice());
+        files::print_hints(services::stopped_hint(&deployed).filter(|_| !is_cancelled).as_slice());
     }
     let succeeded = listed
         .as_ref()
