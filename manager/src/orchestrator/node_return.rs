@@ -19,6 +19,10 @@ use weft_proto::spec::ServiceSpec;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
+/// How long a migration waits for its node, on which it may well be running still: as long as
+/// Kubernetes tolerates an unreachable node.
+const AWAITED_JOB_DELAY: Duration = Duration::from_secs(5 * 60);
+
 /// Resumes suspended tasks, or makes their end final. Returns true if one was resumed: the next
 /// round plans the service from there.
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, id: ServiceId) -> bool {
@@ -89,7 +93,8 @@ pub(super) fn replaced_at(
     let node =
         state.node(history.tasks.iter().rev().find(runs)?.node?).filter(|node| !is_up(node))?;
     let own = reschedule_delay(&service.spec).ok().flatten();
-    let delay = own.or_else(|| Some(state.cluster()?.settings.reschedule_delay))?;
+    let min = if state.is_awaited(service) { AWAITED_JOB_DELAY } else { Duration::ZERO };
+    let delay = own.or_else(|| Some(state.cluster()?.settings.reschedule_delay.max(min)))?;
     (!delay.is_zero()).then(|| node.status.since.after(delay))
 }
 

@@ -51,8 +51,8 @@ pub const NETWORK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum time that a task to be stopped waits for the cluster to confirm that no node sends to it
 /// anymore (connection draining). Usually that takes a fraction of a second; an unresponsive node
-/// counts as down after five.
-pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(6);
+/// counts as down after five, or after fifteen if only its daemon is gone.
+pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(16);
 
 /// Timeout for a task without a health check to listen on its published ports, after which it
 /// counts as running anyway. Long enough for slow programs on small machines.

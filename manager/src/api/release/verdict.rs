@@ -6,6 +6,7 @@ use crate::auth::request_context::Scope;
 use crate::orchestrator;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use weft_deploy::plan::{ended_in_failure, is_paused, is_repeated};
 use weft_deploy::progress::{self, Goal, Progress, has_failed};
@@ -247,9 +248,10 @@ pub(super) fn live_tasks(state: &State, service: ServiceId) -> usize {
 pub(super) fn is_working(state: &State, step: &ReleaseStep) -> bool {
     state.service(step.id).filter(|service| !service.stopped).is_some_and(|service| {
         let run = service.run.filter(|run| !run.closed && service.spec.schedule.is_none());
-        let is_active = |task: &&Task| task.is_wanted() && is_placeable(task);
+        let is_active =
+            |task: &Arc<Task>| task.is_wanted() && is_placeable(task) || task.is_suspended();
         run.is_some_and(|run| run.started == Timestamp::default())
-            || (run.is_some() || step.one_shot) && tasks(state, service.id).iter().any(is_active)
+            || (run.is_some() || step.one_shot) && state.tasks_of_service(service.id).any(is_active)
     })
 }
 

@@ -97,6 +97,15 @@ fn a_task_is_released_when_all_nodes_on_its_networks_know_that_it_ends() {
 }
 
 #[test]
+fn only_a_task_whose_replacement_runs_waits_for_a_daemon_that_is_away() {
+    let mut world = World::new().published();
+    world.nodes[2].status.away = true;
+    assert_eq!(world.plan([0, 0, -1]).0, [world.leaving.id]);
+    world.other.slot = world.leaving.slot;
+    assert_eq!(world.plan([0, 0, -1]).0, []);
+}
+
+#[test]
 fn published_port_waits_for_all_nodes() {
     let world = World::new().published();
     let last = BTreeMap::from([(world.nodes[2].id, 1)]);

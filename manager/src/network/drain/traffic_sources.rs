@@ -13,6 +13,7 @@ use weft_proto::{NetworkId, NodeId, ServiceId};
 pub struct TrafficSources<'a> {
     state: &'a State,
     applied: &'a BTreeMap<NodeId, u64>,
+    with_away: bool,
     of_network: BTreeMap<NetworkId, Slowest>,
     of_ports: Option<Slowest>,
     of_routes: BTreeMap<ServiceCluster, Slowest>,
@@ -27,10 +28,17 @@ impl<'a> TrafficSources<'a> {
         TrafficSources {
             state,
             applied,
+            with_away: false,
             of_network: BTreeMap::new(),
             of_ports: None,
             of_routes: BTreeMap::new(),
         }
+    }
+
+    /// Also counts the nodes whose daemon is away. Their kernels and routers keep sending.
+    #[must_use]
+    pub fn with_away(self) -> Self {
+        TrafficSources { with_away: true, ..self }
     }
 
     /// Returns the lowest revision among the nodes that send to a task, and that node. Only ready
@@ -121,7 +129,8 @@ impl<'a> TrafficSources<'a> {
     fn progress(&self, id: NodeId) -> Option<u64> {
         let node = self.state.node(id)?;
         let applied = self.applied.get(&id).copied().unwrap_or(0);
-        (node.status.state == NodeState::Ready && !node.is_away()).then_some(applied)
+        (node.status.state == NodeState::Ready && (self.with_away || !node.is_away()))
+            .then_some(applied)
     }
 }
 

@@ -50,6 +50,12 @@ impl State {
         (step.rolls_back && is_one_way).then_some(step.monitor)
     }
 
+    /// Checks whether an open release waits for a job to complete.
+    pub fn is_awaited(&self, job: &Service) -> bool {
+        let open = stack_of(&job.spec.labels).map(|stack| self.open_releases(stack));
+        open.iter().flatten().any(|it| it.step(&job.spec.name).is_some_and(|step| step.awaited))
+    }
+
     /// Returns the release and the step that have begun the update of a service.
     fn updating_release(&self, service: &Service) -> Option<(&StackRelease, &ReleaseStep)> {
         service.update.as_ref().filter(|update| !update.state.is_rollback())?;

@@ -4,10 +4,10 @@ use super::world::{World, migrating, plain, request, service};
 use crate::api::tests::refused;
 use crate::api::tests::stack_users::as_user;
 use crate::auth::request_context::{Origin, RequestContext, serve};
-use crate::fixture::stack_user;
+use crate::fixture::{node, node_id, stack_user};
 use tonic::{Code, Request};
 use weft_proto::command::Change;
-use weft_proto::object::User;
+use weft_proto::object::{Node, NodeState, User};
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 use weft_proto::wire::update_release_request::Action;
@@ -45,6 +45,21 @@ async fn a_rollback_waits_for_a_migration_and_then_takes_over() {
     world.roll_back(0).await.unwrap();
     assert_eq!(world.migrations, ["v2 running", "v2 complete"]);
     assert_eq!(world.running(), "web:v1");
+}
+
+#[tokio::test]
+async fn a_migration_whose_node_is_down_for_a_while_is_not_started_elsewhere() {
+    let mut world = during_a_migration().await;
+    world.api.fake.write(vec![Change::create(node(2))]);
+    world.submit(request(migrating("v3 1 0", "v3"))).await.unwrap();
+    for state in [NodeState::Down, NodeState::Ready] {
+        let mut first = Node::clone(world.api.fake.view().node(node_id(1)).unwrap());
+        first.status.state = state;
+        world.api.fake.write(vec![Change::update(first)]);
+        world.pass(70).await;
+    }
+    assert_eq!(world.finish(3).await, "succeeded");
+    assert_eq!(world.migrations, ["v2 running", "v2 complete", "v3 running", "v3 complete"]);
 }
 
 #[tokio::test]

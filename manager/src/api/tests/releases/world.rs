@@ -117,7 +117,7 @@ impl World {
         let (state, words) = (task.status.state, &task.spec.command);
         let number = |at: usize| words.get(at)?.parse::<i32>().ok();
         let mut exit_code = None;
-        let next = if state < TaskState::Assigned || state.is_terminal() {
+        let next = if state < TaskState::Assigned || task.is_suspended() || state.is_terminal() {
             return None;
         } else if task.desired > DesiredState::Running {
             TaskState::Shutdown
