@@ -33,3 +33,9 @@ eventually test "$(weft exec journal -- cat /data/note)" = 'data of a standby'
 # So does the standby of the manager that the recovery has removed.
 eventually weft volume promote orders --force
 eventually test "$(weft exec orders -- cat /data/note)" = 'data of a lost manager'
+
+# The stack's first release can be rolled back.
+SHOP_TOKEN='another token' weft stack deploy -c "$RELEASE/compose.yaml" shop
+test "$(weft exec shop_db -- cat /run/secrets/token)" = 'another token'
+weft stack rollback shop
+test "$(weft exec shop_db -- cat /run/secrets/token)" = 'released token'
