@@ -206,6 +206,21 @@ features! {
     /// Releases of stacks, and their settings.
     Releases = "releases", V0_4, Managers,
         "releases of stacks and safe deploys";
+    /// The list of problems, its history, and muted problems.
+    Problems = "problems", V0_4, Managers,
+        "muted problems and the history of problems",
+        harmless: "muted problems are reported again";
+    /// More kinds and settings of receivers, and the name of the cluster.
+    ReceiverOptions = "receiver-options", V0_4, Managers,
+        "email, Telegram and the newer options of notifications";
+    /// Output that outlasts its task, and searches on the nodes.
+    RetainedLogs = "retained-logs", V0_4, ManagersAndItsNodes,
+        "logs of removed tasks, and searching logs on the nodes",
+        harmless: "logs are removed with their tasks again";
+    /// A week of coarse measurements, with disks.
+    StatsHistory = "stats-history", V0_4, ManagersAndItsNodes,
+        "a week of resource usage",
+        harmless: "only the nodes store it";
 }
 
 impl Feature {

@@ -148,6 +148,9 @@ impl State {
             | Feature::AttachedRuns
             | Feature::NodeHealth
             | Feature::SpecVersions
+            | Feature::Problems
+            | Feature::RetainedLogs
+            | Feature::StatsHistory
             | Feature::Stats => false,
             Feature::RouteGuards => {
                 self.cluster().is_some_and(|cluster| !cluster.settings.routes.is_empty())
@@ -183,6 +186,7 @@ impl State {
                     || self.users().any(|user| !user.allow.is_empty())
                     || services().any(|spec| spec.task.has_confined_image())
             }
+            Feature::ReceiverOptions => false,
             Feature::Releases => self.releases().next().is_some(),
             Feature::NetworkGrowth => self.has_grown_network(),
             // An older manager would send its agents other keys than the rest have.
