@@ -5,6 +5,8 @@
 
 mod connection;
 pub mod contexts;
+pub mod drain;
+pub mod env;
 mod error;
 #[cfg(feature = "test-util")]
 pub mod fake;
@@ -18,6 +20,7 @@ pub mod task_stream;
 pub mod terminal_text;
 pub mod text_file;
 pub mod time_point;
+pub mod volume_job;
 
 pub use connection::{Client, Control, default_socket};
 pub use error::{RequestError, Unreachable, is_denied};

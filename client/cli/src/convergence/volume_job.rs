@@ -9,19 +9,12 @@ use crate::{fetch, output};
 use anyhow::{Context, bail};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use weft_client::{Client, Control};
+use weft_client::Client;
+pub(crate) use weft_client::volume_job::request;
+use weft_client::volume_job::{self, POLL_INTERVAL};
 use weft_proto::object::{JobPhase, VolumeJob};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
-
-const POLL_INTERVAL: Duration = Duration::from_millis(150);
-/// How long tasks may take to be ready on their new data: to pull an image, and to recover a database.
-const READY_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-
-/// Returns the request for an action on volumes.
-pub(crate) fn request(action: &str, volumes: Vec<String>) -> wire::StartVolumeJobRequest {
-    wire::StartVolumeJobRequest { action: action.to_owned(), volumes, ..Default::default() }
-}
 
 /// Runs the jobs of one command. From its creation on, Ctrl-C only ends what `interrupt` runs.
 #[derive(Debug)]
@@ -57,20 +50,13 @@ impl<'a> JobRunner<'a> {
     /// Starts a job, once no other job has its volumes.
     pub(crate) async fn start(
         &mut self,
-        mut request: wire::StartVolumeJobRequest,
+        request: wire::StartVolumeJobRequest,
     ) -> anyhow::Result<ListedJob> {
         let (context, client) = (self.context, self.client);
         let mut reporter = TransferReporter::new(&request.action, context.terminal.as_ref());
         let starting = async {
-            loop {
-                request.request_id = context.request_id();
-                let sent = client.send(&request, Control::start_volume_job);
-                match sent.await {
-                    Err(busy) if busy.is_outdated() => reporter.say(&format!("waiting: {busy}")),
-                    started => return anyhow::Ok(started?.job.unwrap_or_default()),
-                }
-                sleep(POLL_INTERVAL).await;
-            }
+            let say = |text: String| reporter.say(&text);
+            anyhow::Ok(volume_job::start(client, request, || context.request_id(), say).await?)
         };
         let note = "\"weft volume jobs\" shows whether the job has started";
         Ok(ListedJob::try_from(self.interrupt.during(note, starting).await?)?)
@@ -112,7 +98,10 @@ pub(crate) async fn follow(
                     reporter.suspend(|| output::text(&plan))?;
                     announce = false;
                 }
-                let progress = &listed.job.progress;
+                if let Some(failure) = volume_job::failure(&listed.job, what) {
+                    bail!(failure);
+                }
+                let (progress, step) = (&listed.job.progress, volume_job::step(&listed.job));
                 match listed.job.phase {
                     JobPhase::Done
                         if listed.starting.is_empty() && listed.task_error.is_empty() =>
@@ -128,19 +117,15 @@ pub(crate) async fn follow(
                             listed.starting.join(", ")
                         ));
                     }
-                    JobPhase::Waiting if listed.job.to.is_some() => bail!(
-                        "the {what} failed, and is tried again while its tasks wait: {}",
-                        listed.job.error
-                    ),
-                    JobPhase::Failed => bail!("the {what} failed: {}", listed.job.error),
-                    JobPhase::Cancelled => bail!("the {what} was cancelled"),
                     JobPhase::Copying | JobPhase::Finishing => {
-                        reporter.show(&listed.step(), progress.done_bytes, progress.total_bytes);
+                        reporter.show(&step, progress.done_bytes, progress.total_bytes);
                     }
                     JobPhase::Waiting
                     | JobPhase::Preparing
                     | JobPhase::Stopping
-                    | JobPhase::Switching => reporter.say(&listed.step()),
+                    | JobPhase::Switching
+                    | JobPhase::Failed
+                    | JobPhase::Cancelled => reporter.say(&step),
                 }
             }
             Err(error) if is_transient(&error) => reporter.say(&format!("{error}; trying again")),
@@ -152,10 +137,9 @@ pub(crate) async fn follow(
 
 /// Fails if the tasks of a job that is done do not come back.
 fn check_tasks(listed: &ListedJob, waited: Duration, now: Timestamp) -> anyhow::Result<()> {
-    let problem = match listed.task_error.as_str() {
-        "" if waited < READY_TIMEOUT => return Ok(()),
-        "" => format!("{} is still not ready", listed.starting.join(", ")),
-        error => error.to_owned(),
+    let Some(problem) = volume_job::task_failure(&listed.starting, &listed.task_error, waited)
+    else {
+        return Ok(());
     };
     bail!(
         "{} But {problem}; see \"weft service ps\" and \"weft service logs\"",

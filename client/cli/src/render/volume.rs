@@ -29,9 +29,6 @@ pub(crate) struct VolumeRow {
     pub(crate) slot: Option<String>,
     pub(crate) nodes: Vec<VolumeNode>,
     pub(crate) used_by: Vec<String>,
-    /// Names of the services among them.
-    #[serde(skip)]
-    pub(crate) services: Vec<String>,
     pub(crate) copies: Vec<CopyRow>,
     #[serde(flatten)]
     pub(crate) protection: Protection,
@@ -109,7 +106,6 @@ pub(crate) struct VolumeNode {
 /// # Errors
 /// The manager sent something invalid.
 pub(crate) fn row(listing: wire::VolumeListing) -> Result<VolumeRow, ConvertError> {
-    let services = listing.service_names();
     let volume = listing.volume.map(Volume::try_from).transpose()?;
     let copies: Vec<CopyRow> = listing.copies.into_iter().map(CopyRow::from).collect();
     let mut nodes: Vec<VolumeNode> = if copies.is_empty() {
@@ -138,7 +134,6 @@ pub(crate) fn row(listing: wire::VolumeListing) -> Result<VolumeRow, ConvertErro
         slot: None,
         nodes,
         used_by: listing.users,
-        services,
         copies,
         protection: Protection::try_from(listing.protection.unwrap_or_default())?,
     };

@@ -154,24 +154,6 @@ impl ListedJob {
         )
     }
 
-    /// Says what an active job is doing.
-    pub(crate) fn step(&self) -> String {
-        let job = &self.job;
-        let step = match job.phase {
-            JobPhase::Waiting => "waiting for a node",
-            JobPhase::Preparing => "preparing the tasks",
-            JobPhase::Stopping => "the tasks stop until the copy is complete",
-            JobPhase::Switching => "switching to the new copy",
-            JobPhase::Copying | JobPhase::Finishing if job.progress.step.is_empty() => "starting",
-            JobPhase::Copying
-            | JobPhase::Finishing
-            | JobPhase::Done
-            | JobPhase::Failed
-            | JobPhase::Cancelled => job.progress.step.as_str(),
-        };
-        if job.error.is_empty() { step.to_owned() } else { format!("{step} ({})", job.error) }
-    }
-
     /// Says what a job that has succeeded has done.
     pub(crate) fn outcome(&self, now: Timestamp) -> String {
         let (volumes, from, to) = (self.volumes(), &self.from, &self.to);

@@ -1,6 +1,8 @@
 //! Parses environment variables: `NAME=value`, `NAME` taken from this process, and files of both.
 
 use crate::value::shell_words::Words;
+use weft_client::env::check_name;
+pub(crate) use weft_client::env::{name, put};
 
 /// Looks up a variable of this process.
 pub(crate) type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -20,19 +22,6 @@ pub(crate) fn merge(entries: &[String], lookup: Lookup<'_>) -> Result<Vec<String
     Ok(merged)
 }
 
-/// Replaces the entry of the same name, or appends it.
-pub(crate) fn put(env: &mut Vec<String>, entry: String) {
-    match env.iter_mut().find(|old| name(old) == name(&entry)) {
-        Some(old) => *old = entry,
-        None => env.push(entry),
-    }
-}
-
-/// Name of an entry.
-pub(crate) fn name(entry: &str) -> &str {
-    entry.split_once('=').map_or(entry, |(name, _)| name)
-}
-
 /// Resolves a bare `NAME` from the current environment; it is omitted if unset, as in Docker.
 ///
 /// # Errors
@@ -43,21 +32,6 @@ pub(crate) fn resolve(entry: &str, lookup: Lookup<'_>) -> Result<Option<String>,
         return Ok(Some(entry.to_owned()));
     }
     Ok(lookup(entry).map(|value| format!("{entry}={value}")))
-}
-
-/// Rejects names that are empty or contain spaces, which come from shell syntax or typos.
-fn check_name(name: &str) -> Result<(), String> {
-    let wrong =
-        |reason: &str| Err(format!("invalid name {name:?} of an environment variable: {reason}"));
-    let odd = |c: char| c.is_whitespace() || c.is_control() || "\"'`".contains(c);
-    match name.strip_prefix("export") {
-        _ if name.is_empty() => wrong("expected NAME=VALUE"),
-        Some(rest) if rest.starts_with(char::is_whitespace) => wrong("remove \"export\""),
-        Some(_) | None if name.contains(odd) => {
-            wrong("expected NAME=VALUE without spaces or quotes")
-        }
-        Some(_) | None => Ok(()),
-    }
 }
 
 /// Warns about names that programs can read but shells cannot, such as `1X` or `a/b`. Dots and

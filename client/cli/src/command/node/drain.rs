@@ -1,7 +1,7 @@
 //! `weft node drain`, and waiting until drained nodes can be rebooted.
 
 use crate::cli_context::CliContext;
-use crate::command::node::move_volumes::{self, set_availability};
+use crate::command::node::move_volumes;
 use crate::convergence::volume_job::JobRunner;
 use crate::error::is_transient;
 use crate::multi_target::{both, each};
@@ -13,6 +13,7 @@ use clap::Args;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use weft_client::drain::set_availability;
 use weft_client::{Client, RequestError};
 use weft_proto::object::{Node, Task};
 use weft_proto::wire;
@@ -91,7 +92,9 @@ pub(super) async fn run(
 async fn drain(context: &CliContext, client: &Client, args: &DrainNodesArgs) -> anyhow::Result<()> {
     let mut drained = Vec::new();
     let error = each(&args.targets, async |target| {
-        let response = set_availability(context, client, target, wire::Availability::Drain).await?;
+        let response =
+            set_availability(client, target, wire::Availability::Drain, context.request_id())
+                .await?;
         let node = Node::try_from(response.node.unwrap_or_default())?;
         output::text(node.id.as_str())?;
         // Use standard error: scripts parse the ID.
