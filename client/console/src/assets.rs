@@ -22,6 +22,8 @@ macro_rules! file {
 pub(crate) const FILES: &[File] = &[
     ("/", HTML, include_str!("../page/index.html")),
     file!("console.css", STYLE),
+    file!("layout.css", STYLE),
+    file!("charts.css", STYLE),
     file!("shell.css", STYLE),
     file!("icon.svg", SVG),
     file!("main.js", SCRIPT),
@@ -49,6 +51,18 @@ pub(crate) const FILES: &[File] = &[
     file!("shell.js", SCRIPT),
     file!("keys.js", SCRIPT),
     file!("sign-in.js", SCRIPT),
+    file!("stream.js", SCRIPT),
+    file!("navigation.js", SCRIPT),
+    file!("search.js", SCRIPT),
+    file!("icons.js", SCRIPT),
+    file!("problems.js", SCRIPT),
+    file!("timeline.js", SCRIPT),
+    file!("dialog.js", SCRIPT),
+    file!("repairs.js", SCRIPT),
+    file!("stack-map.js", SCRIPT),
+    file!("releases.js", SCRIPT),
+    file!("spec.js", SCRIPT),
+    file!("log-lines.js", SCRIPT),
 ];
 
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {

@@ -6,6 +6,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tonic::{Code, Status};
 use weft_client::RequestError;
+use weft_proto::convert::ConvertError;
 
 /// Result of a handler.
 pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
@@ -80,6 +81,12 @@ impl From<Status> for ApiError {
 impl From<RequestError> for ApiError {
     fn from(error: RequestError) -> Self {
         ApiError::from(Status::new(error.code(), error.to_string()))
+    }
+}
+
+impl From<ConvertError> for ApiError {
+    fn from(error: ConvertError) -> Self {
+        ApiError::new(StatusCode::BAD_GATEWAY, format!("invalid response of the manager: {error}"))
     }
 }
 

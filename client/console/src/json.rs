@@ -1,15 +1,13 @@
 //! Reads and writes JSON: whole bodies, and streams with one object per line.
 
 use crate::error::ApiError;
-use axum::body::{Body, Bytes};
+use axum::body::Bytes;
 use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use futures::{Stream, StreamExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::convert::Infallible;
 
 /// A JSON body.
 ///
@@ -46,10 +44,4 @@ pub(crate) fn line(value: &impl Serialize) -> Bytes {
     let mut text = serde_json::to_vec(value).unwrap_or_default();
     text.push(b'\n');
     text.into()
-}
-
-/// Builds a streaming response from lines.
-pub(crate) fn stream(lines: impl Stream<Item = Bytes> + Send + 'static) -> Response {
-    let body = Body::from_stream(lines.map(Ok::<_, Infallible>));
-    ([(CONTENT_TYPE, "application/x-ndjson")], body).into_response()
 }

@@ -25,8 +25,8 @@ mod security;
 mod server;
 mod sessions;
 mod shell;
-mod sole_copies;
 mod state;
+mod stream;
 #[cfg(test)]
 mod tests;
 mod views;

@@ -4,14 +4,16 @@ use tonic::{Code, Status};
 use weft_client::{Control, stale_read};
 use weft_proto::wire;
 
-/// Nodes, services, tasks and networks, as one manager knows them.
-#[derive(Clone, Debug, Default)]
+/// Nodes, services, tasks, networks and problems, as one manager knows them.
+#[derive(Clone, Debug)]
 pub struct Lists {
     /// `None` for users who are restricted to a stack, since they may not list nodes.
     pub(crate) nodes: Option<wire::ListNodesResponse>,
     pub(crate) services: wire::ListServicesResponse,
     pub(crate) tasks: wire::ListTasksResponse,
     pub(crate) networks: wire::ListNetworksResponse,
+    /// The other lists are useful without it.
+    pub(crate) problems: Result<wire::ListProblemsResponse, Status>,
 }
 
 impl Lists {
@@ -27,6 +29,7 @@ impl Lists {
         let services = control.list_services(request).await?.into_inner();
         let is_limited = !services.stack.is_empty();
         let (mut for_tasks, mut for_networks) = (control.clone(), control.clone());
+        let problems = problems(control.clone()).await;
         let nodes = async { if is_limited { Ok(None) } else { nodes(control, revision).await } };
         let tasks = for_tasks
             .list_tasks(wire::ListTasksRequest { read, ..wire::ListTasksRequest::default() });
@@ -35,11 +38,18 @@ impl Lists {
             ..wire::ListNetworksRequest::default()
         });
         let (nodes, tasks, networks) = futures::try_join!(nodes, tasks, networks)?;
-        Ok(Lists { nodes, services, tasks: tasks.into_inner(), networks: networks.into_inner() })
+        Ok(Lists {
+            nodes,
+            services,
+            tasks: tasks.into_inner(),
+            networks: networks.into_inner(),
+            problems,
+        })
     }
 
-    /// Refreshes the managers' reachability, which is not part of the replicated state.
-    pub(crate) async fn refresh_managers(&mut self, control: Control) -> Result<(), Status> {
+    /// Refreshes the managers' reachability and the problems, which are not part of the replicated state.
+    pub(crate) async fn refresh(&mut self, control: Control) -> Result<(), Status> {
+        self.problems = problems(control.clone()).await;
         if self.nodes.is_some() {
             self.nodes = nodes(control, self.revision()).await?;
         }
@@ -58,6 +68,10 @@ impl Lists {
             None => &self.tasks.nodes,
         }
     }
+}
+
+async fn problems(mut control: Control) -> Result<wire::ListProblemsResponse, Status> {
+    Ok(control.list_problems(wire::ListProblemsRequest::default()).await?.into_inner())
 }
 
 async fn nodes(

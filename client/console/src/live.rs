@@ -15,6 +15,7 @@ use crate::overview::{Managers, Overview};
 use crate::problem::Problem;
 use crate::row::{NetworkRow, NodeRow, ServiceRow, TaskRow};
 use crate::state::{Console, User};
+use crate::stream::Transport;
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -26,7 +27,7 @@ use serde::Serialize;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 use tonic::{Status, Streaming};
 use weft_client::Control;
 use weft_proto::time::Clock;
@@ -36,9 +37,12 @@ use weft_proto::wire;
 const QUEUE: usize = 2;
 /// Minimum interval between two refreshes: users cannot read faster.
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
-/// Interval for polling what the watch does not report: unreachable managers, and tasks that have
-/// waited too long. It also serves as the page's heartbeat.
+/// Interval for polling what the watch does not report: unreachable managers, and problems.
+/// It also serves as the page's heartbeat.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a manager may take to answer a poll, and to send all lists, before another one is tried.
+const POLL_TIMEOUT: Duration = Duration::from_secs(6);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay before reconnecting after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How far back the events of a new page go.
@@ -48,7 +52,7 @@ pub(crate) fn routes() -> Router<Console> {
     Router::new().route("/api/live", get(live))
 }
 
-async fn live(State(console): State<Console>, user: User) -> Response {
+async fn live(State(console): State<Console>, user: User, transport: Transport) -> Response {
     let (page, lines) = mpsc::channel(QUEUE);
     let feed = Feed {
         cluster: user.cluster.clone(),
@@ -63,7 +67,7 @@ async fn live(State(console): State<Console>, user: User) -> Response {
             () = user.session_ended() => {}
         }
     });
-    json::stream(lines)
+    transport.send(lines)
 }
 
 /// A message to the page. Absent fields are unchanged.
@@ -76,6 +80,9 @@ struct Message<'a> {
     me: Option<Me<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     revision: Option<u64>,
+    /// Name of the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     managers: Option<&'a Managers>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -162,11 +169,11 @@ impl Feed {
     /// Streams from one connection until it breaks.
     async fn follow(&mut self) -> Result<Infallible, Interrupted> {
         let control = self.cluster.control().await?;
-        let mut lists = Lists::read(control.clone(), 0).await?;
+        let mut lists = within(READ_TIMEOUT, Lists::read(control.clone(), 0)).await?;
         // Start over with a full snapshot.
         self.shown = None;
         self.show(&lists).await?;
-        let mut changes = self.watch(control.clone()).await?;
+        let mut changes = within(READ_TIMEOUT, self.watch(control.clone())).await?;
         let mut next = Instant::now();
         let mut poll = interval(POLL_INTERVAL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -180,13 +187,14 @@ impl Feed {
                 () = sleep_until(next), if is_behind || self.tracker.has_events() => {
                     let started = Instant::now();
                     if is_behind {
-                        lists = Lists::read(control.clone(), self.tracker.revision()).await?;
+                        let read = Lists::read(control.clone(), self.tracker.revision());
+                        lists = within(READ_TIMEOUT, read).await?;
                     }
                     self.show(&lists).await?;
                     next = Instant::now() + MIN_INTERVAL.max(started.elapsed() * 4);
                 }
                 _ = poll.tick() => {
-                    lists.refresh_managers(control.clone()).await?;
+                    within(POLL_TIMEOUT, lists.refresh(control.clone())).await?;
                     self.show(&lists).await?;
                 }
             }
@@ -223,6 +231,7 @@ impl Feed {
         let message = Message {
             me: is_first.then(|| Me::new(&cluster, lists)),
             revision: Some(lists.revision()),
+            cluster: lists.problems.as_ref().ok().map(|listed| listed.cluster_name.as_str()),
             managers: (!same_managers).then_some(&new.managers),
             problems: (!same_problems).then_some(&new.problems),
             nodes: changes(nodes, &new.nodes),
@@ -242,4 +251,12 @@ impl Feed {
         let line = json::line(&Message { at, ..message });
         self.page.send(line).await.map_err(|_| Interrupted::PageClosed)
     }
+}
+
+/// A manager that is frozen or cut off leaves its connections open.
+async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    timeout(limit, call).await.map_err(|_| Status::unavailable("the manager is not responding"))?
 }

@@ -1,9 +1,9 @@
 //! Combines the lists of one manager into the overview that users see. Pure.
 
 use crate::lists::Lists;
+use crate::problem;
 use crate::problem::Problem;
 use crate::row::{Health, NetworkRow, NodeRow, ServiceRow, TaskContext, TaskRow};
-use crate::{problem, sole_copies};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::quorum::Margin;
@@ -69,11 +69,6 @@ impl Managers {
         }
     }
 
-    /// Returns the quorum margin.
-    pub(crate) fn margin(&self) -> Margin {
-        Margin { voters: self.voters as usize, answering: self.reachable as usize }
-    }
-
     /// Reports whether there is a leader, so that changes are possible and the data is current.
     pub fn has_leader(&self) -> bool {
         !self.known || !self.leader.is_empty()
@@ -105,15 +100,12 @@ impl Overview {
             lists.networks.networks.iter().map(NetworkRow::new).collect();
         networks.sort_by(|a, b| a.name.cmp(&b.name));
         let managers = Managers::new(lists);
-        let volumes = lists.nodes.as_ref().map(|listed| sole_copies::find(&listed.nodes));
-        Overview {
-            problems: problem::find(&managers, &nodes, &services, &volumes.unwrap_or_default()),
-            managers,
-            nodes,
-            services,
-            tasks,
-            networks,
-        }
+        let problems: Vec<Problem> = match &lists.problems {
+            Ok(listed) => listed.problems.iter().cloned().map(Problem::from).collect(),
+            Err(error) => problem::incomplete(error, &managers, &nodes, &services),
+        };
+        problem::color(&problems, &mut nodes, &mut services);
+        Overview { problems, managers, nodes, services, tasks, networks }
     }
 
     /// Returns the number of running tasks.
@@ -132,16 +124,12 @@ impl Overview {
 fn nodes(lists: &Lists) -> Vec<NodeRow> {
     let listed = lists.nodes.as_ref();
     let waiting = listed.map(|listed| &listed.waiting).into_iter().flatten();
-    let mut rows: Vec<NodeRow> = lists
+    lists
         .known_nodes()
         .iter()
         .map(|node| NodeRow::new(node, listed))
         .chain(waiting.filter_map(NodeRow::waiting))
-        .collect();
-    if let Some(listed) = listed {
-        NodeRow::mark_unreachable(&mut rows, listed);
-    }
-    rows
+        .collect()
 }
 
 fn tasks(lists: &Lists, nodes: &[NodeRow], now: Timestamp) -> Vec<TaskRow> {

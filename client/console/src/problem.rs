@@ -1,240 +1,149 @@
-//! Finds the problems of a cluster, and suggests fixes. Pure.
+//! Presents the managers' list of problems, and colors nodes and services by it. Pure.
 
 use crate::overview::Managers;
 use crate::row::{Health, NodeRow, ServiceRow};
-use crate::sole_copies::SoleCopies;
 use serde::Serialize;
-
-/// Maximum number of volumes that a problem names.
-const MAX_VOLUMES: usize = 8;
+use tonic::{Code, Status};
+use weft_proto::wire;
 
 /// Severity of a problem.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Grade {
     /// Something does not work.
+    #[default]
     Problem,
-    /// It works, but is degraded.
+    /// It works, but is at risk.
     Warning,
 }
 
-/// Something that needs attention.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// Something that needs attention. Times are in milliseconds of Unix time, and 0 if there is none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Problem {
+    /// Identifies it; empty if it is not from the managers' list.
+    pub key: String,
+    /// Kind of problem, such as `node-down`.
+    pub cause: String,
     /// Severity.
     pub grade: Grade,
-    /// Kind of the object: `cluster`, `node` or `service`.
-    pub kind: &'static str,
-    /// ID of the object; empty for the cluster.
+    /// Kind of the object, such as `node`.
+    pub kind: String,
+    /// ID of the object; empty for the cluster and for stacks.
     pub id: String,
+    /// Name of the object.
+    pub name: String,
+    /// The stacks that it affects.
+    pub stacks: Vec<String>,
     /// What is wrong, in one sentence.
     pub title: String,
-    /// The cause, if known.
+    /// The evidence.
     pub why: String,
     /// The suggested fix.
     pub remedy: String,
     /// A command for the fix; empty if there is none.
     pub command: String,
+    /// When it began.
+    pub since: i64,
+    /// It causes no notification.
+    pub muted: bool,
+    /// When that ends; never, if a label mutes it.
+    pub muted_until: i64,
+    /// Who has muted it.
+    pub muted_by: String,
+    /// ID of a task whose output may explain it.
+    pub task: String,
 }
 
-/// Finds all problems, most severe first.
-pub(crate) fn find(
+impl Problem {
+    /// Returns the title, and whether it is muted.
+    pub fn heading(&self) -> String {
+        format!("{}{}", self.title, if self.muted { " (muted)" } else { "" })
+    }
+}
+
+impl From<wire::Problem> for Problem {
+    fn from(problem: wire::Problem) -> Self {
+        let object = problem.object.unwrap_or_default();
+        Problem {
+            key: problem.key,
+            cause: problem.cause,
+            grade: if problem.severity == "warning" { Grade::Warning } else { Grade::Problem },
+            kind: object.kind,
+            id: object.id,
+            name: object.name,
+            stacks: problem.stacks,
+            title: problem.title,
+            why: problem.evidence.join(" "),
+            remedy: problem.remedy,
+            command: problem.command,
+            since: problem.since_ms,
+            muted: problem.muted,
+            muted_until: problem.muted_until_ms,
+            muted_by: problem.muted_by,
+            task: problem.task_id,
+        }
+    }
+}
+
+/// Gives rows the health that the list implies, and a message if they have none.
+pub(crate) fn color(problems: &[Problem], nodes: &mut [NodeRow], services: &mut [ServiceRow]) {
+    let apply = |id: &str, health: &mut Health, message: &mut String| {
+        for problem in problems.iter().filter(|problem| problem.id == id) {
+            let is_bad = problem.grade == Grade::Problem && !problem.muted;
+            *health = (*health).min(if is_bad { Health::Bad } else { Health::Warning });
+            if message.is_empty() {
+                *message = problem.heading();
+            }
+        }
+    };
+    for node in nodes {
+        apply(&node.id, &mut node.health, &mut node.message);
+    }
+    // The list has the failed node instead of the services that have lost tasks with it.
+    let has_bad_node = problems.iter().any(|it| it.kind == "node" && it.grade == Grade::Problem);
+    for service in services {
+        if service.health == Health::Bad && !(has_bad_node && service.running < service.wanted) {
+            service.health = Health::Working;
+        }
+        apply(&service.id, &mut service.health, &mut service.says);
+    }
+}
+
+/// Stands in for a list that the manager has not sent: what the rows show, and that there may be more.
+pub(crate) fn incomplete(
+    error: &Status,
     managers: &Managers,
     nodes: &[NodeRow],
     services: &[ServiceRow],
-    volumes: &SoleCopies<'_>,
 ) -> Vec<Problem> {
-    let mut found: Vec<Problem> = no_leader(managers).into_iter().collect();
-    let of_nodes = nodes.iter().filter_map(|node| of_node(node, managers, volumes));
-    found.extend(of_nodes.map(|problem| if managers.known { problem } else { for_admin(problem) }));
-    found.extend(services.iter().filter_map(of_service));
-    // The sort is stable, so causes come before effects: cluster, nodes, services.
-    found.sort_by_key(|problem| problem.grade);
-    found
-}
-
-fn no_leader(managers: &Managers) -> Option<Problem> {
-    if managers.has_leader() {
-        return None;
-    }
-    let margin = managers.margin();
-    let (reachable, voters, needed) = (managers.reachable, managers.voters, margin.needed());
-    let problem = |title: &str, why, remedy: &str, command: &str| Problem {
-        grade: Grade::Problem,
-        kind: "cluster",
-        id: String::new(),
-        title: title.to_owned(),
-        why,
-        remedy: remedy.to_owned(),
-        command: command.to_owned(),
-    };
-    let seen_by = &managers.answered;
-    if margin.spare().is_some() {
-        return Some(problem(
-            "The managers are electing a leader",
-            format!("{seen_by} reaches {reachable} of {voters} managers."),
-            "Nothing can be changed for a moment. Services keep running.",
-            "",
-        ));
-    }
-    Some(problem(
-        "There is no majority of managers: nothing can be changed",
-        format!(
-            "{seen_by} reaches {reachable} of {voters} managers, and {needed} are needed. Services \
-             keep running, and what this page shows may be old."
-        ),
-        "Start the missing managers. Only if they are permanently lost, run this on a remaining \
-         one:",
-        "weft cluster init --force-new-cluster",
-    ))
-}
-
-fn of_node(node: &NodeRow, managers: &Managers, volumes: &SoleCopies<'_>) -> Option<Problem> {
-    let name = &node.name;
-    let problem = |grade, title, why: String, remedy: &str, command: String| {
-        Some(Problem {
-            grade,
-            kind: "node",
-            id: node.id.clone(),
-            title,
-            why,
-            remedy: remedy.to_owned(),
-            command,
-        })
-    };
-    match node.state {
-        "down" => problem(
-            Grade::Problem,
-            format!("Node {name} is down"),
-            why_down(node, volumes),
-            if node.manager.is_empty() {
-                "Start the machine or its daemon. If it is permanently lost:"
-            } else {
-                "Start the machine or its daemon. If it is permanently lost, remove it. For a \
-                 manager, add --force, which also gives up its volumes:"
-            },
-            // Without --force, the managers refuse to give up data that services need.
-            format!("weft node rm {name}"),
-        ),
-        "pending" => problem(
-            Grade::Warning,
-            format!("{name} is requesting to join the cluster"),
-            format!("Its address is {}.", node.address),
-            "If you know this machine:",
-            format!("weft node accept {}", node.id.chars().take(12).collect::<String>()),
-        ),
-        _ if node.unreached => problem(
-            Grade::Problem,
-            format!("Other nodes cannot reach the tasks of {name}"),
-            sentence(&node.message),
-            "Run this on the node, with its current address:",
-            "weft cluster update-addr --advertise-addr ADDR".to_owned(),
-        ),
-        // Without a leader, the problem that matters has already been reported.
-        _ if node.manager == "unreachable" && managers.has_leader() => problem(
-            Grade::Problem,
-            format!("Manager {name} is unreachable from the other managers"),
-            spare(managers),
-            "Run this on the node to check its daemon:",
-            "systemctl status weft".to_owned(),
-        ),
-        _ if let Some((summary, remedy)) = &node.path_problem => problem(
-            Grade::Problem,
-            format!("Node {summary}"),
-            "Their tasks cannot connect to each other.".to_owned(),
-            &format!("To fix it: {remedy}. Then check on the node:"),
-            "weft doctor".to_owned(),
-        ),
-        _ if node.state == "ready" && !node.message.is_empty() => problem(
-            Grade::Warning,
-            format!("Node {name} needs attention"),
-            sentence(&node.message),
-            "Run this on the node to see what is wrong:",
-            "weft doctor".to_owned(),
-        ),
-        _ => None,
-    }
-}
-
-/// Replaces the fix of a node's problem for the users of a stack, who have no access to nodes.
-fn for_admin(problem: Problem) -> Problem {
-    let remedy = "Tell an administrator of the cluster.".to_owned();
-    Problem { remedy, command: String::new(), ..problem }
-}
-
-/// Says why a node is down, and which data would be lost with it.
-fn why_down(node: &NodeRow, volumes: &SoleCopies<'_>) -> String {
-    let why = sentence(&node.message);
-    let Some(names) = volumes.get(node.id.as_str()) else { return why };
-    let noun = if names.len() == 1 { "volume" } else { "volumes" };
-    let listed = names.iter().copied().take(MAX_VOLUMES).collect::<Vec<_>>().join(", ");
-    let more = match names.len().saturating_sub(MAX_VOLUMES) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    format!("{why} It has the only current data of {noun} {listed}{more}.").trim_start().to_owned()
-}
-
-/// Describes how many more manager failures the cluster tolerates.
-fn spare(managers: &Managers) -> String {
-    match managers.margin().spare().unwrap_or(0) {
-        0 => "If one more fails, nothing can be changed any more.".to_owned(),
-        1 => "The cluster tolerates 1 more failure.".to_owned(),
-        more => format!("The cluster tolerates {more} more failures."),
-    }
-}
-
-fn of_service(service: &ServiceRow) -> Option<Problem> {
-    if service.health != Health::Bad {
-        return None;
-    }
-    let name = &service.name;
-    let paused = service.update.as_ref().filter(|update| update.paused);
-    let (title, remedy, command) = match paused {
-        Some(update) if update.state == "paused" => (
-            format!("The update of {name} is paused"),
-            "Fix the cause and update it again, or roll back:",
-            format!("weft service rollback {name}"),
-        ),
-        Some(_) => (
-            format!("The rollback of {name} is paused"),
-            "The earlier version fails too. See why:",
-            format!("weft service logs {name}"),
-        ),
-        None => {
-            let what = match service.completed {
-                Some(done) => format!("{name} has completed {done} of {} tasks", service.wanted),
-                None if service.running < service.wanted => {
-                    format!("{name} runs {} of {} tasks", service.running, service.wanted)
-                }
-                None => format!("{name} runs, with problems"),
-            };
-            (what, "See its tasks:", format!("weft service ps {name}"))
-        }
-    };
-    Some(Problem {
-        grade: if service.running >= service.wanted { Grade::Warning } else { Grade::Problem },
-        kind: "service",
-        id: service.id.clone(),
+    let of = |kind: &str, id: &str, title: String, why: &str| Problem {
+        kind: kind.to_owned(),
+        id: id.to_owned(),
         title,
-        why: match paused {
-            Some(update) => sentence(&update.message),
-            None => sentence(&service.says),
-        },
-        remedy: remedy.to_owned(),
-        command,
-    })
-}
-
-/// Capitalizes a reason and ends it with a period.
-fn sentence(text: &str) -> String {
-    let mut letters = text.chars();
-    // Do not capitalize task names, as in "web.1: exit code 1".
-    let first = match letters.next() {
-        Some(first) if !text.contains(": ") => first.to_uppercase().collect::<String>(),
-        Some(first) => first.to_string(),
-        None => return String::new(),
+        why: why.to_owned(),
+        ..Problem::default()
     };
-    let end = if text.ends_with('.') { "" } else { "." };
-    format!("{first}{}{end}", letters.as_str())
+    let mut found = Vec::new();
+    if !managers.has_leader() {
+        let title = "The managers have no leader".to_owned();
+        found.push(of("cluster", "", title, "Nothing can be changed. Services keep running."));
+    }
+    for node in nodes.iter().filter(|node| node.health == Health::Bad) {
+        let state = if node.state == "ready" { node.manager } else { node.state };
+        found.push(of("node", &node.id, format!("Node {} is {state}", node.name), &node.message));
+    }
+    for service in services.iter().filter(|service| service.health == Health::Bad) {
+        let title = format!("Service {} needs attention", service.name);
+        found.push(of("service", &service.id, title, &service.says));
+    }
+    let manager = &managers.answered;
+    // The oldest managers deny calls that they do not know.
+    let why = if matches!(error.code(), Code::Unimplemented | Code::PermissionDenied) {
+        format!("Manager {manager} runs an older release, which has no such list: upgrade it.")
+    } else {
+        format!("Manager {manager} did not send it: {}.", error.message())
+    };
+    let title = "The list of problems is incomplete".to_owned();
+    found.push(Problem { grade: Grade::Warning, ..of("cluster", "", title, &why) });
+    found
 }

@@ -67,7 +67,11 @@ impl Site {
         if only_reads || text("origin") == Some(&format!("{scheme}://{host}")) {
             return Ok(());
         }
-        Err(ApiError::foreign("this request does not come from the console's own page"))
+        Err(ApiError::foreign(format!(
+            "this request does not come from the console's own page: it is from {}, and was sent to \
+             {scheme}://{host}; a proxy must pass on the Host header with its port",
+            text("origin").unwrap_or("an unknown address")
+        )))
     }
 
     /// Returns the cookie that signs a browser in, or out if the secret is empty.
@@ -148,6 +152,9 @@ mod tests {
                 assert!(!from(other), "{other}");
             }
         }
+        let proxied = headers(&[host, https, ("origin", "https://ops.example.com:8443")]);
+        let error = site.check(&Method::POST, &proxied).unwrap_err().message;
+        assert!(error.contains("com:8443, and was sent to https://ops.example.com;"), "{error}");
         let cookie =
             "__Host-weft-console=abc; Path=/; HttpOnly; SameSite=Strict; Secure; Max-Age=43200";
         assert_eq!(site.cookie("abc"), cookie);

@@ -15,7 +15,7 @@ use axum::routing::{get, post};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-/// Maximum size of a request body. All bodies are tiny.
+/// Maximum size of a request body. Only secrets and configs may be larger.
 const BODY_MAX: usize = 16 << 10;
 
 impl Console {

@@ -3,7 +3,9 @@
 use crate::error::ApiError;
 use crate::screen::{self, Screen};
 use crate::state::{Console, User};
+use crate::stream::KEEP_ALIVE;
 use axum::Router;
+use axum::body::Bytes;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::extract::{Path, Query};
 use axum::response::Response;
@@ -124,7 +126,8 @@ async fn draw(
     mut sizes: watch::Receiver<TerminalSize>,
     page: &mut Page,
 ) {
-    let mut frames = interval(FRAME_INTERVAL);
+    let (mut frames, mut pings) = (interval(FRAME_INTERVAL), interval(KEEP_ALIVE));
+    pings.reset();
     let (mut buffer, mut changed) = ([0; STEP], true);
     loop {
         tokio::select! {
@@ -136,6 +139,10 @@ async fn draw(
                 // Most time is left for reading a flood, whose end Ctrl-C waits for.
                 frames.reset_after(FRAME_INTERVAL.max(started.elapsed() * 4).min(MAX_FRAME_INTERVAL));
                 changed = false;
+                continue;
+            }
+            _ = pings.tick() => {
+                drop(page.send(Message::Ping(Bytes::new())).await);
                 continue;
             }
             read = output.read(&mut buffer) => match read {

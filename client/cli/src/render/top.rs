@@ -57,7 +57,7 @@ fn problems(problems: &[Problem]) -> Vec<String> {
             .filter(|reason| !reason.is_empty())
             .map(|reason| format!(": {reason}"))
             .unwrap_or_default();
-        table::one_line(&format!("! {}{reason}", problem.title))
+        table::one_line(&format!("! {}{reason}", problem.heading()))
     };
     problems.iter().map(line).collect()
 }
@@ -137,15 +137,7 @@ mod tests {
     use super::*;
 
     fn problem(number: usize) -> Problem {
-        Problem {
-            grade: weft_console::Grade::Problem,
-            kind: "node",
-            id: format!("{number}"),
-            title: format!("Node n{number} is down"),
-            why: String::new(),
-            remedy: String::new(),
-            command: String::new(),
-        }
+        Problem { title: format!("Node n{number} is down"), ..Problem::default() }
     }
 
     fn overview(problems: usize) -> Overview {

@@ -1,6 +1,7 @@
 //! Handles the changes that the page offers. Each sends the request of the command that its dialog
-//! shows, and none is forced. Managers enforce permissions and guards.
+//! shows. Managers enforce permissions and guards.
 
+mod jobs;
 mod service;
 mod storage;
 
@@ -12,14 +13,16 @@ use axum::extract::{FromRequestParts, Path};
 use axum::http::request::Parts;
 use axum::routing::post;
 use serde::Deserialize;
-use weft_client::Client;
+use weft_client::{Client, Control, drain};
 use weft_proto::wire;
 
 pub(crate) fn routes() -> Router<Console> {
     Router::new()
+        .merge(jobs::routes())
         .merge(service::routes())
         .merge(storage::routes())
         .route("/api/nodes/{id}/availability", post(set_availability))
+        .route("/api/problems/mute", post(mute))
 }
 
 /// The response to a change: the warnings and notes that its command prints.
@@ -60,7 +63,7 @@ struct NodeChange {
 }
 
 async fn set_availability(
-    user: User,
+    caller: Caller,
     Path(target): Path<String>,
     Json(change): Json<NodeChange>,
 ) -> Result<Notes> {
@@ -69,12 +72,21 @@ async fn set_availability(
         Availability::Pause => wire::Availability::Pause,
         Availability::Drain => wire::Availability::Drain,
     };
-    let request = wire::UpdateNodeRequest {
-        target,
-        availability: Some(availability.into()),
-        ..wire::UpdateNodeRequest::default()
-    };
-    let response = user.cluster.control().await?.update_node(request).await?;
+    let set = drain::set_availability(&caller.client, &target, availability, caller.request_id());
     // Notes about tasks that a drain leaves on the node.
-    Ok(Json(response.into_inner().notes))
+    Ok(Json(set.await?.notes))
+}
+
+#[derive(Debug, Deserialize)]
+struct Mute {
+    key: String,
+    /// 0 unmutes.
+    duration_ms: u64,
+}
+
+async fn mute(caller: Caller, Json(Mute { key, duration_ms }): Json<Mute>) -> Result<Notes> {
+    let request = wire::MuteProblemRequest { key, duration_ms, request_id: caller.request_id() };
+    let sent = caller.client.send(&request, Control::mute_problem);
+    sent.await?;
+    Ok(Json(Vec::new()))
 }

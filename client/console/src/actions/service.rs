@@ -7,8 +7,8 @@ use crate::state::Console;
 use axum::Router;
 use axum::extract::Path;
 use axum::routing::post;
-use serde::Deserialize;
-use weft_client::{Control, service_change};
+use serde::{Deserialize, Serialize};
+use weft_client::{Control, env, service_change};
 use weft_proto::object::Service;
 use weft_proto::spec::{Image, ImageRef};
 use weft_proto::wire;
@@ -17,6 +17,7 @@ pub(super) fn routes() -> Router<Console> {
     Router::new()
         .route("/api/services/{id}/scale", post(scale))
         .route("/api/services/{id}/image", post(change_image))
+        .route("/api/services/{id}/variable", post(set_variable))
         .route("/api/services/{id}/restart", post(restart))
         .route("/api/services/{id}/run", post(run))
         .route("/api/services/{id}/stop", post(stop))
@@ -33,6 +34,8 @@ enum Edit {
     Scale(u32),
     /// `weft service update --image`.
     Image(ImageRef),
+    /// `weft service update --env-add` or `--env-rm`.
+    Variable(Variable),
     /// `weft service update --force`.
     Force,
     /// `weft service restart`, which starts a stopped service instead.
@@ -54,6 +57,13 @@ impl Edit {
             },
             Edit::Image(reference) => {
                 service_change::set_image(spec.task.get_or_insert_default(), reference);
+            }
+            Edit::Variable(Variable { name, value }) => {
+                let entries = &mut spec.task.get_or_insert_default().env;
+                match value {
+                    Some(value) => env::put(entries, format!("{name}={value}")),
+                    None => entries.retain(|entry| env::name(entry) != name),
+                }
             }
             Edit::Force | Edit::Restart => {
                 service_change::force_update(spec.task.get_or_insert_default());
@@ -142,6 +152,22 @@ async fn change_image(
     update(caller, target, Edit::Image(reference)).await
 }
 
+#[derive(Debug, Deserialize)]
+struct Variable {
+    name: String,
+    /// `None` removes it.
+    value: Option<String>,
+}
+
+async fn set_variable(
+    caller: Caller,
+    Path(target): Path<String>,
+    Json(variable): Json<Variable>,
+) -> Result<Notes> {
+    env::check_name(&variable.name).map_err(ApiError::invalid)?;
+    update(caller, target, Edit::Variable(variable)).await
+}
+
 async fn restart(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
     update(caller, target, Edit::Restart).await
 }
@@ -177,8 +203,18 @@ async fn remove(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
     Ok(Json(sent.await?.warnings))
 }
 
-/// Submits the release. The stack's page shows its progress and its outcome.
-async fn roll_back_stack(caller: Caller, Path((stack, to)): Path<(String, u64)>) -> Result<Notes> {
+#[derive(Debug, Serialize)]
+struct Submitted {
+    /// 0 if the stack has that content already.
+    release: u64,
+    notes: Vec<String>,
+}
+
+/// Submits the release. The list of releases has its progress and its outcome.
+async fn roll_back_stack(
+    caller: Caller,
+    Path((stack, to)): Path<(String, u64)>,
+) -> Result<Json<Submitted>> {
     let request = wire::RollbackStackRequest {
         stack,
         to,
@@ -186,5 +222,6 @@ async fn roll_back_stack(caller: Caller, Path((stack, to)): Path<(String, u64)>)
         ..Default::default()
     };
     let sent = caller.client.send(&request, Control::rollback_stack);
-    Ok(Json(sent.await?.warnings))
+    let submitted = sent.await?;
+    Ok(Json(Submitted { release: submitted.number, notes: submitted.warnings }))
 }

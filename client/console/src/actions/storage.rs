@@ -1,48 +1,54 @@
-//! Backs up volumes, and removes volumes, images, secrets and configs.
+//! Changes secrets and configs, and removes them, volumes and images.
 
 use crate::actions::{Caller, Notes};
 use crate::error::Result;
 use crate::json::Json;
 use crate::state::Console;
 use axum::Router;
-use axum::extract::Path;
+use axum::body::Bytes;
+use axum::extract::{DefaultBodyLimit, Path};
 use axum::routing::post;
-use serde::Deserialize;
 use weft_client::Control;
+use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use weft_proto::wire;
 
 pub(super) fn routes() -> Router<Console> {
     Router::new()
-        .route("/api/volumes/{id}/backup", post(back_up))
+        .route("/api/secrets/{id}/update", post(update_secret))
+        .route("/api/configs/{id}/update", post(update_config))
+        // With room to spare, so that it is the manager who explains the limit.
+        .layer(DefaultBodyLimit::max(2 * MAX_SECRET_OR_CONFIG_BYTES))
         .route("/api/volumes/{id}/remove", post(remove_volume))
         .route("/api/images/{id}/remove", post(remove_image))
         .route("/api/secrets/{id}/remove", post(remove_secret))
         .route("/api/configs/{id}/remove", post(remove_config))
 }
 
-#[derive(Debug, Deserialize)]
-struct Backup {
-    /// Backup target; empty for the volume's own, or the only one.
-    #[serde(default)]
-    to: String,
+fn new_data(caller: &Caller, target: String, data: &[u8]) -> wire::UpdateMaterialRequest {
+    let (data, request_id) = (data.to_vec(), caller.request_id());
+    wire::UpdateMaterialRequest { target, data, request_id, ..Default::default() }
 }
 
-/// Starts the job. The volume's page shows its progress and its outcome.
-async fn back_up(
+/// Returns the names of the services that are updated.
+async fn update_secret(
     caller: Caller,
-    Path(volume): Path<String>,
-    Json(backup): Json<Backup>,
-) -> Result<Notes> {
-    let request = wire::StartVolumeJobRequest {
-        action: "backup".to_owned(),
-        volumes: vec![volume],
-        target: backup.to,
-        request_id: caller.request_id(),
-        ..wire::StartVolumeJobRequest::default()
-    };
-    let sent = caller.client.send(&request, Control::start_volume_job);
-    sent.await?;
-    Ok(Json(Vec::new()))
+    Path(target): Path<String>,
+    data: Bytes,
+) -> Result<Json<Vec<String>>> {
+    let request = new_data(&caller, target, &data);
+    let sent = caller.client.send(&request, Control::update_secret);
+    Ok(Json(sent.await?.services))
+}
+
+/// Returns the names of the services that are updated.
+async fn update_config(
+    caller: Caller,
+    Path(target): Path<String>,
+    data: Bytes,
+) -> Result<Json<Vec<String>>> {
+    let request = new_data(&caller, target, &data);
+    let sent = caller.client.send(&request, Control::update_config);
+    Ok(Json(sent.await?.services))
 }
 
 async fn remove_volume(caller: Caller, Path(target): Path<String>) -> Result<Notes> {

@@ -27,6 +27,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(15);
 pub enum Health {
     /// Needs attention.
     Bad,
+    /// Works, but is at risk; or its problem is muted.
+    Warning,
     /// In transition.
     Working,
     /// Healthy.

@@ -2,8 +2,6 @@
 
 use crate::row::Health;
 use serde::Serialize;
-use std::collections::BTreeMap;
-use weft_proto::object::{DataPorts, Node, path_problems};
 use weft_proto::wire;
 
 /// A node of the cluster, or one that awaits approval.
@@ -37,12 +35,6 @@ pub struct NodeRow {
     pub encrypts: bool,
     /// Labels, as `key=value`.
     pub labels: Vec<String>,
-    /// Its data path address is not assigned to it, so other nodes cannot reach its tasks.
-    #[serde(skip)]
-    pub(crate) unreached: bool,
-    /// The nodes that it cannot reach, and the fix, if it is the likely cause.
-    #[serde(skip)]
-    pub(crate) path_problem: Option<(String, String)>,
 }
 
 impl NodeRow {
@@ -54,9 +46,7 @@ impl NodeRow {
         let resources = description.resources.unwrap_or_default();
         let manager = manager(node, listed);
         let state = state(status.state(), &node.id, listed);
-        let lacks_addr = |node: Node| node.lacks_data_addr();
-        let unreached = state == "ready" && Node::try_from(node.clone()).is_ok_and(lacks_addr);
-        let is_bad = state == "down" || manager == "unreachable" || unreached;
+        let is_bad = state == "down" || manager == "unreachable";
         let labels = spec.labels.iter();
         NodeRow {
             id: node.id.clone(),
@@ -71,12 +61,7 @@ impl NodeRow {
             },
             state,
             since: status.since_ms,
-            message: match (status.message.as_str(), unreached) {
-                ("", true) => {
-                    format!("other nodes send to {}, which it does not have", node.data_addr)
-                }
-                (message, _) => message.to_owned(),
-            },
+            message: status.message,
             availability: match spec.availability() {
                 wire::Availability::Pause => "pause",
                 wire::Availability::Drain => "drain",
@@ -92,8 +77,6 @@ impl NodeRow {
             memory: resources.memory_bytes,
             encrypts: description.encrypts,
             labels: labels.map(|label| format!("{}={}", label.key, label.value)).collect(),
-            unreached,
-            path_problem: None,
         }
     }
 
@@ -117,32 +100,7 @@ impl NodeRow {
             memory: resources.memory_bytes,
             encrypts: description.encrypts,
             labels: Vec::new(),
-            unreached: false,
-            path_problem: None,
         })
-    }
-
-    /// Adds to the rows which nodes cannot reach each other.
-    pub(crate) fn mark_unreachable(rows: &mut [NodeRow], listed: &wire::ListNodesResponse) {
-        let has_paths = |description: &wire::NodeDescription| !description.peer_paths.is_empty();
-        if !listed.nodes.iter().filter_map(|node| node.description.as_ref()).any(has_paths) {
-            return;
-        }
-        let nodes: Vec<Node> =
-            listed.nodes.iter().filter_map(|node| Node::try_from(node.clone()).ok()).collect();
-        let ports = DataPorts::try_from(listed.data_ports.unwrap_or_default()).unwrap_or_default();
-        let problems: BTreeMap<String, _> =
-            path_problems(&nodes).into_iter().map(|(id, one)| (id.to_string(), one)).collect();
-        for row in rows.iter_mut().filter(|row| row.state == "ready") {
-            let Some(problem) = problems.get(&row.id) else {
-                continue;
-            };
-            row.health = Health::Bad;
-            if row.message.is_empty() {
-                row.message = problem.summary();
-            }
-            row.path_problem = Some((problem.summary(), problem.remedy(ports.wireguard)));
-        }
     }
 }
 

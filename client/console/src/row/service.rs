@@ -5,7 +5,6 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_client::terminal_text::command_line;
-use weft_proto::defaults::{CRASH_LOOP_EXITS, CRASH_LOOP_WINDOW};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -148,7 +147,7 @@ impl ServiceRow {
         row
     }
 
-    /// Returns the health of the service, and the reason for it.
+    /// Says what its tasks are doing. Whether that is a problem is for the managers to say.
     fn assess(&self, tasks: &[&TaskRow], now: Timestamp) -> (Health, String) {
         if self.stopped {
             let health = if self.running == 0 { Health::Past } else { Health::Working };
@@ -172,8 +171,7 @@ impl ServiceRow {
             return (Health::Bad, reasons(bad()));
         }
         if done >= self.wanted {
-            let crashing = crash_loop(tasks, now).filter(|_| self.completed.is_none() && done > 0);
-            return crashing.map_or((Health::Good, String::new()), |why| (Health::Bad, why));
+            return (Health::Good, String::new());
         }
         let failed = |task: &&&TaskRow| {
             let is_failed = matches!(task.state, TaskState::Failed | TaskState::Rejected);
@@ -206,21 +204,6 @@ fn reasons<'a>(tasks: impl Iterator<Item = &'a &'a TaskRow>) -> String {
         }
     };
     by_reason.into_iter().take(MAX_REASONS).map(line).collect::<Vec<_>>().join("; ")
-}
-
-/// Says why the replica that has failed last is in a crash loop, if one is.
-fn crash_loop(tasks: &[&TaskRow], now: Timestamp) -> Option<String> {
-    let failed = tasks.iter().filter(|task| {
-        let is_recent = now.since(Timestamp::from_millis(task.since)) < CRASH_LOOP_WINDOW;
-        task.state == TaskState::Failed && !task.outdated && is_recent
-    });
-    let mut by_replica: BTreeMap<&str, Vec<&TaskRow>> = BTreeMap::new();
-    for task in failed {
-        by_replica.entry(&task.name).or_default().push(task);
-    }
-    let looping = by_replica.into_values().filter(|failures| failures.len() >= CRASH_LOOP_EXITS);
-    let last = looping.flatten().max_by_key(|task| task.since)?;
-    Some(because(&format!("{} keeps failing", last.name), &last.says))
 }
 
 fn because(what: &str, why: &str) -> String {

@@ -8,7 +8,12 @@ use tower::ServiceExt;
 use weft_client::fake::FakeCluster;
 use weft_proto::wire;
 
-const ACTIONS: [&str; 15] = [
+const ACTIONS: [&str; 20] = [
+    "/api/services/s1/variable",
+    "/api/volumes/db/restore",
+    "/api/secrets/f1/update",
+    "/api/configs/f1/update",
+    "/api/problems/mute",
     "/api/services/s1/scale",
     "/api/services/s1/image",
     "/api/services/s1/restart",
@@ -27,7 +32,8 @@ const ACTIONS: [&str; 15] = [
 ];
 
 /// Fits every action.
-const BODY: &str = r#"{"replicas": 3, "image": "nginx:2", "availability": "drain", "task": "web.1", "name": "db"}"#;
+const BODY: &str = r#"{"replicas": 3, "image": "nginx:2", "availability": "drain", "task": "web.1", "name": "db",
+    "key": "service/s1", "duration_ms": 1}"#;
 
 async fn open() -> (FakeCluster, Browser) {
     let fake = fixture::cluster(2);
@@ -56,7 +62,7 @@ async fn no_action_works_without_a_session_from_another_site_or_by_a_link() {
         let response = browser.routes.clone().oneshot(foreign).await.unwrap();
         assert_eq!(response.status(), StatusCode::FORBIDDEN, "{path}");
     }
-    assert_eq!(fixture::CHANGES.map(|method| fake.calls(method)), [0; 12]);
+    assert_eq!(fixture::CHANGES.map(|method| fake.calls(method)), [0; 15]);
 }
 
 #[tokio::test]
@@ -145,4 +151,27 @@ async fn looking_at_the_rollback_of_a_stack_changes_nothing() {
     );
     let sent = fake.requests::<wire::RollbackStackRequest>("RollbackStack");
     assert_eq!(Vec::from_iter(sent.iter().map(|it| (it.to, it.dry_run))), [(3, true), (3, false)]);
+}
+
+#[tokio::test]
+async fn one_variable_is_set_or_removed_and_the_others_stay() {
+    let (fake, browser) = open().await;
+    fixture::change_service(&fake, |service| {
+        let task = service.spec.as_mut().unwrap().task.as_mut().unwrap();
+        task.env = vec!["A=1".to_owned(), "AB=2".to_owned()];
+    });
+    for body in [r#"{"name": "A", "value": " x=y"}"#, r#"{"name": "A"}"#, r#"{"name": "A=B"}"#] {
+        browser.post("/api/services/s1/variable", body).await;
+    }
+    let sent = updates(&fake).into_iter().map(|it| it.spec.unwrap().task.unwrap().env.join(","));
+    assert_eq!(sent.collect::<Vec<_>>(), ["A= x=y,AB=2", "AB=2"]);
+}
+
+#[tokio::test]
+async fn a_secret_of_the_largest_size_arrives_unchanged() {
+    let (fake, browser) = open().await;
+    let data = " \n".repeat(250 << 10);
+    assert_eq!(browser.post("/api/secrets/f1/update", &data).await.status(), StatusCode::OK);
+    let sent = fake.requests::<wire::UpdateMaterialRequest>("UpdateSecret").remove(0);
+    assert_eq!(sent.data, data.into_bytes());
 }

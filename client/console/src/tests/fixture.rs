@@ -178,6 +178,7 @@ pub(super) fn cluster(count: u32) -> FakeCluster {
         .returns("ListServices", &services(count, count))
         .returns("ListTasks", &tasks((1..=count).map(task).collect()))
         .returns("ListNetworks", &networks())
+        .returns("ListProblems", &wire::ListProblemsResponse::default())
         .streams_and_stays_open("Watch", &[scaled(), wire::WatchEvent::default()])
 }
 
@@ -189,32 +190,6 @@ pub(super) fn fail_first_task(fake: &FakeCluster, count: u32) {
     fake.set_response("ListTasks", &tasks(all.collect()));
 }
 
-/// Adds a node that is down and a paused update, and makes the user a viewer.
-pub(super) fn show_trouble_to_viewer(fake: &FakeCluster) {
-    let mut all = nodes();
-    let mut dead = node("n2");
-    dead.status = Some(wire::NodeStatus {
-        state: wire::NodeState::Down.into(),
-        message: "its agent is not responding".to_owned(),
-        ..wire::NodeStatus::default()
-    });
-    all.nodes.push(dead);
-    fake.set_response("ListNodes", &all);
-    let mut listed = services(1, 2);
-    listed.role = wire::UserRole::Viewer.into();
-    for listing in &mut listed.services {
-        if let Some(service) = &mut listing.service {
-            service.update = Some(wire::UpdateStatus {
-                state: wire::update_status::State::Paused.into(),
-                started_ms: NOW_MS,
-                message: "1 of 2 tasks failed".to_owned(),
-                ..wire::UpdateStatus::default()
-            });
-        }
-    }
-    fake.set_response("ListServices", &listed);
-}
-
 /// Gives the user a role, and restricts them to a stack unless it is empty.
 pub(super) fn set_permissions(fake: &FakeCluster, role: wire::UserRole, stack: &str) {
     let services =
@@ -223,7 +198,10 @@ pub(super) fn set_permissions(fake: &FakeCluster, role: wire::UserRole, stack: &
 }
 
 /// The methods that the actions call.
-pub(super) const CHANGES: [&str; 12] = [
+pub(super) const CHANGES: [&str; 15] = [
+    "UpdateSecret",
+    "UpdateConfig",
+    "MuteProblem",
     "UpdateService",
     "StartService",
     "StopService",

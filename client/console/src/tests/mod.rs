@@ -1,7 +1,6 @@
 //! Tests the console through HTTP requests, as browsers send them.
 
 mod actions;
-mod browser;
 mod fixture;
 mod problems;
 mod stats;
@@ -87,6 +86,7 @@ impl Browser {
         response
             .into_body()
             .into_data_stream()
+            .filter(|line| std::future::ready(line.as_ref().unwrap().len() > 1))
             .map(|line| serde_json::from_slice(&line.unwrap()).unwrap())
     }
 }
@@ -101,7 +101,7 @@ async fn only_signed_in_users_see_the_cluster() {
     let browser = Browser::open(fixture::connect(&fixture::cluster(2), "ada")).await;
     let anonymous =
         Browser { routes: browser.routes.clone(), cookie: "weft-console-8090=guess".to_owned() };
-    for path in ["/api/live", "/api/logs?target=web&tail=9", "/api/audit"] {
+    for path in ["/api/live", "/api/logs?target=web&tail=9", "/api/audit", "/api/history"] {
         let response = anonymous.get(path).await;
         assert_eq!(response.status(), StatusCode::UNAUTHORIZED, "{path}");
         assert!(text(response).await.contains("not signed in"), "{path}");
@@ -154,7 +154,7 @@ fn the_page_is_complete_small_and_without_inline_code() {
         assert!(html.contains(&format!("=\"{path}\"")), "{path} is not named");
     }
     let size: usize = FILES.iter().map(|(_, _, text)| text.len()).sum();
-    assert!(size < 170_000, "{size} bytes");
+    assert!(size < 260_000, "{size} bytes");
 }
 
 #[tokio::test]
@@ -211,7 +211,6 @@ async fn a_page_gets_a_snapshot_and_then_changes() {
     };
     assert_eq!(change["tasks"]["put"].as_array().unwrap().len(), 1);
     assert_eq!(change["tasks"]["put"][0]["says"], "exit code 7");
-    assert_eq!(change["problems"][0]["kind"], "service");
     assert!(events.iter().any(|event| event["text"] == "replicas 1 → 2"), "{events:?}");
 }
 

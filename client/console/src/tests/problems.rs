@@ -3,12 +3,12 @@
 use super::fixture;
 use crate::lists::Lists;
 use crate::overview::Overview;
-use crate::problem::Grade;
 use crate::row::Health;
+use tonic::Status;
 use weft_client::fake::NOW_MS;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, wire};
+use weft_proto::wire;
 
 const NOW: Timestamp = Timestamp::from_millis(NOW_MS);
 
@@ -31,6 +31,7 @@ fn lists() -> Lists {
         services: fixture::services(2, 2),
         tasks: fixture::tasks(vec![fixture::task(1), fixture::task(2)]),
         networks: fixture::networks(),
+        problems: Ok(wire::ListProblemsResponse::default()),
     }
 }
 
@@ -47,173 +48,46 @@ fn a_healthy_cluster_has_no_problems() {
 }
 
 #[test]
-fn a_service_that_keeps_crashing_is_not_healthy_while_it_runs() {
-    let mut lists = lists();
-    let with_failures = |slots: &[u32]| {
-        let failure =
-            |(n, slot): (usize, &u32)| wire::Task { id: format!("f{n}"), ..fixture::failed(*slot) };
-        let failures = slots.iter().enumerate().map(failure);
-        fixture::tasks(failures.chain([fixture::task(1), fixture::task(2)]).collect())
-    };
-    lists.tasks = with_failures(&[1, 1, 2, 2]);
-    assert_eq!(Overview::new(&lists, NOW).problems, []);
-    lists.tasks = with_failures(&[1, 1, 1]);
-    let overview = Overview::new(&lists, NOW);
-    assert_eq!(overview.services[0].health, Health::Bad);
-    assert!(
-        overview.problems[0].why.starts_with("web.1 keeps failing: "),
-        "{:?}",
-        overview.problems
-    );
-    let later = NOW.after(std::time::Duration::from_secs(300));
-    assert_eq!(Overview::new(&lists, later).problems, []);
+fn a_service_whose_tasks_run_has_the_color_of_its_problem() {
+    for (severity, muted, health) in [
+        ("critical", false, Health::Bad),
+        ("critical", true, Health::Warning),
+        ("warning", false, Health::Warning),
+    ] {
+        let mut lists = lists();
+        lists.problems.as_mut().unwrap().problems.push(wire::Problem {
+            severity: severity.to_owned(),
+            object: Some(wire::ObjectRef { id: "s1".to_owned(), ..Default::default() }),
+            title: "Requests fail".to_owned(),
+            muted,
+            ..wire::Problem::default()
+        });
+        assert_eq!(titles(&lists), ["Requests fail"]);
+        let overview = Overview::new(&lists, NOW);
+        assert_eq!((overview.services[0].health, overview.nodes[0].health), (health, Health::Good));
+        assert!(overview.services[0].says.starts_with("Requests fail"));
+    }
 }
 
 #[test]
-fn unreachable_managers_are_reported_with_their_effect_on_the_quorum() {
-    let mut lists = lists();
-    let listed = lists.nodes.as_mut().unwrap();
-    listed.members[2].reachable = false;
-    let overview = Overview::new(&lists, NOW);
-    assert_eq!(overview.problems.len(), 1);
-    let problem = &overview.problems[0];
-    assert_eq!(problem.title, "Manager n3 is unreachable from the other managers");
-    assert!(problem.why.contains("If one more fails"), "{problem:?}");
-
-    let listed = lists.nodes.as_mut().unwrap();
-    listed.members[1].reachable = false;
-    listed.leader_node_id = String::new();
-    let overview = Overview::new(&lists, NOW);
-    let problem = &overview.problems[0];
-    assert!(problem.title.contains("no majority"), "{problem:?}");
-    assert!(problem.why.contains("reaches 1 of 3 managers"), "{problem:?}");
-    assert!(problem.command.contains("--force-new-cluster"));
-    assert_eq!(overview.nodes[1].state, "unknown", "nobody looks after it");
+fn a_list_that_cannot_be_fetched_is_never_empty() {
+    let incomplete = "The list of problems is incomplete";
+    for (error, why) in [(Status::unimplemented(""), "upgrade"), (Status::internal("full"), "full")]
+    {
+        let mut lists = Lists { problems: Err(error), ..lists() };
+        assert_eq!(titles(&lists), [incomplete]);
+        assert!(Overview::new(&lists, NOW).problems[0].why.contains(why));
+        let node = &mut lists.nodes.as_mut().unwrap().nodes[0];
+        node.status.as_mut().unwrap().state = wire::NodeState::Down.into();
+        assert_eq!(titles(&lists), ["Node n1 is down", "Service web needs attention", incomplete]);
+    }
 }
 
 #[test]
-fn a_node_that_is_down_is_listed_before_the_affected_services() {
+fn without_a_leader_the_state_of_other_nodes_is_unknown() {
     let mut lists = lists();
-    let down = wire::NodeStatus {
-        conditions: Vec::new(),
-        state: wire::NodeState::Down.into(),
-        message: "no heartbeat".to_owned(),
-        since_ms: 0,
-        away: false,
-    };
-    lists.nodes.as_mut().unwrap().nodes[0].status = Some(down);
-    assert_eq!(titles(&lists), ["Node n1 is down", "web runs, with problems"]);
-    lists.services = fixture::services(0, 2);
-    assert_eq!(titles(&lists), ["Node n1 is down", "web runs 0 of 2 tasks"]);
-}
-
-#[test]
-fn a_node_that_cannot_reach_the_others_is_one_problem_with_the_port() {
-    let id = |n: u32| NodeId::from_entropy(n.into()).to_string();
-    let node = |n: u32, unreachable: &[u32]| {
-        let kind = || Some(wire::peer_path::Kind::Unreachable(true));
-        let path = |peer: &u32| wire::PeerPath { node_id: id(*peer), kind: kind() };
-        wire::Node {
-            id: id(n),
-            spec: Some(wire::NodeSpec {
-                role: wire::NodeRole::Worker.into(),
-                availability: wire::Availability::Active.into(),
-                labels: Vec::new(),
-            }),
-            description: Some(wire::NodeDescription {
-                hostname: format!("n{n}"),
-                peer_paths: unreachable.iter().map(path).collect(),
-                ..wire::NodeDescription::default()
-            }),
-            status: Some(wire::NodeStatus {
-                state: wire::NodeState::Ready.into(),
-                ..wire::NodeStatus::default()
-            }),
-            number: n,
-            data_addr: format!("192.0.2.{n}"),
-            ..wire::Node::default()
-        }
-    };
-    let mut lists = lists();
-    lists.nodes.as_mut().unwrap().nodes.extend([node(4, &[6]), node(5, &[6]), node(6, &[4, 5])]);
-    assert_eq!(titles(&lists), ["Node n6 cannot reach n4 and n5"]);
-    let overview = Overview::new(&lists, NOW);
-    assert!(overview.problems[0].remedy.contains("51840/udp"), "{:?}", overview.problems);
-    assert_eq!((overview.nodes[4].health, overview.nodes[5].health), (Health::Good, Health::Bad));
-}
-
-#[test]
-fn a_node_that_is_down_is_not_removed_by_force_and_its_data_is_named() {
-    let copy = |source: &str, content: &str, used: &[(&str, u64)]| wire::DataCopy {
-        source: source.to_owned(),
-        content: content.to_owned(),
-        replicas: used
-            .iter()
-            .map(|&(name, epoch)| wire::ReplicaEpoch { replica: name.to_owned(), epoch })
-            .collect(),
-        ..wire::DataCopy::default()
-    };
-    let node = |name: &str, copies: Vec<wire::DataCopy>| {
-        let mut node = fixture::node(name);
-        node.description.as_mut().unwrap().data =
-            Some(wire::DataReport { copies, ..wire::DataReport::default() });
-        node
-    };
-    let mut lost = node(
-        "n4",
-        vec![
-            copy("/srv/files", "data", &[]),
-            copy("archive", "data", &[]),
-            copy("cache", "empty", &[("web.1", 1)]),
-            copy("db", "data", &[("db.1", 2)]),
-            copy("moved", "data", &[("app.1", 1)]),
-            copy("nfs", "shared", &[("app.1", 1)]),
-            copy("queue", "data", &[("queue.1", 1)]),
-        ],
-    );
-    lost.status.as_mut().unwrap().state = wire::NodeState::Down.into();
-    let other = node(
-        "n5",
-        vec![
-            copy("db", "data", &[("db.1", 1)]),
-            copy("moved", "data", &[("app.1", 2)]),
-            copy("queue", "data", &[("queue.2", 1)]),
-        ],
-    );
-    let mut lists = lists();
-    lists.nodes.as_mut().unwrap().nodes.extend([lost, other]);
-    let problem = &Overview::new(&lists, NOW).problems[0];
-    assert_eq!(problem.why, "It has the only current data of volumes db, queue, archive.");
-    assert_eq!(problem.command, "weft node rm n4");
-}
-
-#[test]
-fn the_user_of_a_stack_gets_no_command_for_a_node() {
-    let mut lists = Lists { nodes: None, ..lists() };
-    let mut down = fixture::node("n1");
-    down.status.as_mut().unwrap().state = wire::NodeState::Down.into();
-    lists.tasks.nodes = vec![down];
-    let problem = &Overview::new(&lists, NOW).problems[0];
-    assert_eq!((&*problem.title, &*problem.command), ("Node n1 is down", ""));
-    assert!(problem.remedy.contains("administrator"), "{problem:?}");
-}
-
-#[test]
-fn a_failed_task_is_a_problem_until_it_is_replaced() {
-    let mut lists = lists();
-    lists.services = fixture::services(1, 2);
-    lists.tasks.tasks[0] = fixture::failed(1);
-    let overview = Overview::new(&lists, NOW);
-    assert_eq!(overview.problems[0].why, "web.1: exit code 7.");
-    assert_eq!(overview.problems[0].command, "weft service ps web");
-
-    let mut next = fixture::task(1);
-    next.id = "t9".to_owned();
-    lists.tasks.tasks.insert(0, next);
-    lists.services = fixture::services(2, 2);
-    let overview = Overview::new(&lists, NOW);
-    assert_eq!(overview.problems, []);
-    assert_eq!(overview.tasks[1].health, Health::Past);
+    lists.nodes.as_mut().unwrap().leader_node_id.clear();
+    assert_eq!(Overview::new(&lists, NOW).nodes[1].state, "unknown");
 }
 
 #[test]
@@ -243,8 +117,8 @@ fn a_stopped_service_is_neither_healthy_nor_a_problem() {
 }
 
 #[test]
-fn a_task_gets_some_time_to_start() {
-    for (age_ms, health) in [(1_000, Health::Working), (60_000, Health::Bad)] {
+fn a_slow_start_is_explained_but_only_the_managers_call_it_a_problem() {
+    for age_ms in [1_000, 60_000] {
         let mut lists = lists();
         lists.services = fixture::services(1, 2);
         lists.tasks.tasks[0].status = Some(wire::TaskStatus {
@@ -254,7 +128,7 @@ fn a_task_gets_some_time_to_start() {
             ..wire::TaskStatus::default()
         });
         let service = &Overview::new(&lists, NOW).services[0];
-        assert_eq!(service.health, health);
+        assert_eq!(service.health, Health::Working);
         assert_eq!(service.says, "web.1: no node has enough memory");
     }
 }
@@ -279,9 +153,5 @@ fn an_update_is_reported_with_its_progress_and_why_it_paused() {
     assert_eq!(overview.services[0].says, "updating, 1 of 2 tasks done");
     assert_eq!(overview.problems, []);
     update(&mut lists, State::Paused, "2 tasks failed");
-    let problem = &Overview::new(&lists, NOW).problems[0];
-    assert_eq!(problem.grade, Grade::Warning, "it still serves");
-    assert_eq!(problem.title, "The update of web is paused");
-    assert_eq!(problem.why, "2 tasks failed.");
-    assert_eq!(problem.command, "weft service rollback web");
+    assert_eq!(Overview::new(&lists, NOW).services[0].says, "the update is paused: 2 tasks failed");
 }

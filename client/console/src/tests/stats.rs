@@ -12,6 +12,7 @@ fn measured() -> wire::GetStatsResponse {
         usage: Some(wire::ResourceUsage {
             memory_bytes: Some(bytes),
             memory_bytes_history: vec![1, bytes],
+            disk_bytes_history: vec![3],
             ..wire::ResourceUsage::default()
         }),
         reserved: Some(wire::Resources { nano_cpus: 5, memory_bytes: 10 }),
@@ -36,6 +37,7 @@ fn measured() -> wire::GetStatsResponse {
         }],
         step_seconds: 30,
         shown: None,
+        end_ms: 7,
     }
 }
 
@@ -53,8 +55,8 @@ async fn use_stands_beside_reservation_and_limit_and_only_plots_ask_for_a_histor
     let missing = json!([{"id": "n2", "name": "two", "reason": "it did not respond"}]);
     assert_eq!(stats["missing"], missing);
 
-    let node = json!({"step_seconds": 30, "cpu": [], "memory": [1, 70], "traffic": []});
-    assert_eq!(browser.json("/api/stats/nodes/n1").await, node);
+    let node = json!({"step_seconds": 30, "end": 7, "cpu": [], "memory": [1, 70], "disk": [3], "traffic": []});
+    assert_eq!(browser.json("/api/stats/nodes/n1?seconds=86400").await, node);
     let service = browser.json("/api/stats/services/s1").await;
     assert_eq!(service["memory"], json!([1, 30]));
     assert_eq!(service["traffic"], json!([{"requests": 0, "errors": 0, "latency_us": null}]));
@@ -63,6 +65,7 @@ async fn use_stands_beside_reservation_and_limit_and_only_plots_ask_for_a_histor
     let asked: Vec<(bool, usize)> =
         requests.iter().map(|request| (request.history, request.services.len())).collect();
     assert_eq!(asked, [(false, 0), (true, 0), (true, 1)]);
+    assert_eq!(requests[1].range_seconds, 86_400);
 }
 
 #[tokio::test]

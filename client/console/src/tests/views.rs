@@ -86,7 +86,7 @@ async fn a_volume_has_the_size_of_its_newest_copy_and_its_last_job() {
     let (fake, browser) = open().await;
     let without_history = json!([{
         "id": "v1", "name": "db", "stack": "shop", "driver": "", "options": [],
-        "labels": ["weft.stack=shop"], "created": 0, "users": ["service web"],
+        "labels": ["weft.stack=shop"], "created": 0, "users": ["service web"], "services": ["web"],
         "copies": [
             {"node": "n1", "hostname": "n1", "state": "current", "replicas": [], "node_down": false},
         ],

@@ -1,5 +1,6 @@
 //! Serves what the live stream leaves out. A page asks for it only while it shows it.
 
+mod history;
 mod images;
 mod releases;
 mod routes;
@@ -19,6 +20,7 @@ pub(crate) fn routes() -> Router<Console> {
         .route("/api/services/{id}/spec", get(service::spec))
         .route("/api/stacks/{name}/releases", get(releases::list))
         .route("/api/stacks/{name}/releases/{number}/changes", get(releases::rollback))
+        .route("/api/history", get(history::list))
         .route("/api/routes", get(routes::list))
         .route("/api/volumes", get(volumes::list))
         .route("/api/volumes/{id}/backups", get(volumes::backups))

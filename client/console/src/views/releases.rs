@@ -19,17 +19,34 @@ pub(super) struct Release {
     author: String,
     commit: String,
     message: String,
-    /// Names of the services that it changes.
-    services: Vec<String>,
+    changes: Vec<Change>,
+    /// What its services are doing, while it runs.
+    progress: Vec<String>,
+    /// ID of the task that has made it fail.
+    task: Option<String>,
     /// Why it waits, or has not succeeded.
     reasons: Vec<String>,
     can_return: bool,
 }
 
 #[derive(Debug, Serialize)]
+struct Change {
+    service: String,
+    action: String,
+    keys: Vec<String>,
+}
+
+fn changes(all: Vec<wire::ServiceDifference>) -> Vec<Change> {
+    all.into_iter()
+        .map(|it| Change { service: it.service, action: it.action, keys: it.keys })
+        .collect()
+}
+
+#[derive(Debug, Serialize)]
 pub(super) struct Rollback {
-    /// As in `update shop_web`, each with the keys that change.
-    changes: Vec<(String, Vec<String>)>,
+    /// The release that it returns to, which the managers choose if 0 was requested.
+    to: u64,
+    changes: Vec<Change>,
     warnings: Vec<String>,
 }
 
@@ -54,7 +71,14 @@ pub(super) async fn list(user: User, Path(stack): Path<String>) -> Result<Json<V
         author: listed.author,
         commit: listed.commit,
         message: listed.message,
-        services: listed.changes.into_iter().map(|change| change.service).collect(),
+        changes: changes(listed.changes),
+        progress: listed
+            .steps
+            .iter()
+            .filter(|step| !step.progress.is_empty())
+            .map(|step| format!("{}: {}", step.service, step.progress))
+            .collect(),
+        task: listed.steps.into_iter().map(|step| step.failed_task_id).find(|id| !id.is_empty()),
         can_return: listed.cannot_return.is_empty(),
     };
     Ok(Json(releases.into_iter().rev().map(row).collect()))
@@ -66,7 +90,9 @@ pub(super) async fn rollback(
 ) -> Result<Json<Rollback>> {
     let request = wire::RollbackStackRequest { stack, to, dry_run: true, ..Default::default() };
     let planned = user.cluster.control().await?.rollback_stack(request).await?.into_inner();
-    let changes =
-        planned.changes.into_iter().map(|it| (format!("{} {}", it.action, it.service), it.keys));
-    Ok(Json(Rollback { changes: changes.collect(), warnings: planned.warnings }))
+    Ok(Json(Rollback {
+        to: planned.to,
+        changes: changes(planned.changes),
+        warnings: planned.warnings,
+    }))
 }

@@ -1,12 +1,12 @@
-//! Serves the use of CPU and memory, and the traffic of routes. Each call asks every node.
+//! Serves the use of CPU, memory and disks, and the traffic of routes. Each call asks every node.
 
 use crate::error::Result;
 use crate::json::Json;
 use crate::state::{Console, User};
 use axum::Router;
-use axum::extract::Path;
+use axum::extract::{Path, Query};
 use axum::routing::get;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use tonic::Code;
 use weft_client::STALE;
@@ -36,6 +36,9 @@ struct Usage {
     cpu: Amount,
     /// In bytes.
     memory: Amount,
+    /// In bytes; only of nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    disk: Option<Amount>,
 }
 
 #[derive(Debug, Serialize)]
@@ -63,17 +66,27 @@ struct Missing {
     reason: String,
 }
 
-/// At most the last hour of a node or service, oldest point first.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(default)]
+struct Range {
+    /// Up to a week; 0 means an hour.
+    seconds: u64,
+}
+
+/// The past of a node or service, oldest point first.
 #[derive(Debug, Serialize)]
 struct History {
     step_seconds: u64,
+    /// Time of the last point, in milliseconds of Unix time; 0 means now.
+    end: i64,
     cpu: Vec<u64>,
     memory: Vec<u64>,
+    disk: Vec<u64>,
     traffic: Vec<Traffic>,
 }
 
 async fn current(user: User) -> Result<Json<Stats>> {
-    let stats = fetch(&user, Vec::new(), false).await?;
+    let stats = fetch(&user, Vec::new(), None).await?;
     let routes = stats
         .routes
         .into_iter()
@@ -92,23 +105,36 @@ async fn current(user: User) -> Result<Json<Stats>> {
     }))
 }
 
-async fn node_history(user: User, Path(id): Path<String>) -> Result<Json<History>> {
-    let stats = fetch(&user, Vec::new(), true).await?;
+async fn node_history(
+    user: User,
+    Path(id): Path<String>,
+    Query(range): Query<Range>,
+) -> Result<Json<History>> {
+    let stats = fetch(&user, Vec::new(), Some(range)).await?;
     Ok(Json(history(stats, &id)))
 }
 
-async fn service_history(user: User, Path(id): Path<String>) -> Result<Json<History>> {
-    let stats = fetch(&user, vec![id.clone()], true).await?;
+async fn service_history(
+    user: User,
+    Path(id): Path<String>,
+    Query(range): Query<Range>,
+) -> Result<Json<History>> {
+    let stats = fetch(&user, vec![id.clone()], Some(range)).await?;
     Ok(Json(history(stats, &id)))
 }
 
 async fn fetch(
     user: &User,
     services: Vec<String>,
-    history: bool,
+    history: Option<Range>,
 ) -> Result<wire::GetStatsResponse> {
     let mut control = user.cluster.control().await?;
-    let request = wire::GetStatsRequest { services, history, read: STALE };
+    let request = wire::GetStatsRequest {
+        services,
+        history: history.is_some(),
+        range_seconds: history.unwrap_or_default().seconds,
+        read: STALE,
+    };
     match control.get_stats(request).await {
         Ok(response) => Ok(response.into_inner()),
         // Older managers measure nothing.
@@ -129,7 +155,9 @@ fn usage(row: wire::UsageStats) -> (String, Usage) {
         reserved: reserved.memory_bytes,
         limit: limit.memory_bytes,
     };
-    (row.id, Usage { cpu, memory })
+    let disk =
+        used.disk_capacity_bytes.map(|limit| Amount { used: used.disk_bytes, reserved: 0, limit });
+    (row.id, Usage { cpu, memory, disk })
 }
 
 fn traffic(counted: wire::HttpTraffic) -> Traffic {
@@ -147,6 +175,8 @@ fn history(stats: wire::GetStatsResponse, id: &str) -> History {
     let route = stats.routes.into_iter().find(|route| route.service_id == id).unwrap_or_default();
     History {
         step_seconds: stats.step_seconds,
+        end: stats.end_ms,
+        disk: used.disk_bytes_history,
         cpu: used.nano_cpus_history,
         memory: used.memory_bytes_history,
         traffic: route.history.into_iter().map(traffic).collect(),

@@ -31,6 +31,8 @@ pub(super) struct VolumeRow {
     created: i64,
     /// As in `service db`.
     users: Vec<String>,
+    /// Names of the services among them.
+    services: Vec<String>,
     copies: Vec<CopyRow>,
     spares: Vec<SpareRow>,
     /// Bytes in its newest backup or spare copy. Nodes do not measure volumes otherwise.
@@ -132,6 +134,7 @@ fn row(
     backups: &[wire::BackupListing],
     jobs: &[wire::JobListing],
 ) -> VolumeRow {
+    let services = listing.service_names();
     let volume = listing.volume.unwrap_or_default();
     let spec = volume.spec.unwrap_or_default();
     // Older managers send neither `source` nor `copies`.
@@ -172,6 +175,7 @@ fn row(
         labels: pairs(&spec.labels),
         created: volume.meta.map_or(0, |meta| meta.created_at_ms),
         users: listing.users,
+        services,
         copies,
         spares,
         size: size.map(|(_, bytes)| bytes),

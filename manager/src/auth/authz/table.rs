@@ -85,7 +85,9 @@ pub(super) const TABLE: &[Rpc] = &[
     // The handler also rejects bind mounts for users of a stack.
     rpc("/weft.v1.Control/UseVolume", OPERATORS).in_stack().cli("volume use"),
     rpc("/weft.v1.Control/UpdateVolume", OPERATORS).in_stack().cli("volume update"),
-    rpc("/weft.v1.Control/StartVolumeJob", OPERATORS).in_stack().cli("volume move"),
+    rpc("/weft.v1.Control/StartVolumeJob", OPERATORS)
+        .in_stack()
+        .cli("volume backup|restore|move|promote|discard"),
     rpc("/weft.v1.Control/CancelVolumeJob", OPERATORS).in_stack().cli("volume cancel"),
     rpc("/weft.v1.Control/ListVolumeJobs", VIEWERS).in_stack().cli("volume jobs"),
     rpc("/weft.v1.Control/ListBackups", VIEWERS).in_stack().cli("backup ls"),

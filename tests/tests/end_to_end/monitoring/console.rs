@@ -66,7 +66,7 @@ impl<'a> Page<'a> {
     fn first_message(&self) -> anyhow::Result<Value> {
         let first = poll::until(TIMEOUT, || {
             let reported = self.stream("/api/live").ok()?;
-            reported.split_once('\n').map(|(first, _)| first.to_owned())
+            reported.trim_start().split_once('\n').map(|(first, _)| first.to_owned())
         });
         Ok(serde_json::from_str(&first.context("no message")?)?)
     }
@@ -185,6 +185,10 @@ fn a_user_of_a_stack_cannot_reach_other_services(
     for action in ["restart", "run", "stop", "start", "rollback", "remove"] {
         refusals.push(page.curl(&["-i", "-d", "{}"], &format!("/api/services/web/{action}"))?);
     }
+    let mut disable = Command::new(weft_binary()?);
+    disable.args(["--context", "sam", "console", "disable"]).env("WEFT_CONFIG", config);
+    let refused = page.host.run(disable)?.combined();
+    ensure!(refused.contains("limited to stack shop"), "{refused}");
     for refused in refusals {
         ensure!(refused.starts_with("HTTP/1.1 4"), "{refused}");
     }

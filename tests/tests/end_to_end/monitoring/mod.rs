@@ -1,6 +1,7 @@
 //! The console, metrics, notifications and diagnosis.
 
 pub(crate) mod console;
+pub(crate) mod console_browser;
 pub(crate) mod console_shared;
 pub(crate) mod doctor;
 pub(crate) mod metrics;

@@ -164,6 +164,13 @@ pub(super) async fn enable(context: &CliContext, args: &EnableArgs) -> anyhow::R
 pub(super) async fn disable(context: &CliContext) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let Some(service) = find(&client).await? else {
+        // The users of a stack cannot see its service.
+        let listed = client.control().list_services(wire::ListServicesRequest::default()).await;
+        let stack = listed.map_err(RequestError::from)?.into_inner().stack;
+        ensure!(
+            stack.is_empty(),
+            "\"weft console disable\" is not permitted for users limited to stack {stack}: ask an admin"
+        );
         bail!("the console is not enabled");
     };
     let request =

@@ -47,7 +47,7 @@ pub(super) fn tables(
 fn problems(overview: &Overview) -> Table {
     let rows = overview.problems.iter().map(|problem| Row {
         id: format!("{} {}", problem.id, problem.title),
-        cells: vec![problem.title.clone()],
+        cells: vec![problem.heading()],
         reason: problem.why.clone(),
         details: vec![
             ("Problem", problem.title.clone()),
