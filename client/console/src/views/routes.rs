@@ -63,7 +63,7 @@ pub(super) async fn list(user: User) -> Result<Json<Routes>> {
         host: it.host,
         services: it.services,
         source: it.source,
-        expires: it.valid_until_ms,
+        expires: it.valid_until_ms.max(it.expired_ms),
         next_attempt: it.next_attempt_ms,
         error: it.error,
     });

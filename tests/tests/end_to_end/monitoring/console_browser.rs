@@ -4,11 +4,20 @@ use anyhow::ensure;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
-use weft_tests::{Cluster, weft_binary};
+use weft_tests::{Cluster, Docker, weft_binary};
 
 /// Runs a script on the first manager. Each of its steps has a much shorter timeout.
 fn run(cluster: Cluster, script: &str) -> anyhow::Result<()> {
     let (cluster, limit) = (cluster.with_short_releases()?, Duration::from_secs(30 * 60));
+    let mut engines = Vec::new();
+    for node in cluster.nodes() {
+        let docker = Docker::start(&cluster.rig, node)?;
+        docker.import("localhost:1/shop:1", &[("www/index.html", "shop")], &["ENV PATH=/bin"])?;
+        node.stop_daemon()?;
+        node.start_daemon_with(&["--container-engine", &docker.socket().display().to_string()])?;
+        node.wait_ready(cluster.timeout())?;
+        engines.push(docker);
+    }
     let host = cluster.first_manager();
     // Debian's packages are for Debian's interpreter.
     let mut command = Command::new("/usr/bin/python3");
@@ -22,6 +31,7 @@ fn run(cluster: Cluster, script: &str) -> anyhow::Result<()> {
     let output = host.run_within(limit, command)?;
     ensure!(output.success(), "{}", output.combined());
     println!("{}", output.combined());
+    drop(engines);
     cluster.down()
 }
 
