@@ -1,12 +1,10 @@
-// Components that several views share: states, tables, problems, links.
+// Components that several views share: states, tables, tabs, links.
 
-import { h } from './dom.js';
-import { mayChange, store } from './store.js';
-import { ago, clock, number } from './format.js';
+import { h, morph } from './dom.js';
+import { mayChange, store, withoutPasswords } from './store.js';
+import { ago, capitalized, clock, number } from './format.js';
 
 const PAGE = 100;
-// Problems that show the last lines of a task. Each costs a request to its node.
-const WITH_LINES = 5;
 // Tables shorten longer names of other objects.
 const LONG_NAME = 18;
 // How many rows of each table are shown, its order, and the text in its filter.
@@ -18,7 +16,7 @@ let redraw = () => {};
 export const onRedraw = (draw) => { redraw = draw; };
 export const refresh = () => redraw();
 
-const RANK = { bad: 0, working: 1, good: 2, past: 3 };
+const RANK = { bad: 0, warning: 1, working: 2, good: 3, past: 4 };
 const collator = new Intl.Collator('en', { numeric: true });
 export const rank = (row) => RANK[row.health];
 export const byHealth = (a, b) => rank(a) - rank(b) || collator.compare(a.name, b.name);
@@ -28,7 +26,8 @@ export const state = (health, text) => h(`span.state.${health}`, {}, text);
 export const time = (at) => h('time', { datetime: new Date(at).toISOString(), title: clock(at) }, ago(at));
 
 export const nodeName = (id) => store.nodes.get(id)?.name ?? (id ? id.slice(0, 12) : '');
-export const link = (kind, id, name) => h('a', { href: `#/${kind}/${encodeURIComponent(id)}`, title: name.length > LONG_NAME && name }, name);
+export const address = (place, id, tab) => `#/${place}/${encodeURIComponent(id)}${tab ? `/${tab}` : ''}`;
+export const link = (kind, id, name, tab) => h('a', { href: address(kind, id, tab), title: name.length > LONG_NAME && name }, name);
 export const stackLink = (name) => name && link('stacks', name, name);
 export const serviceLink = (id) => link('services', id, store.services.get(id)?.name ?? id.slice(0, 12));
 export const nodeLink = (id, name) => (store.nodes.has(id) ? link('nodes', id, nodeName(id)) : name ?? h('span.quiet', {}, nodeName(id) || 'no node yet'));
@@ -49,12 +48,15 @@ export const serviceLinks = (names, limit = 5) => joined(names.map((name, index)
 
 // The start of a message, which the object's own page has in full.
 export const excerpt = (text, content) => text && h('span.excerpt', { title: text }, content ?? prose(text));
-export const pairs = (texts) => texts.length > 0 && h('ul', {}, texts.map((text) => h('li', {}, h('code', {}, text))));
-export const missing = (title) => ({ title, content: h('p.quiet', {}, `This ${title.toLowerCase()} does not exist, or was removed.`) });
+export const pairs = (texts) => texts.length > 0 && h('ul', {}, texts.map((text) => h('li', {}, h('code', {}, masked(text)))));
+export const empty = (text) => h('p.empty', {}, text);
+export const missing = (title, more) => ({ title, content: empty([`This ${title.toLowerCase()} does not exist, or was removed. `, more]) });
+
+const DANGEROUS = ['Remove', 'Stop', 'Drain', 'Restore'];
 
 // Buttons that open dialogs about an object, as [text, open]. Viewers get none.
-export const buttons = (object, actions) => mayChange() && h('span.buttons', {}, actions.filter(Boolean)
-  .map(([text, open]) => h('button', { type: 'button', 'data-key': text, onclick: () => open(object) }, `${text}…`)));
+export const buttons = (object, actions, first) => mayChange() && h('span.buttons', {}, first, actions.filter(Boolean)
+  .map(([text, open]) => h(DANGEROUS.includes(text) ? 'button.risky' : 'button', { type: 'button', 'data-key': text, onclick: () => open(object) }, `${text}…`)));
 
 // Lines break between the words of a command, rather than at the dashes of an option.
 const words = (text) => h('code.words', {}, text.split(/( )/).map((word) => (word === ' ' ? word : h('span', {}, word))));
@@ -74,26 +76,35 @@ export const command = (text) => h('span.command', {}, words(text), h('button.sm
   },
 }, 'Copy'));
 
-const PLACES = { node: 'nodes', service: 'services' };
+export const problemHealth = ({ grade, muted }) => (grade === 'problem' && !muted ? 'bad' : 'warning');
+export const problemsOf = (kind, name) => store.problems.filter((problem) => problem.kind === kind && problem.name === name);
+export const problemAddress = (key) => `#/problems/${key.split('/').map(encodeURIComponent).join('/')}`;
 
-// The last lines of the task that best explains why a service is unhealthy: the last one to fail.
-export function lastLines(service) {
-  const isFailing = (task) => task.state === 'failed' || (task.health === 'bad' && ['starting', 'running'].includes(task.state));
-  const tasks = [...store.tasks.values()].filter((task) => task.service === service && isFailing(task));
-  // An old failure does not explain a service that has another reason.
-  const { says, update } = store.services.get(service) ?? {};
-  const [task] = tasks.filter((one) => store.nodes.get(one.node)?.state !== 'down' && (update?.paused || (one.says && says?.includes(`: ${one.says}`))))
-    .sort((a, b) => b.since - a.since);
-  return task && h('weft-last-lines', { name: task.name, target: task.id });
+// A section without content is left out.
+export const section = (title, content, aside) => content && h('section', { 'data-key': title }, h('div.heading', {}, h('h2', {}, title), aside), content);
+
+// The views of an object. The first one has no name in the address.
+export const tabs = (place, id, current, names) => h('nav.tabs', { 'aria-label': 'Views of the object', 'data-key': 'tabs' }, names.map((name, index) => h('a', {
+  href: address(place, id, index ? name : ''), 'aria-current': (name === current || (!index && !names.includes(current))) && 'page',
+}, capitalized(name))));
+
+// Text that is not in the page until it is clicked, and again after leaving the view.
+const revealed = new Set();
+addEventListener('hashchange', () => revealed.clear());
+export function masked(text, hidden = withoutPasswords(text)) {
+  if (hidden === text) return text;
+  const toggle = ({ currentTarget }) => {
+    if (!revealed.delete(text)) revealed.add(text);
+    morph(currentTarget.parentNode, masked(text, hidden));
+  };
+  return h('span.masked', {}, revealed.has(text) ? text : hidden, h('button.small', { type: 'button', onclick: toggle }, revealed.has(text) ? 'Hide' : 'Show'));
 }
 
-export function problems(all) {
-  const explained = all.filter((problem) => problem.kind === 'service').slice(0, WITH_LINES);
-  return h('ul.problems', {}, all.map((problem) => h(`li.${problem.grade}`, { 'data-key': problem.kind + problem.id },
-    h('h3', {}, PLACES[problem.kind] && problem.id ? link(PLACES[problem.kind], problem.id, problem.title) : problem.title),
-    problem.why && h('p', {}, prose(problem.why)),
-    explained.includes(problem) && lastLines(problem.id),
-    h('p.remedy', {}, problem.remedy, ' ', problem.command && command(problem.command)))));
+// How many rows of a list are shown, and the button for more.
+export function paged(label, total, first = PAGE) {
+  const count = shown.get(label) ?? first;
+  return [count, total > count && h('button.more', { type: 'button', onclick: () => { shown.set(label, count + PAGE); redraw(); } },
+    `Show ${number(Math.min(PAGE, total - count))} more of ${number(total)}`)];
 }
 
 // Progress of a rolling update.
@@ -116,10 +127,10 @@ function sortBy(label, { name, kind = '' }) {
 
 // A table with the `first` rows, and a button for more. Columns: { name, cell, kind, by }, where `by` is the field or
 // function to sort by. On narrow screens `wide` ones are left out, and `note` and `line` ones get a line of their own.
-export function table({ label, columns: all, without = [], rows: given, empty, first = PAGE }) {
-  if (!given.length) return h('p.quiet', {}, empty);
+export function table({ label, columns: all, without = [], rows: given, empty: none, first }) {
+  if (!given.length) return empty(none);
   const columns = all.filter((column) => !without.includes(column.name));
-  const count = shown.get(label) ?? first;
+  const [count, more] = paged(label, given.length, first);
   const order = orders.get(label);
   const sorting = columns.find((column) => column.by && column.name === order?.name);
   const rows = sorting ? sorted(given, sorting, order.sign) : given;
@@ -134,8 +145,7 @@ export function table({ label, columns: all, without = [], rows: given, empty, f
     h('table', { role: 'table', 'aria-label': label, 'aria-rowcount': rows.length + 1 },
       h('thead', { role: 'rowgroup' }, h('tr', { role: 'row' }, columns.map(head))),
       h('tbody', { role: 'rowgroup' }, rows.slice(0, count).map((row) => h(`tr.${row.health ?? 'plain'}`, { role: 'row', 'data-key': row.key ?? row.id }, columns.map(cell(row)))))),
-    rows.length > count && h('button', { type: 'button', onclick: () => { shown.set(label, count + PAGE); redraw(); } },
-      `Show ${number(Math.min(PAGE, rows.length - count))} more of ${number(rows.length)}`));
+    more);
 }
 
 // A table with a filter, whose words must all be in the `text` of a row.

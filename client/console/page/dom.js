@@ -1,21 +1,28 @@
 // Creates elements, and patches the DOM in place without losing focus, selection or scroll position.
 
 // h('a.name', { href }, 'text', element, [more]) creates an element. Handlers are properties: onclick.
-export function h(what, attributes, ...children) {
+/** @type {(what: string, attributes?: object, ...children: unknown[]) => any} */
+export const h = (what, attributes, ...children) => {
   const [tag, ...classes] = what.split('.');
   const element = document.createElement(tag);
   if (classes.length) element.className = classes.join(' ');
+  return fill(element, attributes, children);
+};
+
+export const svg = (tag, attributes, ...children) => fill(document.createElementNS('http://www.w3.org/2000/svg', tag), attributes, children);
+
+function fill(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes ?? {})) {
     if (value === undefined || value === null || value === false) continue;
     if (name.startsWith('on')) element[name] = value;
     else element.setAttribute(name, value === true ? '' : value);
   }
-  const present = children.flat(3).filter((child) => child !== null && child !== undefined && child !== false);
+  const present = children.flat(Infinity).filter((child) => child !== null && child !== undefined && child !== false && child !== '');
   element.append(...present);
   return element;
 }
 
-const HANDLERS = ['onclick', 'oninput', 'onchange', 'onsubmit'];
+const HANDLERS = ['onclick', 'oninput', 'onchange', 'onsubmit', 'onpointermove', 'onpointerleave'];
 // Attributes that the user or the element itself controls are preserved.
 const OWN = { DETAILS: ['open'], DIALOG: ['open'] };
 

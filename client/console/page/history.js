@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { request, store } from './store.js';
-import { excerpt, filter, filterText, link, nodeName, refresh, state, table } from './components.js';
+import { filter, filterText, link, nodeName, refresh, state, table } from './components.js';
 import { clock } from './format.js';
 
 const FILTER = 'Filter events';
@@ -19,18 +19,16 @@ const columns = [
   { name: 'Object', kind: 'main', cell: (event) => [h('span.quiet', {}, `${event.kind} `), name(event)] },
   { name: 'What happened', kind: 'note.long', cell: happened },
 ];
-// The overview has no room for whole messages.
-const short = [...columns.slice(0, -1), { ...columns.at(-1), cell: (event) => excerpt(event.text, happened(event)) }];
 
-export const eventTable = (label, rows, brief) => table({
-  label, columns: brief ? short : columns, empty: 'Nothing happened in the last 15 minutes.',
+const eventTable = (label, rows) => table({
+  label, columns, empty: 'Nothing happened in the last 15 minutes.',
   rows: rows.map((event) => ({ ...event, key: `${event.revision} ${event.kind} ${event.id}`, health: undefined })),
 });
 
 export function events() {
   const text = filterText(FILTER);
   const matches = (event) => !text || `${event.kind} ${event.name} ${event.text} ${nodeName(event.node ?? '')}`.toLowerCase().includes(text);
-  return { title: 'Events', content: [h('div.bar', {}, filter(FILTER)), eventTable('Events', store.events.filter(matches))] };
+  return { title: 'Events', content: [h('div.bar', {}, filter(FILTER), h('span.quiet', {}, 'Every change since 15 minutes before you opened the console. ', h('a', { href: '#/history' }, 'History'), ' has the last week.')), eventTable('Events', store.events.filter(matches))] };
 }
 
 const AUDIT = 'Filter changes';

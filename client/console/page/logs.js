@@ -1,64 +1,44 @@
-// Shows the output of a service or task.
+// Shows the logs of a stack, service or task. Nodes do the searching.
 
 import { h } from './dom.js';
-import { styled } from './ansi.js';
-import { lines, store } from './store.js';
-import { clock, number, plural } from './format.js';
+import { read, row } from './log-lines.js';
+import { now, query, store } from './store.js';
+import { sleep } from './stream.js';
+import { dayAndTime, plural } from './format.js';
 
-// Numbers of lines: drawn at first, retained for the search, and in a download.
+// Numbers of lines: in a page, on the screen, from all tasks for one page, and in a download.
 const PAGE = 500;
-const MAX_LINES = 20_000;
+const MAX_SHOWN = 5_000;
+const MAX_READ = 20_000;
 const MAX_DOWNLOAD = 100_000;
-const RETRY = 2000;
-// Delay in milliseconds, in which a burst of lines becomes one redraw.
+// In milliseconds: before reconnecting, in which a burst of lines becomes one redraw, and after the last key.
+const RETRY = 2_000;
 const BATCH = 100;
-// States of a task that writes no more.
-const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'orphaned'];
+const TYPING = 400;
+const RANGES = [['', 'Any time'], [15, 'Last 15 minutes'], [60, 'Last hour'], [1_440, 'Last 24 hours'], ['custom', 'From … to …']];
 
-// Calls `take` with the last `tail` lines of each task, and with `follow` also with new ones.
-async function read({ target, tail, follow, signal, opened }, take) {
-  const response = await fetch(`/api/logs?${new URLSearchParams({ target, tail, follow })}`, { signal });
-  if (!response.ok) throw new Error((await response.json()).error);
-  opened?.();
-  const styles = new Map();
-  await lines(response, (line) => {
-    const source = `${line.task} ${line.err} ${Boolean(line.note)}`;
-    const { parts, style } = styled(line.note || line.text, styles.get(source));
-    styles.set(source, style);
-    take({ ...line, parts, text: parts.map(([text]) => text).join('') });
-  });
-}
+const byTime = (a, b) => a.at - b.at;
+const isNotice = (line) => line.note && (line.mark === 'missing' || !line.at);
 
-// The end of a task's name tells it from the others.
-const shortened = (name) => (name.length > 24 ? `…${name.slice(-23)}` : name);
-
-function row(line, search, prefix) {
-  const found = search ? [...line.text.matchAll(search)].map((match) => [match.index, match.index + match[0].length]) : [];
-  let end = 0;
-  // A match may span several colors.
-  const parts = line.parts.map(([text, classes]) => {
-    let at = end;
-    end += text.length;
-    const upTo = (stop) => line.text.slice(at, at = Math.max(at, Math.min(stop, end)));
-    const pieces = found.filter(([from, to]) => to > at && from < end).flatMap(([from, to]) => [upTo(from), h('mark', {}, upTo(to))]);
-    return h('span', { class: classes || null }, pieces, upTo(end));
-  });
-  return h(`div.said${line.note ? '.note' : line.err ? '.err' : ''}`, { title: line.err && 'Standard error' },
-    prefix && [line.at > 0 && h('time', {}, clock(line.at)), line.task && h('b', { title: line.task }, shortened(line.task))], h('span', {}, parts));
-}
-
-// <weft-logs target="ID" name="web" tasks="3">: follows the output of this many tasks.
+// <weft-logs target="ID" name="web" tasks="3">, or with `stack` for `target`. `single` says that the target is a task.
 class Logs extends HTMLElement {
   connectedCallback() {
     const button = (text, onclick) => h('button', { type: 'button', onclick }, text);
-    Object.assign(this, { all: [], drawn: new Map(), count: PAGE, tail: this.each(2 * PAGE), search: null, paused: false, missed: 0, ended: false, trouble: '' });
-    this.pause = button('Pause', () => this.setPaused(!this.paused));
+    const moment = (name) => {
+      const at = new Date(Number(query().get(name))).getTime();
+      return h('input', { type: 'datetime-local', step: 1, value: at > 0 && dayAndTime(at).replace(' ', 'T'), oninput: () => this.reload(TYPING) });
+    };
+    [this.since, this.until] = [moment('since'), moment('until')];
+    this.period = h('span.period', {}, h('label', {}, 'From', this.since), h('label', {}, 'to', this.until));
+    this.range = h('select', { 'aria-label': 'Time range', onchange: () => this.reload(0) }, RANGES.map(([value, text]) => h('option', { value }, text)));
+    if (this.since.value || this.until.value) this.range.value = 'custom';
+    this.search = h('input.filter', { type: 'search', maxlength: 200, placeholder: 'Search all stored lines', 'aria-label': 'Search the logs', oninput: () => this.reload(TYPING) });
+    this.pause = button('Pause', () => this.setPaused(!this.frozen));
     this.older = button('Older lines', () => this.showOlder());
-    this.output = h('div.output', { tabindex: 0, role: 'log', 'aria-live': 'off', 'aria-label': 'Output' });
-    this.note = h('p.quiet', {}, 'Loading…');
-    const search = h('input.filter', { type: 'search', placeholder: 'Search the output', 'aria-label': 'Search the output', oninput: () => this.find(search.value) });
-    this.replaceChildren(h('div.bar', {}, search, h('span.buttons', {}, this.pause, this.older, button('Download', (event) => this.download(event.target)))), this.output, this.note);
-    this.follow();
+    this.output = h('div.output', { tabindex: 0, role: 'log', 'aria-live': 'off', 'aria-label': 'Logs', onscroll: () => this.hasScrolledUp() && this.setPaused(true) });
+    [this.gaps, this.note] = [h('p.says.calm'), h('p.quiet')];
+    this.replaceChildren(h('div.bar', {}, this.search, this.range, this.period, h('span.buttons', {}, this.pause, this.older, button('Download', (event) => this.download(event.target)))), this.gaps, this.output, this.note);
+    this.reload(0);
   }
 
   disconnectedCallback() {
@@ -70,95 +50,104 @@ class Logs extends HTMLElement {
     return Math.ceil(total / Math.max(1, Number(this.getAttribute('tasks'))));
   }
 
-  async follow() {
+  async reload(delay) {
     this.stop?.abort();
     this.stop = new AbortController();
     const { signal } = this.stop;
-    while (!signal.aborted) {
-      const opened = () => {
-        Object.assign(this, { all: [], missed: 0, trouble: '' });
-        this.schedule();
-      };
-      try {
-        await read({ target: this.getAttribute('target'), tail: this.tail, follow: true, signal, opened }, (line) => this.add(line));
-        if (ENDED.includes(store.tasks.get(this.getAttribute('target'))?.state)) {
-          this.ended = true;
-          this.schedule();
-          return;
-        }
-        this.trouble = 'The output ended; reconnecting.';
-      } catch (error) {
-        if (signal.aborted) return;
-        this.trouble = `${error.message}; retrying.`;
-      }
+    const [isCustom, search] = [this.range.value === 'custom', this.search.value];
+    this.period.hidden = !isCustom;
+    const since = isCustom ? Date.parse(this.since.value) : this.range.value && now() - this.range.value * 60_000;
+    this.query = { target: this.getAttribute('target'), stack: this.getAttribute('stack'), search, since, until: isCustom && Date.parse(this.until.value) + 999 };
+    this.pattern = search ? new RegExp(search.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'), 'gi') : undefined;
+    // No more lines are shown than any one task may send, or those of a busy task would be missing among them.
+    this.page = Math.min(PAGE, Math.max(50, this.each(MAX_READ)));
+    Object.assign(this, { lines: [], drawn: new Map(), notices: new Set(), frozen: null, state: 'loading', trouble: '' });
+    this.draw();
+    await sleep(delay);
+    while (!signal.aborted && !await this.follow(signal)) await sleep(RETRY);
+  }
+
+  // Returns whether there is nothing more to read.
+  async follow(signal) {
+    const hasEnded = () => this.query.until || (this.hasAttribute('single') && (store.tasks.get(this.query.target)?.health ?? 'past') === 'past');
+    const follow = !hasEnded();
+    const opened = () => {
+      Object.assign(this, { lines: [], notices: new Set(), missed: 0, trouble: '', state: follow && !this.pattern ? 'following' : 'loading' });
       this.schedule();
-      await new Promise((resume) => setTimeout(resume, RETRY));
+    };
+    try {
+      await read({ ...this.query, tail: this.page, follow }, signal, (line) => this.add(line), opened);
+      if (hasEnded() || (this.query.target && !this.hasAttribute('single') && !store.services.has(this.query.target))) this.state = 'ended';
+      else this.trouble = 'The logs ended; reconnecting.';
+    } catch (error) {
+      if (signal.aborted) return true;
+      if (error.status < 500) this.state = 'ended';
+      this.trouble = `Not up to date: ${error.message}`;
     }
+    this.schedule();
+    return this.state === 'ended';
   }
 
   add(line) {
-    if (this.all.push(line) > MAX_LINES + PAGE) this.all.splice(0, PAGE);
-    if (this.paused && line.at > this.paused.until) this.missed += 1;
+    if (line.mark === 'past-end') this.state = 'following';
+    else if (isNotice(line)) this.notices.add(line.text);
+    else if (this.lines.push(line) > MAX_SHOWN) this.trim();
+    if (this.frozen && line.at > this.frozen.until) this.missed += 1;
     this.schedule();
+  }
+
+  trim() {
+    this.lines = this.lines.sort(byTime).slice(-this.page);
   }
 
   schedule() {
     this.timer ??= setTimeout(() => {
       this.timer = null;
-      this.draw();
+      if (this.hasScrolledUp()) this.setPaused(true);
+      else this.draw();
     }, BATCH);
   }
 
-  // While paused, the lines up to then are kept, however many follow.
+  hasScrolledUp() {
+    const { scrollTop, scrollHeight, clientHeight } = this.output;
+    return !this.frozen && scrollTop < this.top - 2 && scrollHeight - scrollTop - clientHeight > 2;
+  }
+
+  // While paused, the lines on the screen stay, however many follow.
   setPaused(on) {
-    this.paused = on && { lines: [...this.all], until: this.all.findLast((line) => line.at)?.at ?? 0 };
+    const lines = [...this.drawn.keys()];
+    this.frozen = on ? { lines, until: lines.at(-1)?.at ?? 0 } : null;
     this.missed = 0;
-    if (!on) this.count = PAGE;
-    this.pause.textContent = on ? 'Resume' : 'Pause';
-    this.draw(!on);
-  }
-
-  find(text) {
-    this.search = text ? new RegExp(text.replace(/[^\w\s]/g, (sign) => (sign < '\x80' ? `\\${sign}` : sign)), 'gi') : null;
-    this.drawn.clear();
-    this.draw(true);
-  }
-
-  matching() {
-    const all = this.paused ? this.paused.lines : this.all;
-    return this.search ? all.filter((line) => `${line.task} ${line.text}`.search(this.search) >= 0) : all;
-  }
-
-  // Pauses, since the reader is in the past. Reads further back once all retained lines are shown.
-  async showOlder() {
-    if (!this.paused) this.setPaused(true);
-    const { paused } = this;
-    if (this.matching().length < this.count + PAGE) {
-      this.tail = Math.min(4 * this.tail, this.each(MAX_LINES));
-      const longer = [];
-      this.older.disabled = true;
-      try {
-        await read({ target: this.getAttribute('target'), tail: this.tail + Math.min(this.missed, this.each(MAX_LINES)), follow: false, signal: this.stop.signal }, (line) => line.at <= paused.until && longer.push(line));
-        paused.complete = longer.length <= paused.lines.length;
-        if (!paused.complete) paused.lines = longer;
-        this.trouble = '';
-      } catch (error) {
-        this.trouble = `${error.message}.`;
-      }
-      this.older.disabled = false;
-    }
-    const below = this.output.scrollHeight;
-    this.count = Math.min(this.count + PAGE, Math.max(this.matching().length, PAGE));
     this.draw();
-    // Show the newest of the lines that were added.
-    this.output.scrollTop = this.output.scrollHeight - below - this.output.clientHeight / 2;
   }
 
-  draw(toEnd) {
-    const { output, paused } = this;
-    const follows = toEnd || (!paused && output.scrollHeight - output.scrollTop - output.clientHeight < 40);
-    const matching = this.matching();
-    const rows = new Map(matching.slice(-this.count).map((line) => [line, this.drawn.get(line) ?? row(line, this.search, true)]));
+  async showOlder() {
+    if (!this.frozen) this.setPaused(true);
+    const { frozen, output } = this;
+    const [first] = frozen.lines;
+    // The lines of the first millisecond are read again, since the page may have only some of them.
+    const later = frozen.lines.filter((line) => line.at > first.at);
+    const known = frozen.lines.length - later.length;
+    const older = [];
+    frozen.busy = true;
+    this.draw();
+    try {
+      await read({ ...this.query, until: first.at, tail: this.page + known }, this.stop.signal, (line) => (isNotice(line) ? this.notices.add(line.text) : older.push(line)));
+      frozen.complete = older.length < this.page + known;
+      if (older.length > known) frozen.lines = [...older.sort(byTime).slice(-this.page - known), ...later].slice(0, MAX_SHOWN);
+    } catch (error) {
+      if (frozen === this.frozen) this.notices.add(`cannot read older lines: ${error.message}`);
+    }
+    frozen.busy = false;
+    if (frozen !== this.frozen) return;
+    this.draw();
+    output.scrollTop = (this.drawn.get(later[0])?.offsetTop ?? 0) - output.clientHeight / 2;
+  }
+
+  draw() {
+    const { output, frozen, state } = this;
+    this.trim();
+    const rows = new Map((frozen ?? this).lines.map((line) => [line, this.drawn.get(line) ?? row(line, !this.hasAttribute('single'), this.pattern)]));
     // Rows that stay are not touched, which keeps the selection.
     const kept = new Set(rows.values());
     for (const child of [...output.children]) if (!kept.has(child)) child.remove();
@@ -168,61 +157,38 @@ class Logs extends HTMLElement {
       else output.insertBefore(child, place);
     }
     this.drawn = rows;
-    if (follows) output.scrollTop = output.scrollHeight;
-    this.note.textContent = [
-      this.search && `Found in ${number(matching.length)} of the last ${plural((paused ? paused.lines : this.all).length, 'line')}.`,
-      paused.complete && (this.tail < this.each(MAX_LINES) ? 'There are no older lines.' : 'Download the output for older lines.'),
-      !this.all.length && !this.trouble && (this.ended ? 'There is no output.' : 'No output yet.'),
-      this.trouble || (this.ended ? 'The task has ended.' : paused ? `Paused, with ${plural(this.missed, 'new line')}.` : 'New lines appear automatically.'),
+    const label = frozen ? 'Resume' : 'Pause';
+    if (this.pause.textContent !== label) Object.assign(this.pause, { textContent: label, className: frozen ? 'primary' : '' });
+    this.pause.hidden = state === 'ended';
+    this.older.disabled = Boolean(!rows.size || frozen?.busy || frozen?.complete);
+    this.gaps.textContent = [this.trouble, ...this.notices].filter(Boolean).join('\n');
+    const count = plural([...rows.keys()].filter((line) => !line.note).length, this.pattern ? 'matching line' : 'line');
+    this.note.textContent = state === 'loading' && !rows.size ? 'Reading…' : [
+      rows.size >= this.page && !frozen ? `The last ${count}.` : `${count}.`,
+      frozen?.complete && 'There are no older lines.',
+      state === 'following' && !this.trouble && (frozen ? `Paused, with ${plural(this.missed, 'new line')}.` : 'Following; scroll up to pause.'),
     ].filter(Boolean).join(' ');
+    if (!frozen) output.scrollTop = output.scrollHeight;
+    this.top = output.scrollTop;
   }
 
   async download(button) {
     const texts = [];
     button.disabled = true;
     try {
-      await read({ target: this.getAttribute('target'), tail: this.each(MAX_DOWNLOAD), follow: false, signal: this.stop.signal },
-        (line) => texts.push(line.note ? `weft: ${line.text}\n` : `${new Date(line.at).toISOString()} ${line.task} | ${line.text}\n`));
+      await read({ ...this.query, tail: this.each(MAX_DOWNLOAD) }, this.stop.signal,
+        (line) => texts.push(line.note ? `weft: ${line.task} ${line.text}\n` : `${new Date(line.at).toISOString()} ${line.task} | ${line.text}\n`));
       const href = URL.createObjectURL(new Blob(texts, { type: 'text/plain' }));
       h('a', { href, download: `${this.getAttribute('name')}.log` }).click();
       setTimeout(() => URL.revokeObjectURL(href), 60_000);
     } catch (error) {
-      this.trouble = `The download failed: ${error.message}.`;
+      this.notices.add(`the download failed: ${error.message}`);
       this.draw();
     }
     button.disabled = false;
   }
 }
 
-// <weft-last-lines target="ID" name="web.1">: the last lines of a task, or nothing if it has none.
-class LastLines extends HTMLElement {
-  static observedAttributes = ['target'];
-
-  connectedCallback() {
-    this.load();
-  }
-
-  attributeChangedCallback() {
-    if (this.isConnected) this.load();
-  }
-
-  disconnectedCallback() {
-    this.stop.abort();
-  }
-
-  async load() {
-    this.stop?.abort();
-    this.stop = new AbortController();
-    const { signal } = this.stop;
-    const [target, rows] = [this.getAttribute('target'), []];
-    // The task's page says why its output cannot be read.
-    await read({ target, tail: 5, follow: false, signal }, (line) => line.note || rows.push(row(line))).catch(() => {});
-    if (signal.aborted) return;
-    const caption = h('p.quiet', {}, 'Last lines of ', h('a', { href: `#/tasks/${target}` }, this.getAttribute('name')));
-    this.replaceChildren(...rows.length ? [caption, h('div.output', { tabindex: 0 }, rows)] : []);
-    this.lastChild?.scrollTo(0, this.lastChild.scrollHeight);
-  }
-}
-
 customElements.define('weft-logs', Logs);
-customElements.define('weft-last-lines', LastLines);
+
+export const logs = (attributes) => h('weft-logs', { ...attributes, 'data-key': `logs ${attributes.target}` });

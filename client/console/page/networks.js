@@ -1,8 +1,8 @@
 // Draws networks as lines through the nodes, with the tasks that are on them.
 
 import { h } from './dom.js';
-import { request, mayChange, store } from './store.js';
-import { facts, refresh, serviceLink, stackLink, state, table } from './components.js';
+import { find, request, mayChange, store } from './store.js';
+import { facts, missing, refresh, serviceLink, stackLink, state, table } from './components.js';
 import { remote } from './remote.js';
 import { routeTable } from './routes.js';
 import { USAGE } from './stats.js';
@@ -148,9 +148,10 @@ export function networks() {
   };
 }
 
-export function network(id) {
-  const found = store.networks.get(id);
-  if (!found) return { title: 'Network', content: h('p.quiet', {}, 'This network does not exist, or was removed.') };
+export function network(target) {
+  const found = find(store.networks, target);
+  if (!found) return missing('Network');
+  const { id } = found;
   const tasks = [...store.tasks.values()].filter((task) => task.health !== 'past' && task.addresses.some((address) => address.network === id));
   return {
     title: found.name,

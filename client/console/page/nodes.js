@@ -1,11 +1,13 @@
 // Shows nodes: all of them, and one with its tasks.
 
 import { h } from './dom.js';
-import { store } from './store.js';
-import { drain, activate } from './actions.js';
-import { buttons, byHealth, facts, list, missing, rank, state, table, time } from './components.js';
+import { find, store } from './store.js';
+import { activate } from './actions.js';
+import { problemList } from './problems.js';
+import { drain } from './repairs.js';
+import { buttons, byHealth, facts, list, missing, problemsOf, rank, section, state, table, time } from './components.js';
 import { remote } from './remote.js';
-import { USAGE, gaps, usageColumns, usagePlots } from './stats.js';
+import { USAGE, gaps, rangeChoice, shareColumns, usageColumns, usagePlots } from './stats.js';
 import { taskTable } from './tasks.js';
 import { volumeTable } from './volumes.js';
 import { bytes, cpus } from './format.js';
@@ -25,7 +27,7 @@ const columns = [
   { name: 'Release', kind: 'wide', by: 'version', cell: (node) => node.version },
   { name: 'Message', kind: 'note', cell: (node) => node.message },
 ];
-const short = columns.filter((column) => ['Node', 'State', 'Manager', 'Tasks'].includes(column.name));
+const short = [...columns.slice(0, 2), ...shareColumns];
 
 export function nodeTable(brief) {
   const counts = new Map();
@@ -36,16 +38,17 @@ export function nodeTable(brief) {
   const empty = 'None of your tasks has a node.';
   // The users of a stack get only the nodes of its tasks, without their roles and measurements.
   const without = store.me.stack ? ['Manager', ...USAGE] : [];
-  if (brief) return table({ label: 'Nodes', rows, columns: short, without, empty });
+  if (brief) return table({ label: 'Nodes', rows, columns: short, first: 6, without, empty });
   return list({ label: 'All nodes', rows, columns, without, empty, filter: 'Filter by name, address or label', text: (node) => [node.name, node.address, node.labels, status(node)] });
 }
 
 export const nodesTitle = () => (store.me.stack ? 'Nodes in use' : 'Nodes');
 export const nodes = () => ({ title: nodesTitle(), content: [gaps(), nodeTable(false)] });
 
-export function node(id) {
-  const found = store.nodes.get(id);
+export function node(target) {
+  const found = find(store.nodes, target);
   if (!found) return missing('Node');
+  const { id } = found;
   const changes = [found.availability !== 'active' && ['Activate', activate], found.availability !== 'drain' && ['Drain', drain]];
   const offered = !store.me.stack && found.state !== 'pending';
   const isHere = (volume) => volume.copies.some((copy) => copy.node === id) || volume.spares.some((spare) => spare.hostname === found.name);
@@ -54,7 +57,7 @@ export function node(id) {
     title: found.name,
     aside: [state(found.health, status(found)), offered && buttons(found, changes)],
     content: [
-      found.message && h('p.says.sentence', {}, found.message),
+      problemList(problemsOf('node', found.name)) || (found.message && h('p.says.calm.sentence', {}, found.message)),
       facts([
         ['Manager', found.manager],
         ['Address', found.address],
@@ -65,8 +68,7 @@ export function node(id) {
         ['Release', found.version],
         ['ID', h('code', {}, found.id)],
       ]),
-      // A node keeps its own history.
-      offered && found.state !== 'down' && h('section', { 'data-key': 'usage' }, h('h2', {}, 'Use of the whole machine'), gaps((other) => other === id), usagePlots('nodes', found)),
+      section('Use of the whole machine', offered && [gaps((other) => other === id), usagePlots('nodes', found)], rangeChoice()),
       h('h2', {}, 'Tasks'),
       taskTable(`Tasks on ${found.name}`, tasksOf(id).sort(byHealth), 'It runs no tasks.', { first: 25, without: ['Node'] }),
       volumes.length > 0 && [h('h2', {}, 'Volumes'), volumeTable(`Volumes on ${found.name}`, volumes)],

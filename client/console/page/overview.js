@@ -2,11 +2,12 @@
 
 import { h } from './dom.js';
 import { store } from './store.js';
-import { eventTable } from './history.js';
+import { allClear, problemList } from './problems.js';
+import { entries, entryList } from './timeline.js';
 import { nodeTable, nodesTitle } from './nodes.js';
-import { byHealth, problems } from './components.js';
+import { byHealth, section } from './components.js';
 import { serviceTable } from './services.js';
-import { USAGE } from './stats.js';
+import { clusterUsage } from './stats.js';
 import { number, plural } from './format.js';
 
 function spare({ voters, reachable }) {
@@ -15,7 +16,7 @@ function spare({ voters, reachable }) {
   return left ? `${plural(left, 'failure')} to spare` : 'none to spare';
 }
 
-const figure = (href, name, value, note) => h('a.figure', { href }, h('span', {}, name), h('strong', {}, value), h('span.quiet', {}, note));
+const figure = (href, name, value, note, bar) => h('a.figure', { href }, h('span', {}, name), h('strong', {}, value), h('small', {}, note), bar);
 
 function figures() {
   const nodes = [...store.nodes.values()].filter((node) => node.state !== 'pending');
@@ -28,27 +29,27 @@ function figures() {
   const missing = services.filter((service) => !service.stopped && service.completed === null)
     .reduce((sum, service) => sum + Math.max(0, service.wanted - service.running), 0);
   return h('div.figures', {},
-    figure('#/nodes', nodesTitle(), `${nodes.filter((node) => node.state === 'ready').length}/${nodes.length}`, 'ready'),
-    managers.known && figure('#/nodes', 'Managers', `${managers.reachable}/${managers.voters}`, spare(managers)),
     figure('#/services', 'Services', `${healthy}/${services.length}`, stopped ? `healthy, ${number(stopped)} stopped` : 'healthy'),
-    figure('#/tasks', 'Tasks', number(running), missing ? `running, ${number(missing)} missing` : 'running'));
+    figure('#/tasks', 'Tasks', number(running), missing ? `running, ${number(missing)} missing` : 'running'),
+    figure('#/nodes', nodesTitle(), `${nodes.filter((node) => node.state === 'ready').length}/${nodes.length}`, 'ready'),
+    managers.known && [figure('#/nodes', 'Managers', `${managers.reachable}/${managers.voters}`, spare(managers)), clusterUsage().map((use) => figure('#/nodes', ...use))]);
 }
 
 export function overview() {
-  const list = store.problems;
+  const open = store.problems.filter(({ muted }) => !muted);
+  const muted = store.problems.length - open.length;
+  const recent = entries()?.slice(0, 5) ?? [];
+  const all = (place, text) => h('a', { href: `#/${place}` }, text);
   return {
     title: 'Overview',
     content: [
       figures(),
-      h('section', { 'aria-label': 'What needs attention' },
-        h('h2', {}, list.length ? `${plural(list.length, 'thing')} ${list.length === 1 ? 'needs' : 'need'} attention` : 'Nothing needs attention'),
-        list.length > 0 && problems(list)),
+      section(open.length ? plural(open.length, 'problem') : 'Problems', problemList(open.slice(0, 5), true) || allClear(), all('problems', `All problems${muted ? ` (${muted} muted)` : ''}`)),
       h('div.columns', {},
-        h('section', {}, h('h2', {}, 'Services'), serviceTable('Services', [...store.services.values()].sort(byHealth).slice(0, 25), ['Stack', 'Runs', 'Ports', 'Changed', ...USAGE]),
-          store.services.size > 25 && h('p', {}, h('a', { href: '#/services' }, `All ${number(store.services.size)} services`))),
+        section('Services', serviceTable('Services', [...store.services.values()].sort(byHealth).slice(0, 12), ['Stack', 'Runs', 'Ports', 'Restarts', 'Message']), all('services', 'All services')),
         h('div', {},
-          store.nodes.size > 0 && h('section', {}, h('h2', {}, nodesTitle()), nodeTable(true)),
-          h('section', {}, h('h2', {}, 'Latest events'), eventTable('Latest events', store.events.slice(0, 10), true), h('p', {}, h('a', { href: '#/events' }, 'All events'))))),
+          section(nodesTitle(), store.nodes.size > 0 && nodeTable(true), all('nodes', 'All nodes')),
+          section('Recently', recent.length > 0 && entryList(recent, true), all('history', 'The whole week')))),
     ],
   };
 }

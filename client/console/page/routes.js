@@ -2,43 +2,44 @@
 
 import { h } from './dom.js';
 import { now, store } from './store.js';
-import { byHealth, list, rank, serviceLink, serviceLinks, state, table } from './components.js';
+import { byHealth, list, problemHealth, problemsOf, rank, serviceLink, serviceLinks, state, table } from './components.js';
 import { withRemote } from './remote.js';
 import { gaps, trafficColumns } from './stats.js';
 import { clock, day, plural } from './format.js';
 
-// A certificate that expires sooner needs attention, unless the cluster renews it. In milliseconds.
-const SOON = 14 * 86_400_000;
-
-function assess(certificate) {
-  const { source, expires, error } = certificate;
-  if (!source) return error ? ['bad', 'no certificate'] : ['working', 'ordered'];
-  if (expires < now()) return ['bad', `expired on ${day(expires)}`];
-  const isDue = error || (source !== 'auto' && expires < now() + SOON);
-  return [isDue ? 'working' : 'good', `${error ? 'not renewed, ' : ''}valid until ${day(expires)}`];
+function assess({ host, services, source, expires, error }, all) {
+  // One problem stands for the names of a site that share a certificate.
+  const alike = all.filter((other) => other.host === host || (other.expires === expires && String(other.services) === String(services)));
+  const [problem] = alike.flatMap((other) => problemsOf('certificate', other.host));
+  if (expires && expires < now()) return ['bad', `expired on ${day(expires)}`];
+  if (!source) return [problem ? problemHealth(problem) : 'working', error ? 'no certificate' : 'ordered'];
+  return [problem ? problemHealth(problem) : 'good', `${error ? 'not renewed, ' : ''}valid until ${day(expires)}`];
 }
 
 const certificates = (listed) => listed.certificates.map((certificate) => {
-  const [health, status] = assess(certificate);
+  const [health, status] = assess(certificate, listed.certificates);
   return { ...certificate, key: certificate.host, name: certificate.host, health, status };
 }).sort(byHealth);
 
-function readiness({ problem, port, service }, ready) {
+function readiness({ problem, port, service }, ready, certificate) {
   if (problem) return ['bad', 'not served'];
   if (store.services.get(service)?.stopped) return ['past', 'stopped'];
   if (port === null) return ['good', 'ready'];
-  return ready ? ['good', `${plural(ready, 'task')} ready`] : ['bad', 'no task ready'];
+  if (!ready) return [store.services.get(service)?.health === 'working' ? 'working' : 'bad', 'no task ready'];
+  const failing = store.problems.find(({ id, cause }) => id === service && ['requests-failing', 'route'].includes(cause));
+  if (failing) return [problemHealth(failing), failing.cause === 'route' ? 'needs attention' : 'requests fail'];
+  return certificate?.health === 'bad' ? ['bad', 'HTTPS fails'] : ['good', `${plural(ready, 'task')} ready`];
 }
 
-function rows(listed) {
+export function routeRows(listed) {
   const ready = new Map();
   for (const task of store.tasks.values()) {
     if (task.state === 'running' && task.wanted && store.nodes.get(task.node)?.state !== 'down') ready.set(task.service, (ready.get(task.service) ?? 0) + 1);
   }
   const byHost = new Map(certificates(listed).map((certificate) => [certificate.host, certificate]));
   return listed.routes.map((route, index) => {
-    const [health, status] = readiness(route, ready.get(route.service));
     const [certificate] = route.https_names.map((name) => byHost.get(name)).filter(Boolean).sort(byHealth);
+    const [health, status] = readiness(route, ready.get(route.service), certificate);
     return { ...route, key: index, name: route.address.replace(/^\w+:\/\//, ''), health, status, certificate };
   }).sort(byHealth);
 }
@@ -65,13 +66,13 @@ const certificateColumns = [
 
 const EMPTY = 'There are no routes. The label weft.http.host gives a service one.';
 
-export const routeTable = (label, listed, test = () => true) => table({ label, columns, rows: rows(listed).filter(test), empty: 'No routes.' });
+export const routeTable = (label, listed, test = () => true) => table({ label, columns, rows: routeRows(listed).filter(test), empty: 'No routes.' });
 
 export const routes = () => ({
   title: 'Routes',
   content: withRemote('/api/routes', (listed) => [
     listed.routes.length > 0 && [gaps(), h('p.gaps', {}, 'Requests, errors and latency are those of the last five minutes, for all routes of a service together.')],
-    list({ label: 'All routes', columns: [...columns.slice(0, -1), ...trafficColumns, columns.at(-1)], rows: rows(listed), empty: EMPTY, filter: 'Filter by host, path or service', text: (route) => [route.address, serviceName(route), route.status] }),
+    list({ label: 'All routes', columns: [...columns.slice(0, -1), ...trafficColumns, columns.at(-1)], rows: routeRows(listed), empty: EMPTY, filter: 'Filter by host, path or service', text: (route) => [route.address, serviceName(route), route.status] }),
     listed.certificates.length > 0 && [h('h2', {}, 'Certificates'),
       list({ label: 'Certificates', columns: certificateColumns, rows: certificates(listed), filter: 'Filter certificates', text: (row) => [row.host, row.services, row.status] })],
   ]),

@@ -2,8 +2,11 @@
 
 import { h } from './dom.js';
 import { remove } from './actions.js';
-import { buttons, facts, link, list, missing, pairs, serviceLinks, stackLink, table, time } from './components.js';
+import { buttons, facts, link, list, masked, missing, pairs, serviceLinks, stackLink, table, time } from './components.js';
 import { remote, withRemote } from './remote.js';
+import { changeFile } from './repairs.js';
+import { withPreview } from './dialog.js';
+import { find } from './store.js';
 import { bytes } from './format.js';
 
 const TITLES = { secret: 'Secret', config: 'Config' };
@@ -27,16 +30,18 @@ export const files = (kind) => () => ({
   })),
 });
 
-const content = ({ text, bytes: size }) => (text === null ? h('p.quiet', {}, `${bytes(size)} of binary data.`) : h('pre.output', { tabindex: 0 }, text));
+const content = ({ text, bytes: size }) => (text === null ? h('p.quiet', {}, `${bytes(size)} of binary data.`) : h('pre.output', { tabindex: 0 }, masked(text)));
 
-export const file = (kind) => (id) => {
+export const file = (kind) => (target) => {
   const { data } = remote(`/api/${kind}s`);
   if (!data) return { title: TITLES[kind], content: withRemote(`/api/${kind}s`) };
-  const found = data.find((one) => one.id === id);
+  const found = find(data, target);
   if (!found) return missing(TITLES[kind]);
+  const { id } = found;
+  const change = () => (kind === 'config' ? withPreview(`configs/${id}/data`, ({ text }) => changeFile(kind, found, text ?? '')) : changeFile(kind, found));
   return {
     title: found.name,
-    aside: buttons(found, [['Remove', remove(kind)]]),
+    aside: buttons(found, [['Change', change], ['Remove', remove(kind)]]),
     content: [
       facts([
         ['Used by', usedBy(found, Infinity)],
@@ -48,7 +53,7 @@ export const file = (kind) => (id) => {
         ['ID', h('code', {}, found.id)],
       ]),
       h('h2', {}, 'Data'),
-      kind === 'config' ? withRemote(`/api/configs/${id}/data`, content) : h('p.quiet', {}, 'The data of a secret cannot be read back. Only the tasks that use it get it.'),
+      kind === 'config' ? withRemote(`/api/configs/${id}/data`, content) : h('p.empty', {}, 'The data of a secret cannot be read back. Only the tasks that use it get it.'),
     ],
   };
 };

@@ -1,7 +1,8 @@
 // A shell in a task. The console interprets its output; this draws the rows, and sends the keys.
 
 import { h } from './dom.js';
-import { command } from './components.js';
+import { address, command } from './components.js';
+import { icon } from './icons.js';
 import { encode, isCopy, pasted } from './keys.js';
 
 const SCROLLBACK = 2_000;
@@ -14,6 +15,9 @@ const KEYS = [['Esc', 'Escape'], ['Tab', 'Tab'], ['Ctrl-C', 'c', true], ['Ctrl-D
 const MODIFIERS = ['Control', 'Shift', 'Alt', 'AltGraph', 'Meta'];
 // A phone reports Backspace only if there is something to delete.
 const FILLER = ' ';
+
+// The task whose button was clicked. A link alone, which anyone could send, starts no shell.
+let requested = null;
 
 function rgb(color) {
   if (color === undefined || Array.isArray(color)) return color;
@@ -64,6 +68,8 @@ class Shell extends HTMLElement {
     this.resizes = new ResizeObserver(() => this.socket?.readyState === WebSocket.OPEN && this.socket.send(JSON.stringify(this.size())));
     this.resizes.observe(this.view);
     this.offer('It runs as the task\'s user, and its start and end are in the audit log.', 'Open a shell');
+    if (requested === this.getAttribute('target')) this.open();
+    requested = null;
   }
 
   disconnectedCallback() {
@@ -87,9 +93,9 @@ class Shell extends HTMLElement {
     this.history.append(...[...this.screen.children].filter((line) => line.textContent.trim()));
     this.screen.replaceChildren();
     this.status.replaceChildren(h('span.quiet', {}, 'Leaving this page ends the shell.'));
-    const address = `${location.origin.replace('http', 'ws')}/api/tasks/${this.getAttribute('target')}/shell?${new URLSearchParams(this.size())}`;
+    const url = `${location.origin.replace('http', 'ws')}/api/tasks/${this.getAttribute('target')}/shell?${new URLSearchParams(this.size())}`;
     let ended = 'the connection was lost';
-    this.socket = new WebSocket(address);
+    this.socket = new WebSocket(url);
     this.socket.onmessage = ({ data }) => {
       const message = JSON.parse(data);
       if (message.ended) ended = message.ended;
@@ -165,3 +171,5 @@ export const shell = (task) => [
   h('p', { 'data-key': 'command' }, command(`weft exec -it ${task.id} sh`)),
   h('weft-shell', { target: task.id, 'data-key': 'shell' }),
 ];
+
+export const shellButton = (task) => task && h('a.button', { href: address('tasks', task.id, 'shell'), onclick: () => { requested = task.id; } }, icon('shell'), 'Shell');

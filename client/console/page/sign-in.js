@@ -15,7 +15,7 @@ async function submit(event) {
     await request('/api/sign-in/password', Object.fromEntries(new FormData(event.target)));
     location.reload();
   } catch (error) {
-    store.trouble = error instanceof TypeError ? 'the console is not responding' : error.message;
+    store.trouble = error.message;
     pending = false;
     refresh();
   }

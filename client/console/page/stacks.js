@@ -2,25 +2,29 @@
 
 import { h } from './dom.js';
 import { mayChange, mayReadSecrets, store } from './store.js';
-import { rollBackStack } from './actions.js';
-import { buttons, byHealth, command, excerpt, joined, list, missing, networkLink, rank, serviceLink, serviceLinks, stackLink, state, table, time } from './components.js';
-import { number } from './format.js';
-import { remote } from './remote.js';
-import { routeTable } from './routes.js';
+import { buttons, byHealth, command, excerpt, joined, list, missing, networkLink, problemHealth, rank, section, stackLink, state, tabs, time } from './components.js';
+import { logs } from './logs.js';
+import { problemList } from './problems.js';
+import { releaseList, releasesPath, rollBackStack } from './releases.js';
+import { stackMap } from './stack-map.js';
+import { timeline } from './timeline.js';
+import { number, plural } from './format.js';
+import { remote, withRemote } from './remote.js';
+import { routeRows, routeTable } from './routes.js';
 import { fileTable } from './secrets.js';
 import { serviceTable } from './services.js';
 import { gaps } from './stats.js';
-import { volumeTable } from './volumes.js';
+import { assess, volumeTable } from './volumes.js';
 
 function summary(name, services) {
   const count = (test) => services.filter(test).length;
-  const bad = services.filter((service) => service.health === 'bad');
+  const problems = store.problems.filter(({ stacks: affected }) => affected.includes(name));
   const stopped = count((service) => service.stopped);
   const healthy = `${count((service) => service.health === 'good')}/${services.length} healthy${stopped ? `, ${stopped} stopped` : ''}`;
   return {
-    id: name, name, services, bad,
-    health: services.sort(byHealth)[0].health,
-    status: stopped === services.length ? 'stopped' : healthy,
+    id: name, name, services, problems,
+    health: [services.sort(byHealth)[0], ...problems.map((problem) => ({ health: problemHealth(problem) }))].sort(byHealth)[0].health,
+    status: problems.length ? plural(problems.length, 'problem') : stopped === services.length ? 'stopped' : healthy,
     running: services.reduce((sum, service) => sum + service.running, 0),
     changed: Math.max(...services.map((service) => service.changed)),
   };
@@ -36,10 +40,10 @@ function all() {
 
 const columns = [
   { name: 'Stack', kind: 'main', by: 'name', cell: (stack) => stackLink(stack.name) },
-  { name: 'Services', kind: 'status', by: rank, cell: (stack) => state(stack.health, stack.status) },
+  { name: 'State', kind: 'status', by: rank, cell: (stack) => state(stack.health, stack.status) },
   { name: 'Running tasks', kind: 'wide number', by: 'running', cell: (stack) => number(stack.running) },
   { name: 'Changed', kind: 'wide', by: (stack) => -stack.changed, cell: (stack) => time(stack.changed) },
-  { name: 'Needs attention', kind: 'note', cell: ({ bad }) => joined(bad.map(({ id }) => serviceLink(id)), 5) },
+  { name: 'Needs attention', kind: 'note', cell: ({ problems }) => excerpt(problems.map(({ title }) => title).join('; ')) },
 ];
 
 export const stacks = () => ({
@@ -50,47 +54,40 @@ export const stacks = () => ({
   }),
 });
 
-const RELEASE_HEALTH = { succeeded: 'good', paused: 'bad', 'rolled-back': 'bad', superseded: 'past', cancelled: 'past' };
-
-const releaseTable = (stack) => (rows, label) => rows.length > 0 && table({
-  label,
-  rows: rows.map((release) => ({ ...release, stack, id: release.number, name: `release ${release.number}` })),
-  columns: [
-    { name: 'Release', kind: 'main', cell: ({ number, kind, restores }) => [String(number), h('span.quiet', {}, ` ${kind}${restores ? ` to ${restores}` : ''}`)] },
-    { name: 'State', kind: 'status', cell: (release) => state(RELEASE_HEALTH[release.state] ?? 'working', release.state.replace('-', ' ')) },
-    { name: 'Created', cell: (release) => time(release.created) },
-    { name: 'Author', kind: 'wide', cell: (release) => release.author },
-    { name: 'Commit', kind: 'wide', cell: ({ commit }) => commit && h('code', { title: commit }, commit.replace(/^(\w{7})\w*/, '$1')) },
-    { name: 'Changes', kind: 'wide', cell: (release) => serviceLinks(release.services, 3) },
-    { name: 'Message', kind: 'note', cell: ({ message, reasons }) => excerpt([message, ...reasons].filter(Boolean).join('; ')) },
-    { name: '', kind: 'line', cell: (release) => release.can_return && release.number < rows[0].number && buttons(release, [['Roll back to this', rollBackStack]]) },
-  ],
-});
-
-export function stack(name) {
-  const found = all().find((one) => one.name === name);
-  if (!found) return missing('Stack');
+function status({ name, services, problems }) {
   const isOwn = (object) => object?.stack === name;
   const isOwnRoute = (route) => isOwn(store.services.get(route.service));
   // A kind of which the stack has nothing is left out.
-  const section = (title, content) => content && h('section', { 'data-key': title }, h('h2', {}, title), content);
-  const fetched = (title, draw, parent = '') => {
-    const { data, error } = remote(`/api/${parent}${title.toLowerCase()}`);
+  const fetched = (title, draw) => {
+    const { data, error } = remote(`/api/${title.toLowerCase()}`);
     return section(title, error ? h('p.says', {}, error) : data && draw(data, `${title} of ${name}`));
   };
   const files = (kind) => (rows, label) => rows.some(isOwn) && fileTable(kind, label, rows.filter(isOwn));
   const networks = [...store.networks.values()].filter(isOwn);
+  const [routes, volumes] = [remote('/api/routes').data, remote('/api/volumes').data];
+  return [
+    problemList(problems, true),
+    stackMap(services, routes ? routeRows(routes) : [], volumes?.map(assess) ?? []),
+    section('Services', [gaps(), serviceTable(`Services of ${name}`, services, ['Stack'])]),
+    fetched('Routes', (listed, label) => listed.routes.some(isOwnRoute) && routeTable(label, listed, isOwnRoute)),
+    fetched('Volumes', (rows, label) => rows.some(isOwn) && volumeTable(label, rows.filter(isOwn))),
+    mayReadSecrets() && [fetched('Secrets', files('secret')), fetched('Configs', files('config'))],
+    section('Networks', networks.length > 0 && h('p', {}, joined(networks.map((network) => networkLink(network.id))))),
+    mayChange() && /^[\w.-]+$/.test(name) && section('Removing it', h('p.quiet', {}, 'This removes all of the above except volumes: ', command(`weft stack rm ${name}`))),
+  ];
+}
+
+export function stack(name, tab) {
+  const found = all().find((one) => one.name === name);
+  const views = new Map([
+    ['status', () => (found ? status(found) : missing('Stack').content)],
+    ['logs', () => logs({ stack: name, name, tasks: [...store.tasks.values()].filter((task) => store.services.get(task.service)?.stack === name).length })],
+    ['releases', () => withRemote(releasesPath(name), (rows) => releaseList(name, rows))],
+    ['history', () => timeline({ stack: name })],
+  ]);
   return {
     title: name,
-    aside: state(found.health, found.status),
-    content: [
-      section('Services', [gaps(), serviceTable(`Services of ${name}`, found.services, ['Stack'])]),
-      fetched('Releases', releaseTable(name), `stacks/${encodeURIComponent(name)}/`),
-      fetched('Routes', (listed, label) => listed.routes.some(isOwnRoute) && routeTable(label, listed, isOwnRoute)),
-      fetched('Volumes', (rows, label) => rows.some(isOwn) && volumeTable(label, rows.filter(isOwn))),
-      mayReadSecrets() && [fetched('Secrets', files('secret')), fetched('Configs', files('config'))],
-      section('Networks', networks.length > 0 && h('p', {}, joined(networks.map((network) => networkLink(network.id))))),
-      mayChange() && /^[\w.-]+$/.test(name) && section('Removing it', h('p.quiet', {}, 'This removes all of the above except volumes: ', command(`weft stack rm ${name}`))),
-    ],
+    aside: found && [state(found.health, found.status), buttons(name, [['Roll back', () => rollBackStack(name, 0)]])],
+    content: [tabs('stacks', name, tab, [...views.keys()]), (views.get(tab) ?? views.get('status'))()],
   };
 }

@@ -1,23 +1,32 @@
-// Shows the use of CPU and memory, and the traffic of routes. They are fetched only while a view draws them.
+// Shows the use of CPU, memory and disks, and the traffic of routes. They are fetched only while a view draws them.
 
 import { h } from './dom.js';
-import { joined, nodeLink } from './components.js';
-import { bytes, number } from './format.js';
+import { choice, chosen, joined, nodeLink } from './components.js';
+import { bytes, duration, number } from './format.js';
 import { plot } from './plot.js';
 import { remote } from './remote.js';
+import { now } from './store.js';
+import { entries } from './timeline.js';
 
 // Nodes add a point to their history this often. In milliseconds.
 const STEP = 30_000;
 const DASH = '–';
 
 const stats = () => remote('/api/stats');
-const history = (kind, id) => remote(`/api/stats/${kind}/${id}`, STEP);
+const RANGE = 'Period of the plots';
+const seconds = () => chosen(RANGE, 3_600);
+export const rangeChoice = () => choice(RANGE, [[3_600, 'Hour'], [86_400, 'Day'], [604_800, 'Week']]);
+const history = (kind, id) => remote(`/api/stats/${kind}/${id}?seconds=${seconds()}`, STEP);
 const show = (value, format) => (value === null || value === undefined ? DASH : format(value));
 
+// Two significant digits, so that small services differ.
+const cores = (nano) => (nano > 0 && nano < 1e5 ? '<0.0001' : String(Number(nano < 1e9 ? (nano / 1e9).toPrecision(2) : (nano / 1e9).toFixed(2))));
 const RESOURCES = [
-  { name: 'CPUs', key: 'cpu', format: (nano) => (nano / 1e9).toFixed(2), brief: (nano) => number(nano / 1e9), capacity: 'nano_cpus', least: 1e7 },
-  { name: 'Memory', key: 'memory', format: bytes, brief: bytes, capacity: 'memory' },
+  { name: 'CPUs', key: 'cpu', format: cores, capacity: 'nano_cpus', least: 1e7 },
+  { name: 'Memory', key: 'memory', format: bytes, capacity: 'memory', binary: true },
+  { name: 'Disk', key: 'disk', format: bytes, binary: true },
 ];
+const resources = (kind) => RESOURCES.filter(({ key }) => kind === 'nodes' || key !== 'disk');
 export const USAGE = RESOURCES.map(({ name }) => name);
 
 function amount(kind, object, { key, capacity }) {
@@ -27,25 +36,47 @@ function amount(kind, object, { key, capacity }) {
   return stats().data?.[kind][object.id]?.[key] ?? { limit: object[capacity] };
 }
 
+const bar = (name, used, limit) => Number.isFinite(used) && limit > 0
+  && h(`progress.use${used > 0.9 * limit ? '.bad' : used > 0.8 * limit ? '.warning' : ''}`, { value: used, max: limit, 'aria-label': `Use of ${name}` });
+const percent = (used, limit) => (Number.isFinite(used) && limit > 0 ? `${Math.round(100 * used / limit)}%` : DASH);
+
 function usage(kind, object, resource) {
   const { used, reserved, limit } = amount(kind, object, resource);
-  const { format, brief } = resource;
+  const { name, format } = resource;
   const text = show(used, format);
   return h(`span.usage${text === DASH && !limit && !reserved ? '.unknown' : ''}`, {},
     h('span.used', {}, text),
-    limit > 0 && h('span.quiet', {}, ` of ${brief(limit)}`),
-    reserved > 0 && h('small.quiet', {}, h('span.narrow', {}, ', '), `${brief(reserved)} reserved`));
+    limit > 0 && h('span.quiet', {}, ` of ${format(limit)}`),
+    bar(name, used, limit),
+    reserved > 0 && h('small.quiet', {}, ` ${format(reserved)} reserved`));
 }
 
+// The sums of the nodes that are measured. Of disks the fullest, since no other helps it.
+export const clusterUsage = () => RESOURCES.map(({ name, key, format }) => {
+  let all = Object.values(stats().data?.nodes ?? {}).map((node) => node[key]).filter((one) => Number.isFinite(one?.used));
+  if (key === 'disk') all = all.sort((a, b) => b.used / b.limit - a.used / a.limit).slice(0, 1);
+  const [used, limit] = ['used', 'limit'].map((field) => all.reduce((sum, one) => sum + one[field], 0));
+  return [key === 'disk' ? 'Fullest disk' : name, percent(used, limit), limit ? `${format(used)} of ${format(limit)}` : 'not measured', bar(name, used, limit)];
+});
+
+export const shareColumns = RESOURCES.map((resource) => ({
+  name: resource.name,
+  kind: 'share',
+  cell: (node) => {
+    const { used, limit } = amount('nodes', node, resource);
+    return [h('span.narrow', {}, `${resource.name} `), percent(used, limit), bar(resource.name, used, limit)];
+  },
+}));
+
 // `kind` is nodes, services or tasks.
-export const usageColumns = (kind) => RESOURCES.map((resource) => ({
+export const usageColumns = (kind) => resources(kind).map((resource) => ({
   name: resource.name,
   kind: 'line.amount',
   by: (row) => amount(kind, row, resource).used ?? -1,
   cell: (row) => [h('span.narrow', {}, `${resource.name} `), usage(kind, row, resource)],
 }));
 
-export const usageFacts = (kind, object) => RESOURCES.map((resource) => [resource.name, usage(kind, object, resource)]);
+export const usageFacts = (kind, object) => resources(kind).map((resource) => [resource.name, usage(kind, object, resource)]);
 
 const latency = (us) => `${us < 100_000 ? (us / 1000).toFixed(1) : number(Math.round(us / 1000))} ms`;
 const TRAFFIC = [
@@ -72,25 +103,22 @@ export function gaps(test = () => true) {
   return h('div.gaps', { 'data-key': 'gaps' }, error && h('p', {}, `${data ? 'Measurements are not up to date' : 'No measurements'}: ${error}`), lines);
 }
 
-// The first measurement comes before the first points of the history.
-const blank = (isMeasured) => (isMeasured ? 'Too few measurements for a plot yet.' : 'Nothing was measured in the last hour.');
-
 // The space of a plot is kept while it loads, so that the page does not jump.
-const card = (name, value, isMeasured, { data, error }, options) => h('figure.plot', { 'data-key': name },
-  h('figcaption', {}, h('span.quiet', {}, name), value),
-  (data && plot({ name, step: data.step_seconds, ...options(data) })) ?? h('p.blank', {}, data ? blank(isMeasured) : error || 'Loading…'));
+function card(name, value, kind, object, options) {
+  const { data, error } = history(kind, object.id);
+  const releases = (entries() ?? []).filter((entry) => entry.what === 'release' && (kind === 'nodes' || entry.id === object.id || entry.stacks.includes(object.stack)));
+  const drawn = data && plot({ name, step: 1000 * data.step_seconds, end: data.end || now(), length: 1000 * seconds(), releases, ...options(data) });
+  return h('figure.plot', { 'data-key': name }, h('figcaption', {}, h('span.quiet', {}, name), value),
+    drawn ?? h('p.blank', {}, data ? 'No measurements for this period yet.' : error || 'Loading…'));
+}
 
-export const usagePlots = (kind, object) => h('div.plots', {}, RESOURCES.map((resource) => {
-  const { used, reserved, limit } = amount(kind, object, resource);
+export const usagePlots = (kind, object) => h('div.plots', {}, resources(kind).map((resource) => {
+  const { reserved, limit } = amount(kind, object, resource);
   const marks = [['reserved', reserved], [kind === 'nodes' ? 'capacity' : 'limit', limit]];
-  return card(resource.name, usage(kind, object, resource), Number.isFinite(used), history(kind, object.id),
-    (data) => ({ points: data[resource.key], format: resource.format, latest: used, least: resource.least, marks }));
+  return card(resource.name, usage(kind, object, resource), kind, object, (data) => ({ ...resource, points: data[resource.key], marks }));
 }));
 
 export const trafficPlots = (service) => h('div.plots', {}, TRAFFIC.map(({ name, key, format, counted }) => {
-  const value = h('span', {}, h('span.used', {}, show(traffic(service, key), format)), h('span.quiet', {}, ' in 5 min'));
-  return card(name, value, Number.isFinite(traffic(service, key)), history('services', service), (data) => ({
-    points: data.traffic.map((point) => point[key]),
-    format: counted ? (count) => `${format(count)} in ${data.step_seconds} s` : format,
-  }));
+  const value = h('span', {}, h('span.used', {}, show(traffic(service.id, key), format)), h('span.quiet', {}, ' in 5 min'));
+  return card(name, value, 'services', service, (data) => ({ points: data.traffic.map((point) => point[key]), format, unit: counted ? ` in ${duration(1000 * data.step_seconds)}` : '' }));
 }));

@@ -1,14 +1,17 @@
 // Holds the cluster's state as the console streams it, and reconnects when the stream breaks.
 
 import { plain } from './ansi.js';
+import { SILENT, failure, sleep, stream } from './stream.js';
 
 const LISTS = ['nodes', 'services', 'tasks', 'networks'];
 // Maximum number of retained events.
 const EVENTS = 500;
-// The console sends a message every two seconds. After this long it counts as unreachable.
-const TIMEOUT = 10_000;
+// The console asks a manager every two seconds. After this many milliseconds without its answer, the page is stale.
+const STALE = 7_000;
+const READ_TIMEOUT = 20_000;
 const RETRY = 1_000;
 
+/** @type {Store} */
 export const store = {
   // connecting, live, broken, or out (signed out).
   state: 'connecting',
@@ -19,6 +22,7 @@ export const store = {
   me: { name: '', role: '', stack: '' },
   managers: { known: false },
   revision: 0,
+  cluster: '',
   problems: [],
   // The newest first.
   events: [],
@@ -29,9 +33,20 @@ export const store = {
 };
 
 export const now = () => Date.now() + store.ahead;
+export const isLive = () => store.state === 'live' && Date.now() - store.seen < STALE;
+export const hasQuorum = () => (store.managers.known ? Boolean(store.managers.leader) : true) && !store.problems.some(({ cause }) => cause === 'no-majority');
+export const query = () => new URLSearchParams(location.hash.split('?')[1]);
 export const mayChange = () => store.me.role !== 'viewer';
 export const mayReadSecrets = () => store.me.role !== 'viewer';
 export const mayAudit = () => !store.me.stack && ['admin', ''].includes(store.me.role);
+
+// Finds an object as commands do: by its ID, its name, or a unique prefix of its ID. Of a slot's tasks, the present one.
+export function find(objects, target) {
+  const all = [...objects.values()];
+  const named = all.filter(({ name }) => name === target).sort((a, b) => Boolean(b.wanted) - Boolean(a.wanted) || b.since - a.since);
+  const begun = all.filter(({ id }) => id.startsWith(target));
+  return named[0] ?? (begun.length === 1 ? begun[0] : undefined);
+}
 
 // Applies a message from the stream.
 export function apply(message) {
@@ -44,7 +59,8 @@ export function apply(message) {
   if (message.me) for (const list of LISTS) store[list].clear();
   store.state = 'live';
   store.seen = Date.now();
-  for (const name of ['me', 'managers', 'revision', 'problems']) {
+  for (const service of message.services?.put ?? []) service.runs = withoutPasswords(service.runs);
+  for (const name of ['me', 'cluster', 'managers', 'revision', 'problems']) {
     if (message[name] !== undefined) store[name] = message[name];
   }
   for (const list of LISTS) {
@@ -56,73 +72,36 @@ export function apply(message) {
   }
 }
 
+export const MASK = '••••••••';
+// Hides the passwords in URLs, and the values of options and labels that are named like one.
+export const withoutPasswords = (text) => text.replace(/(:\/\/[^\s:/@]*:)[^\s/]+(?=@)/g, `$1${MASK}`)
+  .replace(/((?:pass(?:word|wd)?|secret|token|key|auth|\.users)=|--[\w-]{0,30}(?:pass(?:word)?|secret|token) )\S+/gi, `$1${MASK}`);
+
 // Messages of health checks and registries may contain escape sequences.
 const withoutCodes = (line) => JSON.parse(line, line.includes('\\u001b') ? (_, value) => (typeof value === 'string' ? plain(value) : value) : undefined);
 
-// Calls `take` with each JSON line of a response.
-export async function lines(response, take, parse = JSON.parse) {
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = '';
-  for (;;) {
-    const { done, value } = await reader.read();
-    if (done) return;
-    const parts = (rest + value).split('\n');
-    rest = parts.pop();
-    for (const part of parts) if (part) take(parse(part));
-  }
-}
-
-// The router's own errors are not JSON.
-async function failure(response) {
-  const result = await response.json().catch(() => ({}));
-  return Object.assign(new Error(result.error ?? `the console responded with ${response.status}`), { status: response.status });
-}
-
 // Sends a request to the console, and returns its response. Throws the server's message on failure.
 export async function request(path, body) {
-  const options = body === undefined ? {} : { method: 'POST', body: typeof body === 'string' ? body : JSON.stringify(body) };
-  const response = await fetch(path, options);
+  const isRaw = typeof body === 'string' || body instanceof Blob;
+  const options = body === undefined ? { signal: AbortSignal.timeout(READ_TIMEOUT) } : { method: 'POST', body: isRaw ? body : JSON.stringify(body) };
+  // Browsers give no details about network errors.
+  const response = await fetch(path, options).catch(() => { throw new Error(SILENT); });
   if (response.ok) return response.status === 204 ? null : response.json();
   throw await failure(response);
 }
 
 // Follows the stream for as long as the page is open and the user is signed in.
 export async function follow(changed) {
-  for (;;) {
-    const stop = new AbortController();
-    let timer;
-    const listen = () => {
-      clearTimeout(timer);
-      timer = setTimeout(() => stop.abort(), TIMEOUT);
-    };
-    let trouble = 'the console closed the stream';
-    try {
-      listen();
-      const response = await fetch('/api/live', { signal: stop.signal });
-      if (response.status === 401) {
-        if (store.revision) store.trouble = 'your session has ended';
-        store.state = 'out';
-        changed();
-        return;
-      }
-      if (!response.ok) throw await failure(response);
-      store.events = [];
-      await lines(response, (message) => {
-        listen();
-        apply(message);
-        changed();
-      }, withoutCodes);
-    } catch (error) {
-      // Browsers give no details about network errors.
-      const unreachable = error instanceof TypeError || error.name === 'AbortError';
-      const hint = location.protocol === 'http:' ? '; is “weft console” still running?' : '';
-      trouble = unreachable ? `the console is not responding${hint}` : error.message;
-    } finally {
-      clearTimeout(timer);
-    }
-    store.state = 'broken';
-    store.trouble = trouble;
+  const take = (line) => {
+    apply(withoutCodes(line));
     changed();
-    await new Promise((resume) => setTimeout(resume, RETRY));
+  };
+  for (;; await sleep(RETRY)) {
+    const error = await stream('/api/live', { take, endless: true, opened: () => { store.events = []; } }).catch((thrown) => thrown);
+    store.state = error?.status === 401 ? 'out' : 'broken';
+    if (store.state === 'broken') store.trouble = error?.message ?? 'the console closed the stream';
+    else if (store.revision) store.trouble = 'your session has ended';
+    changed();
+    if (store.state === 'out') return;
   }
 }

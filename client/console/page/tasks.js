@@ -1,10 +1,11 @@
 // Shows tasks: all of them, and one with its output.
 
 import { h } from './dom.js';
-import { mayChange, store } from './store.js';
+import { find, mayChange, store } from './store.js';
 import { buttons, byHealth, choice, chosen, excerpt, facts, link, list, networkLink, nodeLink, nodeName, prose, rank, serviceLink, state, table, time } from './components.js';
 import { remote } from './remote.js';
-import { shell } from './shell.js';
+import { logs } from './logs.js';
+import { shell, shellButton } from './shell.js';
 import { USAGE, gaps, usageColumns, usageFacts } from './stats.js';
 
 const WHICH = 'Which tasks';
@@ -49,9 +50,13 @@ export function tasks() {
   };
 }
 
-export function task(id, tab) {
-  const found = store.tasks.get(id);
-  if (!found) return { title: 'Task', content: h('p.quiet', {}, 'This task was removed from the history of its slot.') };
+export function task(target, tab) {
+  const found = find(store.tasks, target);
+  const id = found?.id ?? target;
+  const output = logs({ target: id, name: found?.name ?? id, single: true });
+  // Logs outlive the record of their task.
+  if (!found) return { title: `Task ${id.slice(0, 12)}`, aside: state('past', 'no longer listed'), content: output };
+  if (tab === 'logs') return { title: `Logs of ${found.name}`, aside: [state(found.health, condition(found)), h('span.buttons', {}, link('tasks', id, 'About the task'))], content: output };
   if (tab === 'shell' && mayChange()) {
     return { title: `Shell in ${found.name}`, aside: [state(found.health, condition(found)), h('span.buttons', {}, link('tasks', id, 'Back to the task'))], content: shell(found) };
   }
@@ -61,7 +66,7 @@ export function task(id, tab) {
   const outdated = found.health === 'past' ? 'an earlier one' : 'outdated; waiting to be replaced';
   return {
     title: found.name,
-    aside: [state(found.health, condition(found)), condition(found) === 'running' && buttons(found, [['Shell', () => { location.hash = `#/tasks/${id}/shell`; }]])],
+    aside: [state(found.health, condition(found)), condition(found) === 'running' && buttons(found, [], shellButton(found))],
     content: [
       message(found) && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, { 'data-key': 'says' }, prose(message(found))),
       found.health !== 'past' && gaps((node) => node === found.node),
@@ -75,7 +80,7 @@ export function task(id, tab) {
         ['ID', h('code', {}, found.id)],
         ['Image', image && h('code', {}, image)],
       ]),
-      h('section', { 'data-key': 'output' }, h('h2', {}, 'Output'), h('weft-logs', { target: found.id, name: found.name, tasks: 1 })),
+      output,
     ],
   };
 }

@@ -1,0 +1,92 @@
+// @ts-check
+// Shows the problems, releases and restarts of the last week.
+
+import { h, svg } from './dom.js';
+import { address, choice, chosen, empty, filter, filterText, link, paged, problemAddress, prose, section, state } from './components.js';
+import { clock, day, duration, minute, timeTicks } from './format.js';
+import { icon } from './icons.js';
+import { releaseState } from './releases.js';
+import { remote, withRemote } from './remote.js';
+import { now } from './store.js';
+
+// In milliseconds: between two fetches for counts and marks; and how far logs go beyond an entry.
+const INTERVAL = 15_000;
+const AFTER = 60_000;
+const MAX_LANES = 12;
+const [KIND, PERIOD, FILTER] = ['Kind of entry', 'Period of the history', 'Filter the history'];
+
+/** @returns {Entry[] | undefined} The newest first. */
+export const entries = () => remote('/api/history', INTERVAL).data?.entries;
+
+/** @param {string} service */
+export const restarts = (service) => entries()?.reduce((sum, { what, id, number }) => sum + (what === 'restart' && id === service ? number : 0), 0);
+
+/** @param {Subject} subject @param {number} at */
+export const logsAround = ({ kind, id, name }, at) => ['service', 'stack'].includes(kind) && `${address(`${kind}s`, id || name, 'logs')}?until=${at + AFTER}`;
+
+/** @param {Entry} entry */
+function pageOf(entry) {
+  if (entry.what === 'problem') return `${problemAddress(entry.key)}?at=${entry.at}`;
+  if (entry.what === 'restart') return logsAround(entry, entry.at);
+  return entry.kind === 'stack' ? address('stacks', entry.name, 'releases') : address('services', entry.id);
+}
+
+/** @param {Entry} entry */
+const tone = ({ what, state: severity }) => (what === 'release' ? 'release' : severity === 'critical' ? 'bad' : 'warning');
+
+/** @param {Entry} entry */
+function outcome(entry) {
+  if (entry.what === 'release') return entry.state && releaseState(entry.state);
+  if (entry.what === 'restart') return entry.ended > entry.at && state('past', `within ${duration(entry.ended - entry.at)}`);
+  return entry.ended ? state('past', `lasted ${duration(entry.ended - entry.at)}`) : state(tone(entry), 'ongoing');
+}
+
+/** @param {Entry[]} all */
+export const entryList = (all, isBrief = false) => h('ol.feed', {}, all.map((entry) => h(`li.${tone(entry)}`, { 'data-key': `${entry.key} ${entry.at}` },
+  icon(entry.what === 'problem' ? 'problems' : entry.what),
+  h('div', {}, h('h3', {}, h('a', { href: pageOf(entry) }, entry.title), ' ', outcome(entry)),
+    !isBrief && [h('p.quiet', {}, entry.details.map((text) => h('span.detail', {}, prose(text)))), entry.what === 'restart' && entry.task && link('tasks', entry.task, 'Logs of the first failed task', 'logs')]),
+  h('time.quiet', { title: clock(entry.at) }, isBrief && day(entry.at) !== day(now()) && `${day(entry.at).slice(5)} `, minute(entry.at)))));
+
+/** @param {Entry} entry */
+const endOf = ({ what, at, ended }) => ended || (what === 'problem' ? now() : at);
+
+/**
+ * A lane for each of the objects with the newest entries, which shows what came together.
+ * @param {Entry[]} all @param {number} length
+ */
+function lanes(all, length) {
+  /** @param {number} at */
+  const x = (at) => `${Math.max(0, 100 - 100 * (now() - at) / length).toFixed(2)}%`;
+  const ticks = timeTicks(now() - length, now());
+  /** @param {Entry} entry */
+  const mark = (entry) => {
+    const y = entry.what === 'restart' ? 22 : 12;
+    return svg('a', { href: pageOf(entry), tabindex: -1 }, svg('title', {}, `${clock(entry.at)} ${entry.title}`),
+      svg('line', { class: `${tone(entry)} ${entry.what}`, x1: x(entry.at), x2: x(endOf(entry)), y1: y, y2: y }));
+  };
+  return h('div.lanes', { 'aria-hidden': 'true' },
+    [...new Set(all.map(({ name }) => name))].slice(0, MAX_LANES).map((name) => [h('span', {}, name || 'cluster'),
+      svg('svg', {}, ticks.map(({ at }) => svg('line', { class: 'grid', x1: x(at), x2: x(at), y2: '100%' })), all.filter((entry) => entry.name === name).map(mark))]),
+    h('span'), svg('svg', {}, ticks.map(({ at, text }) => svg('text', { x: x(at), y: 18, class: 'when' }, text))));
+}
+
+/** @param {Record<string, string>} scope A `stack`, an `object`, or nothing. */
+export const timeline = (scope) => withRemote(`/api/history?${new URLSearchParams(scope)}`, (/** @type {{ entries: Entry[], truncated: boolean }} */ listed) => {
+  const periods = [[168, 'Week'], [24, 'Day'], [1, 'Hour']];
+  const [kind, length] = [chosen(KIND, ''), chosen(PERIOD, 168) * 3_600_000];
+  const all = listed.entries.filter((entry) => (!kind || entry.what === kind) && endOf(entry) > now() - length
+    && [entry.title, entry.name, ...entry.details].join(' ').toLowerCase().includes(filterText(FILTER)));
+  const [count, more] = paged('History', all.length);
+  const shown = all.slice(0, count);
+  return [
+    h('div.bar', {}, filter(FILTER), choice(KIND, [['', 'All'], ['problem', 'Problems'], ['release', 'Releases'], ['restart', 'Restarts']]), choice(PERIOD, periods)),
+    all.length ? lanes(all, length) : empty('Nothing of this kind has happened in that time.'),
+    [...new Set(shown.map(({ at }) => day(at)))].map((date) => section(date === day(now()) ? 'Today' : date, entryList(shown.filter(({ at }) => day(at) === date)))),
+    more,
+    listed.truncated && h('p.legend', {}, 'Older entries are left out. The history of a stack or service goes further back.'),
+  ];
+});
+
+/** @returns {View} */
+export const historyView = () => ({ title: 'History', content: timeline({}) });

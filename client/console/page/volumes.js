@@ -2,8 +2,11 @@
 
 import { h } from './dom.js';
 import { backUp, remove } from './actions.js';
-import { buttons, byHealth, excerpt, facts, joined, link, list, missing, nodeLink, pairs, prose, rank, serviceLinks, stackLink, state, table, time } from './components.js';
+import { buttons, byHealth, excerpt, facts, joined, link, list, missing, nodeLink, pairs, problemHealth, problemsOf, prose, rank, serviceLinks, stackLink, state, table, time } from './components.js';
 import { remote, withRemote } from './remote.js';
+import { problemList } from './problems.js';
+import { restore } from './repairs.js';
+import { find } from './store.js';
 import { bytes, dayAndTime } from './format.js';
 
 const LOST = ['missing', 'emptied', 'replaced'];
@@ -11,7 +14,7 @@ const isRunning = (job) => job && !['done', 'failed', 'cancelled'].includes(job.
 const isBad = (copy) => copy.node_down || LOST.includes(copy.state);
 
 // Adds its health, and what is wrong or in progress.
-function assess(volume) {
+export function assess(volume) {
   const { job, copies } = volume;
   const current = copies.filter((copy) => copy.state === 'current');
   const places = current.length ? current : copies.filter((copy) => copy.state !== 'absent');
@@ -23,11 +26,14 @@ function assess(volume) {
   ];
   if (job?.phase === 'failed' && !wrong.some((text) => text.includes(job.error))) wrong.push(`the last ${job.kind} failed: ${job.error}`);
   const row = { ...volume, key: volume.name, places, says: wrong.join('; ') };
+  const [problem] = problemsOf('volume', volume.name);
+  if (problem) return { ...row, health: problemHealth(problem), status: 'needs attention', says: problem.why };
   if (isRunning(job)) {
     const share = job.total_bytes ? `, ${bytes(job.done_bytes)} of ${bytes(job.total_bytes)}` : '';
     return { ...row, health: 'working', status: `${job.kind} in progress`, says: [`${job.phase}${share}`, ...wrong].join('; ') };
   }
-  if (wrong.length) return { ...row, health: 'bad', status: 'needs attention' };
+  // The list has the node that is down instead of its volumes.
+  if (places.some((copy) => isBad(copy) && copy.state !== 'shared')) return { ...row, health: 'bad', status: 'unavailable' };
   return volume.users.length ? { ...row, health: 'good', status: 'in use' } : { ...row, health: 'past', status: 'unused' };
 }
 
@@ -73,19 +79,20 @@ const backupColumns = [
   { name: 'Snapshot', kind: 'wide', cell: (backup) => h('code', {}, backup.snapshot.slice(0, 8)) },
 ];
 
-export function volume(name) {
+export function volume(target) {
   const { data } = remote('/api/volumes');
-  if (!data) return { title: name, content: withRemote('/api/volumes') };
-  const listed = data.find((one) => one.name === name);
+  if (!data) return { title: target, content: withRemote('/api/volumes') };
+  const listed = find(data, target);
   if (!listed) return missing('Volume');
   const found = assess(listed);
-  const { job } = found;
+  const { name, job } = found;
+  const restoring = (test) => ({ name: '', kind: 'line', cell: (source) => test(source) && buttons(source, [['Restore', () => restore(found, source, data)]]) });
   const copies = [...found.copies, ...found.spares.map((spare) => ({ ...spare, state: spare.role }))];
   return {
     title: name,
     aside: [state(found.health, found.status), found.id && buttons(found, [!isRunning(job) && ['Back up now', backUp], ['Remove', remove('volume')]])],
     content: withRemote('/api/volumes', () => [
-      found.says && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, {}, prose(found.says)),
+      problemList(problemsOf('volume', name)) || (found.says && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, {}, prose(found.says))),
       facts([
         ['Used by', users(found)],
         ['Stack', stackLink(found.stack)],
@@ -98,11 +105,9 @@ export function volume(name) {
         ['Labels', pairs(found.labels)],
       ]),
       h('h2', {}, 'Copies'),
-      table({ label: `Copies of ${name}`, columns: copyColumns, rows: copies.map((copy, key) => ({ ...copy, key })), empty: 'No node has its data yet.' }),
+      table({ label: `Copies of ${name}`, columns: [...copyColumns, restoring((copy) => copy.role)], rows: copies.map((copy, key) => ({ ...copy, key })), empty: 'No node has its data yet.' }),
       h('h2', {}, 'Backups'),
-      found.backed_up
-        ? withRemote(`/api/volumes/${encodeURIComponent(name)}/backups`, (rows) => table({ label: `Backups of ${name}`, columns: backupColumns, first: 10, rows: rows.map((row, key) => ({ ...row, key })), empty: 'It has no backups.' }))
-        : h('p.quiet', {}, 'It has no backups.'),
+      withRemote(`/api/volumes/${encodeURIComponent(name)}/backups`, (rows) => table({ label: `Backups of ${name}`, columns: [...backupColumns, restoring(() => true)], first: 10, rows: rows.map((row, key) => ({ ...row, key })), empty: 'It has no backups.' })),
     ]),
   };
 }
