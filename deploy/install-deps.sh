@@ -51,6 +51,8 @@ faketime      faketime
 nghttpd       nghttp2-server
 nghttp        nghttp2-client
 pebble        pebble
+chromedriver  chromium-driver
+/usr/lib/python3/dist-packages/selenium python3-selenium
 knotd         knot
 sshd          openssh-server
 ufw           ufw
@@ -66,10 +68,7 @@ esac
 shellcheck    shellcheck
 flake8        flake8
 mypy          mypy
-"
-
-[ "${1:-all}" != browser ] || needs="$needs
-chromium      chromium
+npm           npm
 "
 
 [ "${1:-all}" != patroni ] || needs="$needs
