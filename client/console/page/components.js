@@ -129,7 +129,7 @@ function sortBy(label, { name, kind = '' }) {
 // function to sort by. On narrow screens `wide` ones are left out, and `note` and `line` ones get a line of their own.
 export function table({ label, columns: all, without = [], rows: given, empty: none, first }) {
   if (!given.length) return empty(none);
-  const columns = all.filter((column) => !without.includes(column.name));
+  const columns = all.filter((column) => !without.includes(column.name) && (column.kind !== 'note' || given.some(column.cell)));
   const [count, more] = paged(label, given.length, first);
   const order = orders.get(label);
   const sorting = columns.find((column) => column.by && column.name === order?.name);

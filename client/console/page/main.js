@@ -65,12 +65,12 @@ function draw() {
   const [first, ...rest] = location.hash.replace(/^#\/?|\?.*/g, '').split('/').map(decoded);
   const place = Object.hasOwn(VIEWS, first) ? first : 'overview';
   const [all, one] = VIEWS[place];
-  let view = { title: 'Loading the cluster…', content: null };
-  if (store.state === 'out') view = signIn();
-  else if (store.seen) view = rest[0] && one ? one(...rest) : all();
   document.body.className = store.state === 'out' ? 'out' : isLive() ? '' : 'stale';
   morph(document.querySelector('aside'), sidebar(place));
   morph(document.querySelector('header'), header(place, Boolean(rest[0])));
+  let view = { title: 'Loading the cluster…', content: null };
+  if (store.state === 'out') view = signIn();
+  else if (store.seen) view = rest[0] && one ? one(...rest) : all();
   const main = morph(document.querySelector('main'), h('main', { id: 'main', tabindex: -1 }, banner(),
     h('div.title', { 'data-key': 'title' }, h('h1', { tabindex: -1 }, view.title), view.aside),
     h('div.view', { 'data-key': location.hash }, view.content)));

@@ -37,7 +37,7 @@ function amount(kind, object, { key, capacity }) {
 }
 
 const bar = (name, used, limit) => Number.isFinite(used) && limit > 0
-  && h(`progress.use${used > 0.9 * limit ? '.bad' : used > 0.8 * limit ? '.warning' : ''}`, { value: used, max: limit, 'aria-label': `Use of ${name}` });
+  && h(`progress.use${used > 0.85 * limit ? '.high' : ''}`, { value: used, max: limit, 'aria-label': `Use of ${name}` });
 const percent = (used, limit) => (Number.isFinite(used) && limit > 0 ? `${Math.round(100 * used / limit)}%` : DASH);
 
 function usage(kind, object, resource) {
