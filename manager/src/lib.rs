@@ -19,6 +19,7 @@ pub mod metrics;
 pub mod network;
 mod notifications;
 pub mod orchestrator;
+mod problems;
 pub mod run;
 pub mod scheduler;
 pub mod secret_or_config;

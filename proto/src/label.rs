@@ -41,6 +41,8 @@ labels! {
     Schedule = "weft.schedule",
     /// Of a service: how long its tasks wait for a node that is down.
     RescheduleDelay = "weft.reschedule-delay",
+    /// Of a service: its problems are muted.
+    MuteProblems = "weft.problems.mute",
     /// Of a service: it leaves its published ports to another program.
     WithholdPorts = "weft.withhold-ports",
     /// Of a service: it may publish the ports on which HTTP routes are served.

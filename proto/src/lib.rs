@@ -33,6 +33,7 @@ mod named_enum;
 pub mod object;
 pub mod oci;
 pub mod plain_text;
+pub mod problem;
 pub mod quorum;
 pub mod reason;
 mod redacted;

@@ -10,7 +10,10 @@ const GROUPS: [(&str, &[&str]); 6] = [
         "Resource commands",
         &["volume", "backup", "secret", "config", "network", "image", "registry"],
     ),
-    ("Monitoring commands", &["top", "console", "stats", "events", "notify", "explain", "doctor"]),
+    (
+        "Monitoring commands",
+        &["status", "problem", "top", "console", "stats", "events", "notify", "explain", "doctor"],
+    ),
     ("Cluster commands", &["node", "cluster", "init", "join", "leave", "daemon"]),
     ("Access commands", &["context", "user", "audit", "docker"]),
     ("Other commands", &[]),

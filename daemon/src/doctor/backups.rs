@@ -1,4 +1,5 @@
-//! Checks the backups and standbys of volumes, and that this node can make backups.
+//! Checks that data is set up for backups, and that this node can make them. Backups that fail are
+//! among the `problems`.
 
 use std::time::Duration;
 use tokio::time::timeout;
@@ -29,23 +30,27 @@ pub(super) fn evaluate(facts: &BackupFacts, now: Timestamp) -> Vec<Finding> {
     // The time of the newest backup of each volume, and of the state in each target.
     let mut newest = Vec::new();
     let mut unprotected = Vec::new();
+    let mut has_problems = false;
     for volume in &facts.volumes {
         let (name, Some(protection)) = (&volume.source, &volume.protection) else { continue };
         newest.push((protection.backup_at_ms, format!("volume {name}")));
         if protection.no_backup && !protection.manual && protection.problems.is_empty() {
             unprotected.push(name.as_str());
         }
-        found.extend(protection.problems.iter().map(|problem| {
-            Finding::warning(ABOUT, format!("volume {name}: {problem}"), "weft volume jobs")
-        }));
+        has_problems |= !protection.problems.is_empty();
     }
     for target in &facts.targets {
         let name = &target.name;
         newest.push((target.cluster_backup_at_ms, format!("the cluster's state in {name}")));
-        found.extend(target.problems.iter().map(|problem| {
-            let says = format!("backup target {name}: {problem}");
-            Finding::warning(ABOUT, says, "weft backup target ls")
-        }));
+        has_problems |= !target.problems.is_empty();
+        if target.paused {
+            let remedy = format!("weft backup target update {name} --resume");
+            found.push(Finding::warning(
+                ABOUT,
+                format!("scheduled backups to {name} are paused"),
+                remedy,
+            ));
+        }
     }
     // A cluster without any target makes no claim to have backups; `weft volume ls` says so for each.
     if !unprotected.is_empty() && !facts.targets.is_empty() {
@@ -58,7 +63,7 @@ pub(super) fn evaluate(facts: &BackupFacts, now: Timestamp) -> Vec<Finding> {
         ));
     }
     let oldest = newest.into_iter().filter(|(at_ms, _)| *at_ms != 0).min();
-    if let Some((at_ms, what)) = oldest.filter(|_| found.is_empty()) {
+    if let Some((at_ms, what)) = oldest.filter(|_| found.is_empty() && !has_problems) {
         let age = ago(now, Timestamp::from_millis(at_ms));
         let says = format!("of the latest backups, the oldest is that of {what}: {age}");
         found.push(Finding::ok(ABOUT, says));
@@ -109,7 +114,7 @@ mod tests {
     use weft_proto::finding::Grade;
 
     #[test]
-    fn problems_and_a_missing_restic_are_warnings_once_there_is_a_target() {
+    fn a_pause_and_a_missing_restic_are_warnings_once_there_is_a_target() {
         let now = Timestamp::from_millis(600_000);
         let mut facts = BackupFacts::default();
         assert!(evaluate(&facts, now).is_empty());
@@ -121,6 +126,8 @@ mod tests {
         assert!(found[1].grade == Grade::Warning && found[1].about == "restic");
         facts.restic = Some(Ok("0.14.0".to_owned()));
         facts.targets[0].problems.push("the last backup failed".to_owned());
+        assert!(evaluate(&facts, now).is_empty());
+        facts.targets[0].paused = true;
         let grades: Vec<Grade> = evaluate(&facts, now).iter().map(|found| found.grade).collect();
         assert_eq!(grades, [Grade::Warning]);
     }

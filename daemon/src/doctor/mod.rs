@@ -15,10 +15,10 @@ mod kernel;
 mod kernel_settings;
 mod managers;
 mod nat;
-mod notifications;
 mod path_mtu;
 mod peers;
 mod ports;
+mod problems;
 mod quorum;
 mod strict_access;
 mod upgraded_settings;
@@ -119,10 +119,10 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
             );
             found.extend(strict_access::observe(client).await.and_then(strict_access::evaluate));
             found.extend(ingress_capacity::check(client).await);
-            let (backups, receivers) =
-                tokio::join!(backups::observe(client, info), notifications::observe(client));
-            found.extend(backups::evaluate(&backups, facts.now));
-            found.extend(notifications::evaluate(&receivers));
+            found.extend(backups::evaluate(&backups::observe(client, info).await, facts.now));
+            if info.is_some_and(|info| info.state == "manager") {
+                found.extend(problems::check(client).await);
+            }
             others.extend(path_mtu::nodes(client).await);
         }
         others.remove(&file.data_addr);

@@ -225,6 +225,7 @@ fn service() -> wire::Service {
         ended_ms: Some(NOW),
         message: text(),
         restart_from: None,
+        automatic: false,
     });
     service
 }

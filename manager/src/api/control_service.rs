@@ -14,6 +14,7 @@ use crate::consensus::propose::retry::{
 use crate::entropy::Entropy;
 use crate::http_routing::acme::{AuthorityClients, NoAuthorities};
 use crate::images::blobs::Blobs;
+use crate::problems::Judge;
 use crate::store::{State, View};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -40,6 +41,7 @@ pub struct ControlService {
     pub(super) access: Option<ClusterAccess>,
     pub(super) tickets: Tickets,
     blobs: Option<Arc<Blobs>>,
+judge: Option<Arc<Judge>>,
     pub(super) http_clients: Arc<dyn AuthorityClients>,
 }
 
@@ -69,7 +71,7 @@ impl ControlService {
             locks: None,
             access: None,
             tickets: Tickets::default(),
-            blobs: None,
+            blobs: None,judge: None,
             http_clients: Arc::new(NoAuthorities),
         }
     }
@@ -121,6 +123,17 @@ impl ControlService {
     pub fn with_http_clients(mut self, clients: Arc<dyn AuthorityClients>) -> Self {
         self.http_clients = clients;
         self
+    }
+
+    /// Adds the list of problems.
+    #[must_use]
+    pub(crate) fn with_judge(mut self, judge: Arc<Judge>) -> Self {
+        self.judge = Some(judge);
+        self
+    }
+
+    pub(super) fn judge(&self) -> Result<&Arc<Judge>, Status> {
+        self.judge.as_ref().ok_or_else(|| Status::unimplemented("this manager lists no problems"))
     }
 
     pub(super) fn blobs(&self) -> Result<&Blobs, Status> {

@@ -23,6 +23,7 @@ mod image;
 mod lookup;
 mod network;
 mod node;
+mod problem;
 mod receiver;
 mod redact;
 mod release;

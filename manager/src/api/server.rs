@@ -9,7 +9,7 @@ use crate::api::node::join_token;
 use crate::api::task::access;
 use crate::api::volume::{backup_target, job};
 use crate::api::{
-    audit, cluster, dry_run, explain, image, network, node, receiver, release, secret_or_config,
+    audit, cluster, dry_run, explain, image, network, node, problem, receiver, release, secret_or_config,
     service, stats, task, user, volume, watch,
 };
 use futures::stream::BoxStream;
@@ -91,6 +91,9 @@ handlers! {
     submit_release(SubmitReleaseRequest) -> SubmitReleaseResponse = release::handlers::submit;
     rollback_stack(RollbackStackRequest) -> RollbackStackResponse = release::handlers::roll_back;
     update_release(UpdateReleaseRequest) -> UpdateReleaseResponse = release::handlers::update;
+    list_problems(ListProblemsRequest) -> ListProblemsResponse = problem::handlers::list;
+    mute_problem(MuteProblemRequest) -> MuteProblemResponse = problem::handlers::mute;
+    list_history(ListHistoryRequest) -> ListHistoryResponse = problem::handlers::history;
     list_releases(ListReleasesRequest) -> ListReleasesResponse = release::handlers::list;
     diff_releases(DiffReleasesRequest) -> DiffReleasesResponse = release::handlers::diff;
     create_secret(CreateMaterialRequest) -> CreateMaterialResponse = secret_or_config::handlers::create(Secret);

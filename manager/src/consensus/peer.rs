@@ -9,6 +9,7 @@ use crate::consensus::ClusterProposer;
 use crate::consensus::propose::Proposer;
 use crate::leader::{AgentBalancer, Liveness, RebalancePlan, answering};
 use futures::{Stream, StreamExt};
+use crate::problems::Judge;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -30,6 +31,7 @@ pub struct PeerService {
     traces: TraceBroker,
     locked_at: Option<watch::Receiver<u64>>,
     access: AccessBroker,
+judge: Option<Arc<Judge>>,
 }
 
 impl std::fmt::Debug for PeerService {
@@ -55,7 +57,7 @@ impl PeerService {
             logs,
             traces: TraceBroker::default(),
             locked_at: None,
-            access: AccessBroker::default(),
+            access: AccessBroker::default(),judge: None,
         }
     }
 
@@ -70,6 +72,13 @@ impl PeerService {
     #[must_use]
     pub fn with_locks(mut self, locked_at: watch::Receiver<u64>) -> Self {
         self.locked_at = Some(locked_at);
+        self
+    }
+
+    /// Adds the list of problems.
+    #[must_use]
+    pub(crate) fn with_judge(mut self, judge: Arc<Judge>) -> Self {
+        self.judge = Some(judge);
         self
     }
 
@@ -181,6 +190,17 @@ impl Peer for PeerService {
         let node = request.get_ref().node_id.parse();
         let here = node.is_ok_and(|node| self.access.holds(node));
         Ok(Response::new(wire::FindSessionResponse { here }))
+    }
+
+    async fn copy_problems(
+        &self,
+        request: Request<wire::HistoryPosition>,
+    ) -> Result<Response<wire::ProblemRecords>, Status> {
+        let is_leader = self.raft.status().borrow().is_leader;
+        let judge = self.judge.as_ref().filter(|_| is_leader);
+        let judge = judge.ok_or_else(|| Status::unavailable("this manager is not the leader"))?;
+        judge.refresh().await;
+        Ok(Response::new(judge.records(request.into_inner())))
     }
 
     type RelayAccessStream = Frames;

@@ -23,6 +23,6 @@ pub use crate::http_routing::usable_certificates::{
     certified_names, interim_secrets, is_ordered, offered,
 };
 pub use router_nodes::{
-    NODE_LABEL, ServiceCluster, called_by, cluster_of_router, clusters_of, router_nodes,
+    NODE_LABEL, ServiceCluster, called_by, cluster_of_router, clusters_of, publisher, router_nodes,
 };
 pub use secrets::{certified_by, default_secret, find_secret, named_secrets, users_of_secret};

@@ -1,6 +1,10 @@
 //! Finds the nodes that route HTTP requests.
 
 use crate::store::State;
+use crate::store::Claim;
+use std::sync::Arc;
+use weft_proto::object::{ObjectKey, Service};
+use weft_proto::spec::Protocol;
 use std::collections::BTreeSet;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::Feature;
@@ -45,4 +49,15 @@ pub fn clusters_of(state: &State, service: ServiceId) -> BTreeSet<ServiceCluster
 /// Returns the services that the forward authentication of a service calls.
 pub fn called_by(state: &State, service: ServiceId) -> impl Iterator<Item = ServiceId> + '_ {
     state.service_routes(service).into_iter().flat_map(|routes| routes.calls()).map(|(id, _)| id)
+}
+
+/// Returns a service that takes a TCP port, in either mode.
+pub fn publisher(state: &State, port: u16) -> Option<&Arc<Service>> {
+    let mesh = state.holder(&Claim::PublishedPort(Protocol::Tcp, port));
+    mesh.into_iter().chain(state.host_port_users(Protocol::Tcp, port)).find_map(|holder| {
+        let ObjectKey::Service(id) = holder else {
+            return None;
+        };
+        state.service(id).filter(|service| service.takes_its_ports())
+    })
 }

@@ -11,6 +11,7 @@ pub use consensus::count_leaders;
 use crate::agents::sessions::SessionRegistry;
 use crate::api::Members;
 use crate::leader::LoopCounts;
+use crate::problems::Judge;
 use crate::store::Store;
 use futures::future::BoxFuture;
 use std::sync::Arc;
@@ -36,6 +37,8 @@ pub struct ManagerMetrics {
     pub loops: LoopCounts,
     /// Counts of calls.
     pub calls: CallCounts,
+    /// Lists the problems.
+    pub(crate) judge: Arc<Judge>,
     /// Decides what is overdue.
     pub clock: Arc<dyn Clock>,
 }
@@ -53,6 +56,7 @@ impl Source for ManagerMetrics {
             let view = self.store.view();
             self.write_consensus(&mut page);
             self.write_loops(&mut page);
+self.write_problems(&mut page);
             self.calls.write(&mut page);
             // Counts the tasks of all services.
             let now = self.clock.timestamp();
@@ -103,6 +107,24 @@ impl ManagerMetrics {
             "Nodes that have their session with this manager.",
             self.sessions.count(),
         );
+    }
+
+    fn write_problems(&self, page: &mut Page) {
+        let timeline = self.judge.timeline();
+        let mut problems =
+            page.family(Kind::Gauge, "weft_problem", "1 for each problem that weft status lists.");
+        for (problem, _) in timeline.listed().filter(|(problem, _)| problem.for_cluster) {
+            let labels = [
+                ("cause", problem.cause.as_str()),
+                ("severity", &problem.severity.to_string()),
+                ("kind", &problem.object.kind),
+                ("object", &problem.object.name),
+                ("muted", &problem.mute.is_some().to_string()),
+                // Host names are not unique.
+                ("key", &problem.key),
+            ];
+            problems.sample(&labels, 1_u64);
+        }
     }
 
     fn write_loops(&self, page: &mut Page) {

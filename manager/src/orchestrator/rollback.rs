@@ -3,7 +3,7 @@
 use crate::auth::admission;
 use crate::store::State;
 use weft_proto::NetworkId;
-use weft_proto::object::{Service, UpdateState, UpdateStatus};
+use weft_proto::object::{Feature, Service, UpdateState, UpdateStatus};
 use weft_proto::spec::{EndpointMode, NetworkRef, Port, ServiceSpec};
 use weft_proto::time::Timestamp;
 
@@ -86,6 +86,8 @@ pub(super) fn automatic(
             ended: None,
             message: reason.to_owned(),
             restart_from,
+// An older manager would drop it.
+automatic: state.manager_without(Feature::Problems).is_none(),
         }),
         ..service.clone()
     })

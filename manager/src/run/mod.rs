@@ -47,6 +47,7 @@ use crate::leader::{
 use crate::membership::service::MembershipService;
 use crate::metrics::{CallCounts, ManagerMetrics, count_leaders};
 use crate::notifications::sender::Notifier;
+use crate::problems::judge::{Judge, JudgeConfig};
 use crate::run::autolock::LockFollowers;
 use crate::run::bulk_channels::BulkChannels;
 use crate::run::console_sessions::ConsoleSessions;
@@ -93,6 +94,9 @@ const AGENT_HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum size of a request to join or to renew: ten times what a regular one needs.
 const MAX_CA_MESSAGE: usize = 64 << 10;
+
+/// The history of problems. It is beside the log, and so is removed with it.
+const PROBLEMS_FILE: &str = "problems";
 
 /// Holds the configuration of a manager.
 pub struct ManagerConfig {
@@ -225,6 +229,18 @@ impl Manager {
         let tracing = ClusterTraces::new(traces.clone(), channels.clone());
         let control =
             control.with_users(users).with_tracing(tracing).with_images(config.images.clone());
+        let status = raft.status();
+        let judge = Judge::open(JudgeConfig {
+            me: config.node,
+            instance: u64::try_from(entropy.bits() >> 64).unwrap_or_default(),
+            file: config.dir.join(PROBLEMS_FILE),
+            proposer: proposer.clone(),
+            leader: Box::new(move || status.borrow().leader.map(|leader| leader.node_id)),
+            peers: channels.clone(),
+            nodes: ClusterTraces::new(traces.clone(), channels.clone()),
+            clock: clock.clone(),
+        });
+        let control = control.with_judge(judge.clone());
         let (followed, locked_at) = watch::channel(0);
         let control = control.with_locks(Arc::new(LockFollowers {
             raft: raft.clone(),
@@ -254,6 +270,7 @@ impl Manager {
             broker,
         )
         .with_traces(traces)
+.with_judge(judge.clone())
         .with_locks(locked_at)
         .with_access(access);
         let volume_jobs = VolumeJobService::new(proposer.clone(), clock.clone(), entropy.clone());
@@ -268,6 +285,7 @@ impl Manager {
             leaders: Counter::default(),
             loops: LoopCounts::default(),
             calls: CallCounts::default(),
+judge: judge.clone(),
             clock: config.clock.clone(),
         };
         let (calls, loop_counts) = (metrics.calls.clone(), metrics.loops.clone());
@@ -304,6 +322,7 @@ impl Manager {
         tasks.spawn(blobs.run());
         tasks.spawn(follow_tags);
         tasks.spawn(releases);
+tasks.spawn(judge.clone().run(stop.clone()));
         let status = raft.status();
         let is_leader = move || status.borrow().is_leader;
         let notifier = Notifier {

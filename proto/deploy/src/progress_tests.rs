@@ -194,6 +194,7 @@ fn service_in_update(state: UpdateState, message: &str) -> Service {
         ended: None,
         message: message.to_owned(),
         restart_from: None,
+        automatic: false,
     });
     service
 }

@@ -229,6 +229,14 @@ pub(super) fn cluster() -> impl Strategy<Value = Cluster> {
             keys_wanted,
             former_stacks: "shop".parse().into_iter().filter(|_| keys_wanted % 2 == 0).collect(),
             lost_copies: super::arbitrary_volume_job::lost_copies(keys_wanted),
+            mutes: [(
+                "service/1".to_owned(),
+                crate::problem::Mute {
+                    until: crate::time::Timestamp::from_millis(7),
+                    by: "ann".to_owned(),
+                },
+            )]
+            .into(),
         },
     )
 }

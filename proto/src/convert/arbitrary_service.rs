@@ -275,7 +275,14 @@ fn update_status() -> impl Strategy<Value = UpdateStatus> {
         UpdateState::RollbackCompleted,
     ]);
     (state, at(), option::of(at()), text()).prop_map(|(state, started, ended, message)| {
-        UpdateStatus { state, started, ended, message, restart_from: None }
+        UpdateStatus {
+            state,
+            started,
+            ended,
+            message,
+            restart_from: None,
+            automatic: state.is_rollback(),
+        }
     })
 }
 

@@ -4,6 +4,8 @@ use crate::convert::limits::{INGRESS_PREFIXES, KEY_ROTATIONS, SUBNET_PREFIXES_V6
 use crate::convert::{ConvertError, certificate, data, field, try_from_wire};
 use crate::defaults::AUTO_PORTS;
 use crate::object::{Cluster, ClusterSettings, DataPorts, HttpSettings};
+use crate::problem::Mute;
+use crate::time::Timestamp;
 use crate::{defaults, wire};
 use ipnet::{IpNet, Ipv4Net};
 use std::mem::take;
@@ -26,6 +28,15 @@ impl From<&Cluster> for wire::Cluster {
             keys_wanted: cluster.keys_wanted,
             former_stacks: cluster.former_stacks.iter().map(ToString::to_string).collect(),
             lost_copies: cluster.lost_copies.iter().map(Into::into).collect(),
+            mutes: cluster
+                .mutes
+                .iter()
+                .map(|(key, mute)| wire::ProblemMute {
+                    key: key.clone(),
+                    until_ms: mute.until.as_millis(),
+                    by: mute.by.clone(),
+                })
+                .collect(),
             unlock_key: cluster.unlock_key.as_ref().map_or_else(Vec::new, |key| key.to_vec()),
         }
     }
@@ -57,6 +68,10 @@ pub(super) fn read(mut wire: wire::Cluster) -> Result<Cluster, ConvertError> {
             .map(|stack| field::parse("former_stacks", stack))
             .collect::<Result<_, _>>()?,
         lost_copies: field::list("lost_copies", take(&mut wire.lost_copies), data::read_lost)?,
+        mutes: take(&mut wire.mutes)
+            .into_iter()
+            .map(|it| (it.key, Mute { until: Timestamp::from_millis(it.until_ms), by: it.by }))
+            .collect(),
         unlock_key: read_unlock_key(take(&mut wire.unlock_key))?,
     })
 }

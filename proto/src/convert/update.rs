@@ -71,6 +71,7 @@ impl From<&UpdateStatus> for wire::UpdateStatus {
             ended_ms: status.ended.map(Timestamp::as_millis),
             message: status.message.clone(),
             restart_from: status.restart_from,
+            automatic: status.automatic,
         }
     }
 }
@@ -82,6 +83,7 @@ pub(super) fn read_status(wire: wire::UpdateStatus) -> Result<UpdateStatus, Conv
         ended: wire.ended_ms.map(Timestamp::from_millis),
         message: wire.message,
         restart_from: wire.restart_from,
+        automatic: wire.automatic,
     })
 }
 

@@ -45,6 +45,8 @@ pub struct Cluster {
     pub former_stacks: BTreeSet<Name>,
     /// Data that tasks wait for, although its node was removed.
     pub lost_copies: Vec<crate::object::LostCopy>,
+    /// The muted problems, by key.
+    pub mutes: std::collections::BTreeMap<String, crate::problem::Mute>,
 }
 
 impl fmt::Debug for Cluster {

@@ -142,6 +142,9 @@ pub struct UpdateStatus {
     /// is then from an earlier update, and nothing to fall back to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restart_from: Option<u64>,
+    /// It is a rollback that a failed update has started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub automatic: bool,
 }
 
 /// State of a rolling update.

@@ -73,6 +73,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "auth::admission",
             "images::blobs",
             "images::lookup_and_expiry",
+            "problems",
             "notifications",
             // Sends test messages.
             "notifications::sender",
@@ -140,6 +141,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer(
         "metrics",
         &[
+            "problems",
             "api",
             "auth::authz",
             "leader",
@@ -189,6 +191,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer(
         "consensus::peer",
         &[
+            "problems",
             "consensus",
             "leader",
             "agents::logs",
@@ -267,6 +270,25 @@ pub(crate) const MANAGER: &[Layer] = &[
         NO_ENGINE,
     ),
     layer("grpc_status", &["allocator", "consensus::propose"], NO_ENGINE),
+    // What is wrong.
+    layer(
+        "problems",
+        &[
+            "store",
+            "orchestrator",
+            "volumes",
+            "volumes::jobs",
+            "http_routing::acme",
+            "http_routing",
+        ],
+        PURE,
+    ),
+    // Asks the routers and the leader, and keeps the file.
+    layer(
+        "problems::judge",
+        &["problems", "store", "consensus::propose", "agents", "agents::trace", "http_routing"],
+        NO_ENGINE,
+    ),
     layer("entropy", &[], PURE),
     // The keys that encrypt the disk.
     layer("consensus::vault", &[], NO_ENGINE),

@@ -16,6 +16,7 @@ mod image;
 mod network;
 mod node;
 mod notify;
+mod problem;
 mod registry;
 mod route;
 mod run;
@@ -85,6 +86,11 @@ pub enum Command {
     Cp(cp::CpArgs),
     /// Diagnose connectivity to a service or a published port
     Explain(explain::ExplainArgs),
+    /// List what is wrong with the cluster
+    Status(problem::StatusArgs),
+    /// Mute problems, and show their history
+    #[command(subcommand)]
+    Problem(problem::ProblemCommand),
     /// Stream cluster events
     Events(events::EventsArgs),
     /// Display a live view of problems, nodes, services and tasks (press q to quit)
@@ -170,6 +176,8 @@ async fn dispatch(context: &CliContext, command: Command) -> anyhow::Result<Exit
         Command::Docker(args) => return docker::run(context, args).await,
         Command::DialStdio => dial_stdio::run(context).await?,
         Command::ProbePorts(args) => node::probe::run(&args).await?,
+        Command::Status(args) => return problem::status(context, args).await,
+        Command::Problem(command) => problem::run(context, command).await?,
         Command::Top => top::run(context).await?,
         Command::Stats(args) => stats::run(context, &args).await?,
         Command::Console(args) => console::run(context, &args).await?,

@@ -18,6 +18,7 @@ pub(crate) mod keys;
 pub(crate) mod network;
 pub mod node;
 mod port;
+pub(crate) mod problem;
 pub(crate) mod protection;
 pub(crate) mod receiver;
 pub(crate) mod release;

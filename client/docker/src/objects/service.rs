@@ -222,6 +222,7 @@ mod tests {
         let paused = |ended_ms| {
             let update = wire::UpdateStatus {
                 restart_from: None,
+                automatic: false,
                 state: State::Paused.into(),
                 started_ms: 1,
                 ended_ms,

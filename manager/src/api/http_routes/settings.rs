@@ -2,7 +2,7 @@
 
 use crate::api::error::ApiError;
 use crate::api::feature_gate;
-use crate::api::http_routes::warnings::publisher;
+use crate::http_routing::publisher;
 use crate::api::service::port_validation;
 use crate::store::State;
 use tokio_rustls::rustls::pki_types::CertificateDer;

@@ -4,11 +4,9 @@ use crate::api::feature_gate;
 use crate::api::http_routes::{conflict, older_routers, waits_for_certificate};
 use crate::auth::request_context::Scope;
 use crate::http_routing;
-use crate::http_routing::{NODE_LABEL, find_secret, named_secrets};
-use crate::store::{Claim, ServiceRoutes, State};
-use std::sync::Arc;
-use weft_proto::object::{ObjectKey, Service};
-use weft_proto::spec::Protocol;
+use crate::http_routing::{NODE_LABEL, find_secret, named_secrets, publisher};
+use crate::store::{ServiceRoutes, State};
+use weft_proto::object::Service;
 use weft_routes::PLACEHOLDER_PORT;
 
 /// Maximum number of warnings about one service.
@@ -129,13 +127,3 @@ fn of_routes(
     warnings
 }
 
-/// Returns a service that takes a TCP port, in either mode.
-pub(super) fn publisher(state: &State, port: u16) -> Option<&Arc<Service>> {
-    let mesh = state.holder(&Claim::PublishedPort(Protocol::Tcp, port));
-    mesh.into_iter().chain(state.host_port_users(Protocol::Tcp, port)).find_map(|holder| {
-        let ObjectKey::Service(id) = holder else {
-            return None;
-        };
-        state.service(id).filter(|service| service.takes_its_ports())
-    })
-}

@@ -36,7 +36,7 @@ fn stack(name: &str, scope: &Scope) -> Result<Name, ApiError> {
     }
 }
 
-fn caller_name(state: &State, scope: &Scope) -> String {
+pub(in crate::api) fn caller_name(state: &State, scope: &Scope) -> String {
     match scope.author() {
         Some(Author::User(id)) => {
             state.user(id).map(|user| user.name.to_string()).unwrap_or_default()

@@ -154,6 +154,9 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/RemoveConfig", OPERATORS).in_stack().cli("config rm"),
     rpc("/weft.v1.Control/GetKeys", VIEWERS).cli("cluster keys"),
     rpc("/weft.v1.Control/GetProgrammed", VIEWERS).in_stack(),
+    rpc("/weft.v1.Control/ListProblems", VIEWERS).in_stack().cli("status"),
+    rpc("/weft.v1.Control/MuteProblem", OPERATORS).in_stack().cli("problem mute"),
+    rpc("/weft.v1.Control/ListHistory", VIEWERS).in_stack().cli("problem history"),
     rpc("/weft.v1.Control/GetStats", VIEWERS).in_stack().cli("stats"),
     // The task's node opens a connection on behalf of the task.
     rpc("/weft.v1.Control/Explain", OPERATORS).in_stack().cli("explain"),
@@ -183,6 +186,7 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Peer/Presence", MANAGERS),
     rpc("/weft.v1.Peer/RelayLogs", MANAGERS),
     rpc("/weft.v1.Peer/RelayTrace", MANAGERS),
+    rpc("/weft.v1.Peer/CopyProblems", MANAGERS),
     rpc("/weft.v1.Peer/FollowLock", MANAGERS),
     rpc("/weft.v1.Peer/FindSession", MANAGERS),
     rpc("/weft.v1.Peer/RelayAccess", MANAGERS),

@@ -81,6 +81,7 @@ const CONTROL: &[(&str, For)] = &[
     ("ListServices", For::Viewers),
     ("ListTasks", For::Viewers),
     ("ServiceLogs", For::Viewers),
+("ListProblems", For::Viewers),("MuteProblem", For::Operators),("ListHistory", For::Viewers),
     ("GetStats", For::Viewers),
     // The task's node opens a connection on behalf of the task.
     ("Explain", For::Operators),
@@ -248,7 +249,7 @@ fn stack_users_may_call_only_stack_aware_rpcs() {
             "Explain",
             "Access",
             "GetProgrammed",
-            "GetStats",
+"Problem","ListHistory",            "GetStats",
             "Certificates",
             "Watch",
             "RenewUser",

@@ -10,6 +10,7 @@ mod backoff;
 pub mod dns;
 mod error;
 mod failed_names;
+mod host_certificates;
 mod http_client;
 mod plan;
 mod protocol;
@@ -24,6 +25,7 @@ mod renewal_tests;
 #[cfg(test)]
 mod tests;
 
+pub use host_certificates::{ACME_DISABLED, OVER_LIMIT, host_certificates};
 pub use crate::http_routing::acme::failed_names::Failure;
 pub use crate::http_routing::acme::rate_limits::count_order;
 pub use error::{Challenge, OrderError};

@@ -3,7 +3,7 @@
 use super::*;
 use crate::fixture::*;
 use crate::http_routing::{certificate_secret, wanted};
-use crate::notifications::reported_titles;
+use crate::problems::reported_titles;
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;

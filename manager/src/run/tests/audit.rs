@@ -48,6 +48,7 @@ const READS: &[&str] = &[
     "Control/GetKeys",
     "Control/GetProgrammed",
     "Control/GetStats",
+"Control/ListProblems","Control/ListHistory",
     "Control/Explain",
     "Control/ExplainPort",
     "Control/ListUsers",
@@ -58,7 +59,7 @@ const READS: &[&str] = &[
 ];
 
 /// Calls that need a node with an agent, which this cluster lacks. The API's tests of volume jobs and of
-/// releases check their records.
+/// releases, and the end-to-end test of problems, check their records.
 const NEED_AN_AGENT: &[&str] = &[
     "Control/AddBackupTarget",
     "Control/UpdateBackupTarget",
@@ -69,6 +70,7 @@ const NEED_AN_AGENT: &[&str] = &[
     "Control/SubmitRelease",
     "Control/RollbackStack",
     "Control/UpdateRelease",
+"Control/MuteProblem",
 ];
 
 /// The calls of this test, in order, and the expected audit entries.

@@ -1,10 +1,9 @@
 //! Lists the certificates of HTTP routes, and requests attempts to obtain them.
 
 pub(in crate::api) mod handlers;
-mod list;
 
-pub(in crate::api) use list::list;
-
+use crate::http_routing::acme::{ACME_DISABLED, OVER_LIMIT, host_certificates};
+use weft_proto::wire;
 use crate::api::error::ApiError;
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Decision;
@@ -29,7 +28,7 @@ const MIN_PAUSE: Duration = Duration::from_secs(600);
 pub(in crate::api) enum CertificateError {
     #[error("{0}")]
     Invalid(String),
-    #[error("ACME is not enabled: enable it with \"weft cluster update --acme-email YOUR_EMAIL\"")]
+    #[error("{ACME_DISABLED}")]
     AcmeDisabled,
     #[error("{0} runs an older release, which does not support this: upgrade it first")]
     OlderNode(String),
@@ -64,6 +63,11 @@ impl From<CertificateError> for Status {
             | CertificateError::IsDefault(_) => Status::failed_precondition(text),
         }
     }
+}
+
+/// Lists the names of the caller's routes that have a certificate or need one.
+pub(in crate::api) fn list(state: &State, scope: &Scope, now: Timestamp) -> Vec<wire::HostCertificate> {
+    host_certificates(state, &|labels| scope.has(labels), now)
 }
 
 /// Whether a route asks for an automatic certificate for a wildcard, which the cluster cannot order.
@@ -145,7 +149,7 @@ fn check_attempt(
         }
     };
     let is_new = known.is_none_or(|known| known.valid.is_none());
-    not_before(schedule.allowed_at(stack, is_new), list::OVER_LIMIT)?;
+    not_before(schedule.allowed_at(stack, is_new), OVER_LIMIT)?;
     let Some(known) = known else {
         return Ok(());
     };

@@ -57,7 +57,7 @@ fn set_paused(rig: &mut Rig, paused: bool) {
 #[test]
 fn receivers_hear_of_a_backup_that_has_failed_or_is_overdue() {
     let is_reported = |rig: &Rig| {
-        let titles = crate::notifications::reported_titles(&rig.view(), rig.now);
+        let titles = crate::problems::reported_titles(&rig.view(), rig.now);
         titles.iter().any(|title| title == "The backup of volume db is failing or overdue")
     };
     let mut rig = backed_up(&[("weft.backup.schedule", "@hourly")]);

@@ -1,6 +1,5 @@
 //! Finds the certificate that each host name is served with, or why there is none.
 
-use crate::auth::request_context::Scope;
 use crate::http_routing::acme::Schedule;
 use crate::http_routing::{
     certified_by, certified_names, default_secret, find_certificate, find_secret, has_default,
@@ -10,13 +9,17 @@ use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::object::{AcmeCertificate, SecretOrConfig, Service};
+use weft_proto::spec::Labels;
 use weft_proto::time::Timestamp;
 use weft_proto::{SecretOrConfigId, wire};
 use weft_routes::{
     Certificate, DefaultCertificate, Route, acme_orders, certificate_name, covering_names,
 };
 
-pub(super) const OVER_LIMIT: &str = "the limit of orders for the cluster or the stack is reached";
+/// Why a route gets no automatic certificate.
+pub const ACME_DISABLED: &str = "ACME is not enabled: enable it with \"weft cluster update --acme-email YOUR_EMAIL\"";
+/// Why an order has to wait.
+pub const OVER_LIMIT: &str = "the limit of orders for the cluster or the stack is reached";
 
 /// The certificate in a user's secret, and a route that has it.
 struct Held<'a> {
@@ -41,14 +44,14 @@ type Ordered<'a> = (Option<&'a AcmeCertificate>, Option<String>);
 
 type Routes<'a> = Vec<(&'a Service, &'a Route)>;
 
-/// Lists the names of the caller's routes that have a certificate or need one.
-pub(in crate::api) fn list(
+/// Lists the names of the visible routes that have a certificate or need one.
+pub fn host_certificates(
     state: &State,
-    scope: &Scope,
+    is_visible: &dyn Fn(&Labels) -> bool,
     now: Timestamp,
 ) -> Vec<wire::HostCertificate> {
     let mut names: BTreeMap<String, Routes<'_>> = BTreeMap::new();
-    for (service, routes) in state.routed_services().filter(|it| scope.has(&it.0.spec.labels)) {
+    for (service, routes) in state.routed_services().filter(|it| is_visible(&it.0.spec.labels)) {
         for route in routes.read().routes.iter().filter(|route| route.tls.is_some()) {
             let hosts = route.matches.hosts.iter().filter_map(certificate_name);
             let domains = acme_orders(route, true).into_iter().flatten();
@@ -58,7 +61,7 @@ pub(in crate::api) fn list(
         }
     }
     let index = Index::new(state, now);
-    names.iter().filter_map(|(name, routes)| index.describe(name, routes, scope)).collect()
+    names.iter().filter_map(|(name, routes)| index.describe(name, routes, is_visible)).collect()
 }
 
 impl<'a> Index<'a> {
@@ -100,7 +103,7 @@ impl<'a> Index<'a> {
         &self,
         name: &str,
         routes: &Routes<'a>,
-        scope: &Scope,
+        is_visible: &dyn Fn(&Labels) -> bool,
     ) -> Option<wire::HostCertificate> {
         let services: BTreeSet<String> =
             routes.iter().map(|it| it.0.spec.name.to_string()).collect();
@@ -115,7 +118,7 @@ impl<'a> Index<'a> {
             ordered.filter(|_| row.automatic || routes.iter().any(|it| it.1.has_certificate()));
         match (self.secret_for(name, routes), ordered) {
             (Some((held, own)), _) if own || ordered.is_none() => {
-                let visible = scope.has(&held.secret.spec.labels);
+                let visible = is_visible(&held.secret.spec.labels);
                 row.source =
                     if visible { held.secret.spec.name.to_string() } else { "shared".to_owned() };
                 row.valid_until_ms = held.valid_until.as_millis();
@@ -187,7 +190,7 @@ impl<'a> Index<'a> {
         } else if let Some(Certificate::Secret { certificate, .. }) = certificate {
             format!("secret {certificate} does not exist: create it with \"weft secret create\"")
         } else if is_ordered(route) && http.is_none_or(|http| http.acme_email.is_none()) {
-            super::CertificateError::AcmeDisabled.to_string()
+            ACME_DISABLED.to_owned()
         } else if is_ordered(route) && name.starts_with('*') {
             "a wildcard needs a DNS provider: set one with \"weft cluster update --acme-dns\""
                 .to_owned()

@@ -1,0 +1,55 @@
+//! Finds the problems of backups and standbys.
+
+use crate::problems::Problem;
+use crate::problems::problem::{object, stack};
+use crate::problems::rules::nodes::is_down;
+use crate::store::State;
+use crate::volumes::jobs::History;
+use weft_proto::problem::ObjectKind;
+use weft_proto::reason::RESTIC_OUTPUT;
+use weft_proto::time::Timestamp;
+
+const REMEDY: &str = "Fix the cause of the last job's error. The next attempt starts by itself.";
+
+pub(super) fn problems(state: &State, now: Timestamp) -> Vec<Problem> {
+    let history = History::of(state);
+    let mut found = Vec::new();
+    for target in state.backup_targets().filter(|target| !target.paused || !target.is_writable()) {
+        let protection = history.target(target, now);
+        if let Some(why) = &protection.backup_problem {
+            let name = &target.name;
+            let title =
+                format!("The backup of the cluster's state to {name} is failing or overdue");
+            let problem =
+                Problem::new("backup", object(ObjectKind::BackupTarget, target.id, name), &title);
+            let problem = explained(problem, protection.backup.map(|(at, _)| at), why);
+            found.push(problem.remedy(REMEDY, "weft backup target ls"));
+        }
+    }
+    for volume in state.volumes() {
+        let name = &volume.spec.name;
+        let protection = history.volume(volume, now);
+        for (cause, why, last) in [
+            ("backup", protection.backup_problem, protection.backup.map(|(at, _)| at)),
+            ("standby", protection.standby_problem, protection.standby),
+        ] {
+            let Some(why) = why else { continue };
+            let holders = || state.nodes().filter(|node| node.description.volumes.contains(name));
+            let is_lost = holders().next().is_some() && holders().all(|node| is_down(node));
+            let title = format!("The {cause} of volume {name} is failing or overdue");
+            let problem = Problem::new(cause, object(ObjectKind::Volume, volume.id, name), &title)
+                .remedy(REMEDY, "weft volume jobs")
+                .of_stacks(stack(&volume.spec.labels))
+                .inhibited_if(is_lost);
+            found.push(explained(problem, last, &why));
+        }
+    }
+    found
+}
+
+/// The output of restic is left out: it may contain the location of a target, with a password.
+fn explained(problem: Problem, last: Option<Timestamp>, why: &str) -> Problem {
+    let last = last.map(|at| format!("The last good one is from {}.", at.rfc3339()));
+    let why = why.split(RESTIC_OUTPUT).next().map(|own| own.trim_end_matches([':', ' ']));
+    problem.warning().because([last.as_deref().unwrap_or("There is no good one.")]).details(why)
+}

@@ -1,0 +1,46 @@
+//! Finds the jobs that fail, cannot start, or do not end in time.
+
+use crate::orchestrator;
+use crate::problems::Problem;
+use crate::problems::rules::replicas::{describe, has_failed, is_starting, replicas};
+use crate::store::State;
+use weft_proto::object::{Service, Task};
+use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
+
+pub(super) fn problem(state: &State, job: &Service, now: Timestamp) -> Option<Problem> {
+    let run = job.run?;
+    let count = orchestrator::count(state, job);
+    if count.completed >= count.wanted {
+        return None;
+    }
+    let name = &job.spec.name;
+    let problem = |what: &str, task: &Task| {
+        Problem::of_service("service", job, &format!("Job {name} {what}"))
+            .because([describe(task)])
+            .with_task(Some(task.id))
+    };
+    let logs = format!("weft service logs {name}");
+    let replicas = replicas(state, job);
+    // The next scheduled run does not end the problem by starting, only by succeeding.
+    let first_run = run.iteration.saturating_sub(job.spec.schedule.is_some().into());
+    let outcomes = replicas.values().filter_map(|replica| replica.exited.last());
+    let failed = outcomes.filter(|task| has_failed(task) && task.iteration >= first_run);
+    if let Some(task) = failed.max_by_key(|task| task.status.at) {
+        return Some(problem("is failing", task).remedy("Its output may say why.", &logs));
+    }
+    let wanted = || replicas.values().flat_map(|replica| &replica.wanted);
+    let is_stuck =
+        |task: &Task| task.status.state != TaskState::Running && !is_starting(task, false, now);
+    // While some run, the others may just wait for their room.
+    if let Some(task) = wanted().find(|task| count.running == 0 && is_stuck(task)) {
+        let command = format!("weft service ps {name}");
+        return Some(problem("cannot start", task).remedy("Provide what it waits for.", &command));
+    }
+    let task = wanted().next().filter(|_| run.skipped.is_some())?;
+    let began = run.started.rfc3339();
+    let overdue = problem("has not finished in time", task)
+        .because([format!("Its run of {began} has not ended, so scheduled runs are skipped.")])
+        .remedy("If it hangs, stop and start it. If it needs longer, change its schedule.", &logs);
+    Some(overdue)
+}

@@ -1,0 +1,181 @@
+//! Finds the problems of nodes.
+
+use crate::problems::Problem;
+use crate::problems::problem::{object, stack};
+use crate::problems::rules::services::Stranded;
+use crate::store::State;
+use crate::volumes::current_copies;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use weft_proto::object::{
+    Node, NodeCondition, NodeState, PeerPath, Service, abbreviate_names, path_problems,
+};
+use weft_proto::problem::ObjectKind;
+use weft_proto::spec::Availability;
+use weft_proto::time::Timestamp;
+
+/// How long a node that is back may take to pull images and start its tasks.
+const RECOVERY: Duration = Duration::from_secs(5 * 60);
+/// How long a node that is new or back may take to connect, and to reach its peers.
+const CONNECTING: Duration = Duration::from_secs(60);
+
+pub(super) fn is_down(node: &Node) -> bool {
+    node.status.state == NodeState::Down
+}
+
+pub(super) fn is_recovering(node: &Node, now: Timestamp) -> bool {
+    node.status.state == NodeState::Ready && now.since(node.status.since) < RECOVERY
+}
+
+pub(super) fn problems(state: &State, stranded: &Stranded<'_>, now: Timestamp) -> Vec<Problem> {
+    let mut found = Vec::new();
+    for node in state.nodes() {
+        let waiting = stranded.get(&node.id).map_or(&[][..], Vec::as_slice);
+        let absent = absence(state, node, waiting, now);
+        let is_absent = absent.is_some();
+        found.extend(absent);
+        let conditions = node.conditions().filter_map(|it| of_condition(node, it, waiting));
+        found.extend(conditions.map(|problem| problem.inhibited_if(is_absent)));
+        found.extend(for_stacks(node, waiting));
+    }
+    found.extend(of_paths(state, now));
+    for node in state.join_tokens().flat_map(|token| token.waiting()) {
+        let host = &node.description.hostname;
+        let title = format!("{host} is requesting to join the cluster");
+        let command = format!("weft node accept {}", node.id.short());
+        let problem = Problem::new("join-request", object(ObjectKind::Node, node.id, host), &title)
+            .warning()
+            .because([format!("Its address is {}.", node.data_addr)]);
+        found.push(problem.remedy("Accept it if you know this machine.", &command));
+    }
+    found
+}
+
+fn lacking(services: &[&Service]) -> String {
+    let names: Vec<&str> = services.iter().map(|service| service.spec.name.as_str()).collect();
+    match names.len() {
+        0 => String::new(),
+        1 => format!("Service {} lacks tasks without it.", names.concat()),
+        count => format!("{count} services lack tasks without it: {}.", abbreviate_names(names)),
+    }
+}
+
+fn absence(state: &State, node: &Node, waiting: &[&Service], now: Timestamp) -> Option<Problem> {
+    let host = &node.description.hostname;
+    let what = match node.status.state {
+        NodeState::Down => "is down",
+        NodeState::Ready if node.is_away() => "has a daemon that does not respond",
+        NodeState::Unknown if now.since(node.meta.updated_at) > CONNECTING => "has not connected",
+        NodeState::Ready | NodeState::Unknown => return None,
+    };
+    let expired = NodeCondition::CertificateExpired;
+    let cause =
+        node.has(expired).then(|| format!("It {}: {}.", expired.summary(), expired.remedy(host)));
+    let is_here = |name: &&str| current_copies(state, name).iter().any(|it| it.node == node.id);
+    let volumes = node.description.volumes.iter().map(String::as_str);
+    let volumes: Vec<&str> = volumes.filter(is_here).collect();
+    let data = (!volumes.is_empty())
+        .then(|| format!("It has the current data of volumes: {}.", abbreviate_names(volumes)));
+    // Managers are often drained for good, and count towards the majority all the same.
+    let is_in_maintenance = node.spec.availability == Availability::Drain
+        && node.manager.is_none()
+        && waiting.is_empty();
+    let remedy = format!(
+        "Start the machine or its daemon. If it is permanently lost, run \"weft node rm {host}\"."
+    );
+    let problem = Problem::of_node("node-down", node, &format!("Node {host} {what}"))
+        .because([&node.status.message])
+        .because(cause)
+        .because([lacking(waiting)])
+        .because(data)
+        .because(node.manager.map(|_| "It is a manager, so the cluster tolerates one failure less."))
+        .remedy(&remedy, "weft node ls");
+    Some(problem.inhibited_if(is_in_maintenance))
+}
+
+fn of_condition(node: &Node, condition: NodeCondition, waiting: &[&Service]) -> Option<Problem> {
+    let (cause, critical) = match condition {
+        // They explain other problems: that it is down, and which nodes it cannot reach.
+        NodeCondition::CertificateExpired | NodeCondition::Isolated => return None,
+        // The same problem when it gets worse.
+        NodeCondition::DiskNearlyFull => (NodeCondition::DiskFull, false),
+        NodeCondition::ClockSkew | NodeCondition::StartsFailing => (condition, false),
+        NodeCondition::EngineUnresponsive
+        | NodeCondition::DiskFull
+        | NodeCondition::DiskStalled
+        | NodeCondition::ForwardingOff
+        | NodeCondition::DuplicateIdentity
+        | NodeCondition::ManagerUnreachable => (condition, true),
+    };
+    let host = &node.description.hostname;
+    let has_bad_disk = node.has(NodeCondition::DiskFull) || node.has(NodeCondition::DiskStalled);
+    let may_be_effect = matches!(
+        condition,
+        NodeCondition::ManagerUnreachable
+            | NodeCondition::StartsFailing
+            | NodeCondition::EngineUnresponsive
+    );
+    let all: Vec<String> = node.conditions().map(|it| it.to_string()).collect();
+    let problem = Problem::of_node(cause, node, &format!("Node {host} {}", condition.summary()))
+        .critical_if(critical)
+        .because([format!("Its conditions: {}.", all.join(", ")), lacking(waiting)])
+        .remedy(&format!("To fix it: {}.", condition.remedy(host)), "");
+    Some(problem.inhibited_if(has_bad_disk && may_be_effect))
+}
+
+/// Tells the users of stacks, who see no problems of nodes, why their services lack tasks.
+fn for_stacks(node: &Node, waiting: &[&Service]) -> Vec<Problem> {
+    let mut by_stack: BTreeMap<&str, Vec<&Service>> = BTreeMap::new();
+    for service in waiting {
+        if let Some(stack) = stack(&service.spec.labels) {
+            by_stack.entry(stack).or_default().push(service);
+        }
+    }
+    let host = &node.description.hostname;
+    let condition = waiting.iter().find_map(|service| node.blocking_condition(&service.spec.task));
+    let what = is_down(node).then_some("is down").or(condition.map(NodeCondition::summary));
+    let problem = |(stack, services): (&str, Vec<&Service>)| {
+        let title =
+            format!("Stack {stack} lacks tasks because node {host} {}", what.unwrap_or_default());
+        let problem = Problem::new("node-down", object(ObjectKind::Stack, "", stack), &title)
+            .because([lacking(&services)])
+            .remedy("Tell an administrator of the cluster.", "")
+            .of_stacks([stack])
+            .inhibited_if(what.is_none());
+        Problem { key: format!("node-down/{}/{stack}", node.id), for_cluster: false, ..problem }
+    };
+    by_stack.into_iter().map(problem).collect()
+}
+
+fn of_paths(state: &State, now: Timestamp) -> Vec<Problem> {
+    let mut paths = state.nodes().flat_map(|node| node.description.peer_paths.values());
+    let mut blocked = BTreeMap::new();
+    if paths.any(|path| *path == PeerPath::Unreachable) {
+        let nodes: Vec<Node> = state.nodes().map(|node| Node::clone(node)).collect();
+        blocked.extend(path_problems(&nodes).into_iter().map(|(id, problem)| {
+            (id, (problem.summary(), problem.remedy(state.data_ports().wireguard)))
+        }));
+    }
+    let problem = |node: &Node| {
+        let new = |title: String| Problem::of_node("unreachable", node, &title);
+        if is_down(node) {
+            // Nobody probes a node that is down, which does not mend its paths.
+            return Some(new(String::new()).inhibited_if(true));
+        }
+        if node.lacks_data_addr() {
+            let host = &node.description.hostname;
+            let problem = new(format!("Other nodes cannot reach the tasks of node {host}"))
+                .because([format!("It no longer has the address {}.", node.data_addr)]);
+            return Some(problem.remedy(
+                "Tell the cluster its current address, on the node.",
+                "weft cluster update-addr --advertise-addr ADDR",
+            ));
+        }
+        let (summary, remedy) = blocked.get(&node.id)?;
+        let problem = new(format!("Node {summary}"))
+            .because(["Their tasks cannot connect to each other."])
+            .remedy(&format!("To fix it: {remedy}."), "");
+        Some(problem.inhibited_if(now.since(node.status.since) < CONNECTING))
+    };
+    state.nodes().filter_map(|node| problem(node)).collect()
+}

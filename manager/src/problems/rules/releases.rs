@@ -1,0 +1,80 @@
+//! Finds the stacks whose last release has failed.
+
+use crate::problems::Problem;
+use crate::problems::problem::{object, stack};
+use crate::problems::rules::services::UPDATE_ROLLED_BACK;
+use crate::store::State;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use weft_proto::object::{ReleaseKind, ReleaseState, StackRelease, StepState};
+use weft_proto::problem::ObjectKind;
+use weft_proto::time::Timestamp;
+
+/// For this long an automatic rollback is a problem, unless a new release follows: until somebody has
+/// been back at work.
+pub(super) const ROLLED_BACK_FOR: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Returns the problems of releases, and inhibits those of services that they explain.
+pub(super) fn problems(state: &State, of_services: &mut [Problem], now: Timestamp) -> Vec<Problem> {
+    let stacks: BTreeSet<&str> = state.services().filter_map(|it| stack(&it.spec.labels)).collect();
+    let mut found = Vec::new();
+    for stack in stacks {
+        let started = state.releases_of(stack).into_iter().filter(|release| release.started);
+        let Some(release) = started.max_by_key(|release| release.number) else { continue };
+        let Some(mut problem) = of_release(release, now) else { continue };
+        let has_failed = |name: &str| {
+            let mut steps = release.services.iter().chain(&release.undo);
+            steps.any(|step| step.spec.name.as_str() == name && step.state == StepState::Failed)
+        };
+        for own in of_services.iter_mut().filter(|it| !it.inhibited && it.stacks.contains(stack)) {
+            if own.cause == UPDATE_ROLLED_BACK {
+                own.inhibited = true;
+            } else if release.state != ReleaseState::RolledBack && has_failed(&own.object.name) {
+                own.inhibited = true;
+                problem.severity = problem.severity.min(own.severity);
+                problem.evidence.push(format!("{}.", own.title));
+            }
+        }
+        found.push(problem);
+    }
+    found
+}
+
+fn of_release(release: &StackRelease, now: Timestamp) -> Option<Problem> {
+    let StackRelease { stack, number, .. } = release;
+    let (what, remedy, command) = match release.state {
+        // Its services speak for themselves.
+        _ if release.kind == ReleaseKind::Manual => return None,
+        ReleaseState::Paused => {
+            ("is paused", "Fix the cause and deploy again, or roll back.", "rollback")
+        }
+        ReleaseState::RollingBack | ReleaseState::RolledBack
+            if now.since(release.meta.updated_at) < ROLLED_BACK_FOR =>
+        {
+            ("was rolled back", "Fix the cause, and deploy again.", "history")
+        }
+        ReleaseState::Waiting
+        | ReleaseState::Running
+        | ReleaseState::Canary
+        | ReleaseState::RollingBack
+        | ReleaseState::RolledBack
+        | ReleaseState::Succeeded
+        | ReleaseState::Superseded
+        | ReleaseState::Cancelled => return None,
+    };
+    let title = format!("Release {number} of stack {stack} failed and {what}");
+    let problem = Problem::new("release", object(ObjectKind::Stack, "", stack), &title)
+        .warning()
+        .because(release_errors(release))
+        .remedy(remedy, &format!("weft stack {command} {stack}"))
+        .with_task(release.services.iter().find_map(|step| step.failed_task))
+        .of_stacks([stack.as_str()]);
+    // Each release that fails is news.
+    Some(Problem { key: format!("{}/{number}", problem.key), ..problem })
+}
+
+/// Says why a release has not succeeded.
+pub(in crate::problems) fn release_errors(release: &StackRelease) -> impl Iterator<Item = String> {
+    let failed = release.services.iter().filter(|step| step.state == StepState::Failed).take(3);
+    failed.map(|step| format!("{}: {}", step.spec.name, step.error)).chain([release.reason.clone()])
+}

@@ -1,0 +1,130 @@
+//! Judges single replicas: whether one is just starting, or keeps exiting.
+
+use crate::store::State;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use weft_proto::object::{Service, Task};
+use weft_proto::reason::TaskReason;
+use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
+
+/// How long the leader may take to create and place a task.
+pub(super) const PLACING: Duration = Duration::from_secs(10);
+/// How long a task may take to pull its image, and then to start: the deadline of rolling updates.
+const STARTING: Duration = Duration::from_secs(10 * 60);
+/// The same while requests fail, and after a declared start period.
+const STARTING_URGENTLY: Duration = Duration::from_secs(45);
+/// A replica keeps exiting if it has done so this often, with at most this time in between.
+const SERIES: [(usize, Duration); 2] =
+    [(2, Duration::from_secs(15 * 60)), (3, Duration::from_secs(6 * 60 * 60))];
+/// A task that succeeds sooner, and is restarted sooner, has done no work: a server that exits.
+const MIN_WORK: Duration = Duration::from_secs(15);
+
+/// The tasks of one slot.
+#[derive(Debug, Default)]
+pub(super) struct Replica<'a> {
+    pub(super) wanted: Vec<&'a Task>,
+    /// Those that have ended by themselves, oldest first.
+    pub(super) exited: Vec<&'a Task>,
+}
+
+pub(super) fn replicas<'a>(state: &'a State, service: &Service) -> BTreeMap<u32, Replica<'a>> {
+    let mut tasks: Vec<_> = state.tasks_of_service(service.id).collect();
+    tasks.sort_by_key(|task| (task.meta.created_at, task.status.at));
+    let mut replicas: BTreeMap<u32, Replica<'a>> = BTreeMap::new();
+    for task in tasks {
+        let replica = replicas.entry(task.slot).or_default();
+        if task.is_wanted() {
+            replica.wanted.push(task);
+        } else if has_failed(task) || task.status.state == TaskState::Complete {
+            replica.exited.push(task);
+        }
+    }
+    replicas
+}
+
+impl<'a> Replica<'a> {
+    /// Returns its latest crashes, oldest first, if it keeps crashing. That is over once a task has
+    /// run twice as long as they did.
+    pub(super) fn crash_loop(&self, service: &Service, now: Timestamp) -> Option<Vec<&'a Task>> {
+        let lifetime = |task: &Task| task.status.at.since(task.meta.created_at);
+        let is_crash = |task: &&Task| {
+            let is_idle = lifetime(task).max(task.spec.restart.delay) < MIN_WORK
+                && !service.is_completed_by(task);
+            (has_failed(task) || is_idle) && service.spec.task.keeps_tasks_of(&task.spec)
+        };
+        let mut crashes: Vec<&Task> =
+            self.exited.iter().copied().rev().take_while(is_crash).collect();
+        crashes.reverse();
+        let running = self.wanted.iter().find(|task| task.status.state == TaskState::Running);
+        // A task that began long after the last crash has replaced one that worked.
+        let survived = now.since(crashes.last()?.status.at);
+        let survived = running.map_or(survived.saturating_sub(STARTING), |task| {
+            now.since(task.status.at).max(survived.saturating_sub(STARTING))
+        });
+        SERIES.into_iter().find_map(|(count, gap)| {
+            let series = crashes.chunk_by(|a, b| b.status.at.since(a.status.at) <= gap).next_back()?;
+            // The first may have run for weeks.
+            let longest = series.iter().skip(1).map(|task| lifetime(task)).max()?;
+            let lasts = series.len() >= count && survived < (longest * 2).max(MIN_WORK);
+            lasts.then(|| series.to_vec())
+        })
+    }
+
+    /// Returns the task that explains why it does not run, unless that takes its usual course.
+    pub(super) fn obstacle(
+        &self,
+        service: &Service,
+        urgent: bool,
+        now: Timestamp,
+    ) -> Option<&'a Task> {
+        match self.wanted.last() {
+            Some(task) if !is_starting(task, urgent, now) => Some(task),
+            // After a task that has failed early, the next one gets no benefit of the doubt.
+            Some(task) => self.exited.last().copied().filter(|last| {
+                has_failed(last) && last.spec == task.spec && now.since(last.meta.created_at) < STARTING
+            }),
+            None => self.exited.last().copied().filter(|task| !service.is_completed_by(task)),
+        }
+    }
+
+    /// Checks whether it does not run now, but is expected to in time.
+    pub(super) fn is_on_its_way(&self, service: &Service, urgent: bool, now: Timestamp) -> bool {
+        if self.wanted.iter().any(|task| task.status.state == TaskState::Running) {
+            return false;
+        }
+        self.obstacle(service, urgent, now).map_or(!self.wanted.is_empty(), |task| {
+            task.status.state == TaskState::Complete
+                && now.since(task.status.at) < task.spec.restart.delay + STARTING_URGENTLY
+        })
+    }
+}
+
+/// Checks whether a task that does not run yet is still within its time.
+pub(super) fn is_starting(task: &Task, urgent: bool, now: Timestamp) -> bool {
+    let status = &task.status;
+    let allowed = match task.spec.health.as_ref().filter(|check| !check.is_off()) {
+        _ if status.reason == Some(TaskReason::WaitingForData) => PLACING,
+        _ if status.state <= TaskState::Pending => PLACING,
+        Some(check) if status.state == TaskState::Starting => {
+            check.start_period.saturating_add(check.interval.max(STARTING_URGENTLY))
+        }
+        _ if urgent || status.state < TaskState::Preparing => STARTING_URGENTLY,
+        Some(_) | None => STARTING,
+    };
+    // A pending task's status is renewed with its message.
+    let since = if status.state <= TaskState::Pending { task.meta.created_at } else { status.at };
+    now.since(since) < allowed
+}
+
+pub(in crate::problems) fn has_failed(task: &Task) -> bool {
+    matches!(task.status.state, TaskState::Failed | TaskState::Rejected)
+}
+
+/// Says why a task has ended, or what it waits for.
+pub(in crate::problems) fn describe(task: &Task) -> String {
+    let status = &task.status;
+    let why = if status.error.is_empty() { &status.message } else { &status.error };
+    let colon = if why.is_empty() { "" } else { ": " };
+    format!("{} ({}){colon}{why}", task.name(), status.state)
+}

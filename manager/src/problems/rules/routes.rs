@@ -1,0 +1,128 @@
+//! Finds the routes that are not served, and those whose requests fail.
+
+use crate::http_routing::{clusters_of, publisher, router_nodes};
+use crate::problems::{Observations, Problem};
+use crate::store::State;
+use weft_proto::label::KnownLabel;
+use weft_proto::object::Service;
+use weft_proto::stats::STEP;
+use weft_proto::task_state::TaskState;
+use weft_proto::wire::HttpTraffic;
+
+/// Requests fail if so many of the last ones all did,
+const ALL_OF: u64 = 3;
+/// or if in a sample of so many, at least so many did, and one in so many.
+const SAMPLE: u64 = 100;
+const MIN_ERRORS: u64 = 5;
+const ONE_IN: u64 = 10;
+/// That is over when so many of the last requests are clearly better.
+const LATEST: u64 = 10;
+/// Maximum number of errors that a problem quotes.
+const MAX_ERRORS: usize = 3;
+
+fn router_ports(state: &State) -> impl Iterator<Item = u16> {
+    state.cluster().into_iter().flat_map(|it| [it.settings.http.port, it.settings.http.tls_port])
+}
+
+/// Checks whether the labels of a service are meant for a proxy that runs in the cluster.
+pub(super) fn has_own_proxy(state: &State, service: &Service) -> bool {
+    !service.spec.labels.keys().any(|key| KnownLabel::Routes.matches(key))
+        && router_ports(state).any(|port| publisher(state, port).is_some())
+}
+
+pub(super) fn unserved(
+    state: &State,
+    observations: &Observations,
+    service: &Service,
+) -> Option<Problem> {
+    state.service_routes(service.id).filter(|_| !has_own_proxy(state, service))?;
+    let is_taken = |port: &u16| publisher(state, *port).is_some_and(|it| it.id != service.id);
+    let mut evidence: Vec<String> = router_ports(state)
+        .filter(is_taken)
+        .map(|port| format!("Another service publishes port {port}, and gets the connections."))
+        .collect();
+    if clusters_of(state, service.id).iter().any(|it| router_nodes(state, it).next().is_none()) {
+        evidence.push("No node is chosen to serve it.".to_owned());
+    }
+    let errors = observations.route_errors.get(&service.id);
+    if errors.is_some() {
+        evidence.push("The routers cannot use its labels or secrets.".to_owned());
+    }
+    (!evidence.is_empty()).then(|| {
+        let title = format!("A route of service {} is not served as configured", service.spec.name);
+        Problem::of_service("route", service, &title)
+            .because(evidence)
+            .details(errors.into_iter().flatten().take(MAX_ERRORS))
+            .remedy("Correct its labels, or restore what they refer to.", "weft route ls")
+    })
+}
+
+pub(super) fn closed_ports(state: &State, observations: &Observations) -> Vec<Problem> {
+    let is_published = |port: u32| u16::try_from(port).is_ok_and(|it| publisher(state, it).is_some());
+    let mut found = Vec::new();
+    for (id, ports) in &observations.closed_ports {
+        let closed = ports.iter().filter(|it| !is_published(it.port)).take(MAX_ERRORS);
+        let errors: Vec<&String> = closed.map(|port| &port.error).collect();
+        if let Some(node) = state.node(*id).filter(|_| !errors.is_empty()) {
+            let title = format!("Node {} does not serve HTTP routes", node.description.hostname);
+            found.push(Problem::of_node("router", node, &title).because(errors).remedy(
+                "Free the port, or exclude the node with \"weft cluster update --http-node-add\". \
+                 Then check on the node.",
+                "weft doctor",
+            ));
+        }
+    }
+    found
+}
+
+pub(super) fn failing_requests(
+    state: &State,
+    observations: &Observations,
+    service: &Service,
+) -> Option<Problem> {
+    let (points, reported) = observations.traffic.get(&service.id)?;
+    let tasks = state.tasks_of_service(service.id);
+    let running = tasks.filter(|task| task.is_wanted() && task.status.state == TaskState::Running);
+    let oldest = running.min_by_key(|task| task.status.at);
+    // What failed before today's tasks ran says nothing about them. A step that may be from before or
+    // after counts only if nothing has succeeded since.
+    let began = oldest.map(|task| task.status.at).unwrap_or_default();
+    let mut latest: Vec<HttpTraffic> = Vec::new();
+    let mut end = *reported;
+    let mut all_failed = true;
+    for point in points.iter().rev() {
+        all_failed &= point.errors >= point.requests;
+        if end < began || (end.before(STEP) < began && !all_failed) {
+            break;
+        }
+        latest.push(*point);
+        end = end.before(STEP);
+    }
+    let HttpTraffic { requests, errors, .. } = failures(&latest)?;
+    let name = &service.spec.name;
+    let title = format!("Requests to service {name} are failing");
+    let problem = Problem::of_service("requests-failing", service, &title)
+        .because([format!("{errors} of its last {requests} requests failed.")])
+        .with_task(oldest.map(|task| task.id))
+        .remedy(
+            "Its output may say why. If an update caused it, roll back.",
+            &format!("weft service logs {name}"),
+        );
+    Some(problem)
+}
+
+/// Returns the requests that show a failure, given steps with the newest first.
+fn failures(steps: &[HttpTraffic]) -> Option<HttpTraffic> {
+    let last = |count: u64| {
+        let add = |sum: HttpTraffic, step: &HttpTraffic| {
+            if sum.requests < count { sum.plus(*step) } else { sum }
+        };
+        steps.iter().fold(HttpTraffic::default(), add)
+    };
+    let exceeds = |sum: HttpTraffic, one_in| sum.errors.saturating_mul(one_in) >= sum.requests;
+    let sample = last(SAMPLE);
+    if sample.errors >= MIN_ERRORS && exceeds(sample, ONE_IN) && exceeds(last(LATEST), 2 * ONE_IN) {
+        return Some(sample);
+    }
+    Some(last(ALL_OF)).filter(|few| few.errors >= ALL_OF && exceeds(*few, 1))
+}
