@@ -2,7 +2,8 @@
 //! is created and removed, for starting those tasks, and at rest.
 //!
 //! Each build runs a cluster of one node. Its CPU time is that of the daemon and of all its
-//! descendants, whether they run or have ended.
+//! descendants, whether they run or have ended. Last, a worker that is no manager is measured at
+//! rest, with one HTTP route.
 
 use crate::data_plane::TestCluster;
 use crate::options::Options;
@@ -13,7 +14,7 @@ use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use weft_kernel::netns::Netns;
-use weft_rig::DaemonState;
+use weft_rig::{DaemonState, Host};
 use weft_worker::network::NetnsPaths;
 use weft_worker::network::dataplane::CHECK_EVERY;
 
@@ -28,22 +29,23 @@ const AFTERMATH: Duration = Duration::from_millis(1_500);
 /// Unit of the times in /proc (`USER_HZ`).
 const TICK: Duration = Duration::from_millis(10);
 
+/// Goal and moonshot for an idle worker, in percent of a core.
+const IDLE_WORKER_GOAL: (f64, f64) = (1.0, 0.3);
+
 /// The node of one build.
 struct Side {
     name: String,
     cluster: TestCluster,
+    node: Host,
     daemon: i32,
     timeout: Duration,
 }
 
 /// Measures each size with all builds in turns.
 pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
-    let mut sides = vec![Side::start(String::new(), options)?];
-    for (name, options) in options.other_builds() {
-        sides.push(Side::start(name, &options)?);
-    }
+    let sides = start_sides(options, 0)?;
     // The node is also a manager, which has work at rest that does not depend on the tasks.
-    at_rest(report, &sides, 0, options.time())?;
+    at_rest(report, &sides, "with 0 tasks", options.time(), None)?;
     let mut running = 0;
     for &tasks in &options.tasks_on_node {
         let what = format!("CPU time for scaling from {running} to {tasks} tasks");
@@ -57,15 +59,36 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
     }
     // Long enough for exactly one periodic check.
     let rest = if options.quick { options.time() } else { CHECK_EVERY };
-    at_rest(report, &sides, running, rest)
+    at_rest(report, &sides, &format!("with {running} tasks"), rest, None)?;
+    drop(sides);
+    for side in start_sides(options, 1)? {
+        let web = "service create --name web --constraint node.role==worker \
+                   --label weft.http.host=web.test --label weft.http.port=8000 -- weft whoami";
+        side.scale(running)?;
+        side.weft(&web.split_whitespace().collect::<Vec<_>>())?;
+        side.settle(running + 1)?;
+        let what = format!("with {running} tasks and a route on a worker {}", side.name);
+        at_rest(report, &[side], what.trim_end(), rest, Some(IDLE_WORKER_GOAL))?;
+    }
+    Ok(())
+}
+
+/// Starts a cluster for each build. Its last node runs the tasks, and is measured.
+fn start_sides(options: &Options, workers: usize) -> anyhow::Result<Vec<Side>> {
+    let mut sides = vec![Side::start(String::new(), options, workers)?];
+    for (name, options) in options.other_builds() {
+        sides.push(Side::start(name, &options, workers)?);
+    }
+    Ok(sides)
 }
 
 /// Measures all sides at the same time, while nothing changes.
 fn at_rest(
     report: &mut Report,
     sides: &[Side],
-    tasks: usize,
+    load: &str,
     rest: Duration,
+    goal: Option<(f64, f64)>,
 ) -> anyhow::Result<()> {
     let used = || sides.iter().map(Side::cpu).collect::<anyhow::Result<Vec<_>>>();
     let (before, start) = (used()?, Instant::now());
@@ -73,9 +96,16 @@ fn at_rest(
     let percent = |(after, before): (Duration, Duration)| {
         vec![100.0 * after.saturating_sub(before).div_duration_f64(start.elapsed())]
     };
-    let values: Vec<_> = used()?.into_iter().zip(before).map(percent).collect();
-    let what = format!("CPU time at rest with {tasks} tasks, over {} s", rest.as_secs());
-    add(report, sides, (&what, "% of a core"), &values, None);
+    let values: Vec<Vec<f64>> = used()?.into_iter().zip(before).map(percent).collect();
+    let what = format!("CPU time at rest {load}, over {} s", rest.as_secs());
+    let unit = "% of a core";
+    match goal {
+        Some((first, moonshot)) => report.add(
+            Measurement::new("P27", what.as_str(), unit, Better::Less, values.concat())
+                .goal(first, moonshot),
+        ),
+        None => add(report, sides, (&what, unit), &values, None),
+    }
     Ok(())
 }
 
@@ -123,13 +153,14 @@ fn add(
 }
 
 impl Side {
-    fn start(name: String, options: &Options) -> anyhow::Result<Side> {
-        let cluster = TestCluster::start(options, 1, 0)?;
-        let DaemonState::Running(daemon) = cluster.first_manager().daemon() else {
+    fn start(name: String, options: &Options, workers: usize) -> anyhow::Result<Side> {
+        let cluster = TestCluster::start(options, 1, workers)?;
+        let node = cluster.inner.nodes().last().context("the cluster has no node")?.clone();
+        let DaemonState::Running(daemon) = node.daemon() else {
             bail!("the daemon does not run");
         };
         let timeout = Duration::from_secs(options.ceiling);
-        let side = Side { name, cluster, daemon: daemon.pid, timeout };
+        let side = Side { name, cluster, node, daemon: daemon.pid, timeout };
         side.weft(&["network", "create", NETWORK])?;
         side.create(MANY, 0)?;
         Ok(side)
@@ -142,7 +173,8 @@ impl Side {
 
     fn create(&self, name: &str, replicas: usize) -> anyhow::Result<()> {
         let create = format!("service create --name {name} --network {NETWORK}");
-        let line = format!("{create} --replicas {replicas} -- sleep infinity");
+        let place = format!("--constraint node.hostname=={}", self.node.name());
+        let line = format!("{create} {place} --replicas {replicas} -- sleep infinity");
         self.weft(&line.split(' ').collect::<Vec<_>>())
     }
 
@@ -161,7 +193,7 @@ impl Side {
     /// Waits until the node has this many tasks and is done with them. Asking the daemon would cost
     /// it CPU time.
     fn settle(&self, tasks: usize) -> anyhow::Result<()> {
-        let paths = NetnsPaths::below(&self.cluster.first_manager().run_dir());
+        let paths = NetnsPaths::below(&self.node.run_dir());
         self.cluster.inner.wait(&format!("the namespaces of {tasks} tasks"), || {
             let found = Netns::list(paths.dir()).ok()?;
             (found.iter().filter_map(|path| NetnsPaths::task_at(path)).count() == tasks)
