@@ -22,7 +22,7 @@
 //!
 //! - [`health`]: the `/healthz`, `/readyz` and `/metrics` endpoints.
 //! - [`metrics`]: the metrics of the agent, the tasks and the networks.
-//! - [`stats`]: the use of CPU and memory in the last hour, for `weft stats`.
+//! - [`stats`]: the use of CPU, memory and disk in the last week, for `weft stats`.
 //! - [`trace`]: traces a connection through the kernel, for `weft explain`.
 //!
 //! [`run`] wires these together for any data plane, and [`node`] does so for the kernel's.

@@ -19,7 +19,7 @@ use crate::reconciler::{
     DRAIN_TIMEOUT, LISTEN_TIMEOUT, MachineStop, NETWORK_TIMEOUT, Reconciler, ReconcilerConfig,
     RoundCounts,
 };
-use crate::stats::Sampler;
+use crate::stats::{Sampler, SamplerConfig};
 use crate::task::NodeFacts;
 use crate::trace::KernelTracer;
 use crate::volume_jobs::{JobRunner, JobSetting, ManagerCalls};
@@ -51,6 +51,8 @@ const VOLUMES_DIR: &str = "volumes";
 const DATA_LEDGER: &str = "data.json";
 /// File below the state directory with the tasks that have completed.
 const COMPLETED_TASKS: &str = "completed.json";
+/// Directory with the history of resource usage, below the state directory.
+const STATS_DIR: &str = "stats";
 
 /// The configuration of a worker.
 #[derive(Clone, Debug)]
@@ -205,7 +207,8 @@ pub async fn run(
             let (mut agent, renewal) =
                 build_agent(&config, live, channels, desired_rx.clone(), &runtime, &volumes);
             agent.sessions = sessions;
-            spawn(&mut components, "sampler", Arc::clone(&agent.sampler).run(end.clone()));
+            let sampler = Arc::clone(&agent.sampler).run(desired_rx.clone(), end.clone());
+            spawn(&mut components, "sampler", sampler);
             spawn(&mut components, "agent", agent.run(end.clone()));
             spawn(&mut components, "certificate renewal", renewal.run(end.clone()));
             let jobs = volume_jobs(&config, live, &data, &runtime, desired_rx.clone());
@@ -486,7 +489,14 @@ fn build_agent(
             vip_backend: config.description.vip_backend.unwrap_or(VipBackend::Nftables),
             runtime: Arc::clone(runtime),
         }),
-        sampler: Arc::new(Sampler::new(Arc::clone(runtime), config.metrics.clone())),
+        sampler: Arc::new(Sampler::new(SamplerConfig {
+            runtime: Arc::clone(runtime),
+            metrics: config.metrics.clone(),
+            nano_cpus: config.description.resources.nano_cpus,
+            data_dirs: vec![config.state_dir.clone(), config.state_dir.join(VOLUMES_DIR)],
+            dir: config.state_dir.join(STATS_DIR),
+            clock: Arc::clone(&config.clock),
+        })),
         clock: Arc::clone(&config.clock),
         seed: config.seed,
     };
@@ -515,6 +525,8 @@ pub async fn clear(
     runtime: Arc<dyn Runtime>,
     network: &mut impl Network,
 ) -> Vec<String> {
+    // Samples that stay do no harm: another cluster has other service IDs.
+    let _ = std::fs::remove_dir_all(state_dir.join(STATS_DIR));
     let mut problems = reconciler::clear(runtime, network).await;
     problems.extend(Db::new(state_dir).remove().err().map(|error| error.to_string()));
     problems

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use weft_proto::TaskId;
+use weft_proto::time::Timestamp;
 use weft_proto::wire::HttpTraffic;
 use weft_routes::{Action, Scheme};
 
@@ -147,6 +148,7 @@ pub(crate) struct Metrics {
     pub(crate) shared: Arc<Shared>,
     pub(crate) requests: Vec<RequestCounts>,
     pub(crate) lost_lines: Arc<AtomicU64>,
+    pub(crate) started: Timestamp,
 }
 
 impl Metrics {
@@ -171,6 +173,12 @@ impl Metrics {
             "Access log lines dropped because the disk was too slow.",
         );
         page.sample("", &[], self.lost_lines.load(Ordering::Relaxed));
+        page.begin(
+            "weft_http_start_timestamp_seconds",
+            "gauge",
+            "Time at which the router started to count, in seconds since the Unix epoch.",
+        );
+        page.sample("", &[], self.started.since(Timestamp::default()).as_secs_f64());
         page.text
     }
 

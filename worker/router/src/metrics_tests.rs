@@ -27,7 +27,12 @@ fn exchange(service: Option<&'static str>, status: u16, error: &'static str) -> 
 }
 
 fn metrics(requests: Vec<RequestCounts>) -> Metrics {
-    Metrics { shared: Arc::new(Shared::new(1).unwrap()), requests, lost_lines: Arc::default() }
+    Metrics {
+        shared: Arc::new(Shared::new(1).unwrap()),
+        requests,
+        lost_lines: Arc::default(),
+        started: Timestamp::from_millis(1500),
+    }
 }
 
 #[test]
@@ -55,6 +60,7 @@ fn the_page_has_the_sum_of_all_threads() {
         "weft_http_open_connections{scheme=\"https\"} 1",
         "weft_http_open_connections{scheme=\"http\"} 0",
         "weft_http_access_log_lost_lines_total 0",
+        "weft_http_start_timestamp_seconds 1.5",
     ] {
         assert!(page.lines().any(|one| one == line), "{line}\n{page}");
     }

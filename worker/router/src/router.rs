@@ -127,6 +127,7 @@ impl Router {
             shared: Arc::clone(&shared),
             requests: requests.clone(),
             lost_lines: access_log.lost(),
+            started: clock().into(),
         };
         let metrics = metrics_server::serve(listen(dir, METRICS)?, metrics);
         let now = Instant::now();

@@ -8,6 +8,7 @@ use crate::{
 use async_trait::async_trait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -132,6 +133,10 @@ impl Runtime for Runtimes {
         let mut usage = self.processes.usage();
         usage.append(&mut self.containers.usage());
         usage
+    }
+
+    fn data_dirs(&self) -> Vec<PathBuf> {
+        self.containers.data_dirs()
     }
 
     fn changes(&self) -> watch::Receiver<u64> {

@@ -131,7 +131,14 @@ impl Node {
             sessions: OpenCount::default(),
             runtime: runtime.clone(),
             tracer: Arc::new(FakeTracer),
-            sampler: Arc::new(crate::stats::Sampler::new(runtime.clone(), Default::default())),
+            sampler: Arc::new(crate::stats::Sampler::new(crate::stats::SamplerConfig {
+                runtime: runtime.clone(),
+                metrics: Default::default(),
+                nano_cpus: 0,
+                data_dirs: Vec::new(),
+                dir: Default::default(),
+                clock: Arc::new(FrozenClock),
+            })),
             clock: Arc::new(FrozenClock),
             seed: 1,
         };

@@ -1,22 +1,36 @@
-//! Measures the use of CPU and memory and the router's traffic, for `weft stats`.
+//! Measures the use of CPU, memory and disk and the router's traffic, for `weft stats`.
 //!
-//! The node keeps one reading of its counters per [`STEP`], for an hour, and only in memory. Rates
-//! are computed when a manager asks. Readings use files of the kernel, never the container engine.
+//! The node reads its counters once per [`STEP`], from files of the kernel and never from the
+//! container engine. It keeps those of tasks for an hour in memory, and the sums of the machine and
+//! of each service for a week on disk.
 
+mod archive;
+mod history;
 mod reading;
 mod report;
+mod sample;
+#[cfg(test)]
+mod tests;
+mod traffic;
 
 use crate::desired::Desired;
+use archive::Archive;
+use history::Histories;
 use parking_lot::Mutex;
 use reading::Reading;
-use std::collections::VecDeque;
+use sample::Sample;
+use std::collections::{BTreeSet, VecDeque};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use traffic::{Traffic, TrafficMeter};
 use weft_proto::metrics::Registry;
-use weft_proto::stats::{POINTS, STEP};
+use weft_proto::stats::{POINTS, RECENT_POINTS, Range, SETTLE, STEP, last_step_end};
+use weft_proto::time::{Clock, Timestamp};
 use weft_proto::wire;
 use weft_runtime::Runtime;
 
@@ -26,54 +40,167 @@ const REUSE: Duration = Duration::from_secs(2);
 const WINDOW_MIN: Duration = Duration::from_millis(500);
 /// Longest such period. A viewer that asks more often never waits for a second reading.
 const WINDOW_MAX: Duration = Duration::from_secs(15);
-/// Timeout for the router's counters. Two of them fit into the time that a manager waits.
+/// Timeout for the router's counters. What it counts meanwhile is read the next time.
 const ROUTER_TIMEOUT: Duration = Duration::from_millis(500);
+/// Timeout for the stored samples. With the above, it fits into the time that a manager waits.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_millis(1800);
+/// A reading this long before the end of a step still ends it: timers do not follow the wall clock.
+const EARLY: Duration = Duration::from_secs(1);
 
 /// Two readings, the earlier one first.
 type Window = (Arc<Reading>, Arc<Reading>);
 
+/// What a [`Sampler`] measures.
+#[derive(Debug)]
+pub struct SamplerConfig {
+    /// Runs the tasks.
+    pub runtime: Arc<dyn Runtime>,
+    /// Includes the router's metrics.
+    pub metrics: Registry,
+    /// The CPUs that the node offers, in billionths.
+    pub nano_cpus: u64,
+    /// Directories whose disks are measured, besides those of the runtime.
+    pub data_dirs: Vec<PathBuf>,
+    /// Directory for the samples.
+    pub dir: PathBuf,
+    /// Provides the time.
+    pub clock: Arc<dyn Clock>,
+}
+
 /// Takes readings and reports on them.
 #[derive(Debug)]
 pub struct Sampler {
-    runtime: Arc<dyn Runtime>,
-    metrics: Registry,
+    config: Arc<SamplerConfig>,
     /// Oldest first.
     history: Mutex<VecDeque<Arc<Reading>>>,
     /// The readings behind the last report.
     current: tokio::sync::Mutex<Option<Window>>,
+    traffic: Mutex<TrafficMeter>,
+    /// When the router was last asked. Held meanwhile, so that its counters arrive in order.
+    router_asked: tokio::sync::Mutex<Option<Instant>>,
+    archive: Arc<tokio::sync::Mutex<Archive>>,
 }
 
 impl Sampler {
-    /// Creates a sampler of the tasks of `runtime`, and of the router that is among the `metrics`.
-    pub fn new(runtime: Arc<dyn Runtime>, metrics: Registry) -> Self {
-        Sampler { runtime, metrics, history: Mutex::default(), current: Default::default() }
-    }
-
-    /// Records the history until `end`.
-    pub async fn run(self: Arc<Self>, end: CancellationToken) {
-        let mut ticks = interval(STEP);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while end.run_until_cancelled(ticks.tick()).await.is_some() {
-            let reading = self.read().await;
-            self.record(reading);
+    /// Creates a sampler, and reads nothing yet.
+    pub fn new(config: SamplerConfig) -> Self {
+        Sampler {
+            history: Mutex::default(),
+            current: Default::default(),
+            traffic: Mutex::new(TrafficMeter::new(config.clock.timestamp())),
+            router_asked: Default::default(),
+            archive: Arc::new(tokio::sync::Mutex::new(Archive::new(config.dir.clone()))),
+            config: Arc::new(config),
         }
     }
 
-    /// Reports the current use, and the last hour if the request asks for it.
+    /// Records the history until `end`.
+    pub async fn run(
+        self: Arc<Self>,
+        desired: watch::Receiver<Arc<Desired>>,
+        end: CancellationToken,
+    ) {
+        // Measuring goes on while the disk stalls.
+        let (samples, queue) = mpsc::channel(POINTS);
+        let both = futures::future::join(self.measure(desired, samples), self.store(queue));
+        end.run_until_cancelled(both).await;
+    }
+
+    /// Reports what a manager asks for.
     pub async fn report(
         &self,
         request: wire::NodeStatsRequest,
         desired: &Desired,
     ) -> wire::NodeStats {
         if request.task_traffic {
-            let task_traffic = reading::task_traffic(&self.router_page().await);
+            let task_traffic = traffic::task_traffic(&self.router_page().await);
             return wire::NodeStats { task_traffic, ..wire::NodeStats::default() };
         }
+        let end =
+            history::end(self.config.clock.timestamp(), Timestamp::from_millis(request.now_ms));
+        self.count_traffic(desired).await;
+        let mut routes = self.traffic.lock().recent(desired);
+        if request.route_traffic {
+            return wire::NodeStats { routes, ..wire::NodeStats::default() };
+        }
+        routes.iter_mut().for_each(|route| route.history.clear());
+        let range = Range::covering(request.range_seconds);
+        let wanted: BTreeSet<String> = request.service_ids.into_iter().collect();
+        let past =
+            if request.history && range.step == STEP { self.past(range) } else { Vec::new() };
         let (before, now) = self.window().await;
+        let mut stats = {
+            let tasks = desired
+                .tasks
+                .values()
+                .filter(|task| wanted.is_empty() || wanted.contains(task.service.as_str()));
+            report::report(&past, (&*before, &*now), tasks.map(|task| task.id))
+        };
+        stats.routes = routes;
+        if request.history {
+            let disk = now.fullest_disk().map(|(dir, _)| dir.clone()).unwrap_or_default();
+            let read =
+                self.with_archive(move |it| Histories::of(it.read(range, end), &disk, &wanted));
+            if let Ok(Some(histories)) = timeout(ARCHIVE_TIMEOUT, read).await {
+                histories.add_to(&mut stats, desired);
+                stats.step_seconds = range.step.as_secs();
+            }
+            history::shrink(&mut stats, request.max_bytes);
+        }
+        stats
+    }
+
+    async fn measure(
+        &self,
+        desired: watch::Receiver<Arc<Desired>>,
+        samples: mpsc::Sender<(Timestamp, Sample)>,
+    ) {
+        let mut last: Option<Arc<Reading>> = None;
+        loop {
+            let (started, now) = (Instant::now(), self.config.clock.timestamp());
+            let end = last_step_end(now.after(EARLY));
+            let reading = self.read().await;
+            self.record(Arc::clone(&reading));
+            let state = Arc::clone(&desired.borrow());
+            self.count_traffic(&state).await;
+            if let Some(last) = last.replace(Arc::clone(&reading)) {
+                let traffic = self.traffic.lock().end_step();
+                let sample = Sample::between((&*last, &*reading), end, traffic, &state);
+                // The queue is full only after the disk has stalled for an hour.
+                let _ = samples.try_send((end, sample));
+            }
+            // It has secrets, which must not outlast their tasks.
+            drop(state);
+            sleep(end.after(STEP).since(now).saturating_sub(started.elapsed())).await;
+        }
+    }
+
+    async fn store(&self, mut queue: mpsc::Receiver<(Timestamp, Sample)>) {
+        let recent = Range { points: RECENT_POINTS, ..Range::HOUR };
+        let end = last_step_end(self.config.clock.timestamp());
+        let steps: Option<Vec<Traffic>> = self
+            .with_archive(move |it| it.read(recent, end).map(Sample::into_traffic).collect())
+            .await;
+        self.traffic.lock().restore(steps.unwrap_or_default());
+        while let Some((end, sample)) = queue.recv().await {
+            self.with_archive(move |archive| archive.record(end, &sample)).await;
+        }
+    }
+
+    /// A stalled disk blocks one thread, however many requests wait.
+    async fn with_archive<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Archive) -> T + Send + 'static,
+    ) -> Option<T> {
+        let mut archive = Arc::clone(&self.archive).lock_owned().await;
+        spawn_blocking(move || work(&mut archive)).await.ok()
+    }
+
+    /// Returns the readings around the points of a range.
+    fn past(&self, range: Range) -> Vec<Arc<Reading>> {
         let mut past: Vec<Arc<Reading>> = self.history.lock().iter().cloned().collect();
-        // A shared reading may be older than the last of the history.
-        past.retain(|reading| reading.at <= now.at);
-        report::report(&past, (&*before, &*now), desired.tasks.keys().copied(), request.history)
+        past.retain(|reading| reading.at.elapsed() >= SETTLE);
+        past.split_off(past.len().saturating_sub(range.points + 1))
     }
 
     fn record(&self, reading: Arc<Reading>) {
@@ -101,8 +228,18 @@ impl Sampler {
         window
     }
 
+    async fn count_traffic(&self, desired: &Desired) {
+        let mut asked = self.router_asked.lock().await;
+        // Those that waited for the lock share the response.
+        if asked.is_none_or(|at| at.elapsed() >= ROUTER_TIMEOUT) {
+            let page = self.router_page().await;
+            self.traffic.lock().observe(&page, desired);
+            *asked = Some(Instant::now());
+        }
+    }
+
     async fn router_page(&self) -> String {
-        let page = match self.metrics.source("router") {
+        let page = match self.config.metrics.source("router") {
             Some(router) => timeout(ROUTER_TIMEOUT, router.page()).await.unwrap_or_default(),
             None => Default::default(),
         };
@@ -110,41 +247,11 @@ impl Sampler {
     }
 
     async fn read(&self) -> Arc<Reading> {
-        let page = self.router_page().await;
-        let (runtime, at) = (Arc::clone(&self.runtime), Instant::now());
-        let read = spawn_blocking(move || Reading::take(at, runtime.usage(), &page));
+        let config = Arc::clone(&self.config);
+        let read = spawn_blocking(move || {
+            Reading::take(&*config.runtime, &config.data_dirs, config.nano_cpus)
+        });
         // It fails only when the daemon stops.
-        Arc::new(read.await.unwrap_or_else(|_| Reading::empty(at)))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use weft_runtime::fake::FakeRuntime;
-
-    fn sampler() -> Sampler {
-        Sampler::new(Arc::new(FakeRuntime::default()), Registry::default())
-    }
-
-    #[test]
-    fn only_the_last_hour_is_kept() {
-        let (sampler, start) = (sampler(), Instant::now());
-        for step in 0..500_u32 {
-            sampler.record(Arc::new(Reading::empty(start + STEP * step)));
-        }
-        let history = sampler.history.lock();
-        let span = history.back().unwrap().at - history.front().unwrap().at;
-        assert_eq!((history.len(), span), (POINTS + 1, Duration::from_secs(3600)));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn requests_in_quick_succession_share_their_readings() {
-        let sampler = sampler();
-        let (first, second) = (sampler.window().await, sampler.window().await);
-        assert!(Arc::ptr_eq(&first.1, &second.1));
-        tokio::time::advance(REUSE).await;
-        let third = sampler.window().await;
-        assert!(Arc::ptr_eq(&first.1, &third.0));
+        Arc::new(read.await.unwrap_or_else(|_| Reading::empty(Instant::now())))
     }
 }

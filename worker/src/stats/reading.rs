@@ -1,40 +1,53 @@
-//! Reads the counters of the machine, the tasks and the router at one instant.
+//! Reads the counters of the machine and the tasks at one instant.
 
-use std::collections::BTreeMap;
+use nix::sched::sched_getaffinity;
+use nix::unistd::Pid;
+use std::cmp::Reverse;
 use std::fs;
-use std::time::Duration;
+use std::path::PathBuf;
 use tokio::time::Instant;
 use weft_proto::TaskId;
-use weft_proto::wire::{HttpTraffic, TaskTraffic};
+use weft_runtime::Runtime;
 use weft_runtime::cgroup::Usage;
+use weft_runtime::engine::DiskSpace;
 
-/// Unit of `/proc/stat`, in milliseconds: `USER_HZ` is 100 on amd64 and arm64.
-const TICK_MS: u64 = 10;
+/// Nano-CPUs in one CPU.
+pub(super) const NANO: u64 = 1_000_000_000;
 
-/// The counters at one instant. A node keeps many, so they are in sorted slices instead of maps.
+/// The counters at one instant. A node keeps many, so tasks are in a sorted slice instead of a map.
 #[derive(Debug)]
 pub(super) struct Reading {
     pub(super) at: Instant,
-    pub(super) machine: Usage,
+    pub(super) cpu: CpuTicks,
+    pub(super) memory_bytes: Option<u64>,
+    /// By directory.
+    pub(super) disks: Vec<(String, DiskSpace)>,
     pub(super) tasks: Box<[(TaskId, Usage)]>,
-    /// Traffic since the router started, by service name; `None` if no router responded.
-    pub(super) routes: Option<Box<[(String, HttpTraffic)]>>,
 }
 
 impl Reading {
     pub(super) fn empty(at: Instant) -> Self {
-        Reading { at, machine: Usage::default(), tasks: Box::default(), routes: None }
+        let cpu = CpuTicks::default();
+        Reading { at, cpu, memory_bytes: None, disks: Vec::new(), tasks: Box::default() }
     }
 
-    /// Reads the machine's counters, and adds those of the tasks and of the router's metrics.
-    pub(super) fn take(at: Instant, tasks: BTreeMap<TaskId, Usage>, router: &str) -> Self {
+    /// Reads a node that offers `capacity` nano-CPUs, and has data in `dirs` and in its runtime.
+    pub(super) fn take(runtime: &dyn Runtime, dirs: &[PathBuf], capacity: u64) -> Self {
+        // Timed here, since a busy machine starts this thread late.
+        let started = Instant::now();
+        let tasks = runtime.usage();
+        let at = started + started.elapsed() / 2;
         let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
-        let machine = Usage {
-            cpu: busy_time(&read("/proc/stat")),
+        let allowed = sched_getaffinity(Pid::this()).ok();
+        let is_allowed = |core: usize| allowed.is_none_or(|set| set.is_set(core) == Ok(true));
+        let disk = |dir: PathBuf| Some((dir.display().to_string(), DiskSpace::of(&dir)?));
+        Reading {
+            at,
+            cpu: CpuTicks::parse(&read("/proc/stat"), capacity, is_allowed),
             memory_bytes: used_memory(&read("/proc/meminfo")),
-        };
-        let routes = (!router.is_empty()).then(|| traffic(router).into_iter().collect());
-        Reading { at, machine, tasks: tasks.into_iter().collect(), routes }
+            disks: dirs.iter().cloned().chain(runtime.data_dirs()).filter_map(disk).collect(),
+            tasks: tasks.into_iter().collect(),
+        }
     }
 
     pub(super) fn task(&self, id: TaskId) -> Usage {
@@ -42,22 +55,58 @@ impl Reading {
         index.and_then(|index| self.tasks.get(index)).map(|(_, usage)| *usage).unwrap_or_default()
     }
 
-    pub(super) fn route(&self, service: &str) -> Option<HttpTraffic> {
-        let routes = self.routes.as_ref()?;
-        let index = routes.binary_search_by(|(name, _)| name.as_str().cmp(service)).ok();
-        let found = index.and_then(|index| routes.get(index));
-        Some(found.map(|(_, traffic)| *traffic).unwrap_or_default())
+    pub(super) fn fullest_disk(&self) -> Option<&(String, DiskSpace)> {
+        self.disks.iter().min_by_key(|(_, space)| Reverse(space.used_percent()))
     }
 }
 
-/// Returns the time that all cores together have worked, from `/proc/stat`.
-fn busy_time(stat: &str) -> Option<Duration> {
-    let fields = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace();
-    let ticks: Vec<u64> = fields.map_while(|field| field.parse().ok()).collect();
-    let [user, nice, system, _idle, _iowait, irq, softirq, ..] = ticks.as_slice() else {
-        return None;
-    };
-    Some(Duration::from_millis((user + nice + system + irq + softirq) * TICK_MS))
+/// How the node's cores have spent their time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct CpuTicks {
+    busy: u64,
+    idle: u64,
+    cores: u64,
+    /// In nano-CPUs; less than the cores if the daemon has a quota.
+    capacity: u64,
+}
+
+impl CpuTicks {
+    /// Parses `/proc/stat`. If it has more cores than the node offers, only the allowed ones count.
+    fn parse(stat: &str, capacity: u64, is_allowed: impl Fn(usize) -> bool) -> Self {
+        let core = |line: &str| -> Option<(usize, u64, u64)> {
+            let (number, fields) = line.strip_prefix("cpu")?.split_once(' ')?;
+            let ticks: Vec<u64> =
+                fields.split_whitespace().map_while(|it| it.parse().ok()).collect();
+            let [user, nice, system, idle, iowait, irq, softirq, steal, ..] = ticks.as_slice()
+            else {
+                return None;
+            };
+            Some((
+                number.parse().ok()?,
+                user + nice + system + irq + softirq,
+                idle + iowait + steal,
+            ))
+        };
+        let mut cores: Vec<_> = stat.lines().filter_map(core).collect();
+        if cores.len() as u64 * NANO > capacity {
+            cores.retain(|(number, ..)| is_allowed(*number));
+        }
+        CpuTicks {
+            busy: cores.iter().map(|(_, busy, _)| busy).sum(),
+            idle: cores.iter().map(|(.., idle)| idle).sum(),
+            cores: cores.len() as u64,
+            capacity,
+        }
+    }
+
+    /// Returns the nano-CPUs in use. Ticks are compared with ticks, because no clock can be read at
+    /// the same instant as they.
+    pub(super) fn since(self, before: CpuTicks) -> Option<u64> {
+        let busy = u128::from(self.busy.checked_sub(before.busy)?);
+        let all = busy + u128::from(self.idle.saturating_sub(before.idle));
+        let used = (busy * u128::from(self.cores * NANO)).checked_div(all)?;
+        Some(u64::try_from(used).ok()?.min(self.capacity))
+    }
 }
 
 /// Returns the memory that is not available to new programs, from `/proc/meminfo`.
@@ -69,80 +118,28 @@ fn used_memory(meminfo: &str) -> Option<u64> {
     Some(kib("MemTotal:")?.saturating_sub(kib("MemAvailable:")?) * 1024)
 }
 
-/// Extracts the traffic of each service from the router's metrics. Every release of the router
-/// serves those, so this also works while an older one is still running.
-fn traffic(page: &str) -> BTreeMap<String, HttpTraffic> {
-    let mut services: BTreeMap<String, HttpTraffic> = BTreeMap::new();
-    for (metric, service, labels, value) in page.lines().filter_map(sample) {
-        let more = match metric {
-            "weft_http_requests_total" => requests(labels, value),
-            "weft_http_request_duration_seconds_sum" => {
-                let seconds: f64 = value.parse().unwrap_or_default();
-                let micros = Duration::try_from_secs_f64(seconds).unwrap_or_default().as_micros();
-                let duration_us = u64::try_from(micros).unwrap_or_default();
-                HttpTraffic { requests: 0, errors: 0, duration_us }
-            }
-            _ => continue,
-        };
-        let sum = services.entry(service.to_owned()).or_default();
-        *sum = sum.plus(more);
-    }
-    services
-}
-
-/// Extracts the latest requests to each task from the router's metrics. A task may occur twice.
-pub(super) fn task_traffic(page: &str) -> Vec<TaskTraffic> {
-    page.lines()
-        .filter_map(sample)
-        .filter(|(metric, ..)| *metric == "weft_http_task_latest_requests")
-        .filter_map(|(_, _, labels, value)| {
-            let (task, _) = labels.strip_prefix(",task_id=\"")?.split_once('"')?;
-            Some(TaskTraffic { task_id: task.to_owned(), latest: Some(requests(labels, value)) })
-        })
-        .collect()
-}
-
-fn requests(labels: &str, value: &str) -> HttpTraffic {
-    let requests: u64 = value.parse().unwrap_or_default();
-    let errors = if labels.contains("status=\"5xx\"") { requests } else { 0 };
-    HttpTraffic { requests, errors, duration_us: 0 }
-}
-
-/// Splits a sample of a service into metric, service, other labels and value.
-fn sample(line: &str) -> Option<(&str, &str, &str, &str)> {
-    let (metric, rest) = line.split_once("{service=\"")?;
-    let (service, rest) = rest.split_once('"')?;
-    let (labels, value) = rest.rsplit_once(' ')?;
-    // Requests that matched no route have no service.
-    (!service.is_empty()).then_some((metric, service, labels, value))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn waiting_and_reclaimable_memory_do_not_count_as_use() {
-        let stat = "cpu  100 20 30 9000 500 4 6 70 0 0\ncpu0 1 1 1 1 1 1 1 1 0 0\n";
-        assert_eq!(busy_time(stat), Some(Duration::from_millis(1600)));
+    fn reclaimable_memory_does_not_count_as_use() {
         let meminfo = "MemTotal:  1000 kB\nMemFree:  100 kB\nMemAvailable:  700 kB\n";
         assert_eq!(used_memory(meminfo), Some(300 * 1024));
-        assert_eq!((busy_time(""), used_memory("")), (None, None));
+        assert_eq!(used_memory(""), None);
     }
 
     #[test]
-    fn traffic_is_read_from_the_metrics_of_the_router() {
-        let page = "# TYPE weft_http_requests_total counter\n\
-                    weft_http_requests_total{service=\"\",status=\"4xx\"} 9\n\
-                    weft_http_requests_total{service=\"web\",status=\"2xx\"} 7\n\
-                    weft_http_requests_total{service=\"web\",status=\"5xx\"} 2\n\
-                    weft_http_request_duration_seconds_bucket{service=\"web\",le=\"1\"} 9\n\
-                    weft_http_request_duration_seconds_sum{service=\"web\"} 0.25\n\
-                    weft_http_task_latest_requests{service=\"web\",task_id=\"t\",status=\"5xx\"} 2\n\
-                    weft_http_ready_tasks{service=\"idle\"} 1\n";
-        let web = HttpTraffic { requests: 9, errors: 2, duration_us: 250_000 };
-        assert_eq!(traffic(page), BTreeMap::from([("web".to_owned(), web)]));
-        let latest = Some(HttpTraffic { requests: 2, errors: 2, duration_us: 0 });
-        assert_eq!(task_traffic(page), [TaskTraffic { task_id: "t".to_owned(), latest }]);
+    fn a_node_never_uses_more_cpus_than_it_has() {
+        let stat =
+            "cpu  9 9 9 9 9 9 9 9 0 0\ncpu0 100 20 4 0 0 4 4 0 0 0\ncpu1 66 0 0 50 10 0 0 6 0 0\n";
+        let used = |capacity: u64, allowed: &[usize]| {
+            CpuTicks::parse(stat, capacity, |core| allowed.contains(&core))
+                .since(CpuTicks::default())
+        };
+        assert_eq!(used(2 * NANO, &[0, 1]), Some(NANO * 3 / 2));
+        assert_eq!(used(NANO, &[1]), Some(NANO / 2), "pinned to a core");
+        assert_eq!(used(NANO, &[0, 1]), Some(NANO), "with a quota");
+        assert_eq!(CpuTicks::default().since(CpuTicks::default()), None);
     }
 }

@@ -17,7 +17,7 @@ pub(crate) struct StatsArgs {
     /// Only show these services (name or ID)
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
-    /// List nodes, with everything that runs on the machine
+    /// List nodes, with everything that runs on the machine, and their fullest disk
     #[arg(long, conflicts_with_all = ["tasks", "routes"])]
     nodes: bool,
     /// List tasks
@@ -38,6 +38,7 @@ pub(super) async fn run(context: &CliContext, args: &StatsArgs) -> anyhow::Resul
     let request = wire::GetStatsRequest {
         services: args.services.clone(),
         history: false,
+        range_seconds: 0,
         read: client.read_options(),
     };
     let stats = match client.control().get_stats(request).await {

@@ -21,6 +21,11 @@ pub(crate) struct UsageRow {
     reserved: Resources,
     /// Of a node, its capacity.
     limit: Resources,
+    /// Only of a node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    disk_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    disk_capacity_bytes: Option<u64>,
 }
 
 impl From<&wire::UsageStats> for UsageRow {
@@ -34,15 +39,25 @@ impl From<&wire::UsageStats> for UsageRow {
             memory_bytes: stats.usage.as_ref().and_then(|usage| usage.memory_bytes),
             reserved: stats.reserved.unwrap_or_default().into(),
             limit: stats.limit.unwrap_or_default().into(),
+            disk_bytes: stats.usage.as_ref().and_then(|usage| usage.disk_bytes),
+            disk_capacity_bytes: stats.usage.as_ref().and_then(|usage| usage.disk_capacity_bytes),
         }
     }
 }
 
 impl UsageRow {
-    /// Formats the cores in use, to a hundredth.
+    /// Formats the cores in use, with more decimals for small amounts.
     pub(crate) fn cpus(&self) -> String {
-        let hundredths = self.nano_cpus.map(|nano| nano.saturating_add(5_000_000) / 10_000_000);
-        or_dash(hundredths.map(|cpus| format!("{}.{:02}", cpus / 100, cpus % 100)))
+        or_dash(self.nano_cpus.map(|nano| {
+            let cpus = nano as f64 / 1e9;
+            match nano {
+                0 => "0".to_owned(),
+                1..100_000 => "<0.0001".to_owned(),
+                100_000..10_000_000 => format!("{cpus:.4}"),
+                10_000_000..100_000_000 => format!("{cpus:.3}"),
+                _ => format!("{cpus:.2}"),
+            }
+        }))
     }
 
     pub(crate) fn memory(&self) -> String {
@@ -100,19 +115,29 @@ pub(crate) fn route_rows(stats: &[wire::RouteStats]) -> Vec<RouteRow> {
 }
 
 pub(crate) fn nodes(rows: &[UsageRow]) -> String {
-    usage_table(["NODE", "TASKS", "TOTAL"], rows, |row| row.tasks.to_string())
+    let cells = |row: &UsageRow| {
+        let [a, b, c, d, e, f] = row.cells();
+        let [disk, total] = [row.disk_bytes, row.disk_capacity_bytes]
+            .map(|bytes| or_dash(bytes.map(unit::rounded_bytes)));
+        [row.name.clone(), row.tasks.to_string(), a, b, c, d, e, f, disk, total]
+    };
+    let header = [
+        "NODE", "TASKS", "CPUS", "RESERVED", "TOTAL", "MEMORY", "RESERVED", "TOTAL", "DISK",
+        "TOTAL",
+    ];
+    table::table(header, rows.iter().map(cells))
 }
 
 pub(crate) fn services(rows: &[UsageRow]) -> String {
-    usage_table(["SERVICE", "TASKS", "LIMIT"], rows, |row| row.tasks.to_string())
+    usage_table(["SERVICE", "TASKS"], rows, |row| row.tasks.to_string())
 }
 
 pub(crate) fn tasks(rows: &[UsageRow]) -> String {
-    usage_table(["TASK", "NODE", "LIMIT"], rows, |row| row.node.clone())
+    usage_table(["TASK", "NODE"], rows, |row| row.node.clone())
 }
 
 fn usage_table(
-    [name, second, limit]: [&str; 3],
+    [name, second]: [&str; 2],
     rows: &[UsageRow],
     second_cell: fn(&UsageRow) -> String,
 ) -> String {
@@ -120,7 +145,7 @@ fn usage_table(
         let [a, b, c, d, e, f] = row.cells();
         [row.name.clone(), second_cell(row), a, b, c, d, e, f]
     };
-    let header = [name, second, "CPUS", "RESERVED", limit, "MEMORY", "RESERVED", limit];
+    let header = [name, second, "CPUS", "RESERVED", "LIMIT", "MEMORY", "RESERVED", "LIMIT"];
     table::table(header, rows.iter().map(cells))
 }
 
@@ -179,5 +204,24 @@ mod tests {
         let text = routes(&route_rows(&[route("idle", 0), route("web", 4)]));
         let words: Vec<&str> = text.lines().skip(1).flat_map(str::split_whitespace).collect();
         assert_eq!(words, ["web", "4", "0", "12.3ms", "idle", "0", "0", "-"]);
+    }
+
+    #[test]
+    fn small_services_can_be_told_apart_by_their_cpus() {
+        let cpus = |nano: u64| UsageRow { nano_cpus: Some(nano), ..UsageRow::default() }.cpus();
+        assert_eq!(
+            [0, 9, 420_000, 3_100_000, 47_000_000, 250_000_000].map(cpus),
+            ["0", "<0.0001", "0.0004", "0.0031", "0.047", "0.25"]
+        );
+    }
+
+    #[test]
+    fn a_node_shows_its_disk() {
+        let node = UsageRow {
+            disk_bytes: Some(3 << 30),
+            disk_capacity_bytes: Some(8 << 30),
+            ..UsageRow::default()
+        };
+        assert!(nodes(&[node]).ends_with("3.0GiB   8.0GiB"));
     }
 }

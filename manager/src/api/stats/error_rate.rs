@@ -34,11 +34,11 @@ pub(in crate::api) async fn check(
     old_have_failed: bool,
 ) -> Option<String> {
     state.service_routes(service.id)?;
-    let query = wire::NodeStatsRequest { history: false, task_traffic: true };
+    let query = wire::NodeStatsRequest { task_traffic: true, ..Default::default() };
     let mut asked = Vec::new();
     for node in state.nodes() {
         if node.description.features.contains(&Feature::Releases) {
-            asked.push(timeout(NODE_TIMEOUT, ask(api, node, query)));
+            asked.push(timeout(NODE_TIMEOUT, ask(api, node, query.clone())));
         }
     }
     let reports = join_all(asked).await.into_iter().filter_map(|answer| answer.ok()?.1.ok());

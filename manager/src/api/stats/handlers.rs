@@ -8,7 +8,11 @@ use futures::future::join_all;
 use std::collections::BTreeSet;
 use tonic::{Request, Response};
 use weft_proto::object::{Feature, Node, NodeState};
+use weft_proto::stats::{Range, history_end};
 use weft_proto::{NodeId, wire};
+
+/// Bytes that the reports of all nodes share: half of the largest message that clients accept.
+const REPORTS_BYTES: u64 = 32 << 20;
 
 pub(in crate::api) async fn get(
     api: &ControlService,
@@ -21,16 +25,31 @@ pub(in crate::api) async fn get(
     for target in &request.services {
         named.insert(lookup::service(&view, &scope, target)?.id);
     }
-    let query = wire::NodeStatsRequest { history: request.history, task_traffic: false };
+    let now = api.now();
+    let range = request.history.then(|| Range::covering(request.range_seconds));
+    let mut query = wire::NodeStatsRequest {
+        history: request.history,
+        range_seconds: request.range_seconds,
+        now_ms: now.as_millis(),
+        service_ids: named.iter().map(ToString::to_string).collect(),
+        max_bytes: REPORTS_BYTES / view.nodes().count().max(1) as u64,
+        ..Default::default()
+    };
+    // Other stacks must not use up the space.
+    if named.is_empty() && scope.only().is_some() {
+        let own = view.services().filter(|service| scope.has(&service.spec.labels));
+        query.service_ids.extend(own.map(|service| service.id.to_string()));
+    }
     // Any node may route requests for a service, wherever its tasks run.
     let mut asked = Vec::new();
     for node in view.nodes() {
-        asked.push(ask(api, node, query));
+        asked.push(ask(api, node, query.clone()));
     }
     let reports: stats::Reports = join_all(asked).await.into_iter().collect();
     let response =
-        block_in_place_if_large(&view, || stats::summarize(&view, &scope, &named, &reports));
-    Ok(Response::new(wire::GetStatsResponse { shown: api.shown(&view), ..response }))
+        block_in_place_if_large(&view, || stats::summarize(&view, &scope, &named, &reports, range));
+    let end_ms = if request.history { history_end(now).as_millis() } else { 0 };
+    Ok(Response::new(wire::GetStatsResponse { shown: api.shown(&view), end_ms, ..response }))
 }
 
 /// Returns a node's report, or why there is none.

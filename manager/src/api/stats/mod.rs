@@ -6,8 +6,8 @@ pub(super) mod handlers;
 use crate::auth::request_context::Scope;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
-use weft_proto::object::{Node, Service, Task};
-use weft_proto::stats::STEP;
+use weft_proto::object::{Feature, Node, Service, Task};
+use weft_proto::stats::{Range, STEP};
 use weft_proto::wire::{NodeStats, ResourceUsage, RouteStats, UsageStats};
 use weft_proto::{NodeId, ServiceId, wire};
 
@@ -17,33 +17,36 @@ pub(super) type Reports = BTreeMap<NodeId, Result<NodeStats, &'static str>>;
 /// The use of tasks, by the node that reported it: a node cannot speak for the tasks of others.
 type Measured<'a> = BTreeMap<(NodeId, &'a str), &'a ResourceUsage>;
 
-/// Summarizes the `named` services, or without any, all that are in `scope`.
+/// Summarizes the `named` services, or without any, all that are in `scope`. `range` is that of
+/// the histories, if the nodes were asked for them.
 pub(super) fn summarize(
     state: &State,
     scope: &Scope,
     named: &BTreeSet<ServiceId>,
     reports: &Reports,
+    range: Option<Range>,
 ) -> wire::GetStatsResponse {
-    let mut measured = Measured::new();
-    let mut traffic: BTreeMap<&str, RouteStats> = BTreeMap::new();
-    for (node, report) in reports {
-        let Ok(report) = report else { continue };
-        for task in &report.tasks {
-            measured.extend(task.usage.as_ref().map(|used| ((*node, task.task_id.as_str()), used)));
-        }
-        for route in &report.routes {
-            traffic.entry(route.service.as_str()).or_default().include(route);
-        }
-    }
+    let step = range.map_or(STEP, |range| range.step);
+    // Older nodes answer with the last hour, whatever the range.
+    let fits = |report: &&NodeStats| step == STEP || report.step_seconds == step.as_secs();
+    let usable = |node: NodeId| reports.get(&node)?.as_ref().ok().filter(fits);
+    let Sums { measured, mut histories, mut traffic } =
+        Sums::of(state, reports.keys().filter_map(|node| Some((*node, usable(*node)?))));
+    // Nodes that are part of a history, although their tasks may have been replaced.
+    let mut former: BTreeSet<NodeId> = BTreeSet::new();
     let mut response = wire::GetStatsResponse {
-        step_seconds: STEP.as_secs(),
+        step_seconds: step.as_secs(),
         ..wire::GetStatsResponse::default()
     };
     for service in state.services() {
         if !scope.has(&service.spec.labels) || !(named.is_empty() || named.contains(&service.id)) {
             continue;
         }
-        let (row, tasks) = service_rows(state, service, &measured);
+        if range.is_some() {
+            former.extend(state.tasks_of_service(service.id).filter_map(|task| task.node));
+        }
+        let history = histories.remove(&service.id).unwrap_or_default();
+        let (row, tasks) = service_rows(state, service, &measured, history);
         let is_routed = state.service_routes(service.id).is_some();
         let route =
             traffic.remove(row.name.as_str()).or_else(|| is_routed.then(RouteStats::default));
@@ -61,20 +64,85 @@ pub(super) fn summarize(
     for node in state.nodes() {
         let (has_tasks, report) = (with_tasks.contains(node.id.as_str()), reports.get(&node.id));
         if sees_nodes && (has_tasks || named.is_empty()) {
-            let usage = report.and_then(|report| report.as_ref().ok()?.machine.clone());
+            let usage = usable(node.id).and_then(|report| report.machine.clone());
             response.nodes.push(node_row(state, node, usage));
         }
-        if let Some(Err(reason)) = report
-            && (sees_nodes || has_tasks)
+        if let Some(reason) = report.and_then(|report| why_missing(node, report, range))
+            && (sees_nodes || has_tasks || former.contains(&node.id))
         {
             response.missing.push(wire::MissingStats {
                 node_id: node.id.to_string(),
                 hostname: node.description.hostname.clone(),
-                reason: (*reason).to_owned(),
+                reason: reason.to_owned(),
             });
         }
     }
     response
+}
+
+/// The reports of all nodes together.
+#[derive(Default)]
+struct Sums<'a> {
+    measured: Measured<'a>,
+    histories: BTreeMap<ServiceId, ResourceUsage>,
+    /// By service name.
+    traffic: BTreeMap<&'a str, RouteStats>,
+}
+
+impl<'a> Sums<'a> {
+    fn of(state: &'a State, reports: impl Iterator<Item = (NodeId, &'a NodeStats)>) -> Self {
+        let mut sums = Sums::default();
+        for (node, report) in reports {
+            for task in &report.tasks {
+                sums.measured
+                    .extend(task.usage.as_ref().map(|used| ((node, task.task_id.as_str()), used)));
+            }
+            for service in &report.services {
+                if let (Ok(id), Some(used)) = (service.service_id.parse(), &service.usage) {
+                    sums.histories.entry(id).or_default().include_history(used);
+                }
+            }
+            // Without stored histories, those of the tasks that the cluster retains have to do.
+            if report.step_seconds == 0 {
+                for task in state.tasks_of_node(node) {
+                    if let Some(used) = sums.measured.get(&(node, task.id.as_str())) {
+                        sums.histories.entry(task.service).or_default().include_history(used);
+                    }
+                }
+            }
+            for route in &report.routes {
+                let name = match route.service_id.parse::<ServiceId>() {
+                    Ok(id) => state.service(id).map(|service| service.spec.name.as_str()),
+                    Err(_) => Some(route.service.as_str()),
+                };
+                if let Some(name) = name {
+                    sums.traffic.entry(name).or_default().include(route);
+                }
+            }
+        }
+        sums
+    }
+}
+
+/// Says why some or all numbers of a node are not included.
+fn why_missing(
+    node: &Node,
+    report: &Result<NodeStats, &'static str>,
+    range: Option<Range>,
+) -> Option<&'static str> {
+    let (report, step) = match report {
+        Ok(report) => (report, range?.step),
+        Err(reason) => return Some(*reason),
+    };
+    if report.step_seconds == step.as_secs() {
+        report
+            .truncated
+            .then_some("its history is too large for one response; ask for fewer services")
+    } else if node.description.features.contains(&Feature::StatsHistory) {
+        Some("its history did not arrive: its disk is slow, or its manager runs an older release")
+    } else {
+        (step != STEP).then_some("it runs an older release, which keeps only an hour; upgrade it")
+    }
 }
 
 /// Returns the row of a service, and those of its current tasks.
@@ -82,12 +150,12 @@ fn service_rows(
     state: &State,
     service: &Service,
     measured: &Measured<'_>,
+    history: ResourceUsage,
 ) -> (UsageStats, Vec<UsageStats>) {
-    let (mut usage, mut rows) = (ResourceUsage::default(), Vec::new());
+    let (mut usage, mut rows) = (history, Vec::new());
     for task in state.tasks_of_service(service.id) {
         let Some(node) = task.node.and_then(|id| state.node(id)) else { continue };
         let used = measured.get(&(node.id, task.id.as_str())).copied();
-        // Tasks that have ended still count in the service's history.
         if let Some(used) = used {
             usage.include(used);
         }
@@ -192,7 +260,7 @@ mod tests {
             machine: usage(9000),
             tasks: tasks.iter().map(task).collect(),
             routes: vec![route(1), route(2)],
-            task_traffic: Vec::new(),
+            ..NodeStats::default()
         }
     }
 
@@ -203,7 +271,7 @@ mod tests {
             (node(2).id, Ok(report(&[(1, 5000), (3, 7)]))),
         ]);
         let named = BTreeSet::from([service(1, 2).id]);
-        let stats = summarize(&cluster(), &Scope::default(), &named, &reports);
+        let stats = summarize(&cluster(), &Scope::default(), &named, &reports, None);
         let [shop] = stats.services.as_slice() else { panic!("{stats:?}") };
         assert_eq!(shop.usage.as_ref().unwrap().memory_bytes, Some(30));
         assert_eq!(shop.reserved.unwrap().memory_bytes, 200);
@@ -216,7 +284,7 @@ mod tests {
     #[test]
     fn a_silent_node_is_named_and_its_tasks_are_listed_without_numbers() {
         let reports = Reports::from([(node(1).id, Ok(report(&[]))), (node(2).id, Err("silent"))]);
-        let stats = summarize(&cluster(), &Scope::default(), &BTreeSet::new(), &reports);
+        let stats = summarize(&cluster(), &Scope::default(), &BTreeSet::new(), &reports, None);
         let [missing] = stats.missing.as_slice() else { panic!("{stats:?}") };
         assert_eq!(missing.hostname, node(2).description.hostname);
         assert_eq!(stats.tasks.iter().filter(|task| task.usage.is_none()).count(), 3);
@@ -228,10 +296,54 @@ mod tests {
         for other in [Ok(report(&[(3, 7)])), Err("silent")] {
             let reports =
                 Reports::from([(node(1).id, Ok(report(&[(1, 10)]))), (node(2).id, other)]);
-            let stats = summarize(&cluster(), &shop, &BTreeSet::new(), &reports);
+            let stats = summarize(&cluster(), &shop, &BTreeSet::new(), &reports, None);
             assert_eq!((stats.services.len(), stats.tasks.len(), stats.routes.len()), (1, 2, 1));
             assert_eq!(stats.routes[0].service_id, service(1, 2).id.to_string());
             assert!(stats.nodes.is_empty() && stats.missing.is_empty(), "{stats:?}");
         }
+    }
+
+    /// A report with the stored histories of both services, and of task 1.
+    fn stored(range: Range) -> NodeStats {
+        let usage = Some(ResourceUsage { memory_bytes_history: vec![1, 2], ..Default::default() });
+        let of = |n: u8| wire::ServiceUsage {
+            service_id: service(n, 1).id.to_string(),
+            usage: usage.clone(),
+        };
+        NodeStats {
+            services: vec![of(1), of(2)],
+            tasks: vec![wire::TaskUsage { task_id: task_id(1).to_string(), usage: usage.clone() }],
+            step_seconds: range.step.as_secs(),
+            ..NodeStats::default()
+        }
+    }
+
+    /// Returns the history that a user of `shop` gets, and the number of nodes that are missing.
+    fn history(first: NodeStats, range: Range) -> (Vec<u64>, usize) {
+        let reports = Reports::from([(node(1).id, Ok(first)), (node(2).id, Ok(stored(range)))]);
+        let stats = summarize(
+            &cluster(),
+            &Scope::stack(name("shop")),
+            &BTreeSet::new(),
+            &reports,
+            Some(range),
+        );
+        assert_eq!((stats.step_seconds, stats.services.len()), (range.step.as_secs(), 1));
+        (stats.services[0].usage.clone().unwrap().memory_bytes_history, stats.missing.len())
+    }
+
+    #[test]
+    fn a_history_includes_nodes_that_no_longer_have_a_task_of_the_service() {
+        for range in Range::KEPT {
+            assert_eq!(history(stored(range), range), (vec![2, 4], 0));
+            assert_eq!(history(NodeStats { truncated: true, ..stored(range) }, range).1, 1);
+        }
+    }
+
+    #[test]
+    fn an_older_node_counts_in_the_last_hour_and_is_named_in_longer_ranges() {
+        let older = NodeStats { tasks: stored(Range::HOUR).tasks, ..NodeStats::default() };
+        assert_eq!(history(older.clone(), Range::HOUR).0, [2, 4]);
+        assert_eq!(history(older, Range::WEEK), (vec![1, 2], 1));
     }
 }

@@ -1,7 +1,10 @@
 //! `weft stats` shows what tasks use, on any node and through any manager.
 
 use anyhow::ensure;
+use tonic::transport::Endpoint;
 use weft_proto::defaults::HEALTH_PORT;
+use weft_proto::wire;
+use weft_proto::wire::control_client::ControlClient;
 use weft_tests::{Cluster, get_from};
 
 /// Keeps 16 MiB in a variable, and then uses all the CPU that it gets.
@@ -22,6 +25,27 @@ fn check_traffic(cluster: &Cluster) -> anyhow::Result<()> {
         let is_counted = page.contains("weft_http_requests_total{service=\"web\",status=\"2xx\"}");
         (is_counted && routes[0]["requests"].as_u64()? > 0).then_some(())
     })
+}
+
+/// The history of a service outlasts its task and the daemon that measured it.
+fn check_history(cluster: &Cluster) -> anyhow::Result<()> {
+    let socket = format!("unix://{}", cluster.first_manager().socket().display());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let has_peak = |range_seconds: u64| {
+        let services = vec!["hungry".to_owned()];
+        let request = wire::GetStatsRequest { services, history: true, range_seconds, read: None };
+        let stats = runtime.block_on(async {
+            let channel = Endpoint::from_shared(socket.clone()).ok()?.connect().await.ok()?;
+            ControlClient::new(channel).get_stats(request).await.ok()
+        })?;
+        let usage = stats.into_inner().services.pop()?.usage?;
+        usage.memory_bytes_history.into_iter().find(|bytes| *bytes >= 16 << 20)
+    };
+    cluster.wait("the first point of the week", || has_peak(604_800))?;
+    cluster.first_manager().weft_ok(&["service", "scale", "-d", "hungry=0"])?;
+    cluster.restart(cluster.node("n2")?)?;
+    cluster.wait("the history after a restart", || has_peak(3600).and(has_peak(604_800)))?;
+    Ok(())
 }
 
 #[test]
@@ -54,5 +78,6 @@ fn a_hungry_task_comes_first_whichever_manager_is_asked() -> anyhow::Result<()> 
     check_traffic(&cluster)?;
     let nodes = cluster.first_manager().weft_ok(&["stats", "--nodes", "hungry"])?;
     ensure!(nodes.contains("32.0MiB") && !nodes.contains("n1"), "{nodes}");
+    check_history(&cluster)?;
     cluster.down()
 }

@@ -53,7 +53,7 @@ impl DiskSpace {
     }
 
     /// Returns the usage in percent, rounded up, as `df` reports it.
-    pub(super) fn used_percent(self) -> u8 {
+    pub fn used_percent(self) -> u8 {
         let all = u128::from(self.used) + u128::from(self.free);
         let percent = (u128::from(self.used) * 100).div_ceil(all.max(1));
         u8::try_from(percent).unwrap_or(100)
