@@ -11,7 +11,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 
 .PHONY: release-check test-matrix test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
 	data-upgrade stacks compose-judge traefik-judge docker-py discovery from-swarm sim chaos releases power-cuts calm \
-	keys-soak http-soak nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
+	keys-soak http-soak nat outages cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
 	postgres-move bucket-restore bench cost scale failover full-node large-image large-run million-files
 
 ## Before a release
@@ -146,6 +146,10 @@ nat: deps ## run clusters across clouds, home routers and relays [MACHINES=guest
 	kernel=$$(tests/scripts/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel WEFT_MACHINES=$(MACHINES) IDLE=$(IDLE) \
 		WEFT_BINARY="$(abspath $(WEFT_BINARY))" $(CARGO) nextest run --workspace --locked --run-ignored all --no-capture \
 		-E 'binary(end_to_end) & test(/^[a-z]+::nat::.*$(ONLY)/)'
+
+outages: deps ## stage outages and harmless events, and check every view and message [ONLY=rows or clusters] [WEFT_BINARY=..]
+	$(BUILD_WEFT)
+	OUTAGES=$(ONLY) WEFT_BINARY="$(abspath $(WEFT_BINARY))" $(IGNORED) outages::
 
 cycles: ## create and remove networks, services and tasks [CYCLES=200] times, and check for leaks
 	$(CARGO) build --release --locked --bin weft

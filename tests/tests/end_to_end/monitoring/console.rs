@@ -9,7 +9,7 @@ use weft_rig::{Host, poll};
 use weft_tests::{Cluster, TIMEOUT, weft_binary};
 
 /// A browser that opened the link of `weft console`, on the same machine.
-struct Page<'a> {
+pub(super) struct Page<'a> {
     host: &'a Host,
     console: Child,
     address: String,
@@ -18,7 +18,11 @@ struct Page<'a> {
 
 impl<'a> Page<'a> {
     /// Runs the command with these options, and signs in with the link that it prints.
-    fn open(host: &'a Host, config: &Path, options: &[&str]) -> anyhow::Result<Page<'a>> {
+    pub(super) fn open(
+        host: &'a Host,
+        config: &Path,
+        options: &[&str],
+    ) -> anyhow::Result<Page<'a>> {
         let mut command = Command::new(weft_binary()?);
         command
             .args(options)
@@ -63,7 +67,7 @@ impl<'a> Page<'a> {
     }
 
     /// Returns the first message, which has the whole cluster state.
-    fn first_message(&self) -> anyhow::Result<Value> {
+    pub(super) fn first_message(&self) -> anyhow::Result<Value> {
         let first = poll::until(TIMEOUT, || {
             let reported = self.stream("/api/live").ok()?;
             reported.split_once('\n').map(|(first, _)| first.to_owned())

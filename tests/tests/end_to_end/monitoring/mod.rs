@@ -5,4 +5,5 @@ pub(crate) mod console_shared;
 pub(crate) mod doctor;
 pub(crate) mod metrics;
 pub(crate) mod notifications;
+pub(crate) mod outages;
 pub(crate) mod stats;
