@@ -27,7 +27,10 @@ END
 
 # deploy SCRIPT: releases a stack with one service.
 deploy() {
-    echo "services: {app: {command: [sh, -c, '$1'], deploy: {placement: {constraints: [node.hostname==n1]}}}}" >stack.yaml
+    cat >stack.yaml <<END
+services:
+  app: {image: 'box:1', pull_policy: never, command: [sh, -c, '$1'], stop_grace_period: 1s}
+END
     weft stack deploy -c stack.yaml "$IT"
 }
 
@@ -62,3 +65,4 @@ started() { [ "$(wc -l <starts)" -ge "$1" ]; }
 # tasks STATE [COUNT]: at least so many tasks are in this state.
 tasks() { [ "$(weft service ps "$IT" --format json | grep -c "\"state\": *\"$1\"")" -ge "${2:-1}" ]; }
 update_is() { weft service inspect "$IT" | grep "\"state\": *\"$1\""; }
+has_docker() { weft node inspect "$IT" | grep '"container"'; }
