@@ -38,6 +38,7 @@ use weft_proto::NodeId;
 use weft_proto::metrics::{OpenCount, Registration, Registry};
 use weft_proto::object::{NodeCondition, NodeDescription, PeerPaths, VipBackend};
 use weft_proto::time::Clock;
+use weft_proto::wire::RouterReport;
 use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
 use weft_runtime::engine::{ClusterImages, ImageLink, ImageSupport};
@@ -176,7 +177,7 @@ pub async fn run(
 
     let mut components = JoinSet::new();
     spawn(&mut components, "completed task writer", completed.follow(outbox_rx.clone()));
-    let by_kernel = route_http(
+    let (by_kernel, router) = route_http(
         &mut components,
         http_router,
         (config.me, config.state_dir.as_path()),
@@ -199,7 +200,7 @@ pub async fn run(
     let data = open_data(&config, &runtime, desired_rx.clone(), &volumes);
     spawn(&mut components, "volume sync", Arc::clone(&data).run(end.clone()));
     let disk = start_disk_watcher(&mut components, &config, &end);
-    let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx, disk };
+    let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx, disk, router };
     // Without an agent the desired state never changes; its channels must stay open.
     let idle_channels = match &config.credentials {
         None => Some(channels),
@@ -404,7 +405,8 @@ fn register_metrics(
 }
 
 /// Starts the HTTP router, if one is configured. It publishes in `applied` the revision that both
-/// it and the kernel have applied. Returns the sender for the kernel's revision.
+/// it and the kernel have applied. Returns the sender for the kernel's revision, and the router's
+/// reports.
 fn route_http(
     components: &mut JoinSet<&'static str>,
     router: Option<CompanionConfig>,
@@ -413,18 +415,20 @@ fn route_http(
     peers: watch::Receiver<PeerHealth>,
     applied: watch::Sender<u64>,
     end: &CancellationToken,
-) -> watch::Sender<u64> {
+) -> (watch::Sender<u64>, watch::Receiver<RouterReport>) {
+let (report, reports) = watch::channel(RouterReport::default());
     let Some(router) = router else {
-        return applied;
+        return (applied, reports);
     };
     let (by_kernel, kernel) = watch::channel(0);
-    let routed = http_router::run(router, node, desired, peers, kernel, applied, end.clone());
+    let routed = http_router::run(router, node, desired, peers, kernel, (applied, report), end.clone());
     spawn(components, "HTTP router", routed);
-    by_kernel
+(by_kernel, reports)
 }
 
 /// The agent's ends of the channels that connect it to the rest of the worker.
 struct AgentChannels {
+router: watch::Receiver<RouterReport>,
     desired: watch::Sender<Arc<Desired>>,
     outbox: watch::Receiver<Outbox>,
     applied: watch::Receiver<u64>,
@@ -440,7 +444,7 @@ fn build_agent(
     runtime: &Arc<dyn Runtime>,
     volumes: &VolumeLink,
 ) -> (Agent, Renewal) {
-    let AgentChannels { desired, outbox, applied, disk } = channels;
+    let AgentChannels { desired, outbox, applied, disk, router } = channels;
     let dial = dialer(live);
     let images = ManagerImages {
         dial: Arc::clone(&dial),
@@ -490,6 +494,7 @@ fn build_agent(
             runtime: Arc::clone(runtime),
         }),
         sampler: Arc::new(Sampler::new(SamplerConfig {
+router,
             runtime: Arc::clone(runtime),
             metrics: config.metrics.clone(),
             nano_cpus: config.description.resources.nano_cpus,

@@ -13,7 +13,7 @@ const KEEP_TRAFFIC: Duration = Duration::from_secs(60 * 60);
 /// The reports of all routers, joined.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Observations {
-    /// Requests in steps of [`weft_proto::stats::STEP`], and the end of the last step.
+    /// Requests in steps of [`weft_proto::stats::STEP`], and a time within the last step.
     pub(super) traffic: BTreeMap<ServiceId, (Vec<wire::HttpTraffic>, Timestamp)>,
     /// Why routers do not serve a service's routes.
     pub(super) route_errors: BTreeMap<ServiceId, BTreeSet<String>>,

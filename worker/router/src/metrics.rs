@@ -4,6 +4,7 @@ use crate::accept::Shared;
 use crate::completed_request::Exchange;
 use crate::state::RoutedService;
 use crate::task_traffic::TaskTraffic;
+use crate::proxy::CLIENT_GONE;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::{Display, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,6 +19,9 @@ use weft_routes::{Action, Scheme};
 const BOUNDS_MS: [u64; 12] = [1, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
 const BUCKETS: usize = BOUNDS_MS.len() + 1;
 
+/// A client that leaves sooner has moved on, rather than given up.
+const ABANDONED_AFTER: Duration = Duration::from_secs(2);
+
 /// Counts the requests of one thread, by service. Clones share the counts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RequestCounts(Arc<Mutex<BTreeMap<String, ServiceCounts>>>);
@@ -30,6 +34,7 @@ struct ServiceCounts {
     time: Duration,
     sent: u64,
     failed: u64,
+abandoned: u64,
     tasks: BTreeMap<TaskId, TaskTraffic>,
 }
 
@@ -71,6 +76,7 @@ impl ServiceCounts {
         self.sent += exchange.sent;
         // The router responds on behalf of a task that is unreachable or resets the connection.
         self.failed += u64::from(exchange.status >= 500 && !exchange.error.is_empty());
+self.abandoned += u64::from(exchange.status == CLIENT_GONE && exchange.duration >= ABANDONED_AFTER);
         if let Some(task) = exchange.task_id {
             let now = Instant::now();
             self.tasks
@@ -89,6 +95,7 @@ impl ServiceCounts {
         self.time += other.time;
         self.sent += other.sent;
         self.failed += other.failed;
+self.abandoned += other.abandoned;
     }
 }
 
@@ -229,6 +236,8 @@ impl Metrics {
         for (name, counts) in services.iter().filter(|(name, _)| !name.is_empty()) {
             page.sample("", &[("service", name)], counts.failed);
         }
+page.begin("weft_http_abandoned_requests_total", "counter", "Requests whose client gave up after waiting two seconds or more.");
+for (name, counts) in services.iter().filter(|(name, _)| !name.is_empty()) { page.sample("", &[("service", name)], counts.abandoned); }
     }
 
     fn task_traffic(&self, page: &mut Page) {

@@ -39,6 +39,7 @@ use tracing::warn;
 use weft_proto::NodeId;
 use weft_proto::backoff::Backoff;
 use weft_proto::error_chain::error_chain;
+use weft_proto::wire::{RouterPort, RouterReport};
 use weft_runtime::companion::CompanionConfig;
 
 /// Backoff before an exited router is restarted; doubled each time it exits early.
@@ -54,7 +55,7 @@ pub fn run(
     desired: watch::Receiver<Arc<Desired>>,
     peers: watch::Receiver<PeerHealth>,
     kernel: watch::Receiver<u64>,
-    applied: watch::Sender<u64>,
+(applied, report): (watch::Sender<u64>, watch::Sender<RouterReport>),
     shutdown: CancellationToken,
 ) -> impl Future<Output = ()> + Send + use<> {
     let progress = watch::Sender::new(None);
@@ -63,7 +64,7 @@ pub fn run(
     // Read it now, before a manager can send an update.
     let loaded = Arc::clone(&desired.borrow());
     let process = RouterProcess::new(config, state_dir);
-    let supervisor = Supervisor { me, desired, peers, loaded, process, progress };
+    let supervisor = Supervisor { me, desired, peers, loaded, process, progress, report };
     async move {
         let work = async {
             tokio::select! {
@@ -86,6 +87,8 @@ struct Supervisor {
     process: RouterProcess,
     /// `None` while there is no router.
     progress: watch::Sender<Option<Progress>>,
+    /// What keeps routes from being served, for the managers.
+    report: watch::Sender<RouterReport>,
 }
 
 impl Supervisor {
@@ -100,6 +103,7 @@ impl Supervisor {
             checked |= known;
             if !needed && !left {
                 self.progress.send_replace(None);
+self.report.send_replace(RouterReport::default());
                 if self.desired.changed().await.is_err() {
                     return;
                 }
@@ -115,6 +119,8 @@ impl Supervisor {
             }
             let pause = BACKOFF.delay(failures);
             failures += 1;
+let why = format!("its router does not run: {}", error_chain(&error));
+self.report.send_modify(|report| report.ports = vec![RouterPort { port: 0, error: why }]);
             let lost = Instant::now();
             self.progress.send_modify(|progress| {
                 let progress = progress.get_or_insert_with(|| Progress::begin(lost));

@@ -1,5 +1,5 @@
 //! Reports problems that prevent the router from serving routes: once in the log, and to `weft
-//! doctor` while they last.
+//! doctor` and the managers while they last.
 
 use super::dir_below;
 use crate::desired::Desired;
@@ -7,6 +7,7 @@ use crate::network::router_ports;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
+use tokio::sync::watch;
 use tracing::{info, warn};
 use weft_proto::finding::Finding;
 use weft_proto::spec::Protocol;
@@ -19,18 +20,20 @@ const FILE: &str = "problems";
 #[derive(Debug)]
 pub(super) struct Problems {
     dir: PathBuf,
+report: watch::Sender<wire::RouterReport>,
     known: BTreeMap<String, &'static str>,
     /// The open ports, as last recorded.
     open: Option<BTreeSet<u16>>,
 }
 
 impl Problems {
-    pub(super) fn new(dir: &Path) -> Self {
-        Self { dir: dir.to_owned(), known: BTreeMap::new(), open: None }
+    pub(super) fn new(dir: &Path, report: watch::Sender<wire::RouterReport>) -> Self {
+        Self { dir: dir.to_owned(), report, known: BTreeMap::new(), open: None }
     }
 
     /// Updates the problems from a router report.
     pub(super) fn update(&mut self, report: &wire::RouterReport, desired: &Desired) {
+self.report.send_replace(report.clone());
         let open = report.ports.iter().filter(|state| state.error.is_empty());
         self.record_open(open.filter_map(|state| state.port.try_into().ok()).collect());
         let now = problems(report, desired);
@@ -126,7 +129,7 @@ mod tests {
         let run_dir = tempfile::tempdir().unwrap();
         let dir = dir_below(run_dir.path());
         fs::create_dir(&dir).unwrap();
-        let mut problems = Problems::new(&dir);
+        let mut problems = Problems::new(&dir, watch::Sender::default());
         let desired = desired(1, []);
         problems.update(&report(80, "port 80 is in use"), &desired);
         let found = findings(run_dir.path()).remove(0);

@@ -43,7 +43,7 @@ impl Supervisor {
             }
         };
         let (read, write) = link.stream.into_split();
-        let mut problems = Problems::new(self.process.dir());
+        let mut problems = Problems::new(self.process.dir(), self.report.clone());
         let outcome = tokio::select! {
             told = send_updates(self.me, self.desired.clone(), self.peers.clone(), &self.progress, write) => told,
             ended = listen(Reports::new(read), &self.desired, &self.progress, &mut problems) => Err(ended),

@@ -44,6 +44,8 @@ const WINDOW_MAX: Duration = Duration::from_secs(15);
 const ROUTER_TIMEOUT: Duration = Duration::from_millis(500);
 /// Timeout for the stored samples. With the above, it fits into the time that a manager waits.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_millis(1800);
+/// Maximum number of problems with routes in a report.
+const MAX_ROUTE_PROBLEMS: usize = 500;
 /// A reading this long before the end of a step still ends it: timers do not follow the wall clock.
 const EARLY: Duration = Duration::from_secs(1);
 
@@ -57,6 +59,8 @@ pub struct SamplerConfig {
     pub runtime: Arc<dyn Runtime>,
     /// Includes the router's metrics.
     pub metrics: Registry,
+    /// The router's last report.
+    pub router: watch::Receiver<wire::RouterReport>,
     /// The CPUs that the node offers, in billionths.
     pub nano_cpus: u64,
     /// Directories whose disks are measured, besides those of the runtime.
@@ -121,7 +125,9 @@ impl Sampler {
         self.count_traffic(desired).await;
         let mut routes = self.traffic.lock().recent(desired);
         if request.route_traffic {
-            return wire::NodeStats { routes, ..wire::NodeStats::default() };
+            let mut router = self.config.router.borrow().clone();
+router.problems.truncate(MAX_ROUTE_PROBLEMS);
+return wire::NodeStats { routes, router: Some(router), ..wire::NodeStats::default() };
         }
         routes.iter_mut().for_each(|route| route.history.clear());
         let range = Range::covering(request.range_seconds);

@@ -25,6 +25,7 @@ impl Clock for TokioClock {
 
 fn sampler(dir: &Path) -> Sampler {
     Sampler::new(SamplerConfig {
+router: tokio::sync::watch::channel(Default::default()).1,
         runtime: Arc::new(FakeRuntime::default()),
         metrics: Registry::default(),
         nano_cpus: reading::NANO,
@@ -40,7 +41,7 @@ fn at(step: u32) -> Timestamp {
 
 /// A step in which `web` used a tenth of a core and this much memory, and failed one request.
 fn used(memory_bytes: u64) -> Sample {
-    let traffic = Some(wire::HttpTraffic { requests: 1, errors: 1, duration_us: 5 });
+    let traffic = Some(wire::HttpTraffic { requests: 1, errors: 1, duration_us: 5, abandoned: 0 });
     let amounts = Amounts { cpu_us: 3_000_000, memory_bytes, traffic };
     Sample {
         step: 0,

@@ -90,7 +90,8 @@ fn increase(from: HttpTraffic, to: HttpTraffic) -> HttpTraffic {
     match (to.requests.checked_sub(from.requests), to.errors.checked_sub(from.errors)) {
         (Some(requests), Some(errors)) if errors <= requests => {
             let duration_us = to.duration_us.saturating_sub(from.duration_us);
-            HttpTraffic { requests, errors, duration_us }
+            let abandoned = to.abandoned.saturating_sub(from.abandoned);
+HttpTraffic { requests, errors, duration_us, abandoned }
         }
         // The counters have started from zero.
         _ => to,
@@ -112,11 +113,12 @@ fn traffic(page: &str) -> BTreeMap<String, HttpTraffic> {
     for (metric, service, labels, value) in page.lines().filter_map(sample) {
         let more = match metric {
             "weft_http_requests_total" => requests(labels, value),
+"weft_http_abandoned_requests_total" => HttpTraffic { abandoned: value.parse().unwrap_or_default(), ..HttpTraffic::default() },
             "weft_http_request_duration_seconds_sum" => {
                 let seconds: f64 = value.parse().unwrap_or_default();
                 let micros = Duration::try_from_secs_f64(seconds).unwrap_or_default().as_micros();
                 let duration_us = u64::try_from(micros).unwrap_or_default();
-                HttpTraffic { requests: 0, errors: 0, duration_us }
+                HttpTraffic { requests: 0, errors: 0, duration_us, abandoned: 0 }
             }
             _ => continue,
         };
@@ -141,7 +143,7 @@ pub(super) fn task_traffic(page: &str) -> Vec<TaskTraffic> {
 fn requests(labels: &str, value: &str) -> HttpTraffic {
     let requests: u64 = value.parse().unwrap_or_default();
     let errors = if labels.contains("status=\"5xx\"") { requests } else { 0 };
-    HttpTraffic { requests, errors, duration_us: 0 }
+    HttpTraffic { requests, errors, duration_us: 0, abandoned: 0 }
 }
 
 /// Splits a sample of a service into metric, service, other labels and value.
@@ -207,9 +209,9 @@ mod tests {
                     weft_http_request_duration_seconds_sum{service=\"web\"} 0.25\n\
                     weft_http_task_latest_requests{service=\"web\",task_id=\"t\",status=\"5xx\"} 2\n\
                     weft_http_ready_tasks{service=\"idle\"} 1\n";
-        let web = HttpTraffic { requests: 9, errors: 2, duration_us: 250_000 };
+        let web = HttpTraffic { requests: 9, errors: 2, duration_us: 250_000, abandoned: 0 };
         assert_eq!(traffic(page), BTreeMap::from([("web".to_owned(), web)]));
-        let latest = Some(HttpTraffic { requests: 2, errors: 2, duration_us: 0 });
+        let latest = Some(HttpTraffic { requests: 2, errors: 2, duration_us: 0, abandoned: 0 });
         assert_eq!(task_traffic(page), [TaskTraffic { task_id: "t".to_owned(), latest }]);
     }
 }

@@ -110,7 +110,7 @@ mod tests {
     use weft_proto::task_state::DesiredState;
 
     fn traffic((errors, requests): (u64, u64)) -> HttpTraffic {
-        HttpTraffic { requests, errors, duration_us: 0 }
+        HttpTraffic { requests, errors, duration_us: 0, abandoned: 0 }
     }
 
     #[test]

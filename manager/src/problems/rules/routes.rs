@@ -5,7 +5,7 @@ use crate::problems::{Observations, Problem};
 use crate::store::State;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::Service;
-use weft_proto::stats::STEP;
+use weft_proto::stats::{STEP, last_step_end};
 use weft_proto::task_state::TaskState;
 use weft_proto::wire::HttpTraffic;
 
@@ -88,14 +88,16 @@ pub(super) fn failing_requests(
     // after counts only if nothing has succeeded since.
     let began = oldest.map(|task| task.status.at).unwrap_or_default();
     let mut latest: Vec<HttpTraffic> = Vec::new();
-    let mut end = *reported;
+    let mut end = last_step_end(*reported).after(STEP);
     let mut all_failed = true;
     for point in points.iter().rev() {
-        all_failed &= point.errors >= point.requests;
+        let unanswered = point.errors.saturating_add(point.abandoned);
+        all_failed &= unanswered >= point.requests;
         if end < began || (end.before(STEP) < began && !all_failed) {
             break;
         }
-        latest.push(*point);
+        // Beside requests that succeed, abandoned ones are long polls or impatient users.
+        latest.push(if all_failed { HttpTraffic { errors: point.requests, ..*point } } else { *point });
         end = end.before(STEP);
     }
     let HttpTraffic { requests, errors, .. } = failures(&latest)?;

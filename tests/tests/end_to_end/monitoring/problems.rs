@@ -10,7 +10,7 @@ fn status(host: &Host, cause: &str) -> Option<(i32, Value)> {
     let output = host.weft(&["status", "--format", "json"]).ok()?;
     let status: Value = serde_json::from_str(&output.stdout).ok()?;
     let problem = status["problems"].as_array()?.iter().find(|it| it["cause"] == cause)?;
-    Some((output.code?, problem.clone()))
+    Some((output.status.code()?, problem.clone()))
 }
 
 fn history(host: &Host, kind: &str) -> Option<Value> {

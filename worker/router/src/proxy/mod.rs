@@ -41,6 +41,7 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub(crate) use limits::Spawn;
+pub(crate) use request_context::CLIENT_GONE;
 pub(crate) use timers::{Timer, Timers, millis};
 pub(crate) use worker::Worker;
 

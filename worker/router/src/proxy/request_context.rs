@@ -19,7 +19,7 @@ pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id"
 /// Maximum length of a client-supplied request ID, in bytes.
 const REQUEST_ID_MAX: usize = 128;
 /// Status logged when the client disconnects before the response, as in nginx.
-const CLIENT_GONE: u16 = 499;
+pub(crate) const CLIENT_GONE: u16 = 499;
 
 /// A request and the state of its response.
 pub(crate) struct RequestContext {
