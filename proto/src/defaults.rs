@@ -37,6 +37,8 @@ pub const CONSOLE_DIR: &str = "console";
 pub const CONSOLE_SOCKET_NAME: &str = "api.sock";
 /// File in [`CONSOLE_DIR`] with the daemon's version.
 pub const CONSOLE_VERSION_NAME: &str = "version";
+/// Name of the service that serves the shared console.
+pub const CONSOLE_SERVICE: &str = "weft-console";
 /// Name of the socket within the run directory.
 pub const SOCKET_NAME: &str = "weft.sock";
 /// Name of the socket of Docker's API within the run directory.
@@ -154,6 +156,8 @@ pub fn ingress_pool() -> Ipv4Net {
 /// Settings of a new cluster.
 pub fn settings() -> ClusterSettings {
     ClusterSettings {
+        name: None,
+        console_url: None,
         address_pools: address_pools(),
         subnet_prefix: SUBNET_PREFIX,
         ingress_pool: ingress_pool(),

@@ -212,7 +212,7 @@ features! {
         harmless: "muted problems are reported again";
     /// More kinds and settings of receivers, and the name of the cluster.
     ReceiverOptions = "receiver-options", V0_4, Managers,
-        "email, Telegram and the newer options of notifications";
+        "cluster names, and the newer formats and options of notifications";
     /// Output that outlasts its task, and searches on the nodes.
     RetainedLogs = "retained-logs", V0_4, ManagersAndItsNodes,
         "logs of removed tasks, and searching logs on the nodes",

@@ -138,7 +138,10 @@ impl Fake {
             error: text(),
             ..Default::default()
         }];
-        self.cluster.set_response("ListReceivers", &wire::ListReceiversResponse { receivers });
+        self.cluster.set_response(
+            "ListReceivers",
+            &wire::ListReceiversResponse { receivers, knows_options: true },
+        );
     }
 
     fn fill_backups(&self) {

@@ -1,17 +1,23 @@
 //! Bounds and escapes text that users and their programs have written.
 
+use weft_proto::plain_text::one_line;
+
 /// Maximum length of a line, in bytes.
 const MAX_LINE: usize = 300;
 const ELLIPSIS: &str = "...";
 
 /// Makes one short line of a text, so that it cannot pass for other lines of a message.
 pub(super) fn line(text: &str) -> String {
-    escape(text, MAX_LINE, |c, out| {
-        // Line separators, and what changes the direction of writing.
-        let breaks =
-            c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        out.push(if breaks { ' ' } else { c });
-    })
+    escape(&one_line(text), MAX_LINE, |c, out| out.push(c))
+}
+
+/// Makes such a line of a program's output, without its colors.
+pub(super) fn log_line(text: &str) -> String {
+    let mut parts = text.split("\u{1b}[");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    // A control sequence ends with one of these (ECMA-48, 5.4).
+    plain.extend(parts.filter_map(|part| Some(part.split_once(|c| matches!(c, '@'..='~'))?.1)));
+    line(&plain)
 }
 
 /// Writes each character with `write`, and cuts the result to `max` bytes, never within an escape.

@@ -1,33 +1,33 @@
 //! Decides what receivers of notifications are told, and in which words. Pure, except `sender`.
 //!
 //! ```text
-//! state ─► problems ─► lasted long enough? ─► outbox, in the state ─► request
+//! problems ─► lasted long enough? ─► outbox, in the state ─► message ─► request or email
 //! ```
 //!
 //! A receiver is an internal secret: its data is the URL, and its record has the problems that were
 //! reported and the messages that wait. A message enters the outbox in the transaction that marks its
 //! problem as reported, so a new leader neither repeats nor loses one.
 
+mod console_link;
 mod delay_and_outbox;
+mod destination;
+mod email;
 mod escape;
-mod problem_times;
-mod problems;
+mod message;
 mod receivers;
 mod request;
+mod response;
 pub(crate) mod sender;
-mod services;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use crate::notifications::delay_and_outbox::{enqueue, record_attempt, retry_delay};
-pub(crate) use crate::notifications::problem_times::Timeline;
-pub(crate) use crate::notifications::receivers::{
-    MAX_NAME, new_secret, receiver, receivers, update,
-};
-pub(crate) use problems::problems;
-#[cfg(test)]
-pub(crate) use problems::reported_titles;
-pub(crate) use request::{Webhook, check_url};
+pub(crate) use console_link::parse_console_url;
+pub(crate) use delay_and_outbox::{enqueue, next_message, record_attempt, retry_delay};
+pub(crate) use destination::{Destination, check_url, parse_header, usual_format};
+pub(crate) use email::{MailServer, is_mailbox};
+pub(crate) use message::Message;
+pub(crate) use receivers::{MAX_NAME, new_secret, receiver, receivers, update};
+pub(crate) use response::Failure;
 
 use std::time::Duration;
 

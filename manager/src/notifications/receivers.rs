@@ -31,14 +31,16 @@ pub(crate) fn new_secret(
     id: SecretOrConfigId,
     receiver: Receiver,
     url: &str,
+    headers: &[String],
 ) -> Option<SecretOrConfig> {
     let name = format!("{SECRET_PREFIX}{}", receiver.name).parse().ok()?;
+    let lines: Vec<&str> = [url].into_iter().chain(headers.iter().map(|it| it.trim())).collect();
     Some(SecretOrConfig {
         meta: Meta::default(),
         id,
         kind: SecretOrConfigKind::Secret,
         spec: SecretOrConfigSpec { name, labels: Labels::new(), template: false },
-        versions: only_version(1, &Data::new(url.as_bytes().to_vec())),
+        versions: only_version(1, &Data::new(lines.join("\n").into_bytes())),
         acme: None,
         receiver: Some(Box::new(receiver)),
     })

@@ -1,136 +1,135 @@
-//! Checks the URLs of receivers, and builds the request of a message in each format.
+//! Builds the HTTP request of a message in each format.
 
-use crate::notifications::escape::{escape, line};
+use crate::notifications::destination::parameter;
+use crate::notifications::message::{Text, plain, time, title};
+use crate::notifications::{Destination, Message};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use chrono::{DateTime, SecondsFormat};
+use http::Request;
 use http::header::CONTENT_TYPE;
-use http::{Request, Uri};
 use serde_json::{Value, json};
-use weft_proto::object::{MessageFormat, Notification, NotificationStatus, SecretOrConfig};
-use weft_proto::{ClusterId, SecretText};
+use weft_proto::object::{MessageFormat, NotificationStatus};
 
-/// Maximum length of a URL, in bytes.
-const MAX_URL: usize = 2_048;
-/// Limits of the services, in bytes: those of Slack and Discord count characters, which are fewer.
-const SLACK_MAX: usize = 4_000;
+/// Limit of a text in bytes. Slack takes 4,000 characters, Telegram and ntfy 4,096, and Teams 28 KB
+/// with the card around it.
+const TEXT_MAX: usize = 4_000;
 const DISCORD_MAX: usize = 2_000;
-const NTFY_MAX: usize = 4_096;
 /// Discord's flag that suppresses the previews of links.
 const SUPPRESS_EMBEDS: u32 = 1 << 2;
 
-/// Checks a URL, and returns the format that its host is known to expect.
-///
-/// # Errors
-/// What is wrong with it, without any part of it.
-pub(crate) fn check_url(url: &str) -> Result<MessageFormat, &'static str> {
-    let expected = "expected https://HOST/PATH or http://HOST/PATH, without spaces";
-    if url.len() > MAX_URL {
-        return Err("is longer than 2048 bytes");
-    }
-    let uri: Uri = url.parse().ok().ok_or(expected)?;
-    let authority = uri.authority().ok_or(expected)?;
-    let host = authority.host();
-    if !matches!(uri.scheme_str(), Some("http" | "https")) || host.is_empty() {
-        return Err(expected);
-    }
-    if authority.as_str().contains('@') {
-        return Err("has a user name, which is not supported: put a token in its path or query");
-    }
-    if authority.as_str() != host && authority.port_u16().is_none() {
-        return Err("has an invalid port: expected 1 to 65535");
-    }
-    Ok(match host.to_ascii_lowercase().as_str() {
-        "hooks.slack.com" => MessageFormat::Slack,
-        "discord.com" | "discordapp.com" => MessageFormat::Discord,
-        "ntfy.sh" => MessageFormat::Ntfy,
-        _ => MessageFormat::Json,
-    })
-}
-
-/// Where and how the messages of a receiver are sent.
-#[derive(Clone, Debug)]
-pub(crate) struct Webhook {
-    url: SecretText,
-    format: MessageFormat,
-    cluster: ClusterId,
-}
-
-impl Webhook {
-    /// Returns `None` unless the secret is that of a receiver.
-    pub(crate) fn of(secret: &SecretOrConfig, cluster: ClusterId) -> Option<Webhook> {
-        let format = secret.receiver.as_ref()?.format;
-        let url = str::from_utf8(secret.data()?.bytes()).ok()?;
-        Some(Webhook { url: url.into(), format, cluster })
-    }
-
+impl Destination {
     /// Builds the request that delivers a message.
-    pub(crate) fn request(&self, message: &Notification) -> Result<Request<Vec<u8>>, http::Error> {
-        let (title, since) = match message.status {
-            NotificationStatus::Problem => (message.title.clone(), "since"),
-            NotificationStatus::Resolved => (format!("Resolved: {}", message.title), "over since"),
-            NotificationStatus::Test | NotificationStatus::Heartbeat => {
-                (message.title.clone(), "at")
-            }
+    pub(super) fn request(&self, message: &Message) -> Result<Request<Vec<u8>>, http::Error> {
+        let mut request = if self.options.get {
+            Request::get(self.url.expose()).body(Vec::new())?
+        } else {
+            self.post(message)?
         };
-        let time = DateTime::from_timestamp_millis(message.at.as_millis()).unwrap_or_default();
-        let time = time.to_rfc3339_opts(SecondsFormat::Secs, true);
-        // A message may arrive late, and several clusters may share a channel.
-        let footer = format!("Weft cluster {}, {since} {time}", self.cluster.short());
-        let details = format!("{}\n{footer}", message.text);
-        let details = details.trim_start();
+        request.headers_mut().extend(self.headers.clone());
+        Ok(request)
+    }
 
-        let request = Request::post(self.url.expose());
+    fn post(&self, message: &Message) -> Result<Request<Vec<u8>>, http::Error> {
+        let url = self.url.expose();
+        let mut request = Request::post(url);
         let body: Value = match self.format {
-            MessageFormat::Json => json!({
-                "id": message.id,
-                "status": message.status.to_string(),
-                "cause": message.key.split('/').next(),
-                "key": message.key,
-                "title": title,
-                "text": message.text,
-                "time": time,
-                "cluster": self.cluster.as_str(),
-            }),
+            // An email is never posted.
+            MessageFormat::Json | MessageFormat::Email => object(message),
             MessageFormat::Slack => json!({
-                "text": escape(&format!("{title}\n{details}"), SLACK_MAX, slack),
+                "text": message.text(TEXT_MAX, slack).whole(),
                 "mrkdwn": false,
                 "unfurl_links": false,
                 "unfurl_media": false,
             }),
-            MessageFormat::Discord => json!({
-                "content": escape(&format!("{title}\n{details}"), DISCORD_MAX, discord),
-                "allowed_mentions": { "parse": [] },
-                "flags": SUPPRESS_EMBEDS,
-            }),
+            MessageFormat::Discord => {
+                request = request.uri(with_wait(url));
+                json!({
+                    "content": message.text(DISCORD_MAX, discord).whole(),
+                    "allowed_mentions": { "parse": [] },
+                    "flags": SUPPRESS_EMBEDS,
+                })
+            }
+            MessageFormat::Telegram => telegram(url, &message.text(TEXT_MAX, plain)),
+            MessageFormat::Teams => teams(&message.text(TEXT_MAX, plain)),
             MessageFormat::Ntfy => {
-                let is_problem = message.status == NotificationStatus::Problem;
+                let text = message.text(TEXT_MAX, plain);
+                let is_problem = message.first.status == NotificationStatus::Problem;
+                if let Some(link) = &text.link {
+                    request = request.header("x-click", link);
+                }
                 return request
                     .header(CONTENT_TYPE, "text/plain; charset=utf-8")
-                    .header("x-title", header_text(&title))
+                    .header("x-title", header_text(&text.title))
                     .header("x-priority", if is_problem { "high" } else { "default" })
-                    .body(escape(details, NTFY_MAX, |c, out| out.push(c)).into_bytes());
+                    .body(text.body().into_bytes());
             }
         };
         request.header(CONTENT_TYPE, "application/json").body(body.to_string().into_bytes())
     }
+}
 
-    /// Removes the host from an error of the connection. At some services, it is the secret.
-    pub(crate) fn redact(&self, error: &str) -> String {
-        let uri = self.url.expose().parse::<Uri>().unwrap_or_default();
-        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        // Whole words only: a host may be called "n".
-        let is_in_name = |c: char| c.is_ascii_alphanumeric() || c == '-';
-        let mut redacted = String::new();
-        let mut rest = error;
-        while let Some((before, after)) = rest.split_once(host).filter(|_| !host.is_empty()) {
-            let is_word = !before.ends_with(is_in_name) && !after.starts_with(is_in_name);
-            redacted.push_str(before);
-            redacted.push_str(if is_word { "HOST" } else { host });
-            rest = after;
-        }
-        line(&(redacted + rest))
+/// Weft's own JSON. Its keys are stable.
+fn object(message: &Message) -> Value {
+    let first = &message.first;
+    json!({
+        "id": first.id,
+        "status": first.status.to_string(),
+        "cause": first.key.split('/').next(),
+        "key": first.key,
+        "severity": first.severity.map(|severity| severity.to_string()),
+        "reminder": first.is_reminder,
+        "title": title(first),
+        "text": first.text,
+        "logs": message.log_of(first),
+        "url": message.link(),
+        "time": time(first.at),
+        "cluster": message.cluster.as_ref().map(|cluster| cluster.id.to_string()),
+        "cluster_name": message.cluster_name(),
+    })
+}
+
+/// Without this parameter, Discord reports success for a message that it has not saved.
+fn with_wait(url: &str) -> String {
+    let url = url.split('#').next().unwrap_or(url);
+    let (path, query) = url.split_once('?').unwrap_or((url, ""));
+    let others = query.split('&').filter(|pair| !pair.is_empty() && !pair.starts_with("wait="));
+    format!("{path}?{}", others.chain(["wait=true"]).collect::<Vec<_>>().join("&"))
+}
+
+/// Telegram finds mentions and commands in any text that is not preformatted.
+fn telegram(url: &str, text: &Text) -> Value {
+    let [title, details] = [&text.title, &text.details].map(|part| part.encode_utf16().count());
+    let mut entities = vec![json!({ "type": "bold", "offset": 0, "length": title })];
+    if details > 0 {
+        entities.push(json!({ "type": "pre", "offset": title + 1, "length": details }));
     }
+    json!({
+        "chat_id": parameter(url, "chat_id"),
+        "text": text.whole(),
+        "entities": entities,
+        "link_preview_options": { "is_disabled": true },
+    })
+}
+
+/// An Adaptive Card. Unlike a `TextBlock`, a `TextRun` is not read as Markdown.
+fn teams(text: &Text) -> Value {
+    let block = |line: &str, weight: &str| {
+        let run = json!({ "type": "TextRun", "text": line, "weight": weight });
+        json!({ "type": "RichTextBlock", "inlines": [run] })
+    };
+    let lines = text.details.lines().filter(|line| !line.is_empty()).chain([text.footer.as_str()]);
+    let mut body = vec![block(&text.title, "Bolder")];
+    body.extend(lines.map(|line| block(line, "Default")));
+    let open =
+        |url: &String| json!({ "type": "Action.OpenUrl", "title": "Open the console", "url": url });
+    let actions: Vec<Value> = text.link.iter().map(open).collect();
+    json!({
+        "type": "message",
+        "attachments": [{
+            "contentType": "application/vnd.microsoft.card.adaptive",
+            "content": { "type": "AdaptiveCard", "version": "1.2", "body": body, "actions": actions },
+        }],
+    })
 }
 
 /// Slack's mentions and links are in angle brackets.

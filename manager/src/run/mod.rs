@@ -251,7 +251,7 @@ impl Manager {
             proposer.clone(),
             liveness.clone(),
             balance.clone(),
-            broker,
+            broker.clone(),
         )
         .with_traces(traces)
         .with_locks(locked_at)
@@ -307,9 +307,11 @@ impl Manager {
         let status = raft.status();
         let is_leader = move || status.borrow().is_leader;
         let notifier = Notifier {
+            judge,
             me: config.node,
             proposer: proposer.clone(),
             is_leader: Box::new(is_leader.clone()),
+            logs: Arc::new(ClusterLogs::new(broker.clone(), channels.clone())),
             peers: channels,
             clients: config.authorities.clone(),
             clock: config.clock.clone(),

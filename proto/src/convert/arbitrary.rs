@@ -158,6 +158,8 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
         |(address_pools, subnet_prefix, bits, prefix, rest)| {
             let (certificate_ttl, key_rotation, ingress_encrypted, data_ports) = rest;
             ClusterSettings {
+                name: ingress_encrypted.then(|| "prod".to_owned()),
+                console_url: ingress_encrypted.then(|| "https://ops.test".to_owned()),
                 metrics_clients: address_pools.iter().skip(1).copied().collect(),
                 address_pools,
                 subnet_prefix,
@@ -551,11 +553,15 @@ pub(super) fn acme_challenge() -> AcmeChallenge {
 
 fn receiver() -> impl Strategy<Value = crate::object::Receiver> {
     use crate::object::{
-        DeliveryFailure, MessageFormat, Notification, NotificationStatus, Receiver,
+        DeliveryFailure, MessageFormat, Notification, NotificationStatus, OpenProblem, Receiver,
+        ReceiverOptions,
     };
     (text(), text(), any::<bool>()).prop_map(|(key, title, full)| {
         let at = Timestamp::from_millis(7);
+        let severity = full.then_some(crate::problem::Severity::Warning);
         let message = Notification {
+            severity,
+            is_reminder: full,
             id: "m1".to_owned(),
             status: NotificationStatus::Resolved,
             key: key.clone(),
@@ -569,7 +575,15 @@ fn receiver() -> impl Strategy<Value = crate::object::Receiver> {
             stack: full.then(|| "shop".parse().unwrap()),
             heartbeat: full.then_some(Duration::from_secs(30)),
             delay: Duration::from_secs(60),
-            open: [(key, title)].into(),
+            options: ReceiverOptions {
+                remind: full.then_some(Duration::from_secs(90)),
+                logs: full,
+                get: !full,
+                headers: vec!["authorization".to_owned()],
+                from: full.then(|| "a@a.test".to_owned()),
+                to: vec!["b@a.test".to_owned()],
+            },
+            open: [(key, OpenProblem { title, severity, told_at: full.then_some(at) })].into(),
             outbox: vec![message],
             failure: full.then(|| DeliveryFailure { since: at, error: "refused".to_owned() }),
         }

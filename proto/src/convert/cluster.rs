@@ -79,6 +79,8 @@ try_from_wire!(Cluster => Cluster, read, "cluster");
 impl From<&ClusterSettings> for wire::ClusterSettings {
     fn from(settings: &ClusterSettings) -> Self {
         wire::ClusterSettings {
+            name: settings.name.clone(),
+            console_url: settings.console_url.clone(),
             address_pools: settings.address_pools.iter().map(IpNet::to_string).collect(),
             subnet_prefix: settings.subnet_prefix.into(),
             ingress_pool: settings.ingress_pool.to_string(),
@@ -127,6 +129,8 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         ));
     }
     Ok(ClusterSettings {
+        name: wire.name,
+        console_url: wire.console_url,
         address_pools: field::list("address_pools", wire.address_pools, |pool| {
             field::cidr("", &pool)
         })?,

@@ -47,6 +47,28 @@ pub struct Cluster {
     pub lost_copies: Vec<crate::object::LostCopy>,
 }
 
+impl Cluster {
+    /// Returns its name, or else its short ID.
+    pub fn display_name(&self) -> String {
+        self.settings.name.clone().unwrap_or_else(|| self.id.short().to_owned())
+    }
+
+    /// Validates a name for a cluster.
+    ///
+    /// # Errors
+    /// What is expected instead.
+    pub fn parse_name(text: &str) -> Result<String, &'static str> {
+        let is_valid = text.chars().count() <= 63
+            && text.starts_with(char::is_alphanumeric)
+            && text.ends_with(char::is_alphanumeric)
+            && text.chars().all(|c| c.is_alphanumeric() || " .-_".contains(c));
+        is_valid.then(|| text.to_owned()).ok_or(
+            "expected at most 63 letters, digits, spaces, '.', '-' and '_', beginning and ending \
+             with a letter or digit",
+        )
+    }
+}
+
 impl fmt::Debug for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cluster")
@@ -63,6 +85,12 @@ impl fmt::Debug for Cluster {
 /// Settings of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSettings {
+    /// What people call the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The console that notifications link to; `None`: the shared one, if it is enabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub console_url: Option<String>,
     /// Address pools that subnets are allocated from, in order.
     pub address_pools: Vec<IpNet>,
     /// Prefix length of an allocated subnet.

@@ -66,7 +66,10 @@ pub use node_condition::{Impact, NodeCondition};
 pub use path_problem::{
     PathProblem, UnreachablePeer, abbreviate_names, isolated_nodes, path_problems,
 };
-pub use receiver::{DeliveryFailure, MessageFormat, Notification, NotificationStatus, Receiver};
+pub use receiver::{
+    DeliveryFailure, MessageFormat, Notification, NotificationStatus, OpenProblem, Receiver,
+    ReceiverOptions,
+};
 pub use removed_node::RemovedNode;
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
 pub use service::{

@@ -2,6 +2,7 @@
 
 use crate::name::Name;
 use crate::named_enum::named_enum;
+use crate::problem::Severity;
 use crate::time::Timestamp;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,6 +18,12 @@ named_enum! {
         Discord = "discord",
         /// A topic of ntfy.
         Ntfy = "ntfy",
+        /// The method `sendMessage` of a Telegram bot.
+        Telegram = "telegram",
+        /// A workflow of Microsoft Teams.
+        Teams = "teams",
+        /// A mail server.
+        Email = "email",
     }
 }
 
@@ -34,7 +41,7 @@ named_enum! {
     }
 }
 
-/// A receiver of notifications. It is part of an internal secret, whose data is its URL.
+/// A receiver of notifications. It is part of an internal secret, which holds its URL and headers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Receiver {
     /// Its name.
@@ -47,12 +54,51 @@ pub struct Receiver {
     pub heartbeat: Option<Duration>,
     /// How long a problem, or its end, must last before it is reported.
     pub delay: Duration,
-    /// The titles of the problems that were reported and are not over, by key.
-    pub open: BTreeMap<String, String>,
+    /// Further settings.
+    pub options: ReceiverOptions,
+    /// The problems that were reported and are not over, by key.
+    pub open: BTreeMap<String, OpenProblem>,
     /// The messages that it has yet to accept, oldest first.
     pub outbox: Vec<Notification>,
     /// Set while deliveries fail.
     pub failure: Option<DeliveryFailure>,
+}
+
+impl Receiver {
+    /// Checks whether it needs [`Feature::ReceiverOptions`](crate::feature::Feature).
+    pub fn needs_options(&self) -> bool {
+        use MessageFormat::{Email, Teams, Telegram};
+        self.options != ReceiverOptions::default()
+            || matches!(self.format, Telegram | Teams | Email)
+    }
+}
+
+/// The settings of a receiver that 0.3.0 lacks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReceiverOptions {
+    /// Interval at which a problem is reported again.
+    pub remind: Option<Duration>,
+    /// It may see the last lines of tasks.
+    pub logs: bool,
+    /// Its heartbeats are GET requests.
+    pub get: bool,
+    /// Names of the headers that its requests have.
+    pub headers: Vec<String>,
+    /// Sender of emails.
+    pub from: Option<String>,
+    /// Recipients of emails.
+    pub to: Vec<String>,
+}
+
+/// A problem that was reported, and whose end was not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenProblem {
+    /// The title of the last message about it.
+    pub title: String,
+    /// The highest that was reported; `None` while a manager cannot store it.
+    pub severity: Option<Severity>,
+    /// Time of the last message about it, if the receiver gets reminders.
+    pub told_at: Option<Timestamp>,
 }
 
 /// One message to a receiver.
@@ -70,6 +116,18 @@ pub struct Notification {
     pub text: String,
     /// When the problem was first or last seen; otherwise when the message was made.
     pub at: Timestamp,
+    /// Severity of the problem, if it is known.
+    pub severity: Option<Severity>,
+    /// It repeats an earlier message.
+    pub is_reminder: bool,
+}
+
+impl Notification {
+    /// Returns a message that has only a title.
+    pub fn new(id: String, status: NotificationStatus, title: String, at: Timestamp) -> Self {
+        let (key, text) = (String::new(), String::new());
+        Notification { id, status, key, title, text, at, severity: None, is_reminder: false }
+    }
 }
 
 /// Why a receiver does not get its messages.

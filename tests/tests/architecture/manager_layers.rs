@@ -247,22 +247,20 @@ pub(crate) const MANAGER: &[Layer] = &[
         ],
         NO_ENGINE,
     ),
-    // What is wrong, who has been told, and in which words.
-    layer(
-        "notifications",
-        &["store", "orchestrator", "volumes::jobs", "http_routing::acme", "http_routing"],
-        PURE,
-    ),
+    // Who has been told of problems, and in which words.
+    layer("notifications", &["store", "problems", "http_routing::acme"], PURE),
     // Sends them with the HTTP client of `acme`.
     layer(
         "notifications::sender",
         &[
             "notifications",
             "http_routing::acme",
+            "problems",
             "store",
             "consensus::propose",
             "entropy",
             "agents",
+            "agents::logs",
         ],
         NO_ENGINE,
     ),

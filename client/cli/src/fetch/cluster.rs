@@ -2,7 +2,15 @@
 
 use weft_client::{Client, RequestError};
 use weft_proto::object::HttpSettings;
-use weft_proto::wire;
+use weft_proto::{Name, wire};
+
+/// Fetches the cluster's name, by a call that is open to the users of a stack and needs no quorum.
+/// `None` from an older manager.
+pub(crate) async fn cluster_name(client: &Client, stack: &Name) -> Option<String> {
+    let request = wire::ListProblemsRequest { stack: stack.to_string() };
+    let name = client.control().list_problems(request).await.ok()?.into_inner().cluster_name;
+    Some(name).filter(|name| !name.is_empty())
+}
 
 /// Fetches the HTTP routing settings; `None` for users who are restricted to a stack.
 pub(crate) async fn http_settings(client: &Client) -> anyhow::Result<Option<HttpSettings>> {

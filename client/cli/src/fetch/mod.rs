@@ -12,7 +12,7 @@ mod volume;
 
 pub(crate) use backup::{backup_targets, backups, volume_jobs};
 pub(crate) use certificate::{certificates, required_certificates};
-pub(crate) use cluster::http_settings;
+pub(crate) use cluster::{cluster_name, http_settings};
 pub(crate) use image::images;
 pub(crate) use network::networks;
 pub(crate) use node::{Nodes, find_node, nodes};

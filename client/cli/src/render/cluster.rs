@@ -36,6 +36,10 @@ pub(crate) struct ClusterInfo {
 /// State and settings of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct ClusterState {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) console_url: Option<String>,
     /// Hash of the root certificate, as in join tokens.
     pub(crate) root_digest: String,
     /// Number of changes so far.
@@ -216,6 +220,8 @@ pub(crate) fn info(
             let ports =
                 DataPorts::try_from(settings.data_ports.unwrap_or_default()).unwrap_or_default();
             ClusterState {
+                name: settings.name,
+                console_url: settings.console_url,
                 root_digest: cluster.root_digest,
                 revision: cluster.revision,
                 address_pools: settings.address_pools,
@@ -268,8 +274,10 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         ("Version", info.version.clone()),
         ("This node", state.to_owned()),
     ];
+    let name = info.cluster.as_ref().and_then(|cluster| cluster.name.clone());
     let optional = [
         ("Node ID", &info.node_id),
+        ("Cluster name", &name),
         ("Cluster ID", &info.cluster_id),
         ("Leader", &info.leader_node_id),
         ("Certificate expires", &info.certificate_expires),
@@ -282,6 +290,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.push(("Managers", info.managers.join(", ")));
     }
     if let Some(cluster) = &info.cluster {
+        rows.extend(cluster.console_url.clone().map(|it| ("Console URL", it)));
         rows.push(("Root digest", cluster.root_digest.clone()));
         rows.push((
             "Address pools",

@@ -14,6 +14,13 @@ pub(crate) struct ReceiverRow {
     /// Empty for the whole cluster.
     stack: String,
     heartbeat_ms: Option<u64>,
+    remind_ms: Option<u64>,
+    /// It gets the last lines of tasks.
+    logs: bool,
+    /// Only their names.
+    headers: Vec<String>,
+    /// Recipients of emails.
+    to: Vec<String>,
     /// Titles of the reported problems that are not over.
     problems: Vec<String>,
     /// Number of messages that it has yet to accept.
@@ -26,11 +33,16 @@ pub(crate) struct ReceiverRow {
 impl From<wire::ReceiverListing> for ReceiverRow {
     fn from(listing: wire::ReceiverListing) -> Self {
         let (heartbeat_ms, since_ms) = (listing.heartbeat_ms, listing.failing_since_ms);
+        let options = listing.options.unwrap_or_default();
         ReceiverRow {
             name: listing.name,
             format: listing.format,
             stack: listing.stack,
             heartbeat_ms: (heartbeat_ms != 0).then_some(heartbeat_ms),
+            remind_ms: (options.remind_ms != 0).then_some(options.remind_ms),
+            logs: options.logs,
+            headers: options.headers,
+            to: options.to,
             problems: listing.problems,
             waiting: listing.waiting,
             error: listing.error,
@@ -47,6 +59,10 @@ pub(crate) fn table(rows: &[ReceiverRow], now: Timestamp) -> String {
             (None, "") => "all problems".to_owned(),
             (None, stack) => format!("problems of stack {stack}"),
         };
+        let logs = if row.logs { " with logs" } else { "" };
+        let remind = row.remind_ms.map(Duration::from_millis).map(time::span);
+        let gets =
+            gets + logs + &remind.map(|it| format!(", again every {it}")).unwrap_or_default();
         let error = match row.failing_since {
             Some(since) => format!("{} (began {})", row.error, time::ago(now, since)),
             None => row.error.clone(),

@@ -6,6 +6,7 @@ use crate::api::http_routes::certificate_settings;
 use crate::api::{cluster, feature_gate, http_routes};
 use crate::consensus::propose::retry::Decision;
 use crate::network::nat;
+use crate::notifications::parse_console_url;
 use crate::store::State;
 use ipnet::IpNet;
 use std::time::Duration;
@@ -30,6 +31,12 @@ pub(in crate::api) fn update(
         });
     }
     let mut cluster = Cluster::clone(&old);
+    if let Some(name) = &request.name {
+        cluster.settings.name = read_text(state, "name", name, Cluster::parse_name)?;
+    }
+    if let Some(url) = &request.console_url {
+        cluster.settings.console_url = read_text(state, "console_url", url, parse_console_url)?;
+    }
     if let Some(millis) = request.certificate_ttl_ms {
         cluster.settings.certificate_ttl = read_ttl(millis, request.development)?;
     }
@@ -141,6 +148,20 @@ fn read_period(
     Ok(period)
 }
 
+/// Reads a setting that an empty text removes.
+fn read_text(
+    state: &State,
+    field: &str,
+    text: &str,
+    parse: fn(&str) -> Result<String, &'static str>,
+) -> Result<Option<String>, ApiError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    feature_gate::check(state, Feature::ReceiverOptions)?;
+    Ok(Some(parse(text).map_err(|why| ConvertError::at(field, why))?))
+}
+
 /// Rejects a cluster whose routing mesh works only through the tunnel.
 fn check_no_nat(state: &State) -> Result<(), ApiError> {
     match nat::pair_across_nat(state) {
@@ -203,6 +224,8 @@ pub(in crate::api) fn summary(request: &wire::UpdateClusterRequest) -> String {
     });
     let pool = ingress_ranges::summary(request);
     let parts = [
+        request.name.as_ref().map(|name| format!("set the cluster's name to {name:?}")),
+        request.console_url.as_ref().map(|_| "changed the URL of the console".to_owned()),
         life,
         grace,
         delay,

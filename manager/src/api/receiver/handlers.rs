@@ -5,7 +5,7 @@ use crate::api::idempotency::RequestId;
 use crate::api::receiver;
 use crate::auth::request_context;
 use crate::consensus::propose::retry::Consistency;
-use crate::notifications::{Webhook, sender};
+use crate::notifications::{Destination, Message, sender};
 use crate::store::State;
 use tonic::{Request, Response, Status};
 use weft_proto::object::{Notification, NotificationStatus};
@@ -18,8 +18,10 @@ pub(in crate::api) async fn add(
 ) -> RpcResult<wire::AddReceiverResponse> {
     let request = request.into_inner();
     let bits = RequestId::read(&request.request_id)?.object("add receiver", || api.bits());
-    let secret = receiver::read(SecretOrConfigId::from_entropy(bits), &request)?;
-    request_context::set_summary(format!("added receiver {}", request.name));
+    let view = api.view().await?;
+    let secret = receiver::read(&view, SecretOrConfigId::from_entropy(bits), &request)?;
+    let logs = if request.logs { ", which gets the last lines of logs" } else { "" };
+    request_context::set_summary(format!("added receiver {}{logs}", request.name));
     api.transact(|state: &State| receiver::add(state, &secret)).await?;
     Ok(Response::new(wire::AddReceiverResponse {}))
 }
@@ -30,7 +32,10 @@ pub(in crate::api) async fn list(
     _: Request<wire::ListReceiversRequest>,
 ) -> RpcResult<wire::ListReceiversResponse> {
     let view = api.view().await?;
-    Ok(Response::new(wire::ListReceiversResponse { receivers: receiver::list(&view) }))
+    Ok(Response::new(wire::ListReceiversResponse {
+        receivers: receiver::list(&view),
+        knows_options: true,
+    }))
 }
 
 /// Removes a receiver.
@@ -54,18 +59,17 @@ pub(in crate::api) async fn test(
     let name = request.into_inner().name;
     let view = api.view().await?;
     let secret = receiver::find(&view, &name)?;
-    let webhook = view.cluster().and_then(|cluster| Webhook::of(secret, cluster.id));
-    let webhook = webhook.ok_or_else(|| Status::internal("the receiver has no URL"))?;
-    let message = Notification {
-        id: CommandId::from_entropy(api.bits()).to_string(),
-        status: NotificationStatus::Test,
-        key: String::new(),
-        title: format!("Test of receiver {name}"),
-        text: String::new(),
-        at: api.now(),
-    };
-    sender::post(&api.http_clients, &webhook, &message).await.map_err(|error| {
-        Status::failed_precondition(format!("cannot send to receiver {name}: {error}"))
-    })?;
+    let destination =
+        Destination::of(secret).ok_or_else(|| Status::internal("the receiver has no URL"))?;
+    let id = CommandId::from_entropy(api.bits()).to_string();
+    let title = format!("Test of receiver {name}");
+    let test = Notification::new(id, NotificationStatus::Test, title, api.now());
+    let message = Message::new(&view, test);
+    sender::send(&api.http_clients, &destination, &message, api.now()).await.map_err(
+        |failure| {
+            let error = failure.error;
+            Status::failed_precondition(format!("cannot send to receiver {name}: {error}"))
+        },
+    )?;
     Ok(Response::new(wire::TestReceiverResponse {}))
 }

@@ -1,11 +1,12 @@
 //! Adds, lists and removes the receivers of notifications. Pure.
 
 pub(super) mod handlers;
+mod options;
 
 use crate::api::error::ApiError;
 use crate::api::feature_gate;
 use crate::consensus::propose::retry::Decision;
-use crate::notifications::{DELAY, MAX_NAME, check_url, new_secret, receivers};
+use crate::notifications::{DELAY, MAX_NAME, check_url, new_secret, receivers, usual_format};
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -32,15 +33,16 @@ fn read_name(field: &str, text: &str) -> Result<Name, ConvertError> {
 
 /// Validates a request, and returns the secret that stores the receiver.
 pub(super) fn read(
+    state: &State,
     id: SecretOrConfigId,
     request: &wire::AddReceiverRequest,
 ) -> Result<SecretOrConfig, ApiError> {
     let name = read_name("name", &request.name)?;
-    let usual = check_url(&request.url).map_err(|why| ConvertError::at("url", why))?;
     let format = match request.format.as_str() {
-        "" => usual,
+        "" => usual_format(&request.url),
         text => text.parse::<MessageFormat>().map_err(|why| ConvertError::at("format", why))?,
     };
+    check_url(&request.url, format).map_err(|why| ConvertError::at("url", why))?;
     let stack = match request.stack.as_str() {
         "" => None,
         text => Some(read_name("stack", text)?),
@@ -61,16 +63,20 @@ pub(super) fn read(
         stack,
         heartbeat,
         delay: delay.clamp(MIN_DELAY, DELAY),
+        options: options::read(state, request, format)?,
         open: BTreeMap::new(),
         outbox: Vec::new(),
         failure: None,
     };
     let too_long = || ConvertError::at("name", format!("is longer than {MAX_NAME} characters"));
-    Ok(new_secret(id, receiver, &request.url).ok_or_else(too_long)?)
+    Ok(new_secret(id, receiver, &request.url, &request.headers).ok_or_else(too_long)?)
 }
 
 pub(super) fn add(state: &State, secret: &SecretOrConfig) -> Result<Decision<()>, ApiError> {
     feature_gate::check(state, Feature::Notifications)?;
+    if secret.receiver.as_deref().is_some_and(Receiver::needs_options) {
+        feature_gate::check(state, Feature::ReceiverOptions)?;
+    }
     // An earlier attempt of the same request has added it.
     if state.secret_or_config(secret.id).is_some() {
         return Ok(Decision { changes: Vec::new(), outcome: () });
@@ -105,7 +111,8 @@ pub(super) fn list(state: &State) -> Vec<wire::ReceiverListing> {
             format: stored.format,
             stack: stored.stack,
             heartbeat_ms: stored.heartbeat_ms,
-            problems: receiver.open.values().cloned().collect(),
+            problems: receiver.open.values().map(|open| open.title.clone()).collect(),
+            options: stored.options,
             waiting: receiver.outbox.len() as u64,
             error: failure.error,
             failing_since_ms: failure.since_ms,
@@ -137,7 +144,41 @@ mod tests {
     }
 
     fn ops(id: u128) -> SecretOrConfig {
-        read(fixture::secret_or_config_id(id), &request("ops", URL)).unwrap()
+        read(&State::default(), fixture::secret_or_config_id(id), &with_header("X-Key: hunter2"))
+            .unwrap()
+    }
+
+    fn with_header(header: &str) -> wire::AddReceiverRequest {
+        wire::AddReceiverRequest { headers: vec![header.to_owned()], ..request("ops", URL) }
+    }
+
+    fn email(url: &str, to: &str) -> wire::AddReceiverRequest {
+        wire::AddReceiverRequest { to: vec![to.to_owned()], ..request("ops", url) }
+    }
+
+    #[test]
+    fn people_get_reminders_by_default_and_options_wait_for_older_managers() {
+        let reminder = |state: &State, request: wire::AddReceiverRequest| {
+            let secret = read(state, fixture::secret_or_config_id(1), &request).unwrap();
+            add(state, &secret).ok().map(|_| secret.receiver.unwrap().options.remind.is_some())
+        };
+        let mail = || email("smtp://me@a.test:hunter2@a.test", "Ops <ops@a.test>");
+        let new = State::default();
+        assert_eq!(reminder(&new, mail()), Some(true));
+        assert_eq!(reminder(&new, request("ops", "https://a.test")), Some(false));
+        assert_eq!(
+            reminder(&new, wire::AddReceiverRequest { remind_ms: Some(0), ..mail() }),
+            Some(false)
+        );
+
+        let mut old = fixture::node(1);
+        old.spec.role = Role::Manager;
+        old.description.features.remove(&Feature::ReceiverOptions);
+        let mixed = fixture::state(vec![old.into()]);
+        assert_eq!(reminder(&mixed, request("ops", URL)), Some(false));
+        assert_eq!(reminder(&mixed, with_header("X-Key: 1")), None);
+        assert_eq!(reminder(&mixed, mail()), None);
+        assert!(fixture::state(vec![ops(1).into()]).uses(Feature::ReceiverOptions));
     }
 
     #[test]
@@ -161,8 +202,23 @@ mod tests {
             request("ops", "https://a.test:99999/hunter2"),
             wire::AddReceiverRequest { format: URL.to_owned(), ..request("ops", URL) },
             wire::AddReceiverRequest { heartbeat_ms: Some(0), ..request("ops", URL) },
+            wire::AddReceiverRequest { remind_ms: Some(1), ..request("ops", URL) },
+            wire::AddReceiverRequest { get: true, ..request("ops", URL) },
+            request("ops", "https://api.telegram.org/bothunter2/sendMessage"),
+            request("ops", "smtp://me@a.test:hunter2@a.test"),
+            with_header("hunter2"),
+            with_header("X-Key:"),
+            with_header("X-Key: hunter2\nHost: b"),
+            with_header("Content-Length: hunter2"),
+            email(URL, "ops@a.test"),
+            email("smtp://me:hunter2@a.test", "ops@a.test"),
+            email("smtp://me@a.test:hunter2@a.test", "hunter2"),
+            email("smtp://me@a.test:hunter2@a.test?tls=off", "ops@a.test"),
+            email("smtp://me@a.test:hunter2@a.test?tls=maybe", "ops@a.test"),
         ] {
-            let error = read(fixture::secret_or_config_id(1), &request).unwrap_err().to_string();
+            let error = read(&State::default(), fixture::secret_or_config_id(1), &request)
+                .unwrap_err()
+                .to_string();
             assert!(!error.contains("hunter2"), "{error}");
         }
     }

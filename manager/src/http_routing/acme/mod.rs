@@ -37,4 +37,5 @@ pub use record::{
 };
 pub use renewal_info::{Advice, CHECK_PERIOD, advice};
 pub use retry_after::RetryAfter;
+pub(crate) use retry_after::parse as parse_retry_after;
 pub use schedule::Schedule;

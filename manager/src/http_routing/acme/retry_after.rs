@@ -15,7 +15,7 @@ use weft_proto::time::Timestamp;
 const MAX_WAIT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// Parses `Retry-After`, which is seconds or a date (RFC 9110, 10.2.3).
-pub(super) fn parse(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
+pub(crate) fn parse(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
     let until = || {
         let date = DateTime::parse_from_rfc2822(text).ok()?;

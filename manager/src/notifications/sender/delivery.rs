@@ -2,39 +2,56 @@
 
 use crate::consensus::propose::ProposeError;
 use crate::consensus::propose::retry::{Decision, transact};
-use crate::notifications::sender::{Notifier, post};
-use crate::notifications::{Webhook, receiver, record_attempt, retry_delay, update};
+use crate::notifications::sender::Notifier;
+use crate::notifications::{
+    Destination, Message, next_message, receiver, record_attempt, retry_delay, update,
+};
 use crate::store::{State, View};
 use std::time::Duration;
 use tokio::time::sleep;
 use weft_proto::SecretOrConfigId;
-use weft_proto::object::{Notification, NotificationStatus};
+use weft_proto::object::{MessageFormat, Notification, NotificationStatus, Receiver};
+
+/// A message to people waits for the rest of its burst, for this part of the delay: ten seconds.
+/// That also keeps below the 20 messages a minute that Telegram allows in a group.
+const BURSTS_PER_DELAY: u32 = 6;
 
 impl Notifier {
     /// Sends the waiting messages in order. Each leaves the outbox only after the receiver has
     /// accepted it, so a leader that dies in between causes a duplicate, never a loss.
-    pub(super) async fn empty_outbox(&self, id: SecretOrConfigId, webhook: &Webhook) {
-        let (mut failures, mut accepted) = (0_u32, None::<String>);
+    pub(super) async fn empty_outbox(
+        &self,
+        id: SecretOrConfigId,
+        settings: &Receiver,
+        destination: &Destination,
+    ) {
+        let next = |view: View| next_message(&view, receiver(&view, id)?.1);
+        let (mut failures, mut pause) = (0_u32, retry_delay(0));
         loop {
-            sleep(retry_delay(failures)).await;
-            if oldest(&self.proposer.local_view(), id).is_none() {
+            sleep(std::mem::replace(&mut pause, retry_delay(0))).await;
+            if !(self.is_leader)() || next(self.proposer.local_view()).is_none() {
                 failures = 0;
                 continue;
             }
-            let Some(message) = self.view_as_leader().await.and_then(|view| oldest(&view, id))
-            else {
-                failures = 0;
+            if failures == 0 && settings.format != MessageFormat::Json {
+                sleep(settings.delay / BURSTS_PER_DELAY).await;
+            }
+            let Some(mut message) = self.view_as_leader().await.and_then(next) else {
                 continue;
             };
-            // If only recording it has failed, it is not sent again.
-            let outcome = if accepted.as_ref() == Some(&message.id) {
-                Ok(())
-            } else {
-                post(&self.clients, webhook, &message).await
-            };
-            self.record(id, &message.id, &outcome).await;
-            failures = if outcome.is_ok() { 0 } else { failures.saturating_add(1) };
-            accepted = outcome.is_ok().then_some(message.id);
+            self.add_last_lines(settings, &mut message).await;
+            let ids: Vec<String> = message.all().map(|it| it.id.clone()).collect();
+            if let Err(failure) = self.send(destination, &message).await {
+                failures = failures.saturating_add(1);
+                pause = failure.pause(retry_delay(failures));
+                self.record(id, &ids, &Err(failure.error)).await;
+                continue;
+            }
+            failures = 0;
+            // If only recording it fails, it is not sent again.
+            while !self.record(id, &ids, &Ok(())).await {
+                sleep(retry_delay(0)).await;
+            }
         }
     }
 
@@ -42,20 +59,23 @@ impl Notifier {
     pub(super) async fn send_heartbeats(
         &self,
         id: SecretOrConfigId,
-        webhook: &Webhook,
+        destination: &Destination,
         interval: Duration,
     ) {
         let mut failures = 0_u32;
         loop {
             let mut pause = retry_delay(0);
-            if self.view_as_leader().await.is_some() {
-                let title = "The cluster is alive".to_owned();
-                let message = self.message(NotificationStatus::Heartbeat, title);
-                let outcome = post(&self.clients, webhook, &message).await;
-                self.record(id, &message.id, &outcome).await;
+            if let Some(view) = self.view_as_leader().await {
+                let (title, now) = ("The cluster is alive".to_owned(), self.clock.timestamp());
+                let beat =
+                    Notification::new(self.new_id(), NotificationStatus::Heartbeat, title, now);
+                let outcome = self.send(destination, &Message::new(&view, beat)).await;
                 failures = if outcome.is_ok() { 0 } else { failures.saturating_add(1) };
-                pause =
-                    if outcome.is_ok() { interval } else { retry_delay(failures).min(interval) };
+                pause = match &outcome {
+                    Ok(()) => interval,
+                    Err(failure) => failure.pause(retry_delay(failures).min(interval)),
+                };
+                self.record(id, &[], &outcome.map_err(|failure| failure.error)).await;
             }
             sleep(pause).await;
         }
@@ -70,13 +90,19 @@ impl Notifier {
         self.proposer.fresh_view().await.ok().filter(|_| (self.is_leader)())
     }
 
-    async fn record(&self, id: SecretOrConfigId, message: &str, outcome: &Result<(), String>) {
+    /// Returns whether the outcome is stored.
+    async fn record(
+        &self,
+        id: SecretOrConfigId,
+        sent: &[String],
+        outcome: &Result<(), String>,
+    ) -> bool {
         let now = self.clock.timestamp();
         let decide = |state: &State| -> Result<Decision<Option<String>>, ProposeError> {
             let Some((secret, known)) = receiver(state, id) else {
                 return Ok(Decision { changes: Vec::new(), outcome: None });
             };
-            let next = record_attempt(known, secret.meta.updated_at, message, outcome, now);
+            let next = record_attempt(known, secret.meta.updated_at, sent, outcome, now);
             let changed = next.is_some().then(|| known.name.to_string());
             let changes = next.into_iter().map(|next| update(secret, next)).collect();
             Ok(Decision { changes, outcome: changed })
@@ -86,12 +112,12 @@ impl Notifier {
                 if let (Some(name), Err(error)) = (committed.outcome, outcome) {
                     tracing::warn!(receiver = %name, %error, "cannot deliver a notification");
                 }
+                true
             }
-            Err(error) => tracing::debug!(%error, "cannot record the delivery of a notification"),
+            Err(error) => {
+                tracing::debug!(%error, "cannot record the delivery of a notification");
+                false
+            }
         }
     }
-}
-
-fn oldest(state: &State, id: SecretOrConfigId) -> Option<Notification> {
-    receiver(state, id)?.1.outbox.first().cloned()
 }

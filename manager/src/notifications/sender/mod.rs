@@ -1,25 +1,27 @@
-//! Sends notifications. Runs on every manager: the leader reports the problems in the state and sends
+//! Sends notifications. Runs on every manager: the leader reports the problems and sends
 //! heartbeats, and a manager without a leader reports that.
 
+mod attempt;
 mod delivery;
-mod post;
+mod last_lines;
 mod quorum_loss;
 
-pub(crate) use post::post;
+pub(crate) use attempt::send;
 
 use crate::agents::Peers;
+use crate::agents::logs::LogSource;
 use crate::consensus::propose::Proposer;
 use crate::entropy::Entropy;
 use crate::http_routing::acme::AuthorityClients;
-use crate::notifications::{Timeline, Webhook, enqueue, problems, receivers, update};
-use crate::store::State;
+use crate::notifications::{Destination, Failure, Message, enqueue, receivers, update};
+use crate::problems::Judge;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use weft_proto::object::{Notification, NotificationStatus, Receiver};
+use weft_proto::object::Receiver;
 use weft_proto::time::Clock;
 use weft_proto::{CommandId, NodeId, SecretOrConfigId};
 
@@ -34,6 +36,8 @@ pub(crate) struct Notifier {
     pub(crate) proposer: Arc<dyn Proposer>,
     /// A hint: a leader that is cut off keeps believing it.
     pub(crate) is_leader: Box<dyn Fn() -> bool + Send + Sync>,
+    pub(crate) judge: Arc<Judge>,
+    pub(crate) logs: Arc<dyn LogSource>,
     pub(crate) peers: Arc<dyn Peers>,
     pub(crate) clients: Arc<dyn AuthorityClients>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -44,7 +48,7 @@ impl Notifier {
     /// Runs until `stop`.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let this = Arc::new(self);
-        let both = async { tokio::join!(this.follow_receivers(), this.find_problems()) };
+        let both = async { tokio::join!(this.follow_receivers(), this.fill_outboxes()) };
         stop.run_until_cancelled(both).await;
     }
 
@@ -56,10 +60,10 @@ impl Notifier {
             let view = self.proposer.local_view();
             tasks.retain(|id, _| view.secret_or_config(*id).is_some());
             for (secret, receiver) in receivers(&view) {
-                let webhook = view.cluster().and_then(|cluster| Webhook::of(secret, cluster.id));
-                if let Some(webhook) = webhook {
+                if let Some(destination) = Destination::of(secret) {
                     tasks.entry(secret.id).or_insert_with(|| {
-                        let serve = Arc::clone(self).serve(secret.id, receiver.clone(), webhook);
+                        let serve =
+                            Arc::clone(self).serve(secret.id, receiver.clone(), destination);
                         AbortOnDropHandle::new(tokio::spawn(serve))
                     });
                 }
@@ -68,36 +72,38 @@ impl Notifier {
     }
 
     /// Serves one receiver, whose settings never change.
-    async fn serve(self: Arc<Self>, id: SecretOrConfigId, receiver: Receiver, webhook: Webhook) {
+    async fn serve(
+        self: Arc<Self>,
+        id: SecretOrConfigId,
+        receiver: Receiver,
+        destination: Destination,
+    ) {
         if let Some(interval) = receiver.heartbeat {
-            self.send_heartbeats(id, &webhook, interval).await;
+            self.send_heartbeats(id, &destination, interval).await;
         } else if receiver.stack.is_some() {
-            self.empty_outbox(id, &webhook).await;
+            self.empty_outbox(id, &receiver, &destination).await;
         } else {
-            tokio::join!(self.empty_outbox(id, &webhook), self.watch_majority(&receiver, &webhook));
+            tokio::join!(
+                self.empty_outbox(id, &receiver, &destination),
+                self.watch_majority(&receiver, &destination)
+            );
         }
     }
 
-    /// Fills the outboxes while this manager is the leader.
-    async fn find_problems(&self) {
-        let (mut timeline, mut checked): (Option<Timeline>, _) = (None, Instant::now());
+    /// Fills the outboxes after each judgment, while this manager is the leader.
+    async fn fill_outboxes(&self) {
+        let mut seen = None;
         loop {
             sleep(TICK).await;
-            let view = self.proposer.local_view();
-            let Some(delay) = shortest_delay(&view).filter(|_| (self.is_leader)()) else {
-                timeline = None;
-                continue;
-            };
-            if checked.elapsed() < delay / CHECKS_PER_DELAY {
+            let timeline = self.judge.timeline();
+            if !(self.is_leader)() || seen == Some(timeline.judged_at()) {
                 continue;
             }
-            checked = Instant::now();
-            let now = self.clock.timestamp();
-            let timeline = timeline.get_or_insert_with(|| Timeline::new(now));
-            timeline.observe(problems(&view, now), now);
+            seen = Some(timeline.judged_at());
+            let view = self.proposer.local_view();
             let mut changes = Vec::new();
             for (secret, receiver) in receivers(&view) {
-                let next = enqueue(receiver, timeline, now, &mut || self.new_id());
+                let next = enqueue(&view, receiver, &timeline, &mut || self.new_id());
                 changes.extend(next.map(|next| update(secret, next)));
             }
             drop(view);
@@ -114,14 +120,7 @@ impl Notifier {
         CommandId::from_entropy(self.entropy.bits()).to_string()
     }
 
-    /// Returns a message that is not stored.
-    fn message(&self, status: NotificationStatus, title: String) -> Notification {
-        let (id, at) = (self.new_id(), self.clock.timestamp());
-        Notification { id, status, key: String::new(), title, text: String::new(), at }
+    async fn send(&self, destination: &Destination, message: &Message) -> Result<(), Failure> {
+        send(&self.clients, destination, message, self.clock.timestamp()).await
     }
-}
-
-/// Returns `None` if no receiver wants to hear of problems.
-fn shortest_delay(state: &State) -> Option<Duration> {
-    receivers(state).filter(|(_, it)| it.heartbeat.is_none()).map(|(_, it)| it.delay).min()
 }

@@ -2,11 +2,13 @@
 //! memory.
 
 use crate::consensus::propose::ProposeError;
-use crate::notifications::sender::{CHECKS_PER_DELAY, Notifier, TICK, post};
-use crate::notifications::{Webhook, retry_delay};
+use crate::notifications::delay_and_outbox::report;
+use crate::notifications::sender::{CHECKS_PER_DELAY, Notifier, TICK};
+use crate::notifications::{Destination, Message, retry_delay};
+use crate::problems::no_majority;
 use futures::future::join_all;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use weft_proto::object::{Notification, NotificationStatus, Receiver};
 use weft_proto::time::Timestamp;
@@ -17,31 +19,30 @@ use weft_proto::wire::peer_client::PeerClient;
 const PEER_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Notifier {
-    /// Sends one message for each loss of the majority, and one for its return.
-    pub(super) async fn watch_majority(&self, receiver: &Receiver, webhook: &Webhook) {
+    /// Reports each loss of the majority, and its return.
+    pub(super) async fn watch_majority(&self, receiver: &Receiver, destination: &Destination) {
         let interval = (receiver.delay / CHECKS_PER_DELAY).max(TICK);
         loop {
             let since = self.wait_for_loss(receiver.delay, interval).await;
-            let view = self.proposer.local_view();
-            let host = view.node(self.me).map(|node| node.description.hostname.clone());
-            drop(view);
-            let host = host.unwrap_or_else(|| self.me.to_string());
-            let title = format!("Manager {host} reaches no majority of the managers");
-            let key = format!("no-majority/{}", self.me);
-            let text = format!(
-                "Services keep running, but without a majority nothing is changed or replaced.\n\
-                 Run on {host}: weft node ls --stale"
-            );
-            let problem = self.message(NotificationStatus::Problem, title.clone());
-            let problem = Notification { key: key.clone(), text, at: since, ..problem };
-            self.insist(receiver, webhook, &problem).await;
+            let problem = no_majority(&self.proposer.local_view(), self.me);
+            let told = |at: Timestamp| report(self.new_id(), &problem, at);
+            self.insist(receiver, destination, told(since)).await;
 
+            let mut told_at = Instant::now();
             while self.lacks_leader().await {
+                if receiver.options.remind.is_some_and(|remind| told_at.elapsed() >= remind) {
+                    let reminder = Notification { is_reminder: true, ..told(since) };
+                    self.insist(receiver, destination, reminder).await;
+                    told_at = Instant::now();
+                }
                 sleep(interval).await;
             }
-            let resolved =
-                Notification { key, ..self.message(NotificationStatus::Resolved, title) };
-            self.insist(receiver, webhook, &resolved).await;
+            let resolved = Notification {
+                status: NotificationStatus::Resolved,
+                text: String::new(),
+                ..told(self.clock.timestamp())
+            };
+            self.insist(receiver, destination, resolved).await;
         }
     }
 
@@ -80,14 +81,16 @@ impl Notifier {
     }
 
     /// Sends a message until the receiver accepts it.
-    async fn insist(&self, receiver: &Receiver, webhook: &Webhook, message: &Notification) {
+    async fn insist(&self, receiver: &Receiver, destination: &Destination, news: Notification) {
+        let message = Message::new(&self.proposer.local_view(), news);
         let mut failures = 0_u32;
-        while let Err(error) = post(&self.clients, webhook, message).await {
+        while let Err(failure) = self.send(destination, &message).await {
             if failures == 0 {
+                let error = &failure.error;
                 tracing::warn!(receiver = %receiver.name, %error, "cannot deliver a notification");
             }
             failures = failures.saturating_add(1);
-            sleep(retry_delay(failures)).await;
+            sleep(failure.pause(retry_delay(failures))).await;
         }
     }
 }

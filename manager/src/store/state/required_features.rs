@@ -94,6 +94,13 @@ impl State {
         networks.any(|network| !network.added_subnets.is_empty())
     }
 
+    fn uses_receiver_options(&self) -> bool {
+        let settings = self.cluster().map(|cluster| &cluster.settings);
+        let mut receivers = self.secret_records().filter_map(|secret| secret.receiver.as_ref());
+        settings.is_some_and(|it| it.name.is_some() || it.console_url.is_some())
+            || receivers.any(|receiver| receiver.needs_options())
+    }
+
     fn uses_new_guards(&self) -> bool {
         let mut specs = self.services().flat_map(|service| service_specs(service));
         specs.any(|spec| label_with_new_guards(&spec.labels).is_some())
@@ -186,7 +193,7 @@ impl State {
                     || self.users().any(|user| !user.allow.is_empty())
                     || services().any(|spec| spec.task.has_confined_image())
             }
-            Feature::ReceiverOptions => false,
+            Feature::ReceiverOptions => self.uses_receiver_options(),
             Feature::Releases => self.releases().next().is_some(),
             Feature::NetworkGrowth => self.has_grown_network(),
             // An older manager would send its agents other keys than the rest have.

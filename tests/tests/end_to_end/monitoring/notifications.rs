@@ -147,6 +147,34 @@ fn a_dead_node_is_one_message_across_leaders_and_a_receiver_that_is_away_gets_th
 }
 
 #[test]
+fn a_burst_is_one_message_with_name_and_link_and_only_one_receiver_gets_logs() -> anyhow::Result<()>
+{
+    let cluster = Cluster::start("burst", 1, 0)?;
+    weft(&cluster, "cluster update --name prod --console-url https://ops.test")?;
+    let ((chat, chat_addr), (hook, hook_addr)) =
+        (MockReceiver::start(&cluster.client)?, MockReceiver::start(&cluster.client)?);
+    chat.inbox().refusal = Some("429 Too Many Requests\r\nRetry-After: 1");
+    weft(&cluster, &format!("notify add hook http://{hook_addr}/ --development-delay 2s"))?;
+    for name in ["a", "b"] {
+        let options = "--detach --restart-condition none";
+        weft(&cluster, &format!("service create --name {name} {options} -- ls /missing-{name}"))?;
+    }
+    let about_services = || hook.titles().iter().filter(|it| it.starts_with("Service")).count();
+    cluster.wait("one object for each problem", || (about_services() >= 2).then_some(()))?;
+    let options = "--format slack --logs --development-delay 2s";
+    weft(&cluster, &format!("notify add chat http://{chat_addr}/ {options}"))?;
+    cluster.wait("a refused message", || chat.inbox().refused.pop())?;
+    chat.inbox().refusal = None;
+    let message = cluster.wait("its retry", || chat.inbox().accepted.first().cloned())?;
+    let text = message["text"].as_str().context("no text")?;
+    for part in ["[prod] ", "| ls: ", "/missing-a", "/missing-b", "https://ops.test/"] {
+        ensure!(text.contains(part), "{text}");
+    }
+    ensure!(hook.inbox().accepted.iter().all(|it| it["logs"] == serde_json::json!([])));
+    cluster.down()
+}
+
+#[test]
 fn a_lost_majority_is_one_message_and_the_heartbeat_resumes_when_it_is_back() -> anyhow::Result<()>
 {
     let cluster = Cluster::start("majority", 2, 0)?;

@@ -2,17 +2,23 @@
 
 use crate::cli_context::CliContext;
 use crate::command::cluster::address::{AddressArgs, wire_availability};
+use crate::command::cluster::update::set_name;
 use crate::value::availability::Availability;
 use crate::{output, render};
+use anyhow::Context;
 use clap::Args;
 use ipnet::IpNet;
 use weft_client::RequestError;
+use weft_proto::object::Cluster;
 use weft_proto::wire;
 use zeroize::Zeroizing;
 
 /// Options of `weft cluster init`.
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
+    /// Name of the cluster in notifications, deployments and the console [default: its ID]
+    #[arg(long, value_name = "NAME", value_parser = Cluster::parse_name, conflicts_with = "force_new_cluster")]
+    name: Option<String>,
     #[command(flatten)]
     address: AddressArgs,
     /// Address pool for network subnets, in CIDR format (repeatable) [default: 10.0.0.0/9 and a
@@ -64,7 +70,7 @@ fn init_request(args: InitArgs) -> wire::InitRequest {
 
 /// Runs `weft cluster init` and `weft init`.
 pub(crate) async fn run(context: &CliContext, args: InitArgs) -> anyhow::Result<()> {
-    let recovered = args.force_new_cluster;
+    let (recovered, name) = (args.force_new_cluster, args.name.clone());
     let request = init_request(args);
     let created = context
         .connect_to_node()
@@ -85,7 +91,11 @@ pub(crate) async fn run(context: &CliContext, args: InitArgs) -> anyhow::Result<
         &created.worker_token,
         &created.addr,
         &Zeroizing::new(created.unlock_key),
-    ))
+    ))?;
+    let Some(name) = name else { return Ok(()) };
+    set_name(context, name)
+        .await
+        .context("the cluster was created, but needs \"weft cluster update --name\"")
 }
 
 #[cfg(test)]

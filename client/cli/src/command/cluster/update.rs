@@ -21,6 +21,12 @@ use weft_proto::wire;
 #[derive(Debug, Args)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct UpdateArgs {
+    /// Name of the cluster in notifications, deployments and the console; empty to remove it
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// URL of the console for links in notifications; empty for that of "weft console enable"
+    #[arg(long, value_name = "URL")]
+    console_url: Option<String>,
     /// Validity period for node certificates, from 1h to 2160h (90 days); shortening it renews all
     /// certificates
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
@@ -164,6 +170,8 @@ fn change<T: Clone + PartialEq>(list: &mut Vec<T>, add: &[T], remove: &[T]) {
 /// Builds the request, or returns `None` if no option needs it. Autolock uses a separate RPC.
 fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
     let asked = args.cert_ttl.is_some()
+        || args.name.is_some()
+        || args.console_url.is_some()
         || args.ingress_encrypted.is_some()
         || args.ingress_addr_pool_add.len() + args.ingress_addr_pool_rm.len() > 0
         || args.strict_data.is_some()
@@ -178,6 +186,8 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         || args.metrics_client_add.len() + args.metrics_client_rm.len() > 0;
     let texts = |networks: &[IpNet]| networks.iter().map(IpNet::to_string).collect();
     asked.then(|| wire::UpdateClusterRequest {
+        name: args.name.clone(),
+        console_url: args.console_url.clone(),
         metrics_clients_add: texts(&args.metrics_client_add),
         metrics_clients_rm: texts(&args.metrics_client_rm),
         certificate_ttl_ms: args.cert_ttl,
@@ -206,6 +216,14 @@ async fn update(
     let request = wire::UpdateClusterRequest { request_id: context.request_id(), ..request };
     client.send(&request, Control::update_cluster).await?;
     Ok(())
+}
+
+/// Names a new cluster.
+pub(super) async fn set_name(context: &CliContext, name: String) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let request = wire::UpdateClusterRequest { name: Some(name), ..Default::default() };
+    update(context, &client, request).await?;
+    confirm(&client, "--name", |it| it.name.is_some()).await
 }
 
 /// Checks that a setting is on: an older manager ignores it, and reports success.
@@ -263,6 +281,12 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
                 "Note: nodes in an added range send HTTP requests to tasks from there. Add it \
                  wherever applications trust the ingress pool as their proxy."
             );
+        }
+        if args.name.as_ref().is_some_and(|name| !name.is_empty()) {
+            confirm(&client, "--name", |it| it.name.is_some()).await?;
+        }
+        if args.console_url.as_ref().is_some_and(|url| !url.is_empty()) {
+            confirm(&client, "--console-url", |it| it.console_url.is_some()).await?;
         }
         if args.strict_data == Some(true) {
             confirm(&client, "--strict-data", |settings| settings.strict_data).await?;

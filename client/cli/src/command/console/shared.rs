@@ -21,7 +21,7 @@ use weft_proto::defaults::{CONSOLE_DIR, CONSOLE_SOCKET_NAME, CONSOLE_VERSION_NAM
 use weft_proto::object::{Feature, Service};
 use weft_proto::wire;
 
-const SERVICE: &str = "weft-console";
+const SERVICE: &str = weft_proto::defaults::CONSOLE_SERVICE;
 const COMMAND: [&str; 3] = ["weft", "console", "serve"];
 /// Port in the task's own network namespace, which only routers reach.
 const PORT: u16 = 8080;

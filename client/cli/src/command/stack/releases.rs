@@ -4,6 +4,7 @@ use crate::cli_context::CliContext;
 use crate::command::stack::members;
 use crate::convergence::release::{conclude, watch};
 use crate::convergence::wait::WaitArgs;
+use crate::fetch::cluster_name;
 use crate::output::row_format::DisplayFields;
 use crate::output::{self, FormatArgs};
 use crate::render::release::{self as render, ChangeRow, ReleaseRow};
@@ -89,15 +90,20 @@ async fn connect(
     stack: &Name,
 ) -> anyhow::Result<(Client, Vec<wire::ReleaseListing>)> {
     let client = context.connect().await?;
-    let history = release::history(&client, stack.as_str()).await?;
+    let releases = releases_of(&client, stack).await?;
+    Ok((client, releases))
+}
+
+async fn releases_of(client: &Client, stack: &Name) -> anyhow::Result<Vec<wire::ReleaseListing>> {
+    let history = release::history(client, stack.as_str()).await?;
     if history.as_ref().is_none_or(|history| history.releases.is_empty()) {
-        members::services(&client, stack).await?;
+        members::services(client, stack).await?;
     }
     let history = history.context(
         "stacks have releases once all managers run Weft 0.4.0 or later: upgrade them, or go back \
          with \"weft service rollback\"",
     )?;
-    Ok((client, history.releases))
+    Ok(history.releases)
 }
 
 pub(super) async fn history(context: &CliContext, args: HistoryArgs) -> anyhow::Result<()> {
@@ -124,8 +130,9 @@ pub(super) async fn diff(context: &CliContext, args: DiffArgs) -> anyhow::Result
 
 pub(super) async fn roll_back(context: &CliContext, args: RollbackArgs) -> anyhow::Result<()> {
     let stack = &args.stack;
-    print_cluster(context, stack)?;
-    let (client, _) = connect(context, stack).await?;
+    let client = context.connect().await?;
+    print_cluster(context, &client, stack).await?;
+    releases_of(&client, stack).await?;
     let request = wire::RollbackStackRequest {
         stack: stack.to_string(),
         to: args.release.unwrap_or_default(),
@@ -152,8 +159,9 @@ pub(super) async fn roll_back(context: &CliContext, args: RollbackArgs) -> anyho
 
 pub(super) async fn promote(context: &CliContext, args: OpenReleaseArgs) -> anyhow::Result<()> {
     let stack = &args.stack;
-    print_cluster(context, stack)?;
-    let (client, _) = connect(context, stack).await?;
+    let client = context.connect().await?;
+    print_cluster(context, &client, stack).await?;
+    releases_of(&client, stack).await?;
     let number = update(context, &client, stack, args.release, Action::Promote).await?;
     conclude(&client, stack, &watch(context, &client, &args.wait, stack, number).await?).await
 }
@@ -217,7 +225,11 @@ async fn update(
 }
 
 /// Says which cluster a command is about to change.
-pub(super) fn print_cluster(context: &CliContext, stack: &Name) -> anyhow::Result<()> {
+pub(super) async fn print_cluster(
+    context: &CliContext,
+    client: &Client,
+    stack: &Name,
+) -> anyhow::Result<()> {
     use weft_client::contexts::Remote;
     let cluster = match context.context_in_use()? {
         None => format!("the cluster of this machine ({})", context.socket().display()),
@@ -229,6 +241,9 @@ pub(super) fn print_cluster(context: &CliContext, stack: &Name) -> anyhow::Resul
             format!("context {name} ({})", managers.join(", "))
         }
     };
-    eprintln!("weft: stack {stack} in {cluster}");
+    match cluster_name(client, stack).await {
+        Some(name) => eprintln!("weft: stack {stack} in {name}, {cluster}"),
+        None => eprintln!("weft: stack {stack} in {cluster}"),
+    }
     Ok(())
 }

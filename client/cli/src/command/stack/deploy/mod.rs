@@ -33,7 +33,6 @@ use weft_stack::Placed;
 
 pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Result<()> {
     let began = tokio::time::Instant::now();
-    releases::print_cluster(context, &args.stack)?;
     let project = args.files.read_as(args.stack.as_str())?;
     files::print_hints(&project.hints);
     let mut stack = project.stack(args.stack.as_str(), &args.profile, files::SOURCES)?;
@@ -45,6 +44,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         );
     }
     let mut client = context.connect().await?;
+    releases::print_cluster(context, &client, &args.stack).await?;
     let beginning = Beginning::now(&client, &stack, began).await?;
     let deployed = crate::fetch::deployed(&client).await?;
     if !args.service.is_empty() {
