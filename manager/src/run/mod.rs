@@ -267,7 +267,7 @@ impl Manager {
             proposer.clone(),
             liveness.clone(),
             balance.clone(),
-            broker,
+            broker.clone(),
         )
         .with_traces(traces)
 .with_judge(judge.clone())
@@ -326,9 +326,11 @@ tasks.spawn(judge.clone().run(stop.clone()));
         let status = raft.status();
         let is_leader = move || status.borrow().is_leader;
         let notifier = Notifier {
+            judge,
             me: config.node,
             proposer: proposer.clone(),
             is_leader: Box::new(is_leader.clone()),
+            logs: Arc::new(ClusterLogs::new(broker.clone(), channels.clone())),
             peers: channels,
             clients: config.authorities.clone(),
             clock: config.clock.clone(),
