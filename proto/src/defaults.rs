@@ -127,6 +127,12 @@ pub const MONITOR: Duration = Duration::from_secs(5);
 pub const RELEASE_MONITOR: Duration = Duration::from_secs(15);
 /// Longest such time, during which the next release waits.
 pub const RELEASE_MONITOR_MAX: Duration = Duration::from_secs(3600);
+/// How long nodes keep the output of tasks: as long as the history of problems, which points to it.
+pub const LOG_MAX_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Bytes of output that a node keeps of one service: about two million lines.
+pub const LOG_SERVICE_BYTES: u64 = 256 << 20;
+/// Bytes of output that a node keeps in all: a tenth of the disk of a small virtual server.
+pub const LOG_NODE_BYTES: u64 = 2 << 30;
 /// Number of releases that are kept of each stack; the same as Helm's.
 pub const RELEASE_HISTORY: u32 = 10;
 /// Largest such number: every manager has them in memory, with their versions of secrets.
@@ -170,6 +176,7 @@ pub fn settings() -> ClusterSettings {
         reschedule_delay: Duration::ZERO,
         certificate_grace: CERTIFICATE_GRACE,
         safe_deploys: true,
+        log_retention: Default::default(),
         release_history: None,
         release_monitor: None,
         data_ports: DataPorts::default(),

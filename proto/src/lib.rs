@@ -26,6 +26,8 @@ pub mod ipv6;
 pub mod key;
 pub mod label;
 pub mod log_order;
+pub mod log_pattern;
+pub mod log_retention;
 pub mod login;
 pub mod metrics;
 pub mod name;

@@ -1,14 +1,15 @@
 //! Merges logs by timestamp. Agents merge the logs of their tasks, and managers those of their
 //! nodes.
 
-use crate::wire::LogLine;
+use crate::wire::{LogLine, LogMark};
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt};
+use futures::{FutureExt, Stream, StreamExt, stream};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::time::{Instant, Sleep, sleep_until};
+use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 
 /// Merges logs that are each sorted by time. A line is held back until the next line of every other
 /// log is known, but for at most `max_wait`. A log that missed this deadline is not waited for
@@ -20,6 +21,78 @@ pub fn in_order(
     let logs = logs.into_iter().map(|lines| Log { lines, next: None, idle: false });
     let merged = Merge { logs: logs.collect(), max_wait, timer: None };
     merged.boxed()
+}
+
+/// Returns the line that ends the stored part of a log.
+pub fn past_end() -> LogLine {
+    LogLine { mark: LogMark::PastEnd.into(), ..LogLine::default() }
+}
+
+/// Merges what each log has before its [`past_end`], yields one such line, and continues with
+/// [`in_order`]. A log that stalls for `past_wait` counts as having reached the end of its past.
+pub fn past_first(
+    logs: Vec<BoxStream<'static, LogLine>>,
+    past_wait: Duration,
+    max_wait: Duration,
+) -> BoxStream<'static, LogLine> {
+    let unread = logs.into_iter().enumerate().collect();
+    let past = Past { unread, next: BTreeMap::new(), live: Vec::new() };
+    let parts = stream::unfold(Some(past), move |past| async move {
+        let mut past = past?;
+        Some(match past.next(past_wait).await {
+            Some(line) => (stream::iter([line]).left_stream(), Some(past)),
+            None => {
+                let live = without_past_end(in_order(past.live, max_wait));
+                (stream::iter([past_end()]).chain(live).right_stream(), None)
+            }
+        })
+    });
+    parts.flatten().boxed()
+}
+
+/// Removes [`past_end`] for a reader that does not expect it.
+pub fn without_past_end(log: BoxStream<'static, LogLine>) -> BoxStream<'static, LogLine> {
+    log.filter(|line| std::future::ready(line.mark() != LogMark::PastEnd)).boxed()
+}
+
+type Lines = BoxStream<'static, LogLine>;
+
+struct Past {
+    /// Logs whose next line is not known, with their positions among all logs.
+    unread: Vec<(usize, Lines)>,
+    /// The next line of each other log, by time and position.
+    next: BTreeMap<(i64, usize), (LogLine, Lines)>,
+    live: Vec<Lines>,
+}
+
+impl Past {
+    async fn next(&mut self, wait: Duration) -> Option<LogLine> {
+        let deadline = Instant::now() + wait;
+        let mut reads = Vec::new();
+        while let Some((index, mut log)) = self.unread.pop() {
+            match log.next().now_or_never() {
+                Some(line) => self.add(index, line, log),
+                None => reads.push(async move {
+                    let line = timeout_at(deadline, log.next()).await;
+                    (index, line.unwrap_or_else(|_| Some(past_end())), log)
+                }),
+            }
+        }
+        for (index, line, log) in futures::future::join_all(reads).await {
+            self.add(index, line, log);
+        }
+        let ((_, index), (line, log)) = self.next.pop_first()?;
+        self.unread.push((index, log));
+        Some(line)
+    }
+
+    fn add(&mut self, index: usize, line: Option<LogLine>, log: Lines) {
+        match line {
+            Some(line) if line.mark() == LogMark::PastEnd => self.live.push(log),
+            Some(line) => _ = self.next.insert((line.at_ms, index), (line, log)),
+            None => {}
+        }
+    }
 }
 
 struct Merge {
@@ -91,7 +164,6 @@ impl Stream for Merge {
 mod tests {
     use super::*;
     use futures::channel::mpsc;
-    use futures::stream;
 
     fn line(at_ms: i64) -> LogLine {
         LogLine { at_ms, ..LogLine::default() }
@@ -142,5 +214,20 @@ mod tests {
         drop(late);
         let rest = times(merged).await;
         assert!(rest.len() == 102 && rest.is_sorted(), "{rest:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_past_comes_before_new_lines_and_a_stalled_one_is_given_up() {
+        let after = |seconds, lines: Vec<LogLine>| {
+            let late = move |line| tokio::time::sleep(Duration::from_secs(seconds)).map(|()| line);
+            stream::iter(lines).then(late).boxed()
+        };
+        let logs = vec![
+            after(0, vec![line(5), past_end(), line(9)]),
+            after(7, vec![line(1), line(2), line(3), line(6), past_end()]),
+            after(1000, vec![line(4), past_end()]),
+        ];
+        let merged = past_first(logs, Duration::from_secs(10), Duration::from_millis(50));
+        assert_eq!(times(merged).await, [1, 2, 3, 5, 6, past_end().at_ms, 9, 4]);
     }
 }

@@ -176,6 +176,11 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 reschedule_delay: std::time::Duration::from_secs(subnet_prefix.into()),
                 certificate_grace: std::time::Duration::from_secs(u64::from(subnet_prefix) * 2),
                 safe_deploys: ingress_encrypted,
+                log_retention: crate::log_retention::LogRetention {
+                    max_age_ms: ingress_encrypted.then_some(1),
+                    service_bytes: ingress_encrypted.then_some(2),
+                    node_bytes: ingress_encrypted.then_some(3),
+                },
                 release_history: ingress_encrypted.then_some(subnet_prefix.into()),
                 release_monitor: ingress_encrypted.then_some(std::time::Duration::ZERO),
                 data_ports,

@@ -95,6 +95,7 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             reschedule_delay_ms: field::millis(settings.reschedule_delay),
             certificate_grace_ms: field::millis(settings.certificate_grace),
             safe_deploys: settings.safe_deploys,
+            log_retention: settings.log_retention.to_wire(),
             release_history: settings.release_history,
             release_monitor_ms: settings.release_monitor.map(field::millis),
             data_ports: Some(settings.data_ports.into()),
@@ -146,6 +147,7 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         reschedule_delay: Duration::from_millis(wire.reschedule_delay_ms),
         certificate_grace: Duration::from_millis(wire.certificate_grace_ms),
         safe_deploys: wire.safe_deploys,
+        log_retention: wire.log_retention.unwrap_or_default().into(),
         release_history: wire.release_history,
         release_monitor: wire.release_monitor_ms.map(Duration::from_millis),
         metrics_clients: field::list("metrics_clients", wire.metrics_clients, |net| {

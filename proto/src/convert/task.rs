@@ -47,6 +47,7 @@ pub(super) fn without_spec(task: &Task) -> wire::Task {
         moving: task.moving,
         replaces_task_id: task.replaces.map(|id| id.to_string()).unwrap_or_default(),
         data_epoch: task.data_epoch.map_or(0, |epoch| epoch.0),
+        stack: task.stack.as_ref().map(ToString::to_string).unwrap_or_default(),
         naming: match task.naming {
             TaskNaming::Slot => Naming::Slot,
             TaskNaming::Node => Naming::Node,
@@ -96,6 +97,10 @@ pub(super) fn read_with(
         moving: wire.moving,
         replaces: field::optional("replaces_task_id", &wire.replaces_task_id, field::parse)?,
         data_epoch: (wire.data_epoch > 0).then_some(DataEpoch(wire.data_epoch)),
+        stack: Some(&wire.stack)
+            .filter(|it| !it.is_empty())
+            .and_then(|it| it.parse().ok())
+            .map(Box::new),
         naming: match Naming::try_from(wire.naming).unwrap_or_default() {
             Naming::Slot => TaskNaming::Slot,
             Naming::Node => TaskNaming::Node,

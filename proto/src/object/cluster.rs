@@ -2,6 +2,7 @@
 
 use crate::defaults::{HTTP_PORT, HTTPS_PORT, VXLAN_PORT, WIREGUARD_PORT};
 use crate::id::ClusterId;
+use crate::log_retention::LogRetention;
 use crate::name::Name;
 use crate::object::{CertificateSettings, Meta, PreviousRoot, RootRotation};
 use crate::secret_text::SecretText;
@@ -118,6 +119,9 @@ pub struct ClusterSettings {
     /// clusters that were created before this setting existed.
     #[serde(default)]
     pub certificate_grace: Duration,
+    /// How much output of tasks each node keeps.
+    #[serde(default, skip_serializing_if = "LogRetention::is_default")]
+    pub log_retention: LogRetention,
     /// Services that take requests start their new tasks first, failed releases are rolled back, and
     /// likely mistakes are refused. Off in clusters that were created before this setting existed.
     #[serde(default)]

@@ -66,6 +66,9 @@ pub struct Task {
     /// it is set only in the assignment to its node.
     #[serde(default, skip_serializing_if = "TaskNaming::is_default")]
     pub naming: TaskNaming,
+    /// The stack of its service, under which its node keeps its output. Set only in the assignment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stack: Option<Box<Name>>,
     /// Set if the task is no replica of a service, but the attachment of this container to the
     /// networks of its spec. Its node creates and deletes it, and runs nothing for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -95,6 +98,7 @@ impl Task {
             replaces: None,
             data_epoch: None,
             naming: TaskNaming::default(),
+            stack: None,
             standalone: None,
         }
     }

@@ -1,0 +1,121 @@
+//! Compiles the regular expression of a search in logs.
+
+use regex::bytes::{Regex, RegexBuilder};
+use regex_syntax::ParserBuilder;
+use regex_syntax::hir::{Hir, HirKind};
+use std::ops::Range;
+
+/// Response header of a manager that applies `grep` and `stack`. An older one ignores them.
+pub const SEARCH_HEADER: &str = "weft-log-search";
+
+/// Maximum length of a pattern in bytes.
+const MAX_BYTES: usize = 1024;
+/// Maximum size of a compiled pattern in bytes. `\w` takes about 50 kB.
+const MAX_COMPILED_BYTES: usize = 4 << 20;
+
+/// Reasons why a pattern is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidPattern {
+    /// It would take too much memory on the nodes.
+    #[error("is too large: use at most 1,024 bytes, and smaller counts of repetitions")]
+    TooLarge,
+    /// It cannot be parsed.
+    #[error("is not a regular expression ({0}): put a backslash before a special character")]
+    Syntax(String),
+}
+
+/// A regular expression that selects lines.
+#[derive(Clone, Debug)]
+pub struct LogPattern {
+    line: Regex,
+    /// The same without anchors, which would not match between the headers of stored lines.
+    block: Regex,
+}
+
+impl LogPattern {
+    /// Compiles a pattern; `None` for the empty one, which selects every line.
+    pub fn new(text: &str) -> Result<Option<Self>, InvalidPattern> {
+        if text.is_empty() {
+            return Ok(None);
+        }
+        if text.len() > MAX_BYTES {
+            return Err(InvalidPattern::TooLarge);
+        }
+        let parsed = ParserBuilder::new().utf8(false).build().parse(text).map_err(|error| {
+            // The lines before the last one repeat the pattern.
+            let text = error.to_string();
+            let reason = text.lines().next_back().unwrap_or_default();
+            InvalidPattern::Syntax(reason.trim_start_matches("error: ").to_owned())
+        })?;
+        let compile = |text: &str| {
+            RegexBuilder::new(text)
+                .size_limit(MAX_COMPILED_BYTES)
+                .build()
+                .map_err(|_| InvalidPattern::TooLarge)
+        };
+        Ok(Some(LogPattern {
+            line: compile(text)?,
+            block: compile(&without_anchors(&parsed).to_string())?,
+        }))
+    }
+
+    /// Checks the text of one line.
+    pub fn is_match(&self, line: &[u8]) -> bool {
+        self.line.is_match(line)
+    }
+
+    /// Searches many lines at once. No line before the result matches; those that it touches may.
+    pub fn candidate(&self, block: &[u8]) -> Option<Range<usize>> {
+        self.block.find(block).map(|found| found.range())
+    }
+}
+
+/// Returns the pattern that finds a text as it is, in any case.
+pub fn plain_text(text: &str) -> String {
+    ignoring_case(&regex::escape(text))
+}
+
+/// Makes a pattern match in any case.
+pub fn ignoring_case(pattern: &str) -> String {
+    if pattern.is_empty() { String::new() } else { format!("(?i){pattern}") }
+}
+
+fn without_anchors(pattern: &Hir) -> Hir {
+    match pattern.kind() {
+        HirKind::Look(_) => Hir::empty(),
+        HirKind::Empty | HirKind::Literal(_) | HirKind::Class(_) => pattern.clone(),
+        HirKind::Repetition(repeated) => {
+            // Without a group, `(?:a+)?` would be printed as the lazy `a+?`.
+            let sub = Box::new(without_anchors(&repeated.sub));
+            let group = regex_syntax::hir::Capture { index: 1, name: None, sub };
+            Hir::repetition(repeated.with(Hir::capture(group)))
+        }
+        HirKind::Capture(group) => without_anchors(&group.sub),
+        HirKind::Concat(parts) => Hir::concat(parts.iter().map(without_anchors).collect()),
+        HirKind::Alternation(parts) => {
+            Hir::alternation(parts.iter().map(without_anchors).collect())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_matching_line_is_a_candidate_between_other_text() {
+        for text in ["^a b$", r"\Aa", r"(^|x)a\b", "a(x+)? b", &plain_text("A B")] {
+            let pattern = LogPattern::new(text).unwrap().unwrap();
+            assert!(pattern.is_match(b"a b"), "{text}");
+            assert_eq!(pattern.candidate(b"F a b\nF c").unwrap().start, 2, "{text}");
+        }
+    }
+
+    #[test]
+    fn invalid_and_huge_patterns_are_refused() {
+        let refusal = |text: &str| LogPattern::new(text).unwrap_err();
+        assert_eq!(refusal("a("), InvalidPattern::Syntax("unclosed group".to_owned()));
+        assert_eq!(refusal("(a{1000}){1000}"), InvalidPattern::TooLarge);
+        assert_eq!(refusal(&"a".repeat(MAX_BYTES + 1)), InvalidPattern::TooLarge);
+    }
+}
