@@ -39,6 +39,7 @@ mod fixture;
 pub mod health;
 pub mod http_router;
 pub mod keys;
+mod log_owners;
 pub mod metrics;
 pub mod network;
 pub mod node;

@@ -24,7 +24,7 @@ use crate::task::NodeFacts;
 use crate::trace::KernelTracer;
 use crate::volume_jobs::{JobRunner, JobSetting, ManagerCalls};
 use crate::volumes::{NodeData, NodeDataConfig, VolumeLink};
-use crate::{health, http_router, reconciler};
+use crate::{health, http_router, log_owners, reconciler};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -41,12 +41,15 @@ use weft_proto::time::Clock;
 use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
 use weft_runtime::engine::{ClusterImages, ImageLink, ImageSupport};
+use weft_runtime::log::store::LogStore;
 
 /// Capacity of the channel for status reports from the reconciler.
 const REPORTS: usize = 256;
 
 /// Directory of the node's volumes, below the state directory.
 const VOLUMES_DIR: &str = "volumes";
+/// Directory of the output of tasks, below the state directory.
+const LOGS_DIR: &str = "logs";
 /// File below the state directory that records which data the node has.
 const DATA_LEDGER: &str = "data.json";
 /// File below the state directory with the tasks that have completed.
@@ -197,13 +200,14 @@ pub async fn run(
     let data = open_data(&config, &runtime, desired_rx.clone(), &volumes);
     spawn(&mut components, "volume sync", Arc::clone(&data).run(end.clone()));
     let disk = start_disk_watcher(&mut components, &config, &end);
+    let logs = keep_logs(&mut components, &config, &runtime, desired_rx.clone(), &end);
     let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx, disk };
     // Without an agent the desired state never changes; its channels must stay open.
     let idle_channels = match &config.credentials {
         None => Some(channels),
         Some(live) => {
             let (mut agent, renewal) =
-                build_agent(&config, live, channels, desired_rx.clone(), &runtime, &volumes);
+                build_agent(&config, live, channels, desired_rx.clone(), &runtime, &volumes, &logs);
             agent.sessions = sessions;
             spawn(&mut components, "sampler", Arc::clone(&agent.sampler).run(end.clone()));
             spawn(&mut components, "agent", agent.run(end.clone()));
@@ -224,6 +228,7 @@ pub async fn run(
         resolv_conf: config.resolvers.subscribe(),
         runtime,
         data_guard: Some(data),
+        logs: Some(logs),
         network,
         reports,
         applied: by_kernel,
@@ -313,6 +318,24 @@ fn volume_jobs(
         clock: Arc::clone(&config.clock),
         pausing: parking_lot::Mutex::default(),
     })
+}
+
+fn keep_logs(
+    components: &mut JoinSet<&'static str>,
+    config: &WorkerConfig,
+    runtime: &Arc<dyn Runtime>,
+    desired: watch::Receiver<Arc<Desired>>,
+    end: &CancellationToken,
+) -> Arc<LogStore> {
+    let store = LogStore::open(
+        config.state_dir.join(LOGS_DIR),
+        Arc::clone(runtime),
+        Arc::clone(&config.clock),
+    );
+    let owners = log_owners::follow(Arc::clone(&store), desired);
+    let (both, end) = (futures::future::join(owners, Arc::clone(&store).run()), end.clone());
+    spawn(components, "log store", async move { _ = end.run_until_cancelled(both).await });
+    store
 }
 
 /// Returns whether the disk of the state directory is nearly full.
@@ -436,6 +459,7 @@ fn build_agent(
     desired_rx: watch::Receiver<Arc<Desired>>,
     runtime: &Arc<dyn Runtime>,
     volumes: &VolumeLink,
+    logs: &Arc<LogStore>,
 ) -> (Agent, Renewal) {
     let AgentChannels { desired, outbox, applied, disk } = channels;
     let dial = dialer(live);
@@ -478,6 +502,7 @@ fn build_agent(
         certificate: live.summaries(),
         certificate_validity,
         policy: policy.clone(),
+        logs: Arc::clone(logs),
         sessions: OpenCount::default(),
         runtime: Arc::clone(runtime),
         tracer: Arc::new(KernelTracer {
@@ -517,6 +542,12 @@ pub async fn clear(
 ) -> Vec<String> {
     let mut problems = reconciler::clear(runtime, network).await;
     problems.extend(Db::new(state_dir).remove().err().map(|error| error.to_string()));
+    let logs = state_dir.join(LOGS_DIR);
+    if logs.exists()
+        && let Err(error) = std::fs::remove_dir_all(&logs)
+    {
+        problems.push(format!("cannot delete {}: {error}", logs.display()));
+    }
     problems
 }
 

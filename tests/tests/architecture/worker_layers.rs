@@ -21,6 +21,7 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("attachments", &["agent", "desired", "network", "network::dataplane"], &[]),
     layer("cluster_images", &["agent", "desired"], NO_LINUX),
     layer("describe", &[], NO_CLUSTER),
+    layer("log_owners", &["desired"], NO_LINUX),
     layer(
         "reconciler",
         &["desired", "observed", "network", "network::dataplane", "network::dns", "task"],

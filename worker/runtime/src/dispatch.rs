@@ -8,6 +8,7 @@ use crate::{
 use async_trait::async_trait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -151,6 +152,14 @@ impl Runtime for Runtimes {
     async fn remove_volume(&self, name: &str) -> Result<(), String> {
         self.processes.remove_volume(name).await?;
         self.containers.remove_volume(name).await
+    }
+
+    fn log_dir(&self, task: TaskId) -> Option<PathBuf> {
+        self.processes.log_dir(task)
+    }
+
+    async fn log_rotation_dir(&self, task: TaskId) -> Option<PathBuf> {
+        self.of(task).log_rotation_dir(task).await
     }
 
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {

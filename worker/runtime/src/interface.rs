@@ -151,6 +151,16 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         Ok(())
     }
 
+    /// Returns the directory of a task's log files, if they have the format of [`crate::log`].
+    fn log_dir(&self, _task: TaskId) -> Option<PathBuf> {
+        None
+    }
+
+    /// Returns the directory in which a file is created whenever the log of a task is rotated.
+    async fn log_rotation_dir(&self, task: TaskId) -> Option<PathBuf> {
+        self.log_dir(task)
+    }
+
     /// Reads the logs of a task, oldest line first.
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError>;
 }

@@ -13,10 +13,6 @@ use weft_runtime::engine::DiskSpace;
 const INTERVAL: Duration = Duration::from_secs(5);
 /// A write that is not even synced takes this long only if the file system is stuck.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
-/// A disk is nearly full when less than its size divided by this is free.
-const RESERVE_DIVISOR: u64 = 10;
-/// Free bytes that are enough for a disk of any size.
-const MAX_RESERVE: u64 = 20 << 30;
 
 /// What is known of the disk.
 #[derive(Clone, Debug)]
@@ -64,7 +60,7 @@ pub fn watch_disk(
 
 /// A disk that `was` nearly full needs half as much space again, so that the answer does not flap.
 fn is_nearly_full(space: DiskSpace, was: bool) -> bool {
-    let reserve = (space.used.saturating_add(space.free) / RESERVE_DIVISOR).min(MAX_RESERVE);
+    let reserve = space.reserve();
     space.free < if was { reserve + reserve / 2 } else { reserve }
 }
 

@@ -12,6 +12,7 @@ mod description;
 mod disk_report;
 #[cfg(test)]
 pub(crate) mod fake_manager;
+mod log_query;
 mod logs;
 mod manager_selection;
 mod node_role;

@@ -197,8 +197,7 @@ impl<'a> Session<'a> {
         removals.send_if_modified(|known| known.take().is_some());
 
         let agent = self.agent;
-        let mut logs =
-            LogSubscriptions::new(agent.hello.node, Arc::clone(&agent.runtime), up.clone());
+        let mut logs = LogSubscriptions::new(agent.hello.node, Arc::clone(&agent.logs), up.clone());
         let mut traces = RunningTraces::new(Arc::clone(&agent.tracer), up.clone());
         let (mut outbox, mut applied) = (agent.outbox.clone(), agent.applied.clone());
         let mut image_questions = agent.images.question.subscribe();
@@ -272,11 +271,15 @@ impl<'a> Session<'a> {
             Some(Down::Assignments(wire)) => self.handle_assignments(wire.try_into()?),
             Some(Down::LogRequest(request)) => {
                 let desired = Arc::clone(&self.agent.desired.borrow());
-                logs.open(request, &desired);
+                logs.open(request, desired);
                 Ok(())
             }
             Some(Down::LogCancel(cancel)) => {
                 logs.cancel(cancel.subscription);
+                Ok(())
+            }
+            Some(Down::LogRetention(retention)) => {
+                self.agent.logs.set_retention(retention.into());
                 Ok(())
             }
             Some(Down::LogCredit(credit)) => {
@@ -463,6 +466,7 @@ async fn welcome(down: &mut Streaming<wire::ManagerMessage>) -> Result<wire::Wel
             | Down::LogRequest(_)
             | Down::LogCancel(_)
             | Down::LogCredit(_)
+            | Down::LogRetention(_)
             | Down::Standing(_)
             | Down::Certificates(_)
             | Down::Move(_)

@@ -29,6 +29,7 @@ use weft_proto::time::Clock;
 use weft_proto::{NodeId, wire};
 use weft_runtime::Runtime;
 use weft_runtime::engine::{ImageLink, ImageSupport};
+use weft_runtime::log::store::LogStore;
 
 /// Minimum duration of a successful session. A shorter one counts as a failed attempt, so that a
 /// manager whose sessions all fail immediately is not retried ten times a second.
@@ -119,6 +120,8 @@ pub struct Agent {
     pub sessions: OpenCount,
     /// Provides the logs of tasks.
     pub runtime: Arc<dyn Runtime>,
+    /// The output of tasks.
+    pub logs: Arc<LogStore>,
     /// Traces connections of tasks, for `weft explain`.
     pub tracer: Arc<dyn Tracer>,
     /// Measures the use of resources, for `weft stats`.

@@ -20,6 +20,7 @@ use weft_proto::time::Clock;
 use weft_proto::trace::{ConnectionQuery, NameAnswer, PortQuery, PortTrace, Trace};
 use weft_runtime::engine::{ImageLink, ImageQuestion, ImageSupport};
 use weft_runtime::fake::FakeRuntime;
+use weft_runtime::log::store::LogStore;
 use weft_runtime::{Runtime, TaskLaunch};
 
 struct Node {
@@ -129,6 +130,12 @@ impl Node {
             certificate_validity: Arc::new(move || certificate_validity),
             policy: watch::Sender::new(None),
             sessions: OpenCount::default(),
+            // Not run, so it writes nothing.
+            logs: LogStore::open(
+                "/nonexistent/logs".into(),
+                runtime.clone(),
+                Arc::new(weft_proto::time::SystemClock),
+            ),
             runtime: runtime.clone(),
             tracer: Arc::new(FakeTracer),
             sampler: Arc::new(crate::stats::Sampler::new(runtime.clone(), Default::default())),
@@ -418,6 +425,7 @@ async fn task_logs_are_sent_to_the_subscriber() {
             since_ms: 0,
             until_ms: 0,
             window: 0,
+            selection: None,
         }))
         .await;
     let chunk = session.logs().await;
@@ -461,6 +469,7 @@ async fn logs_are_ordered_by_time_and_flow_controlled() {
             since_ms: 0,
             until_ms,
             window: 1,
+            selection: None,
         })
     };
     let times = |chunk: &wire::LogChunk| chunk.lines.iter().map(|line| line.at_ms).collect();

@@ -37,6 +37,7 @@ use weft_proto::spec::{FileRef, HealthCheck};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Clock;
 use weft_proto::{TaskId, defaults};
+use weft_runtime::log::store::LogStore;
 use weft_runtime::{Runtime, StopPolicy, TaskLaunch, TaskObservation};
 
 /// Number of SIGTERM, the stop signal of a task whose spec is unknown.
@@ -75,6 +76,8 @@ pub struct ReconcilerConfig<N> {
     pub runtime: Arc<dyn Runtime>,
     /// Checks the data of tasks before they start.
     pub data_guard: Option<Arc<dyn DataGuard>>,
+    /// Keeps the output of tasks that are removed.
+    pub logs: Option<Arc<LogStore>>,
     /// Manages the networks.
     pub network: N,
     /// Receives status reports of tasks.
@@ -139,7 +142,8 @@ impl<N: Network> Reconciler<N> {
     /// Creates a reconciler that has no state yet.
     pub fn new(config: ReconcilerConfig<N>) -> Self {
         Reconciler {
-            controller: Controller::new(Arc::clone(&config.runtime), config.data_guard.clone()),
+            controller: Controller::new(Arc::clone(&config.runtime), config.data_guard.clone())
+                .keeping_logs(config.logs.clone()),
             health_checker: HealthChecker::new(
                 Arc::clone(&config.runtime),
                 config.data_guard.clone(),

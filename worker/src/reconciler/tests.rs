@@ -130,6 +130,7 @@ impl<R: Runtime + 'static> World<R> {
             resolv_conf: watch::channel(ResolvConf::default()).1,
             runtime: runtime.clone(),
             data_guard: None,
+            logs: None,
             network: network.clone(),
             reports: reports_tx,
             applied: applied_tx,

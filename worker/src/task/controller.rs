@@ -14,6 +14,7 @@ use weft_proto::backoff::Backoff;
 use weft_proto::error_chain::error_chain;
 use weft_proto::reason::{TaskMessage, TaskReason};
 use weft_runtime::engine::EngineError;
+use weft_runtime::log::store::LogStore;
 use weft_runtime::{Runtime, RuntimeError, StopPolicy, TaskLaunch};
 
 /// Backoff before a failed stop or removal is retried.
@@ -74,13 +75,20 @@ impl Controller {
     pub fn new(runtime: Arc<dyn Runtime>, guard: Option<Arc<dyn DataGuard>>) -> Self {
         let (reasons, waits) = watch::channel(BTreeMap::new());
         Controller {
-            runner: Runner { runtime, guard, reasons },
+            runner: Runner { runtime, guard, reasons, logs: None },
             waits,
             jobs: JoinSet::new(),
             busy: BTreeMap::new(),
             owners: BTreeMap::new(),
             failures: BTreeMap::new(),
         }
+    }
+
+    /// Hands the output of each task to `logs` before the task is removed.
+    #[must_use]
+    pub fn keeping_logs(mut self, logs: Option<Arc<LogStore>>) -> Self {
+        self.runner.logs = logs;
+        self
     }
 
     /// Starts a job, unless the task already has one, or waits for a retry.
@@ -222,6 +230,7 @@ impl From<&RuntimeError> for JobError {
 struct Runner {
     runtime: Arc<dyn Runtime>,
     guard: Option<Arc<dyn DataGuard>>,
+    logs: Option<Arc<LogStore>>,
     reasons: watch::Sender<BTreeMap<TaskId, TaskMessage>>,
 }
 
@@ -238,8 +247,14 @@ impl Runner {
             }
             Job::Stop(policy) => runtime.stop(task, policy).await.map(drop),
             Job::Remove(policy) => match runtime.stop(task, policy).await {
+                Ok(seen) => {
+                    if let Some(logs) = &self.logs {
+                        logs.keep(task, seen.exit()).await;
+                    }
+                    runtime.remove(task).await
+                }
                 // Removal has stronger means to deal with a task that does not exit.
-                Ok(_) | Err(RuntimeError::UnknownTask(_) | RuntimeError::Unkillable { .. }) => {
+                Err(RuntimeError::UnknownTask(_) | RuntimeError::Unkillable { .. }) => {
                     runtime.remove(task).await
                 }
                 Err(error) => Err(error),

@@ -150,6 +150,7 @@ impl Node {
             resolv_conf: watch::channel(ResolvConf::default()).1,
             runtime: runtime.clone(),
             data_guard: None,
+            logs: None,
             network,
             reports: reports_tx,
             applied,

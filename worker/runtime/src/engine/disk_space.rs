@@ -21,6 +21,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const RETRY_THRESHOLD: u64 = 1 << 20;
 /// Time after which a task retries regardless, since a quota may have changed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// A disk is nearly full when less than its size divided by this is free.
+const RESERVE_DIVISOR: u64 = 10;
+/// Free bytes that are enough for a disk of any size.
+const MAX_RESERVE: u64 = 20 << 30;
 
 /// The space on a file system, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +54,11 @@ impl DiskSpace {
             [ErrorKind::StorageFull, ErrorKind::QuotaExceeded, ErrorKind::ReadOnlyFilesystem]
                 .contains(&error.kind())
         })
+    }
+
+    /// Returns the free space below which the disk is nearly full.
+    pub fn reserve(self) -> u64 {
+        (self.used.saturating_add(self.free) / RESERVE_DIVISOR).min(MAX_RESERVE)
     }
 
     /// Returns the usage in percent, rounded up, as `df` reports it.

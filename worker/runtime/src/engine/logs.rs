@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use std::future::ready;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use weft_proto::TaskId;
 
@@ -48,6 +48,15 @@ pub(super) fn stream(engine: Engine, container: &str, task: TaskId, query: LogQu
         .boxed()
 }
 
+/// Returns the directory of a container's rotated log files. Podman has none.
+pub(super) async fn rotation_dir(engine: &Engine, container: &str) -> Option<PathBuf> {
+    if engine.kind == EngineKind::Podman {
+        return None;
+    }
+    let file = engine.docker.inspect_container(container, None).await.ok()?.log_path?;
+    Path::new(&file).parent().map(Path::to_owned)
+}
+
 /// Sends requests to Podman's own API. It takes the same query, but also frames the records of a
 /// terminal, whose times could not be told from their text otherwise.
 fn with_libpod_api(docker: Docker) -> Docker {
@@ -63,7 +72,8 @@ fn with_libpod_api(docker: Docker) -> Docker {
 fn explain(error: Error, socket: &Path) -> io::Error {
     let error = EngineError::of(error, socket);
     if UNREADABLE.iter().any(|words| error.to_string().contains(words)) {
-        return io::Error::other(
+        return io::Error::new(
+            io::ErrorKind::Unsupported,
             "its log driver keeps none on the node: choose another with \"weft service update \
              --log-driver\"",
         );

@@ -571,6 +571,12 @@ impl Runtime for EngineRuntime {
         volume::remove(&state, had_engine, name).await
     }
 
+    async fn log_rotation_dir(&self, task: TaskId) -> Option<PathBuf> {
+        let entry = self.shared.tasks.get(task).ok()?;
+        let engine = self.engine(task).await.ok()?;
+        logs::rotation_dir(&engine, &entry.container).await
+    }
+
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {
         let entry = self.shared.tasks.get(task)?;
         // An engine refuses to read the log of a container that has none.

@@ -18,16 +18,20 @@ struct State {
 
 /// Streams the lines that a query selects. With `follow` the stream ends with the task.
 pub(crate) async fn stream(task: TaskId, dir: TaskDir, query: LogQuery) -> io::Result<LogLines> {
-    // The watch starts before the first read, so that no write is missed.
-    let watch = query.follow.then(|| DirWatch::new(dir.path()));
     let path = dir.path().to_owned();
     let reader = blocking(move || LogReader::open(&path, query)).await?;
-    let batches = stream::try_unfold(State { dir, reader, watch }, next_batch);
-    Ok(batches
+    Ok(resume(task, dir, reader, query.follow))
+}
+
+/// Streams the lines after the position of `reader`.
+pub(super) fn resume(task: TaskId, dir: TaskDir, reader: LogReader, follow: bool) -> LogLines {
+    // The watch starts before the next read, so that no write is missed.
+    let watch = follow.then(|| DirWatch::new(dir.path()));
+    stream::try_unfold(State { dir, reader, watch }, next_batch)
         .map_ok(|lines| stream::iter(lines.into_iter().map(Ok)))
         .try_flatten()
         .map_err(move |source| RuntimeError::Logs { task, source })
-        .boxed())
+        .boxed()
 }
 
 async fn next_batch(mut state: State) -> io::Result<Option<(Vec<LogLine>, State)>> {
@@ -54,7 +58,7 @@ async fn next_batch(mut state: State) -> io::Result<Option<(Vec<LogLine>, State)
     }
 }
 
-async fn blocking<T: Send + 'static>(
+pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?

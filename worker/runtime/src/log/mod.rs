@@ -8,11 +8,14 @@ mod follow;
 mod format;
 mod reader;
 mod records;
+mod search;
+pub mod store;
 mod timestamp;
 mod writer;
 
 pub(crate) use follow::stream;
 pub(crate) use reader::join_records;
+pub use search::LogFilter;
 pub(crate) use timestamp::parse_any as parse_time;
 pub(crate) use writer::LogWriter;
 

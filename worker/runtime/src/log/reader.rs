@@ -25,7 +25,7 @@ struct Line {
 
 /// Joins the records of each stream.
 #[derive(Debug, Default)]
-struct Joiner {
+pub(super) struct Joiner {
     /// The incomplete line of each stream.
     open: [Option<(Position, SystemTime, Vec<u8>)>; 2],
     /// Complete lines, in order of completion.
@@ -61,13 +61,24 @@ impl Joiner {
         }
     }
 
+    /// Adds a record, and returns the lines that it completes.
+    pub(super) fn push(&mut self, record: LogLine) -> impl Iterator<Item = LogLine> {
+        self.add(Position::default(), record);
+        self.ready.drain(..).map(|ready| ready.line)
+    }
+
+    /// Checks whether a line waits for its end.
+    pub(super) fn is_open(&self) -> bool {
+        self.incomplete().next().is_some()
+    }
+
     /// Returns the starts of the incomplete lines.
     fn incomplete(&self) -> impl Iterator<Item = Position> {
         self.open.iter().flatten().map(|(first, ..)| *first)
     }
 
     /// Gives up waiting for the ends of incomplete lines.
-    fn flush(&mut self) -> Vec<LogLine> {
+    pub(super) fn flush(&mut self) -> Vec<LogLine> {
         let streams = [LogStream::Stdout, LogStream::Stderr];
         let open = streams.map(|stream| Some((stream, self.open[index(stream)].take()?)));
         let line = |(stream, (_, time, bytes))| LogLine {
@@ -85,10 +96,7 @@ pub(crate) fn join_records(records: LogLines) -> LogLines {
     let mut joiner = Joiner::default();
     let join = move |record| {
         let lines: Vec<_> = match record {
-            Some(Ok(record)) => {
-                joiner.add(Position::default(), record);
-                joiner.ready.drain(..).map(|ready| Ok(ready.line)).collect()
-            }
+            Some(Ok(record)) => joiner.push(record).map(Ok).collect(),
             error_or_end => joiner.flush().into_iter().map(Ok).chain(error_or_end).collect(),
         };
         stream::iter(lines)
@@ -159,6 +167,13 @@ impl LogReader {
         reader.records.seek(start)?;
         reader.from = lines.front().map_or(start, |(_, last)| *last);
         Ok(reader)
+    }
+
+    /// Continues where a search has ended.
+    pub(super) fn resume(dir: &Path, at: Position, joiner: Joiner) -> io::Result<Self> {
+        let mut records = RecordReader::new(dir);
+        records.seek(at)?;
+        Ok(Self { records, joiner, since: None, from: (0, 0) })
     }
 
     /// Reads the next lines; empty if there are none yet.

@@ -124,7 +124,7 @@ fn index(stream: LogStream) -> usize {
     }
 }
 
-fn append(dir: &Path, number: u64) -> io::Result<File> {
+pub(super) fn append(dir: &Path, number: u64) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).mode(0o600).open(file(dir, number))
 }
 

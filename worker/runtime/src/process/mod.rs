@@ -223,6 +223,10 @@ impl Runtime for ProcessRuntime {
         Some(self)
     }
 
+    fn log_dir(&self, task: TaskId) -> Option<PathBuf> {
+        self.shared.tasks.dir(task).ok().map(|dir| dir.path().to_owned())
+    }
+
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {
         let dir = self.shared.tasks.dir(task)?;
         log::stream(task, dir, query).await.map_err(|source| RuntimeError::Logs { task, source })

@@ -1,0 +1,247 @@
+//! Stores the output of one task: a directory with log files, and a record that describes them.
+
+use crate::Exit;
+use crate::log::search::{LogFile, line_end, list, records};
+use crate::log::{FILE_BYTES, LogLine, RECORD_BYTES, file, format, writer};
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::fs::{DirBuilder, File};
+use std::io::{Read, Write};
+use std::os::unix::fs::{DirBuilderExt, FileExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+use std::{fs, io};
+use weft_kernel::durable;
+use weft_proto::time::Timestamp;
+use weft_proto::{Name, ServiceId, TaskId};
+
+const RECORD_FILE: &str = "task.json";
+/// Exit codes after SIGKILL and SIGTERM.
+const STOP_CODES: [i32; 2] = [137, 143];
+
+/// The task that wrote a log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogOwner {
+    /// Its ID.
+    pub task: TaskId,
+    /// Its name, which it shares with the tasks before and after it.
+    pub name: String,
+    /// The ID of its service.
+    pub service: ServiceId,
+    /// The name of its service.
+    pub service_name: Name,
+    /// The stack of its service.
+    pub stack: Option<Name>,
+    /// A checksum that differs between the releases of a service.
+    pub spec: u32,
+    /// When it was created.
+    pub created: Timestamp,
+}
+
+/// How a task ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Outcome {
+    Succeeded,
+    Stopped,
+    Failed,
+}
+
+impl Outcome {
+    pub(super) fn of(exit: &Exit) -> Self {
+        match exit.shell_code() {
+            Some(0) => Outcome::Succeeded,
+            Some(code) if exit.oom_killed || !STOP_CODES.contains(&code) => Outcome::Failed,
+            Some(_) | None => Outcome::Stopped,
+        }
+    }
+}
+
+/// Describes a log that is complete.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct End {
+    pub(super) first_line: SystemTime,
+    pub(super) at: SystemTime,
+    pub(super) outcome: Outcome,
+}
+
+/// What the store has taken over.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Kept {
+    /// Files from this number on are left from an interrupted attempt.
+    pub(super) next_file: u64,
+    /// Of a running container: the engine has the lines from this time on.
+    pub(super) copied_before: Option<SystemTime>,
+    pub(super) end: Option<End>,
+    #[serde(skip)]
+    pub(super) files: Vec<LogFile>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Record {
+    owner: LogOwner,
+    kept: Kept,
+}
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    dir: PathBuf,
+    owner: Arc<LogOwner>,
+    kept: Mutex<Kept>,
+    /// Held while files are added or deleted.
+    pub(super) writing: tokio::sync::Mutex<()>,
+}
+
+impl Entry {
+    pub(super) fn new(root: &Path, owner: LogOwner) -> Self {
+        // Log collectors take their fields from this name.
+        let stack = owner.stack.as_ref().map_or("", Name::as_str);
+        let dir = root.join(format!("{stack}@{}@{}", owner.name, owner.task));
+        Self::at(dir, Record { owner, kept: Kept::default() })
+    }
+
+    /// Loads a directory. One without a record is deleted, since nobody may read it.
+    pub(super) fn load(dir: PathBuf) -> Option<Self> {
+        let Some(mut record) = read_json::<Record>(&dir.join(RECORD_FILE)) else {
+            _ = fs::remove_dir_all(dir);
+            return None;
+        };
+        record.kept.files = files(&dir, record.kept.next_file).ok()?;
+        Some(Self::at(dir, record))
+    }
+
+    fn at(dir: PathBuf, Record { owner, kept }: Record) -> Self {
+        Entry { dir, owner: Arc::new(owner), kept: Mutex::new(kept), writing: Default::default() }
+    }
+
+    pub(super) fn owner(&self) -> &Arc<LogOwner> {
+        &self.owner
+    }
+
+    pub(super) fn kept(&self) -> Kept {
+        self.kept.lock().clone()
+    }
+
+    pub(super) fn end(&self) -> Option<End> {
+        self.kept.lock().end
+    }
+
+    /// Prepares for new files, and returns the number of the first.
+    pub(super) fn begin(&self) -> io::Result<u64> {
+        create_dir(&self.dir)?;
+        let next = self.kept.lock().next_file;
+        for left in list(&self.dir)?.iter().filter(|file| file.number >= next) {
+            fs::remove_file(&left.path)?;
+        }
+        Ok(next)
+    }
+
+    /// Links the new files of a process. Returns the number of the next one.
+    pub(super) fn link(&self, from: &Path, has_exited: bool) -> io::Result<u64> {
+        let first = self.begin()?;
+        let (mut next, all) = (first, list(from)?);
+        for (index, source) in all.iter().enumerate().filter(|(_, it)| it.number >= first) {
+            let target = file(&self.dir, source.number);
+            match fs::hard_link(&source.path, &target).map_err(|error| error.kind()) {
+                Ok(()) | Err(io::ErrorKind::NotFound) => {}
+                // On another file system, a file is copied once it is complete.
+                Err(_) if has_exited || index + 1 < all.len() => {
+                    _ = fs::copy(&source.path, &target)?
+                }
+                Err(_) => break,
+            }
+            next = source.number + 1;
+        }
+        Ok(next)
+    }
+
+    /// Appends lines to a file. Returns the number of the file for the next ones.
+    pub(super) fn append(&self, number: u64, lines: &[LogLine]) -> io::Result<u64> {
+        let Some(last) = lines.last() else { return Ok(number) };
+        let mut encoded = Vec::new();
+        for line in lines {
+            let mut rest = line.clone();
+            while rest.bytes.len() > RECORD_BYTES {
+                let bytes = rest.bytes.split_to(RECORD_BYTES);
+                encoded.append(&mut format::encode(&LogLine { bytes, partial: true, ..rest }));
+            }
+            encoded.append(&mut format::encode(&rest));
+        }
+        let mut opened = writer::append(&self.dir, number)?;
+        opened.write_all(&encoded)?;
+        opened.set_modified(last.time)?;
+        Ok(number + u64::from(opened.metadata()?.len() >= FILE_BYTES))
+    }
+
+    /// Shows the files before `next_file` to readers.
+    pub(super) fn commit(
+        &self,
+        next_file: u64,
+        copied_before: Option<SystemTime>,
+        exit: Option<(SystemTime, Outcome)>,
+    ) -> io::Result<()> {
+        let files = files(&self.dir, next_file)?;
+        let end = exit.map(|(at, outcome)| End {
+            first_line: files.first().and_then(first_time).unwrap_or(at),
+            at: files.last().map_or(at, |file| file.modified.max(at)),
+            outcome,
+        });
+        let kept = Kept { next_file, copied_before, end, files };
+        *self.kept.lock() = kept.clone();
+        create_dir(&self.dir)?;
+        let record = Record { owner: LogOwner::clone(&self.owner), kept };
+        durable::replace_volatile(&self.dir.join(RECORD_FILE), &serde_json::to_vec(&record)?)
+    }
+
+    /// Deletes the oldest `bytes`.
+    pub(super) fn shorten(&self, mut bytes: u64) -> io::Result<()> {
+        let kept = self.kept();
+        let shortened = kept.files.iter().try_for_each(|file| {
+            let cut = bytes.min(file.bytes);
+            bytes -= cut;
+            match cut {
+                0 => Ok(()),
+                // A full disk has no room for the rest.
+                _ if cut < file.bytes && keep_from(file, cut).is_ok() => Ok(()),
+                _ => fs::remove_file(&file.path),
+            }
+        });
+        let files = files(&self.dir, kept.next_file)?;
+        self.kept.lock().files = files;
+        shortened
+    }
+
+    pub(super) fn delete(&self) -> io::Result<()> {
+        if self.dir.exists() { fs::remove_dir_all(&self.dir) } else { Ok(()) }
+    }
+}
+
+fn files(dir: &Path, before: u64) -> io::Result<Vec<LogFile>> {
+    let mut files = list(dir)?;
+    files.retain(|file| file.number < before);
+    files.shrink_to_fit();
+    Ok(files)
+}
+
+fn first_time(file: &LogFile) -> Option<SystemTime> {
+    let mut start = Vec::new();
+    File::open(&file.path).ok()?.take(2 * RECORD_BYTES as u64).read_to_end(&mut start).ok()?;
+    records(&start).next().map(|line| line.time)
+}
+
+/// Replaces a file with its records after `offset`.
+fn keep_from(file: &LogFile, offset: u64) -> io::Result<()> {
+    let mut rest = vec![0; usize::try_from(file.bytes - offset).map_err(io::Error::other)?];
+    File::open(&file.path)?.read_exact_at(&mut rest, offset)?;
+    durable::replace_volatile(&file.path, &rest[line_end(&rest, 0)..])?;
+    File::open(&file.path)?.set_modified(file.modified)
+}
+
+pub(super) fn create_dir(dir: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)
+}
+
+pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> Option<T> {
+    serde_json::from_slice(&fs::read(path).ok()?).ok()
+}
