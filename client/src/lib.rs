@@ -8,6 +8,7 @@ pub mod contexts;
 mod error;
 #[cfg(feature = "test-util")]
 pub mod fake;
+pub mod logs;
 pub mod registry_login;
 pub mod release;
 mod retry;

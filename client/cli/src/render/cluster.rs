@@ -2,11 +2,12 @@
 
 use crate::render::host_certificate::CertificateSettingsRow;
 use crate::render::node::{Managers, QuorumRow};
-use crate::render::{table, time};
+use crate::render::{table, time, unit};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::defaults::{HTTP_PORT, HTTPS_PORT};
+use weft_proto::log_retention::LogRetention;
 use weft_proto::object::{DataPorts, RouteSettings};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -68,6 +69,9 @@ pub(crate) struct ClusterState {
     /// How long tasks wait for a node that is down; absent if they do not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reschedule_delay: Option<String>,
+    /// How much output each node keeps; absent if it is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) log_retention: Option<String>,
     /// Deployments have the safer defaults.
     pub(crate) safe_deploys: bool,
     /// Number of releases that are kept of each stack; absent if it is the default.
@@ -232,6 +236,10 @@ pub(crate) fn info(
                 image_cache: settings.image_cache,
                 certificate_grace_period: period(settings.certificate_grace_ms),
                 reschedule_delay: period(settings.reschedule_delay_ms),
+                log_retention: settings.log_retention.map(LogRetention::from).map(|it| {
+                    let [service, node] = [it.service_bytes(), it.node_bytes()].map(unit::bytes);
+                    format!("{}, {service} per service, {node} per node", time::span(it.max_age()))
+                }),
                 safe_deploys: settings.safe_deploys,
                 release_history: settings.release_history,
                 release_monitor: settings
@@ -303,6 +311,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.push(("Certificate lifetime", cluster.certificate_ttl.clone()));
         rows.extend(cluster.certificate_grace_period.clone().map(|it| ("Certificate grace", it)));
         rows.extend(cluster.reschedule_delay.clone().map(|it| ("Reschedule delay", it)));
+        rows.extend(cluster.log_retention.clone().map(|it| ("Log retention", it)));
         rows.extend(cluster.safe_deploys.then(|| ("Safe deploys", "on".to_owned())));
         rows.extend(cluster.release_history.map(|it| ("Release history", it.to_string())));
         rows.extend(cluster.release_monitor.clone().map(|it| ("Release monitor", it)));

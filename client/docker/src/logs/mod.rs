@@ -117,7 +117,7 @@ fn request(target: String, query: &LogsQuery) -> Result<wire::ServiceLogsRequest
         all: tail.is_none(),
         since_ms: from_query("since", query.since.as_deref())?.unwrap_or_default(),
         until_ms: from_query("until", query.until.as_deref())?.unwrap_or_default(),
-        read: None,
+        ..Default::default()
     })
 }
 

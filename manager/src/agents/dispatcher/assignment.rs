@@ -22,7 +22,7 @@ use weft_proto::assignment::{
 };
 use weft_proto::object::{Feature, NodeState, ObjectKey, PortSource, Service, Task};
 use weft_proto::reason::TaskReason;
-use weft_proto::spec::{Protocol, VipScheduler};
+use weft_proto::spec::{Protocol, VipScheduler, is_only_of_stack, stack_of};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId};
 
@@ -137,6 +137,12 @@ pub(super) fn tasks(view: &State, node: NodeId) -> impl Iterator<Item = Assignme
     own.filter(|task| assigned_node(task).is_some()).map(move |one| task(view, one))
 }
 
+/// Returns the stack whose users may read the output of a service.
+pub(super) fn stack(view: &State, service: ServiceId) -> Option<&str> {
+    let labels = &view.service(service)?.spec.labels;
+    stack_of(labels).filter(|stack| is_only_of_stack(labels, stack))
+}
+
 /// Returns a task as its node gets it: with the drivers of its volumes, its access to nodes, how to
 /// name its container, and its host ports only while its service takes them. One that is suspended
 /// is to keep running.
@@ -149,6 +155,7 @@ pub(super) fn task(view: &State, task: &Task) -> Assignment {
     }
     let mode = view.service(task.service).map(|service| service.spec.mode);
     task.naming = mode.map(Into::into).unwrap_or_default();
+    task.stack = stack(view, task.service).and_then(|name| name.parse().ok()).map(Box::new);
     if !task.spec.host_ports.is_empty() && !takes_its_ports(view, task.service) {
         task.spec.host_ports.clear();
     }

@@ -280,7 +280,7 @@ impl DeltaBuilder<'_> {
         self.delta.common.dedup_by_key(|(key, _)| *key);
     }
 
-    /// Adds the tasks whose access to nodes changed with a setting, an allowance or their stack.
+    /// Adds the tasks whose stack changed, or their access to nodes.
     fn node_access(&mut self, changed: &BTreeSet<ObjectKey>) {
         let (old, new) = (self.old, self.new);
         let rules = |state: &State| {
@@ -290,13 +290,14 @@ impl DeltaBuilder<'_> {
             matches!(key, ObjectKey::User(_))
                 || (*key == ObjectKey::Cluster && rules(old) != rules(new))
         };
+        let moved = |id| assignment::stack(old, id) != assignment::stack(new, id);
         let mut tasks: Vec<&Arc<Task>> = Vec::new();
         if changed.iter().any(concerns_all) {
             tasks.extend(new.tasks());
         } else {
             for key in changed {
                 if let ObjectKey::Service(id) = key
-                    && old.allowed_node_access(*id) != new.allowed_node_access(*id)
+                    && (moved(*id) || old.allowed_node_access(*id) != new.allowed_node_access(*id))
                 {
                     tasks.extend(new.tasks_of_service(*id));
                 }
@@ -304,7 +305,7 @@ impl DeltaBuilder<'_> {
         }
         for task in tasks {
             if let Some(node) = assigned_node(task)
-                && old.node_access(task) != new.node_access(task)
+                && (moved(task.service) || old.node_access(task) != new.node_access(task))
             {
                 let piece = assignment::task(new, task);
                 self.node_piece(node, (AssignmentKey::Task(task.id), Some(piece)));

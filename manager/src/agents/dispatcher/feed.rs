@@ -4,6 +4,7 @@
 use crate::agents::dispatcher::certificates;
 use crate::agents::dispatcher::data_requests::SentDataRequests;
 use crate::agents::dispatcher::encoded::Update;
+use crate::agents::dispatcher::log_retention::SentLogRetention;
 use crate::agents::dispatcher::node_role::SentRole;
 use crate::agents::dispatcher::response_body::Outbound;
 use crate::agents::dispatcher::server::{OUTBOX, Shared};
@@ -38,6 +39,7 @@ impl Feed<'_> {
         let mut said = Instant::now();
         let (mut standing, mut removals) = (SentRole::default(), SentRemovals::default());
         let mut data_requests = SentDataRequests::default();
+        let mut log_retention = SentLogRetention::default();
         let mut policy = certificates::Policy::default();
         loop {
             // Backpressure: a slow agent gets fewer and larger deltas.
@@ -48,6 +50,7 @@ impl Feed<'_> {
                 .changed(node)
                 .or_else(|| removals.changed(node))
                 .or_else(|| data_requests.changed(&view, node))
+                .or_else(|| log_retention.changed(&view, node))
                 // Only agents that report their certificate understand the policy.
                 .or_else(|| self.certificate.borrow().as_ref().and_then(|_| policy.changed(&view)));
             if let Some(news) = news {

@@ -15,6 +15,7 @@ mod duplicate_identity;
 mod encoded;
 mod feed;
 mod http_routes;
+mod log_retention;
 mod needed_images;
 mod node_hello;
 mod node_role;

@@ -1,8 +1,9 @@
 //! Sends log queries to the agents connected to this manager, and routes the lines to readers
 //! (swarmkit's log broker).
 
+use crate::agents::logs::gap::Gap;
 use crate::agents::logs::subscription::{Reader, Source, WINDOW};
-use crate::agents::logs::{LogLines, LogQuery, note};
+use crate::agents::logs::{LogLines, LogQuery};
 use crate::agents::sessions::{SendError, SessionRegistry};
 use crate::store::{State, Store};
 use futures::{StreamExt, stream};
@@ -10,8 +11,8 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use weft_proto::log_order::in_order;
-use weft_proto::object::Task;
+use weft_proto::log_pattern::LogPattern;
+use weft_proto::object::{Feature, Task};
 use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::{NodeId, TaskId, wire};
 
@@ -56,8 +57,22 @@ impl LogBroker {
         tasks: &[Arc<Task>],
         query: &LogQuery,
     ) -> Option<LogLines> {
+        if !self.queries.sessions.holds(node) {
+            return None;
+        }
+        let view = self.store.view();
+        let gap = Gap::new(&view, node, tasks, query);
+        // An older agent ignores the pattern, and would count lines that do not match.
+        let grep = if retains_logs(&view, node) { "" } else { query.selection.grep.as_str() };
+        let pattern = LogPattern::new(grep).ok().flatten();
+        if pattern.is_some() && !query.all && query.tail > 0 {
+            let note = gap
+                .note("must be upgraded to search for the last lines (search all lines instead)");
+            return Some(stream::iter(note).boxed());
+        }
         let names = tasks.iter().map(|task| (task.id.to_string(), task.name()));
-        let (source, lines) = Source::new(node, names.collect());
+        let store = query.asks_all_nodes().then(|| Arc::clone(&self.store));
+        let (source, lines) = Source::new(node, names.collect(), store);
         // Hold the lock until the query is registered: the agent may respond immediately.
         let mut open = self.queries.open.lock();
         open.last += 1;
@@ -71,13 +86,13 @@ impl LogBroker {
             since_ms: query.since_ms,
             until_ms: query.until_ms,
             window: WINDOW,
+            selection: Some(query.selection.clone()),
         });
         let carrier = match self.queries.sessions.send(node, request) {
             Ok(carrier) => carrier,
             Err(SendError::NotConnected) => return None,
             Err(SendError::Busy) => {
-                let text = "the node is busy: its logs cannot be read now, try again".to_owned();
-                return Some(stream::iter([note(node, text)]).boxed());
+                return Some(stream::iter(gap.note("is busy, try again")).boxed());
             }
         };
         open.queries.insert(id, (carrier.session, node, source));
@@ -90,8 +105,15 @@ impl LogBroker {
             at_hand: Vec::new().into_iter(),
             taken: 0,
             retry: None,
+            gap,
+            reports_progress: query.selection.ordered,
+            silence: None,
         };
-        Some(reader.boxed())
+        let selected = reader.filter(move |line| {
+            let matches = pattern.as_ref().is_none_or(|pattern| pattern.is_match(&line.line));
+            std::future::ready(matches || !line.note.is_empty())
+        });
+        Some(selected.boxed())
     }
 
     /// Delivers lines that an agent sent on its session to their reader. Never blocks.
@@ -102,7 +124,7 @@ impl LogBroker {
         let known = open.queries.get_mut(&id).filter(|(carrier, ..)| *carrier == session);
         let own = known.is_some();
         let wanted = known.is_some_and(|(_, _, source)| {
-            if !chunk.lines.is_empty() {
+            if !chunk.lines.is_empty() || !chunk.end {
                 source.deliver(chunk.lines);
             }
             !source.is_unread()
@@ -118,7 +140,7 @@ impl LogBroker {
 
 impl LogBroker {
     /// Streams the lines of those tasks whose agents hold a session with this manager. It first
-    /// claims these tasks, with one line each that has only the task ID. Empty if there are none.
+    /// claims these tasks and nodes, with one line each that has only the ID.
     pub fn relay(&self, request: wire::RelayLogsRequest) -> LogLines {
         let query = LogQuery {
             tasks: parse(&request.task_ids),
@@ -127,16 +149,22 @@ impl LogBroker {
             all: request.all,
             since_ms: request.since_ms,
             until_ms: request.until_ms,
+            selection: request.selection.unwrap_or_default(),
         };
         let view = self.store.view();
         let (mut claims, mut streams) = (Vec::new(), Vec::new());
-        for (node, tasks) in by_node(&view, &query.tasks) {
+        let mut nodes = by_node(&view, &query.tasks);
+        for node in request.node_ids.iter().filter_map(|id| id.parse::<NodeId>().ok()) {
+            nodes.entry(node).or_default();
+        }
+        for (node, tasks) in nodes {
             if let Some(lines) = self.read(node, &tasks, &query) {
                 claims.extend(tasks.iter().map(|task| claim(task.id)));
+                claims.extend(query.asks_all_nodes().then(|| claim(node)));
                 streams.push(lines);
             }
         }
-        let lines = in_order(streams, query.merge_delay());
+        let lines = query.merge(streams);
         stream::iter(claims).chain(lines).boxed()
     }
 }
@@ -176,8 +204,12 @@ pub(super) fn by_node(view: &State, tasks: &[TaskId]) -> BTreeMap<NodeId, Vec<Ar
     nodes
 }
 
-fn claim(task: TaskId) -> wire::LogLine {
-    wire::LogLine { task_id: task.to_string(), ..wire::LogLine::default() }
+pub(super) fn retains_logs(view: &State, node: NodeId) -> bool {
+    view.node(node).is_some_and(|node| node.description.features.contains(&Feature::RetainedLogs))
+}
+
+fn claim(id: impl ToString) -> wire::LogLine {
+    wire::LogLine { task_id: id.to_string(), ..wire::LogLine::default() }
 }
 
 fn parse(tasks: &[String]) -> Vec<TaskId> {

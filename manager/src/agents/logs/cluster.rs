@@ -1,19 +1,19 @@
 //! Queries the logs of tasks through all managers (fan-out).
 
 use crate::agents::Peers;
-use crate::agents::logs::broker::by_node;
+use crate::agents::logs::broker::{by_node, retains_logs};
+use crate::agents::logs::gap::Gap;
 use crate::agents::logs::{LogBroker, LogLines, LogQuery, LogSource, note};
 use crate::store::View;
 use futures::future::ready;
 use futures::{FutureExt, StreamExt, stream};
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
-use weft_proto::log_order::in_order;
 use weft_proto::object::{NodeState, Task};
 use weft_proto::wire::peer_client::PeerClient;
 use weft_proto::{NodeId, wire};
@@ -36,6 +36,7 @@ type Unclaimed = BTreeMap<NodeId, Vec<Arc<Task>>>;
 /// Tasks that no manager has claimed yet.
 struct Search {
     view: View,
+    query: LogQuery,
     unclaimed: Mutex<Unclaimed>,
     /// Other managers that have not responded completely.
     asked: AtomicUsize,
@@ -55,6 +56,11 @@ impl LogSource for ClusterLogs {
         let view = self.broker.store.view();
         let mut streams: Vec<LogLines> = Vec::new();
         let mut unclaimed = by_node(&view, &query.tasks);
+        if query.asks_all_nodes() {
+            for node in view.nodes().filter(|node| retains_logs(&view, node.id)) {
+                unclaimed.entry(node.id).or_default();
+            }
+        }
         unclaimed.retain(|node, tasks| match self.broker.read(*node, tasks, &query) {
             Some(lines) => {
                 streams.push(lines);
@@ -66,8 +72,10 @@ impl LogSource for ClusterLogs {
             let peers = self.peers.channels();
             let wanted: Vec<String> =
                 unclaimed.values().flatten().map(|task| task.id.to_string()).collect();
+            let nodes: Vec<String> = unclaimed.keys().map(NodeId::to_string).collect();
             let search = Arc::new(Search {
                 view,
+                query: query.clone(),
                 unclaimed: Mutex::new(unclaimed),
                 asked: AtomicUsize::new(peers.len()),
                 over: CancellationToken::new(),
@@ -83,12 +91,14 @@ impl LogSource for ClusterLogs {
                     all: query.all,
                     since_ms: query.since_ms,
                     until_ms: query.until_ms,
+                    selection: Some(query.selection.clone()),
+                    node_ids: nodes.clone(),
                 };
                 streams.push(relayed(Arc::clone(&search), manager, channel, request));
             }
             streams.push(unreadable(search));
         }
-        let lines = in_order(streams, query.merge_delay());
+        let lines = query.merge(streams);
         match query.until_ms {
             0 => lines,
             // Agents of the first release do not know this limit.
@@ -123,7 +133,7 @@ fn relayed(
             Ok(line) => Some(line),
             Err(status) => {
                 let text = format!("a manager stopped relaying logs: {}", status.message());
-                Some(note(manager, text))
+                Some(wire::LogLine { mark: wire::LogMark::Missing.into(), ..note(manager, text) })
             }
         })
     });
@@ -142,15 +152,18 @@ fn unreadable(search: Arc<Search>) -> LogLines {
 
 fn is_claim(line: &wire::LogLine) -> bool {
     // A real line has a time.
-    line.at_ms == 0 && line.node_id.is_empty() && line.note.is_empty() && line.line.is_empty()
+    line.at_ms == 0
+        && line.node_id.is_empty()
+        && line.note.is_empty()
+        && line.line.is_empty()
+        && !line.task_id.is_empty()
 }
 
 impl Search {
-    fn claimed(&self, task: &str) {
+    fn claimed(&self, id: &str) {
         let mut unclaimed = self.unclaimed.lock();
-        unclaimed.retain(|_, tasks| {
-            tasks.retain(|other| other.id.as_str() != task);
-            !tasks.is_empty()
+        unclaimed.retain(|node, tasks| {
+            node.as_str() != id && tasks.iter().all(|task| task.id.as_str() != id)
         });
         if unclaimed.is_empty() {
             self.over.cancel();
@@ -167,9 +180,9 @@ impl Search {
         let unclaimed = std::mem::take(&mut *self.unclaimed.lock());
         unclaimed
             .into_iter()
-            .map(|(node, tasks)| {
-                let known = self.view.node(node);
-                let host = known.map_or(node.short(), |node| node.description.hostname.as_str());
+            .filter_map(|(node, tasks)| {
+                let gap = Gap::new(&self.view, node, &tasks, &self.query);
+                let (known, host) = (self.view.node(node), &gap.host);
                 let reason = match known.map(|node| node.status.state) {
                     None => format!("node {host} was removed"),
                     Some(NodeState::Down) => format!("node {host} is down"),
@@ -180,10 +193,7 @@ impl Search {
                         format!("node {host} holds no session with any manager")
                     }
                 };
-                // A task that was replaced has the name of its successor.
-                let names: BTreeSet<String> = tasks.iter().map(|task| task.name()).collect();
-                let names = names.into_iter().collect::<Vec<_>>().join(", ");
-                note(node, format!("{reason}: logs of {names} cannot be read"))
+                gap.because(&reason)
             })
             .collect()
     }

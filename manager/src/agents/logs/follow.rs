@@ -12,19 +12,37 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use weft_proto::object::Task;
+use weft_proto::spec::is_only_of_stack;
 use weft_proto::task_state::TaskState;
-use weft_proto::{ServiceId, TaskId, wire};
+use weft_proto::{Name, ServiceId, TaskId, wire};
 
 /// Delay before a task's stream is resumed: an agent that lost its manager has another one by then.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Tasks to follow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Followed {
     /// All tasks of a service, including later ones.
     Service(ServiceId),
-    /// One task.
-    Task(TaskId),
+    /// All tasks of a stack, including those of later services.
+    Stack(Name),
+    /// Only the tasks of the query.
+    Listed,
+}
+
+impl Followed {
+    /// Lists the existing services whose tasks are followed.
+    pub fn services(&self, view: &State) -> Vec<ServiceId> {
+        match self {
+            Followed::Service(id) => view.service(*id).map(|it| it.id).into_iter().collect(),
+            Followed::Stack(stack) => view
+                .services()
+                .filter(|it| is_only_of_stack(&it.spec.labels, stack.as_str()))
+                .map(|it| it.id)
+                .collect(),
+            Followed::Listed => Vec::new(),
+        }
+    }
 }
 
 /// Streams the lines of `query`, then new ones. Ends when the reader goes away, or no task is left
@@ -40,12 +58,27 @@ pub fn follow(
         views: store.subscribe(),
         followed,
         open: SelectAll::new(),
-        known: query.tasks.iter().copied().collect(),
+        known: BTreeSet::new(),
+        carriers: BTreeMap::new(),
+        in_past: query.selection.ordered,
+        later: LogQuery {
+            follow: true,
+            all: true,
+            since_ms: query.since_ms,
+            until_ms: query.until_ms,
+            selection: wire::LogSelection {
+                grep: query.selection.grep.clone(),
+                ..Default::default()
+            },
+            ..LogQuery::default()
+        },
         again: BTreeMap::new(),
         read: BTreeMap::new(),
         told: BTreeMap::new(),
     };
     following.open(query);
+    // Tasks may have started since the query was made.
+    following.views.mark_changed();
     let lines = stream::unfold(following, |mut following| async move {
         let line = following.next().await?;
         Some((line, following))
@@ -72,6 +105,12 @@ struct Following {
     open: SelectAll<Pin<Box<dyn stream::Stream<Item = Part> + Send>>>,
     /// Tasks already requested.
     known: BTreeSet<TaskId>,
+    /// The open query that reads each task.
+    carriers: BTreeMap<TaskId, Arc<Vec<TaskId>>>,
+    /// No other query is opened until the first has sent its stored lines.
+    in_past: bool,
+    /// The query for tasks that start later, or are resumed.
+    later: LogQuery,
     /// Tasks to resume, and when.
     again: BTreeMap<TaskId, Instant>,
     read: BTreeMap<TaskId, Read>,
@@ -81,7 +120,6 @@ struct Following {
 
 impl Following {
     async fn next(&mut self) -> Option<wire::LogLine> {
-        self.request_new_tasks();
         loop {
             if self.is_over() {
                 return None;
@@ -96,60 +134,64 @@ impl Following {
             // Every arm is cancel-safe.
             tokio::select! {
                 part = self.open.next(), if !self.open.is_empty() => match part {
-                    Some((_, Some(line))) => if let Some(line) = self.take(line) {
+                    Some((tasks, Some(line))) => if let Some(line) = self.take(&tasks, line) {
                         return Some(line);
                     },
-                    Some((tasks, None)) => self.ended(&tasks),
+                    Some((tasks, None)) => {
+                        self.in_past = false;
+                        self.ended(&tasks, None);
+                    }
                     // The last query ended: perhaps nothing is left to wait for.
                     None => {}
                 },
-                changed = self.views.changed() => {
+                changed = self.views.changed(), if !self.in_past => {
                     changed.ok()?;
                     self.request_new_tasks();
                 }
-                () = due => self.resume_due(),
+                () = due, if !self.in_past => self.resume_due(),
             }
         }
     }
 
     /// Returns true if no query is open, and no task is left that could write.
     fn is_over(&self) -> bool {
-        let there = match self.followed {
-            Followed::Service(service) => self.views.borrow().service(service).is_some(),
-            Followed::Task(_) => false,
-        };
-        !there && self.open.is_empty() && self.again.is_empty()
+        self.open.is_empty()
+            && self.again.is_empty()
+            && self.followed.services(&self.views.borrow()).is_empty()
     }
 
     /// Requests the tasks of the service that started since.
     fn request_new_tasks(&mut self) {
-        let Followed::Service(service) = self.followed else {
-            return;
-        };
         let view = self.views.borrow_and_update().clone();
-        let tasks = view.tasks_of_service(service);
+        let tasks =
+            self.followed.services(&view).into_iter().flat_map(|id| view.tasks_of_service(id));
         let started: Vec<TaskId> = tasks
             .filter(|task| has_started(task) && !self.known.contains(&task.id))
             .map(|task| task.id)
             .collect();
         if !started.is_empty() {
-            self.known.extend(&started);
-            self.open(LogQuery { tasks: started, follow: true, all: true, ..LogQuery::default() });
+            self.open(LogQuery { tasks: started, ..self.later.clone() });
         }
     }
 
     fn open(&mut self, query: LogQuery) {
-        if query.tasks.is_empty() {
-            return;
-        }
         let tasks = Arc::new(query.tasks.clone());
+        self.known.extend(&query.tasks);
+        self.carriers.extend(query.tasks.iter().map(|task| (*task, Arc::clone(&tasks))));
         let end = stream::iter([(Arc::clone(&tasks), None)]);
         let lines = self.source.logs(query).map(move |line| (Arc::clone(&tasks), Some(line)));
         self.open.push(lines.chain(end).boxed());
     }
 
     /// Returns the line, unless the reader has it already.
-    fn take(&mut self, line: wire::LogLine) -> Option<wire::LogLine> {
+    fn take(&mut self, query: &Arc<Vec<TaskId>>, line: wire::LogLine) -> Option<wire::LogLine> {
+        if line.mark() == wire::LogMark::PastEnd {
+            return std::mem::take(&mut self.in_past).then_some(line);
+        }
+        if line.mark() == wire::LogMark::Missing && line.task_id.is_empty() {
+            // The query stays open for its other nodes.
+            self.ended(query, Some(&line.node_id));
+        }
         if !line.note.is_empty() {
             // The rest is read wherever the agent connects next.
             let known = self.told.get(&line.node_id) == Some(&line.note);
@@ -163,6 +205,12 @@ impl Following {
         let Ok(task) = line.task_id.parse::<TaskId>() else {
             return Some(line);
         };
+        if !self.known.contains(&task) {
+            return Some(line);
+        }
+        if self.carriers.get(&task).is_some_and(|carrier| !Arc::ptr_eq(carrier, query)) {
+            return None;
+        }
         let read = self.read.entry(task).or_default();
         let (last, count) = read.last;
         if line.at_ms == last && read.skip > 0 {
@@ -173,12 +221,18 @@ impl Following {
         Some(line)
     }
 
-    /// Schedules the tasks of an ended query that still run to be resumed.
-    fn ended(&mut self, tasks: &[TaskId]) {
+    /// Schedules the tasks of a query that still run to be resumed: all, or those of one node.
+    fn ended(&mut self, query: &Arc<Vec<TaskId>>, node: Option<&str>) {
         let view = self.views.borrow().clone();
         let at = Instant::now() + RETRY_DELAY;
-        let going_on = tasks.iter().filter(|task| may_still_write(&view, **task));
-        self.again.extend(going_on.map(|task| (*task, at)));
+        for task in query.iter().copied() {
+            let own = view.task(task).and_then(|task| task.node);
+            let is_concerned = node.is_none_or(|node| own.is_some_and(|own| own.as_str() == node));
+            if is_concerned && self.carriers.get(&task).is_some_and(|it| Arc::ptr_eq(it, query)) {
+                self.carriers.remove(&task);
+                self.again.extend(may_still_write(&view, task).then_some((task, at)));
+            }
+        }
     }
 
     fn resume_due(&mut self) {
@@ -190,13 +244,8 @@ impl Following {
             let read = self.read.entry(task).or_default();
             let (since_ms, seen) = read.last;
             read.skip = seen;
-            self.open(LogQuery {
-                tasks: vec![task],
-                follow: true,
-                all: true,
-                since_ms,
-                ..LogQuery::default()
-            });
+            let since_ms = since_ms.max(self.later.since_ms);
+            self.open(LogQuery { tasks: vec![task], since_ms, ..self.later.clone() });
         }
     }
 }
@@ -342,5 +391,25 @@ mod tests {
         fake.write(vec![Change::remove(gone)]);
         let end = tokio::time::timeout(Duration::from_secs(10), lines.next()).await;
         assert_eq!(end.unwrap(), None);
+    }
+
+    #[tokio::test]
+    async fn a_lost_node_is_resumed_with_the_pattern_while_the_query_stays_open() {
+        let web = service(1, 1);
+        let first = task(1, &web).on(&node(1)).state(TaskState::Running);
+        let fake = FakeProposer::new(vec![node(1).into(), web.into(), first.into()]);
+        let agents = Arc::new(Agents::default());
+        let selection = wire::LogSelection { grep: "a".to_owned(), ..Default::default() };
+        let query = LogQuery { tasks: vec![task_id(1)], selection, ..LogQuery::default() };
+        let mut lines = follow(agents.clone(), &fake.store(), Followed::Listed, query);
+        let (_, old) = agents.asked().await;
+        let (node_id, mark) = (node_id(1).to_string(), wire::LogMark::Missing.into());
+        old.send(wire::LogLine { node_id, mark, session_ended: true, ..note("ended") }).unwrap();
+        let reading = tokio::spawn(async move { text(&mut lines).await });
+        let (query, new) = agents.asked().await;
+        assert_eq!(query.selection.grep, "a");
+        old.send(line(1, 1, "a late one")).unwrap();
+        new.send(line(1, 1, "a")).unwrap();
+        assert_eq!(reading.await.unwrap(), "a");
     }
 }

@@ -1,6 +1,8 @@
 //! Connects one log query to its reader through a bounded queue (backpressure).
 
+use crate::agents::logs::gap::Gap;
 use crate::agents::logs::note;
+use crate::store::Store;
 use futures::Stream;
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -26,6 +28,8 @@ pub(super) const MAX_QUEUED_CHUNKS: usize = 256;
 pub(super) const MAX_QUEUED_BYTES: usize = 32 << 20;
 /// Delay before a grant is retried when the agent's queue was full.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Silence after which an agent that should report its progress every second is given up.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(8);
 
 type Lines = Vec<wire::LogLine>;
 
@@ -36,19 +40,25 @@ type Chunk = (usize, Lines);
 #[derive(Debug)]
 pub(super) struct Source {
     node: NodeId,
-    /// Names of the requested tasks. The agent may write for no others.
+    /// Names of the requested tasks.
     tasks: BTreeMap<String, String>,
+    /// Set if the agent may also write for tasks of which the store knows no other node.
+    store: Option<Arc<Store>>,
     lines: mpsc::Sender<Chunk>,
     waiting_bytes: Arc<AtomicUsize>,
     dropped: usize,
 }
 
 impl Source {
-    pub(super) fn new(node: NodeId, tasks: BTreeMap<String, String>) -> (Source, Queue) {
+    pub(super) fn new(
+        node: NodeId,
+        tasks: BTreeMap<String, String>,
+        store: Option<Arc<Store>>,
+    ) -> (Source, Queue) {
         let (lines, reader) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let waiting_bytes = Arc::default();
         let queue = Queue { lines: reader, waiting_bytes: Arc::clone(&waiting_bytes) };
-        let source = Source { node, tasks, lines, waiting_bytes, dropped: 0 };
+        let source = Source { node, tasks, store, lines, waiting_bytes, dropped: 0 };
         (source, queue)
     }
 
@@ -76,8 +86,17 @@ impl Source {
     }
 
     fn checked(&self, line: wire::LogLine) -> Option<wire::LogLine> {
-        let name = self.tasks.get(&line.task_id)?;
-        Some(wire::LogLine { node_id: self.node.to_string(), task_name: name.clone(), ..line })
+        let node_id = self.node.to_string();
+        if let Some(name) = self.tasks.get(&line.task_id) {
+            return Some(wire::LogLine { node_id, task_name: name.clone(), ..line });
+        }
+        if line.task_id.is_empty() && line.mark() != wire::LogMark::Unspecified {
+            return Some(wire::LogLine { mark: line.mark, ..note(node_id, line.note) });
+        }
+        let view = self.store.as_ref()?.view();
+        let is_own =
+            view.task(line.task_id.parse().ok()?).is_none_or(|it| it.node == Some(self.node));
+        is_own.then_some(wire::LogLine { node_id, ..line })
     }
 }
 
@@ -113,6 +132,11 @@ pub(super) struct Reader {
     pub(super) taken: u32,
     /// Runs while the agent's queue is full.
     pub(super) retry: Option<Pin<Box<Sleep>>>,
+    pub(super) gap: Gap,
+    /// True until the end of the past, if the agent sends a chunk every second.
+    pub(super) reports_progress: bool,
+    /// Runs while such a chunk is awaited.
+    pub(super) silence: Option<Pin<Box<Sleep>>>,
 }
 
 impl Reader {
@@ -141,6 +165,7 @@ impl Stream for Reader {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
             if let Some(line) = self.at_hand.next() {
+                self.reports_progress &= line.mark() != wire::LogMark::PastEnd;
                 return Poll::Ready(Some(line));
             }
             // First, so that the lines read below include the session's last ones.
@@ -152,18 +177,27 @@ impl Stream for Reader {
                 Poll::Ready(Some(lines)) => {
                     self.at_hand = lines.into_iter();
                     self.taken += 1;
+                    self.silence = None;
                     self.grant(context);
                 }
                 Poll::Ready(None) => return Poll::Ready(None),
                 Poll::Pending if ended => {
                     self.session_ended = None;
-                    let text = "the node's session ended: there may be more lines".to_owned();
-                    let note = wire::LogLine { session_ended: true, ..note(self.node, text) };
-                    return Poll::Ready(Some(note));
+                    let note = self.gap.because(&format!("node {}'s session ended", self.gap.host));
+                    return Poll::Ready(
+                        note.map(|note| wire::LogLine { session_ended: true, ..note }),
+                    );
                 }
                 Poll::Pending => {
                     self.grant(context);
-                    return Poll::Pending;
+                    if !self.reports_progress {
+                        return Poll::Pending;
+                    }
+                    let silence =
+                        self.silence.get_or_insert_with(|| Box::pin(sleep(SILENCE_TIMEOUT)));
+                    std::task::ready!(silence.as_mut().poll(context));
+                    self.session_ended = None;
+                    return Poll::Ready(self.gap.note("does not answer"));
                 }
             }
         }

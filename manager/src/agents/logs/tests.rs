@@ -71,6 +71,7 @@ async fn request(agent: &mut Agent) -> wire::LogRequest {
             | ToAgent::VolumeRemovals(_)
             | ToAgent::DataRequests(_)
             | ToAgent::LogCredit(_)
+            | ToAgent::LogRetention(_)
             | ToAgent::ImageAnswer(_)
             | ToAgent::Move(_) => {}
             ToAgent::LogCancel(cancel) => panic!("{cancel:?} before the request"),
@@ -247,6 +248,39 @@ async fn unreadable_logs_produce_a_note() {
         "node n3 is down: logs of svc1.3 cannot be read",
     ];
     assert_eq!(received, expected);
+}
+
+#[tokio::test]
+async fn a_node_that_stays_silent_is_named() {
+    let bed = TestBed::new(world()).await;
+    let _session = bed.sessions.register(node_id(1), 0);
+    let mut query = query(&[1], false);
+    query.selection.ordered = true;
+    tokio::time::pause();
+    let expected = ["node n1 does not answer: logs of svc1.1 cannot be read"];
+    assert_eq!(texts(alone(&bed).logs(query)).await, expected);
+}
+
+#[tokio::test]
+async fn a_pattern_that_an_older_node_ignores_is_applied_here_or_refused() {
+    let mut old = node(4);
+    old.description.features.remove(&weft_proto::object::Feature::RetainedLogs);
+    let mut objects = world();
+    objects.push(task(4, &service(1, 3)).slot(4).on(&old).into());
+    objects.push(old.into());
+    let bed = TestBed::new(objects).await;
+    let session = bed.sessions.register(node_id(4), 0);
+    let mut query = query(&[4], false);
+    query.selection.grep = "^t".to_owned();
+    assert!(texts(alone(&bed).logs(query.clone())).await[0].contains("n4 must be upgraded"));
+    let read = alone(&bed).logs(LogQuery { all: true, ..query });
+    let lines = vec![line(4, "one"), line(4, "two")];
+    bed.logs.deliver(
+        node_id(4),
+        session.session,
+        wire::LogChunk { subscription: 1, lines, end: true },
+    );
+    assert_eq!(texts(read).await, ["svc1.4: two"]);
 }
 
 /// The log relay of another manager's peer service.

@@ -72,6 +72,10 @@ pub(in crate::api) fn update(
         }
         cluster.settings.node_access = open;
     }
+    if let Some(change) = request.log_retention {
+        feature_gate::check(state, Feature::RetainedLogs)?;
+        cluster.settings.log_retention = old.settings.log_retention.with(change);
+    }
     if let Some(on) = request.image_cache {
         feature_gate::check(state, Feature::StoredImages)?;
         cluster.settings.image_cache = on;
@@ -190,6 +194,7 @@ pub(in crate::api) fn summary(request: &wire::UpdateClusterRequest) -> String {
     let cache = request
         .image_cache
         .map(|on| format!("turned the image cache {}", if on { "on" } else { "off" }));
+    let logs = request.log_retention.map(|_| "changed the retention of logs".to_owned());
     let delay = request
         .reschedule_delay_ms
         .map(|millis| format!("set the reschedule delay to {} s", millis / 1000));
@@ -215,6 +220,7 @@ pub(in crate::api) fn summary(request: &wire::UpdateClusterRequest) -> String {
         access,
         nodes,
         cache,
+        logs,
         metrics,
         certificates,
     ];

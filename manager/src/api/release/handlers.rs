@@ -27,7 +27,7 @@ use weft_proto::{Name, wire};
 const MAX_MESSAGE: usize = 1000;
 
 /// Reads the name of a stack that the caller may see.
-fn stack(name: &str, scope: &Scope) -> Result<Name, ApiError> {
+pub(in crate::api) fn stack(name: &str, scope: &Scope) -> Result<Name, ApiError> {
     let stack =
         name.parse::<Name>().map_err(|error| ConvertError::at("stack", error.to_string()))?;
     match scope.only().filter(|own| **own != stack) {

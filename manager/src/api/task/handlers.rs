@@ -4,14 +4,17 @@ use crate::agents::logs::follow;
 use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
-use crate::api::task::logs;
+use crate::api::task::{log_lines, logs};
 use crate::api::{lookup, node, task};
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::ProposeError;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
+use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status};
+use weft_proto::log_order::without_past_end;
+use weft_proto::log_pattern::SEARCH_HEADER;
 use weft_proto::time::Timestamp;
 use weft_proto::{TaskId, wire};
 
@@ -56,23 +59,27 @@ pub(in crate::api) async fn logs(
     let fresh = api.read(request.read).await;
     let stale = matches!(fresh, Err(ApiError::Propose(ProposeError::NoLeader(_))));
     let view = if stale { api.replica.store.view() } else { fresh? };
-    let (followed, query) = logs::query(&view, &Scope::current(), &request)?;
+    let scope = Scope::current();
+    let (followed, query) = logs::query(&view, &scope, &request, &*api.logs).await?;
     let stale = stale.then(|| wire::LogLine {
         note: "no leader: these are the tasks that this manager knows".to_owned(),
         ..wire::LogLine::default()
     });
-    let nothing_yet = query.tasks.is_empty().then(|| wire::LogLine {
-        note: logs::no_logs_reason(&view, followed).to_owned(),
-        ..wire::LogLine::default()
-    });
-    let lines = match (query.follow, query.tasks.is_empty()) {
-        (true, _) => follow(api.logs.clone(), &api.replica.store, followed, query),
-        (false, true) => stream::empty().boxed(),
-        (false, false) => api.logs.logs(query),
+    let nothing_yet = logs::no_tasks_reason(&view, &followed)
+        .filter(|_| query.tasks.is_empty())
+        .map(|note| wire::LogLine { note: note.to_owned(), ..wire::LogLine::default() });
+    let lines = if query.follow {
+        follow(api.logs.clone(), &api.replica.store, followed, query)
+    } else {
+        api.logs.logs(query)
     };
-    Ok(Response::new(
-        stream::iter(stale.into_iter().chain(nothing_yet)).chain(lines).map(Ok).boxed(),
-    ))
+    let lines = log_lines::in_scope(lines, &view, &scope);
+    let lines =
+        if request.marks { log_lines::with_replacements(lines) } else { without_past_end(lines) };
+    let lines = stream::iter(stale.into_iter().chain(nothing_yet)).chain(lines);
+    let mut response = Response::new(lines.map(Ok).boxed());
+    response.metadata_mut().insert(SEARCH_HEADER, MetadataValue::from_static("1"));
+    Ok(response)
 }
 
 fn task_wait(task: TaskId, until: Option<Timestamp>) -> wire::TaskWait {

@@ -1,31 +1,52 @@
 //! Selects the tasks whose logs are requested.
 
-use crate::agents::logs::{Followed, LogQuery};
+use crate::agents::logs::{Followed, LogLines, LogQuery, LogSource};
 use crate::api::error::ApiError;
 use crate::api::lookup::TargetError;
-use crate::api::{lookup, task};
+use crate::api::task::log_lines;
+use crate::api::{feature_gate, lookup, release, task};
 use crate::auth::request_context::Scope;
 use crate::store::State;
+use futures::StreamExt;
+use weft_proto::convert::ConvertError;
+use weft_proto::log_pattern::LogPattern;
+use weft_proto::object::Feature;
 use weft_proto::{TaskId, wire};
 
-/// Finds the tasks of a log request. Its target is a service or a single task, by name (`web.1`:
-/// the newest task of that slot) or ID.
-pub(in crate::api) fn query(
+/// Longest target that nodes are asked for, in bytes. No name or ID is longer.
+const MAX_TARGET: usize = 512;
+/// Length in bytes after which an error names no more nodes.
+const MAX_HINT: usize = 500;
+
+/// Turns a request into a query. What the cluster no longer has is looked for on the nodes.
+pub(in crate::api) async fn query(
     state: &State,
     scope: &Scope,
     request: &wire::ServiceLogsRequest,
+    source: &dyn LogSource,
 ) -> Result<(Followed, LogQuery), ApiError> {
-    let (followed, tasks) = match lookup::service(state, scope, &request.target) {
-        Ok(service) => {
-            let tasks = with_node(state, task::list(state, Some(service.id), None));
-            (Followed::Service(service.id), tasks)
-        }
-        Err(error) => {
-            let task = find_task(state, scope, &request.target)
-                .map_err(|task| better_error(error, task))?;
-            (Followed::Task(task), vec![task])
-        }
-    };
+    let pattern = LogPattern::new(&request.grep);
+    if pattern.map_err(|error| ConvertError::at("grep", error.to_string()))?.is_some() {
+        // An older manager would relay the query without it.
+        feature_gate::check(state, Feature::RetainedLogs)?;
+    }
+    let Target { followed, mut tasks, mut selection, unknown } = target(state, scope, request)?;
+    for service in followed.services(state) {
+        tasks.extend(with_node(state, task::list(state, Some(service), None)));
+        selection.service_ids.push(service.to_string());
+    }
+    selection.marks = request.marks;
+    selection.ordered = tasks
+        .iter()
+        .filter_map(|id| state.node(state.task(*id)?.node?))
+        .all(|node| node.description.features.contains(&Feature::RetainedLogs));
+    if state.manager_without(Feature::RetainedLogs).is_some() {
+        selection = wire::LogSelection::default();
+    }
+    if let Some(error) = unknown {
+        let any = LogQuery { tail: 1, selection: selection.clone(), ..LogQuery::default() };
+        check_kept(log_lines::in_scope(source.logs(any), state, scope), error).await?;
+    }
     let query = LogQuery {
         tasks,
         follow: request.follow,
@@ -33,21 +54,86 @@ pub(in crate::api) fn query(
         all: request.all,
         since_ms: request.since_ms,
         until_ms: request.until_ms,
+        selection: wire::LogSelection { grep: request.grep.clone(), ..selection },
     };
     Ok((followed, query))
 }
 
-/// Explains why a service has no logs.
-pub(in crate::api) fn no_logs_reason(state: &State, followed: Followed) -> &'static str {
-    let has_tasks = match followed {
-        Followed::Service(service) => state.tasks_of_service(service).next().is_some(),
-        Followed::Task(_) => true,
-    };
-    if has_tasks {
-        "no task of this service has a node yet"
-    } else {
-        "this service has no tasks: logs are removed with their tasks, when a service is scaled down"
+struct Target {
+    followed: Followed,
+    tasks: Vec<TaskId>,
+    selection: wire::LogSelection,
+    /// The error if no node has output of it either.
+    unknown: Option<TargetError>,
+}
+
+/// Finds a stack, a service or a single task, by name (`web.1`: the newest of that slot) or ID.
+fn target(
+    state: &State,
+    scope: &Scope,
+    request: &wire::ServiceLogsRequest,
+) -> Result<Target, ApiError> {
+    let known =
+        |followed, tasks| Target { followed, tasks, selection: Default::default(), unknown: None };
+    if !request.stack.is_empty() {
+        if !request.target.is_empty() {
+            return Err(
+                ConvertError::at("stack", "cannot be combined with a target".to_owned()).into()
+            );
+        }
+        let followed = Followed::Stack(release::handlers::stack(&request.stack, scope)?);
+        let unknown = followed.services(state).is_empty().then(|| TargetError::NotFound {
+            kind: "stack",
+            target: request.stack.clone(),
+            hint: "see \"weft stack ls\"".to_owned(),
+        });
+        let selection = wire::LogSelection { stack: request.stack.clone(), ..Default::default() };
+        return Ok(Target { followed, tasks: Vec::new(), selection, unknown });
     }
+    let name = request.target.clone();
+    let error = match lookup::service(state, scope, &name) {
+        Ok(service) => return Ok(known(Followed::Service(service.id), Vec::new())),
+        Err(error) => error,
+    };
+    match find_task(state, scope, &name).map_err(|task| better_error(error, task)) {
+        Ok(task) => Ok(known(Followed::Listed, vec![task])),
+        Err(ApiError::Target(error @ TargetError::NotFound { .. })) if name.len() <= MAX_TARGET => {
+            // The tasks of a removed service have records until they have stopped.
+            let stopping = state
+                .tasks()
+                .filter(|it| it.service_name.as_str() == name && task::in_scope(state, scope, it));
+            let tasks = with_node(state, stopping.cloned().collect());
+            let stack = scope.only().map(ToString::to_string).unwrap_or_default();
+            let selection = wire::LogSelection { stack, name, ..Default::default() };
+            let unknown = tasks.is_empty().then_some(error);
+            Ok(Target { followed: Followed::Listed, tasks, selection, unknown })
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Fails unless there is a line of output. The error then names the nodes that did not answer.
+async fn check_kept(mut lines: LogLines, mut error: TargetError) -> Result<(), TargetError> {
+    while let Some(line) = lines.next().await {
+        if line.note.is_empty() {
+            return Ok(());
+        }
+        if let TargetError::NotFound { hint, .. } = &mut error
+            && hint.len() < MAX_HINT
+        {
+            *hint = format!("{hint}; {}", line.note);
+        }
+    }
+    Err(error)
+}
+
+/// Explains why a service has no task to read.
+pub(in crate::api) fn no_tasks_reason(state: &State, followed: &Followed) -> Option<&'static str> {
+    let Followed::Service(service) = followed else { return None };
+    Some(match state.tasks_of_service(*service).next() {
+        Some(_) => "no task of this service has a node yet",
+        None => "this service has no tasks now",
+    })
 }
 
 /// Drops tasks that never had a node: they have no logs.

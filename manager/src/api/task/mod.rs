@@ -2,6 +2,7 @@
 
 pub(super) mod access;
 pub(super) mod handlers;
+mod log_lines;
 pub(super) mod logs;
 
 use crate::auth::request_context::Scope;

@@ -1,5 +1,7 @@
 use crate::agents::logs::LogQuery;
+use crate::api::task::logs;
 use crate::api::tests::{Harness, harness, refused};
+use crate::auth::request_context::Scope;
 use crate::fixture::{TaskFixture, node, service, task, task_id};
 use futures::StreamExt;
 use tonic::{Code, Request, Status};
@@ -47,6 +49,11 @@ async fn the_logs_of_a_service_are_those_of_its_tasks_that_had_a_node() {
         all: false,
         since_ms: 5,
         until_ms: 0,
+        selection: wire::LogSelection {
+            service_ids: vec![service(1, 3).id.to_string()],
+            ordered: true,
+            ..Default::default()
+        },
     };
     assert_eq!(requested, expected);
     let all = ServiceLogsRequest { all: true, ..of("svc1") };
@@ -69,7 +76,8 @@ async fn logs_of_a_service_without_tasks_have_a_note() {
     let harness = some_tasks();
     let lines = read(&harness, of("svc7")).await.unwrap();
     assert!(lines[0].note.contains("no task"), "{lines:?}");
-    assert!(harness.logs.0.lock().is_empty());
+    let asked = harness.logs.0.lock().pop().unwrap().selection;
+    assert_eq!(asked.service_ids, [service(7, 1).id.to_string()], "for its removed tasks");
 }
 
 #[tokio::test]
@@ -78,4 +86,19 @@ async fn logs_of_an_unknown_target_are_rejected() {
     let unknown = read(&harness, of("svc9")).await;
     refused(unknown, Code::NotFound, &["no service \"svc9\"", "svc1"]);
     refused(read(&harness, of("")).await, Code::InvalidArgument, &["service"]);
+    let stack = ServiceLogsRequest { stack: "shop".to_owned(), ..of("") };
+    refused(read(&harness, stack).await, Code::NotFound, &["no stack \"shop\""]);
+    let search = ServiceLogsRequest { grep: "a(".to_owned(), ..of("svc1") };
+    refused(read(&harness, search).await, Code::InvalidArgument, &["unclosed group"]);
+}
+
+#[tokio::test]
+async fn the_user_of_a_stack_asks_nodes_only_for_removed_tasks_of_that_stack() {
+    let harness = some_tasks();
+    let (view, scope) = (harness.fake.view(), Scope::stack("shop".parse().unwrap()));
+    for request in [of("gone"), ServiceLogsRequest { stack: "bank".to_owned(), ..of("") }] {
+        assert!(logs::query(&view, &scope, &request, &*harness.logs).await.is_err());
+    }
+    let stacks: Vec<_> = harness.logs.0.lock().drain(..).map(|it| it.selection.stack).collect();
+    assert_eq!(stacks, ["shop"]);
 }

@@ -107,6 +107,12 @@ fn failures_are_reported_with_their_reasons(node: &Node) -> anyhow::Result<()> {
     once("unbound", "--mount type=bind,source=/no/such/source,target=/d", "true")?;
     node.wait_for_error("quick", "exit code 3")?;
     node.wait_for("service logs quick", "its log driver keeps none")?;
+    once("gone", "", "echo last words; exit 4")?;
+    node.wait_for_error("gone", "exit code 4")?;
+    node.host().weft_ok(&["service", "rm", "gone"])?;
+    let left = || node.engine.run(&["ps", "-aq", "--filter", "label=weft.service=gone"]).ok();
+    node.cluster.wait("its removal", || left().filter(|ids| ids.trim().is_empty()))?;
+    node.wait_for("service logs --grep ^last gone", "last words")?;
     node.wait_for_error("hungry", "out of memory: limit 16 MiB")?;
     node.wait_for_error("unbound", "mount source /no/such/source does not exist")
 }

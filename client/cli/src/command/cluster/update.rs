@@ -13,6 +13,7 @@ use clap::Args;
 use ipnet::IpNet;
 use std::net::IpAddr;
 use weft_client::{Client, Control, RequestError};
+use weft_proto::log_retention::LogRetention;
 use weft_proto::object::HttpSettings;
 use weft_proto::spec::Constraint;
 use weft_proto::wire;
@@ -71,6 +72,15 @@ pub(crate) struct UpdateArgs {
     /// new cluster)
     #[arg(long, value_name = "true|false")]
     image_cache: Option<bool>,
+    /// How long nodes keep the output of tasks (7d in a new cluster)
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
+    log_max_age: Option<u64>,
+    /// Output that each node keeps of one service (256M in a new cluster)
+    #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
+    log_max_service_size: Option<u64>,
+    /// Output that each node keeps of all services (2G in a new cluster)
+    #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
+    log_max_node_size: Option<u64>,
     /// Start new tasks before old ones stop where that is safe, roll failed releases back, and refuse
     /// deployments that are likely mistakes (on in a new cluster)
     #[arg(long, value_name = "true|false")]
@@ -170,6 +180,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         || args.strict_access.is_some()
         || args.node_access.is_some()
         || args.image_cache.is_some()
+        || log_retention(args).is_some()
         || args.cert_grace_period.is_some()
         || args.reschedule_delay.is_some()
         || args.safe_deploys.is_some()
@@ -189,6 +200,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         strict_access: args.strict_access,
         node_access: args.node_access,
         image_cache: args.image_cache,
+        log_retention: log_retention(args),
         certificate_grace_ms: args.cert_grace_period,
         reschedule_delay_ms: args.reschedule_delay,
         safe_deploys: args.safe_deploys,
@@ -196,6 +208,15 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         release_monitor_ms: args.release_monitor,
         ..wire::UpdateClusterRequest::default()
     })
+}
+
+fn log_retention(args: &UpdateArgs) -> Option<wire::LogRetention> {
+    LogRetention {
+        max_age_ms: args.log_max_age,
+        service_bytes: args.log_max_service_size,
+        node_bytes: args.log_max_node_size,
+    }
+    .to_wire()
 }
 
 async fn update(
@@ -279,6 +300,9 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         }
         if args.image_cache == Some(true) {
             confirm(&client, "--image-cache", |settings| settings.image_cache).await?;
+        }
+        if log_retention(args).is_some() {
+            confirm(&client, "--log-max-*", |it| it.log_retention.is_some()).await?;
         }
         if args.cert_grace_period > Some(0) {
             confirm(&client, "--cert-grace-period", |it| it.certificate_grace_ms > 0).await?;

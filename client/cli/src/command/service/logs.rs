@@ -1,4 +1,4 @@
-//! `weft service logs`.
+//! `weft service logs` and `weft stack logs`.
 
 use crate::cli_context::CliContext;
 use crate::fetch;
@@ -13,14 +13,30 @@ use weft_client::terminal_text::one_line;
 use weft_client::time_point::TimePoint;
 use weft_client::{Client, RequestError, time_point};
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, TaskId, wire};
+use weft_proto::{Name, NodeId, TaskId, log_pattern, wire};
 
 /// Options of `weft service logs`.
 #[derive(Debug, Args)]
 pub(crate) struct LogsArgs {
-    /// Service, or a single task such as web.1
+    /// Service, or a single task such as web.1 or its ID; also one that was removed
     #[arg(value_name = "SERVICE|TASK")]
     target: String,
+    #[command(flatten)]
+    options: LogOptions,
+}
+
+/// Options of `weft stack logs`.
+#[derive(Debug, Args)]
+pub(crate) struct StackLogsArgs {
+    /// Stack name
+    #[arg(value_name = "STACK")]
+    stack: Name,
+    #[command(flatten)]
+    options: LogOptions,
+}
+
+#[derive(Debug, Args)]
+struct LogOptions {
     /// Follow log output
     #[arg(short, long)]
     follow: bool,
@@ -34,6 +50,12 @@ pub(crate) struct LogsArgs {
     /// Show logs before a timestamp or a relative time
     #[arg(long, value_name = "TIME", value_parser = time_point::parse, conflicts_with = "follow")]
     until: Option<TimePoint>,
+    /// Show only lines that match a regular expression; --tail then counts these
+    #[arg(short, long, value_name = "PATTERN", allow_hyphen_values = true)]
+    grep: Option<String>,
+    /// Ignore case in --grep
+    #[arg(short, long, requires = "grep")]
+    ignore_case: bool,
     /// Show timestamps, in UTC
     #[arg(short, long)]
     timestamps: bool,
@@ -60,20 +82,22 @@ fn tail(text: &str) -> Result<Tail, String> {
     }
 }
 
-fn request(args: &LogsArgs, now: Timestamp) -> wire::ServiceLogsRequest {
+fn request(args: &LogOptions, now: Timestamp) -> wire::ServiceLogsRequest {
     let (all, tail) = match args.tail {
         None | Some(Tail::All) => (true, 0),
         Some(Tail::Lines(lines)) => (false, lines),
     };
     let millis = |time: Option<TimePoint>| time.map_or(0, |time| time.millis(now));
+    let grep = args.grep.clone().unwrap_or_default();
     wire::ServiceLogsRequest {
-        target: args.target.clone(),
+        grep: if args.ignore_case { log_pattern::ignoring_case(&grep) } else { grep },
+        marks: true,
         follow: args.follow,
         tail,
         all,
         since_ms: millis(args.since),
         until_ms: millis(args.until),
-        read: None,
+        ..wire::ServiceLogsRequest::default()
     }
 }
 
@@ -86,20 +110,45 @@ struct Sources {
 }
 
 pub(super) async fn run(context: &CliContext, args: LogsArgs) -> anyhow::Result<()> {
+    let request = request(&args.options, context.now());
+    show(context, &args.options, wire::ServiceLogsRequest { target: args.target, ..request }).await
+}
+
+pub(crate) async fn of_stack(context: &CliContext, args: StackLogsArgs) -> anyhow::Result<()> {
+    let (stack, request) = (args.stack.to_string(), request(&args.options, context.now()));
+    show(context, &args.options, wire::ServiceLogsRequest { stack, ..request }).await
+}
+
+async fn show(
+    context: &CliContext,
+    args: &LogOptions,
+    request: wire::ServiceLogsRequest,
+) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.read);
     let mut sources = Sources::default();
     // Keeps name lookups fast when there is no leader.
     let names = client.continued();
-    let request =
-        wire::ServiceLogsRequest { read: client.read_options(), ..request(&args, context.now()) };
+    let request = wire::ServiceLogsRequest { read: client.read_options(), ..request };
     let mut lines =
-        client.control().service_logs(request).await.map_err(RequestError::from)?.into_inner();
+        weft_client::logs::open(client.control(), request).await.map_err(RequestError::from)?;
+    let (mut is_incomplete, mut has_output) = (false, false);
     while let Some(line) = lines.message().await.map_err(RequestError::from)? {
+        match line.mark() {
+            wire::LogMark::PastEnd => continue,
+            wire::LogMark::Replaced if args.raw || args.grep.is_some() => continue,
+            wire::LogMark::Replaced => {}
+            wire::LogMark::Missing => is_incomplete = true,
+            wire::LogMark::Unspecified => has_output |= line.note.is_empty(),
+        }
         if !args.raw {
             sources.resolve_names(&names, &line).await;
         }
-        print(&args, &sources, &line)?;
+        print(args, &sources, &line)?;
     }
+    anyhow::ensure!(
+        has_output || !is_incomplete,
+        "no lines to show, and some logs could not be read: see \"weft node ls\""
+    );
     Ok(())
 }
 
@@ -141,7 +190,10 @@ impl Sources {
         if known.is_some_and(|ids| ids.contains(&line.task_id)) {
             return;
         }
-        if let Ok((tasks, nodes)) = fetch::tasks(client, service).await {
+        // Thousands of removed tasks may have this name.
+        let node = line.node_id.parse::<NodeId>().ok();
+        let is_resolved = known.is_some() && node.is_some_and(|it| self.nodes.contains_key(&it));
+        if !is_resolved && let Ok((tasks, nodes)) = fetch::tasks(client, service).await {
             // Tasks without a node have written nothing.
             for task in tasks.iter().filter(|task| task.node.is_some()) {
                 self.add(task.name(), task.id.to_string());
@@ -149,8 +201,12 @@ impl Sources {
             self.nodes.extend(nodes);
         }
         self.add(line.task_name.clone(), line.task_id.clone());
-        if let Ok(node) = line.node_id.parse::<NodeId>() {
-            self.nodes.entry(node).or_insert_with(|| node.short().to_owned());
+        if let Some(node) = node.filter(|node| !self.nodes.contains_key(node)) {
+            // It has only removed tasks.
+            let all = fetch::nodes(client).await.map(|nodes| nodes.all).unwrap_or_default();
+            let name =
+                all.iter().find(|it| it.id == node).map(|it| it.description.hostname.as_str());
+            self.nodes.insert(node, name.unwrap_or(node.short()).to_owned());
         }
     }
 
@@ -176,7 +232,7 @@ impl Sources {
 }
 
 /// Prints a line to standard output or standard error, as the task did.
-fn print(args: &LogsArgs, sources: &Sources, line: &wire::LogLine) -> io::Result<()> {
+fn print(args: &LogOptions, sources: &Sources, line: &wire::LogLine) -> io::Result<()> {
     write(line, &text(args, sources, line))
 }
 
@@ -200,7 +256,7 @@ fn plain_text(line: &wire::LogLine) -> Vec<u8> {
     [text.as_slice(), b"\n"].concat()
 }
 
-fn text(args: &LogsArgs, sources: &Sources, line: &wire::LogLine) -> Vec<u8> {
+fn text(args: &LogOptions, sources: &Sources, line: &wire::LogLine) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(line.line.len() + 32);
     if !line.note.is_empty() {
         bytes.extend_from_slice(b"weft: ");
@@ -230,9 +286,10 @@ fn text(args: &LogsArgs, sources: &Sources, line: &wire::LogLine) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    fn args() -> LogsArgs {
-        LogsArgs {
-            target: "web".to_owned(),
+    fn args() -> LogOptions {
+        LogOptions {
+            grep: None,
+            ignore_case: false,
             follow: false,
             tail: None,
             since: None,
@@ -252,7 +309,7 @@ mod tests {
             stderr: false,
             line: text.to_vec(),
             note: note.to_owned(),
-            session_ended: false,
+            ..wire::LogLine::default()
         }
     }
 
@@ -265,16 +322,16 @@ mod tests {
 
     #[test]
     fn a_line_has_its_task_node_and_optional_timestamp() {
-        let show = |args: &LogsArgs, line: &wire::LogLine| {
+        let show = |args: &LogOptions, line: &wire::LogLine| {
             String::from_utf8(text(args, &sources(), line)).unwrap()
         };
         assert_eq!(show(&args(), &line(b"hello\n", "")), "web.1@n2 | hello\n");
-        let stamped = LogsArgs { timestamps: true, ..args() };
+        let stamped = LogOptions { timestamps: true, ..args() };
         assert_eq!(
             show(&stamped, &line(b"hello", "")),
             "2026-11-20T15:04:05.678Z web.1@n2 | hello\n"
         );
-        let raw = LogsArgs { raw: true, ..args() };
+        let raw = LogOptions { raw: true, ..args() };
         assert_eq!(show(&raw, &line(b"hello", "")), "hello\n");
         assert_eq!(
             show(&raw, &line(b"", "node n2 does not answer")),
@@ -303,7 +360,7 @@ mod tests {
     fn the_request_has_the_tail_and_time_range() {
         let now = Timestamp::from_millis(1_000_000);
         assert!(request(&args(), now).all);
-        let some = LogsArgs {
+        let some = LogOptions {
             tail: Some(tail("5").unwrap()),
             since: Some(time_point::parse("10m").unwrap()),
             until: Some(time_point::parse("1970-01-01T00:15:00Z").unwrap()),

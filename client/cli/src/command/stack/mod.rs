@@ -17,6 +17,7 @@ mod rm;
 mod unused_binds;
 
 use crate::cli_context::CliContext;
+use crate::command::service::logs;
 use crate::fetch;
 use crate::output::{ListArgs, with_filter_keys};
 use crate::render::service::ServiceRow;
@@ -41,6 +42,8 @@ pub(crate) enum StackCommand {
     /// List the services of a stack
     #[command(mut_arg("filter", with_filter_keys::<ServiceRow>))]
     Services(StackArgs),
+    /// Fetch the logs of all services of a stack
+    Logs(logs::StackLogsArgs),
     /// List the releases of a stack
     History(releases::HistoryArgs),
     /// Show what differs between two releases of a stack
@@ -75,6 +78,7 @@ pub(super) async fn run(context: &CliContext, command: StackCommand) -> anyhow::
         StackCommand::Ls(args) => ls::run(context, args).await,
         StackCommand::Ps(args) => ps(context, args).await,
         StackCommand::Services(args) => services(context, args).await,
+        StackCommand::Logs(args) => logs::of_stack(context, args).await,
         StackCommand::History(args) => releases::history(context, args).await,
         StackCommand::Diff(args) => releases::diff(context, args).await,
         StackCommand::Rollback(args) => releases::roll_back(context, args).await,
