@@ -11,7 +11,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 
 .PHONY: release-check test-matrix test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
 	data-upgrade stacks compose-judge traefik-judge docker-py discovery from-swarm sim chaos releases power-cuts calm \
-	keys-soak http-soak nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
+	keys-soak http-soak log-search log-shipping nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
 	postgres-move bucket-restore bench cost scale failover full-node large-image large-run million-files
 
 ## Before a release
@@ -224,6 +224,14 @@ full-node: ## run [TASKS=1000] on one node with default settings, and reach ever
 large-image: deps ## push 2 GB to three managers, and check that none holds an election or grows
 	$(BUILD_WEFT)
 	$(IGNORED) stored_images::breaks::a_push_of_two
+
+log-search: deps ## search 1 GB of logs, and print the time beside grep's, and the memory
+	$(BUILD_WEFT)
+	$(IGNORED) logs::a_gigabyte
+
+log-shipping: deps ## ship the output of tasks with examples/log-shipping
+	$(BUILD_WEFT)
+	$(IGNORED) logs::the_example_ships
 
 large-run: deps ## pass 1 GB through weft run in both directions, and check hashes and memory
 	$(BUILD_WEFT)

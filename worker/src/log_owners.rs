@@ -35,6 +35,7 @@ fn owner(task: &Task) -> LogOwner {
         service: task.service,
         service_name: task.service_name.clone(),
         stack: task.stack.as_deref().cloned(),
+        has_image: task.spec.image.is_some(),
         spec: crc32c::crc32c(&wire::Task::from(task).spec.unwrap_or_default().encode_to_vec()),
         created: task.meta.created_at,
     }

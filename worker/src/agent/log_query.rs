@@ -132,6 +132,7 @@ mod tests {
                 service: ServiceId::from_entropy(1),
                 service_name: "web".parse().unwrap(),
                 stack: own.parse().ok(),
+                has_image: true,
                 spec: 0,
                 created: Timestamp::default(),
             };

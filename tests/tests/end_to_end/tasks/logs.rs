@@ -1,7 +1,9 @@
 //! The output of tasks outlasts them.
 
 use anyhow::{Context, ensure};
-use weft_tests::Cluster;
+use std::time::{Duration, Instant};
+use weft_rig::DaemonState;
+use weft_tests::{Cluster, Docker, peak_megabytes};
 
 /// Counts its runs in a volume, and crashes in the first hundred.
 const CRASHES: &str = "echo >> /d/runs; n=$(wc -l < /d/runs); echo run $n of $TASK; \
@@ -44,5 +46,82 @@ fn after_100_crashes_the_first_one_and_the_last_good_release_can_be_read() -> an
     let found = weft(r"service logs --raw -i --grep ^RUN.1\b web")?;
     let task = found.trim().strip_prefix("run 1 of ").context("the first crash is not found")?;
     ensure!(weft(&format!("service logs --raw {task}"))? == found);
+    cluster.down()
+}
+
+#[test]
+#[ignore = "writes a gigabyte: make log-search"]
+fn a_gigabyte_is_searched_in_little_memory() -> anyhow::Result<()> {
+    const LINES: u32 = 4_000_000;
+    let cluster = Cluster::start("log-search", 1, 0)?;
+    let node = cluster.first_manager();
+    let weft = |args: &[&str]| node.weft_ok_within(Duration::from_secs(900), args);
+    weft(&["cluster", "update", "--log-max-service-size", "2G"])?;
+    let text = "GET /api/orders?page=2 status=200 agent=Mozilla/5.0 (X11; Linux) ".repeat(3);
+    let script = format!("seq -f 'request=%.0f {text}' {LINES}; echo Timeout after 30s");
+    weft(&[
+        "service",
+        "create",
+        "--name",
+        "web",
+        "--mode",
+        "replicated-job",
+        "--",
+        "sh",
+        "-c",
+        &script,
+    ])?;
+    weft(&["service", "logs", "--follow", "--tail", "0", "--grep", "Timeout", "web.1"])?;
+    let dir = node.state_dir().join("logs").display().to_string();
+    print!("{}", node.sh(&["du", "-sb", &dir])?.stdout);
+
+    let DaemonState::Running(daemon) = node.daemon() else { anyhow::bail!("no daemon") };
+    // The first call resets the peak.
+    let before = peak_megabytes(daemon.pid).and_then(|_| peak_megabytes(daemon.pid))?;
+    for search in
+        [&["request=1 "][..], &["timeout", "-i"], &["(Timeout|refused).* [0-9]+s$"], &["000 GET"]]
+    {
+        let ours = [&["service", "logs", "--raw", "web", "--grep"][..], search].concat();
+        let theirs =
+            [&["env", "LC_ALL=C", "grep", "-rhE"][..], search, &[dir.as_str()][..]].concat();
+        let (time, found) = fastest(|| weft(&ours))?;
+        let (grep, expected) = fastest(|| Ok(node.sh(&theirs)?.stdout))?;
+        ensure!(found == expected && found > 0, "{search:?}: {found} lines, not {expected}");
+        println!(
+            "{search:?}: {found} lines in {time:.2} s, grep {grep:.2} s, ratio {:.1}",
+            time / grep
+        );
+    }
+    let growth = peak_megabytes(daemon.pid)?.saturating_sub(before);
+    println!("the daemon's peak memory grew by {growth} MB");
+    ensure!(growth < 50);
+    cluster.down()
+}
+
+/// Returns the seconds of the fastest of five runs, and the number of lines.
+fn fastest(run: impl Fn() -> anyhow::Result<String>) -> anyhow::Result<(f64, usize)> {
+    (0..5).try_fold((f64::MAX, 0), |(best, _), _| {
+        let started = Instant::now();
+        let lines = run()?.lines().count();
+        Ok((best.min(started.elapsed().as_secs_f64()), lines))
+    })
+}
+
+#[test]
+#[ignore = "needs an image with syslog-ng: make log-shipping"]
+fn the_example_ships_lines_with_their_stack_service_and_task() -> anyhow::Result<()> {
+    const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+    let cluster = Cluster::start("log-shipping", 1, 0)?.with_short_releases()?;
+    let node = cluster.first_manager();
+    let docker = Docker::start(&cluster.rig, node)?;
+    node.stop_daemon()?;
+    node.start_daemon_with(&["--container-engine", &docker.socket().display().to_string()])?;
+    node.wait_ready(cluster.timeout())?;
+    let paths = [weft_tests::weft_binary()?, node.socket(), docker.socket(), node.state_dir()];
+    let mut trial = std::process::Command::new("sh");
+    ensure!(
+        trial.arg(format!("{ROOT}/tests/scripts/ship-logs.sh")).args(paths).status()?.success()
+    );
+    drop(docker);
     cluster.down()
 }

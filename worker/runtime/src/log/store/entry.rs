@@ -34,6 +34,8 @@ pub struct LogOwner {
     pub service_name: Name,
     /// The stack of its service.
     pub stack: Option<Name>,
+    /// Whether it runs in a container.
+    pub has_image: bool,
     /// A checksum that differs between the releases of a service.
     pub spec: u32,
     /// When it was created.
@@ -97,7 +99,8 @@ impl Entry {
     pub(super) fn new(root: &Path, owner: LogOwner) -> Self {
         // Log collectors take their fields from this name.
         let stack = owner.stack.as_ref().map_or("", Name::as_str);
-        let dir = root.join(format!("{stack}@{}@{}", owner.name, owner.task));
+        let kind = if owner.has_image { "container" } else { "process" };
+        let dir = root.join(format!("{kind}@{stack}@{}@{}", owner.name, owner.task));
         Self::at(dir, Record { owner, kept: Kept::default() })
     }
 

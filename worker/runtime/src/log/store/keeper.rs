@@ -35,6 +35,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 impl LogStore {
     /// Keeps the store current. Never returns.
     pub async fn run(self: Arc<Self>) {
+        // Log collectors mount it. A failure is reported when there is output to keep.
+        _ = create_dir(&self.dir);
         let sweeps = async {
             loop {
                 _ = timeout(SWEEP_INTERVAL, self.grown.notified()).await;

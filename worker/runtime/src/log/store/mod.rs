@@ -51,7 +51,7 @@ pub struct LogStore {
 }
 
 impl LogStore {
-    /// Loads what is kept in `dir`, which is created when it is needed.
+    /// Loads what is kept in `dir`.
     pub fn open(dir: PathBuf, runtime: Arc<dyn Runtime>, clock: Arc<dyn Clock>) -> Arc<Self> {
         let found = fs::read_dir(&dir).into_iter().flatten().flatten();
         let entries = found.filter_map(|found| Entry::load(found.path()));

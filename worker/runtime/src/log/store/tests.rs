@@ -18,6 +18,7 @@ pub(super) fn owner(n: u64, service: &str) -> LogOwner {
         service: ServiceId::from_entropy(1),
         service_name: service.parse().unwrap(),
         stack: None,
+        has_image: true,
         spec: 0,
         created: at(n).into(),
     }
