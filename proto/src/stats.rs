@@ -91,7 +91,7 @@ impl HttpTraffic {
             requests: self.requests.saturating_add(other.requests),
             errors: self.errors.saturating_add(other.errors),
             duration_us: self.duration_us.saturating_add(other.duration_us),
-abandoned: self.abandoned.saturating_add(other.abandoned),
+            abandoned: self.abandoned.saturating_add(other.abandoned),
         }
     }
 }

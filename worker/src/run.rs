@@ -439,19 +439,20 @@ fn route_http(
     applied: watch::Sender<u64>,
     end: &CancellationToken,
 ) -> (watch::Sender<u64>, watch::Receiver<RouterReport>) {
-let (report, reports) = watch::channel(RouterReport::default());
+    let (report, reports) = watch::channel(RouterReport::default());
     let Some(router) = router else {
         return (applied, reports);
     };
     let (by_kernel, kernel) = watch::channel(0);
-    let routed = http_router::run(router, node, desired, peers, kernel, (applied, report), end.clone());
+    let routed =
+        http_router::run(router, node, desired, peers, kernel, (applied, report), end.clone());
     spawn(components, "HTTP router", routed);
-(by_kernel, reports)
+    (by_kernel, reports)
 }
 
 /// The agent's ends of the channels that connect it to the rest of the worker.
 struct AgentChannels {
-router: watch::Receiver<RouterReport>,
+    router: watch::Receiver<RouterReport>,
     desired: watch::Sender<Arc<Desired>>,
     outbox: watch::Receiver<Outbox>,
     applied: watch::Receiver<u64>,
@@ -519,7 +520,7 @@ fn build_agent(
             runtime: Arc::clone(runtime),
         }),
         sampler: Arc::new(Sampler::new(SamplerConfig {
-router,
+            router,
             runtime: Arc::clone(runtime),
             metrics: config.metrics.clone(),
             nano_cpus: config.description.resources.nano_cpus,

@@ -41,7 +41,7 @@ pub struct ControlService {
     pub(super) access: Option<ClusterAccess>,
     pub(super) tickets: Tickets,
     blobs: Option<Arc<Blobs>>,
-judge: Option<Arc<Judge>>,
+    judge: Option<Arc<Judge>>,
     pub(super) http_clients: Arc<dyn AuthorityClients>,
 }
 
@@ -71,7 +71,8 @@ impl ControlService {
             locks: None,
             access: None,
             tickets: Tickets::default(),
-            blobs: None,judge: None,
+            blobs: None,
+            judge: None,
             http_clients: Arc::new(NoAuthorities),
         }
     }

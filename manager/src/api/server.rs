@@ -9,8 +9,8 @@ use crate::api::node::join_token;
 use crate::api::task::access;
 use crate::api::volume::{backup_target, job};
 use crate::api::{
-    audit, cluster, dry_run, explain, image, network, node, problem, receiver, release, secret_or_config,
-    service, stats, task, user, volume, watch,
+    audit, cluster, dry_run, explain, image, network, node, problem, receiver, release,
+    secret_or_config, service, stats, task, user, volume, watch,
 };
 use futures::stream::BoxStream;
 use tonic::{Request, Status, Streaming};

@@ -119,7 +119,7 @@ pub fn bootstrap(params: BootstrapParams) -> Result<BootstrappedCluster, Bootstr
         keys_wanted: 0,
         former_stacks: Default::default(),
         lost_copies: Vec::new(),
-mutes: Default::default(),
+        mutes: Default::default(),
     };
     let manager = ManagerStatus { raft_id: FIRST_RAFT_ID, addr: params.advertise_addr };
     let node = new_node(

@@ -8,8 +8,8 @@ use crate::agents::trace::TraceBroker;
 use crate::consensus::ClusterProposer;
 use crate::consensus::propose::Proposer;
 use crate::leader::{AgentBalancer, Liveness, RebalancePlan, answering};
-use futures::{Stream, StreamExt};
 use crate::problems::Judge;
+use futures::{Stream, StreamExt};
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -31,7 +31,7 @@ pub struct PeerService {
     traces: TraceBroker,
     locked_at: Option<watch::Receiver<u64>>,
     access: AccessBroker,
-judge: Option<Arc<Judge>>,
+    judge: Option<Arc<Judge>>,
 }
 
 impl std::fmt::Debug for PeerService {
@@ -57,7 +57,8 @@ impl PeerService {
             logs,
             traces: TraceBroker::default(),
             locked_at: None,
-            access: AccessBroker::default(),judge: None,
+            access: AccessBroker::default(),
+            judge: None,
         }
     }
 

@@ -1,13 +1,11 @@
 //! Finds the nodes that route HTTP requests.
 
-use crate::store::State;
-use crate::store::Claim;
-use std::sync::Arc;
-use weft_proto::object::{ObjectKey, Service};
-use weft_proto::spec::Protocol;
+use crate::store::{Claim, State};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use weft_proto::label::KnownLabel;
-use weft_proto::object::Feature;
+use weft_proto::object::{Feature, ObjectKey, Service};
+use weft_proto::spec::Protocol;
 use weft_proto::{NodeId, ServiceId};
 
 /// Label of nodes that serve the routes of one service cluster, and no others.

@@ -56,7 +56,7 @@ impl Source for ManagerMetrics {
             let view = self.store.view();
             self.write_consensus(&mut page);
             self.write_loops(&mut page);
-self.write_problems(&mut page);
+            self.write_problems(&mut page);
             self.calls.write(&mut page);
             // Counts the tasks of all services.
             let now = self.clock.timestamp();

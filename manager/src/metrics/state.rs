@@ -180,7 +180,8 @@ mod tests {
             started: Timestamp::from_millis(7_000),
             ended: None,
             message: String::new(),
-            restart_from: None, automatic: false,
+            restart_from: None,
+            automatic: false,
         });
         let runs = fixture::task(1, &web).on(&node).state(TaskState::Running);
         let mut drained = fixture::node(2);

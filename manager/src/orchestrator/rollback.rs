@@ -86,8 +86,8 @@ pub(super) fn automatic(
             ended: None,
             message: reason.to_owned(),
             restart_from,
-// An older manager would drop it.
-automatic: state.manager_without(Feature::Problems).is_none(),
+            // An older manager would drop it.
+            automatic: state.manager_without(Feature::Problems).is_none(),
         }),
         ..service.clone()
     })

@@ -171,7 +171,8 @@ pub fn failed_update(
         started: status.started,
         ended: Some(now),
         message: reason,
-        restart_from: status.restart_from,automatic: status.automatic,
+        restart_from: status.restart_from,
+        automatic: status.automatic,
     });
     service
 }

@@ -67,7 +67,7 @@ fn begun(state: UpdateState, message: &str, restart_from: Option<u64>) -> Option
         ended: None,
         message: message.to_owned(),
         restart_from,
-automatic: false,
+        automatic: false,
     })
 }
 

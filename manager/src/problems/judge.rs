@@ -211,7 +211,8 @@ impl Judge {
         let history = Arc::clone(&self.history);
         let judged = spawn_blocking(move || {
             let began = Instant::now();
-            timeline.observe(first.into_iter().chain(find(&view, &observations, now)).collect(), now);
+            timeline
+                .observe(first.into_iter().chain(find(&view, &observations, now)).collect(), now);
             history.lock().record(&view, &timeline);
             (timeline, began.elapsed())
         });

@@ -43,7 +43,10 @@ impl Problem {
     /// Returns a critical problem.
     pub(crate) fn new(cause: impl Display, object: wire::ObjectRef, title: &str) -> Problem {
         Problem {
-            key: format!("{cause}/{}", if object.id.is_empty() { &object.name } else { &object.id }),
+            key: format!(
+                "{cause}/{}",
+                if object.id.is_empty() { &object.name } else { &object.id }
+            ),
             cause: cause.to_string(),
             severity: Severity::Critical,
             object,

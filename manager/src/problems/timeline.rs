@@ -44,9 +44,9 @@ impl Timeline {
         for mut problem in problems {
             let known = before.remove(&problem.key);
             let since = known.as_ref().and_then(|known| known.since);
-// The first failure says most, and its record is soon gone.
-let first = known.as_ref().and_then(|known| known.problem.task);
-problem.task = since.and(first).or(problem.task);
+            // The first failure says most, and its record is soon gone.
+            let first = known.as_ref().and_then(|known| known.problem.task);
+            problem.task = since.and(first).or(problem.task);
             let last_listed = known.map(|known| known.last_listed).unwrap_or_default();
             self.records.push(Record { problem, since, last_listed, last_seen: now });
         }

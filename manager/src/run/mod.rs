@@ -270,7 +270,7 @@ impl Manager {
             broker.clone(),
         )
         .with_traces(traces)
-.with_judge(judge.clone())
+        .with_judge(judge.clone())
         .with_locks(locked_at)
         .with_access(access);
         let volume_jobs = VolumeJobService::new(proposer.clone(), clock.clone(), entropy.clone());
@@ -285,7 +285,7 @@ impl Manager {
             leaders: Counter::default(),
             loops: LoopCounts::default(),
             calls: CallCounts::default(),
-judge: judge.clone(),
+            judge: judge.clone(),
             clock: config.clock.clone(),
         };
         let (calls, loop_counts) = (metrics.calls.clone(), metrics.loops.clone());
@@ -322,7 +322,7 @@ judge: judge.clone(),
         tasks.spawn(blobs.run());
         tasks.spawn(follow_tags);
         tasks.spawn(releases);
-tasks.spawn(judge.clone().run(stop.clone()));
+        tasks.spawn(judge.clone().run(stop.clone()));
         let status = raft.status();
         let is_leader = move || status.borrow().is_leader;
         let notifier = Notifier {

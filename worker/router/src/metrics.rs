@@ -2,9 +2,9 @@
 
 use crate::accept::Shared;
 use crate::completed_request::Exchange;
+use crate::proxy::CLIENT_GONE;
 use crate::state::RoutedService;
 use crate::task_traffic::TaskTraffic;
-use crate::proxy::CLIENT_GONE;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::{Display, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,7 +34,7 @@ struct ServiceCounts {
     time: Duration,
     sent: u64,
     failed: u64,
-abandoned: u64,
+    abandoned: u64,
     tasks: BTreeMap<TaskId, TaskTraffic>,
 }
 
@@ -76,7 +76,8 @@ impl ServiceCounts {
         self.sent += exchange.sent;
         // The router responds on behalf of a task that is unreachable or resets the connection.
         self.failed += u64::from(exchange.status >= 500 && !exchange.error.is_empty());
-self.abandoned += u64::from(exchange.status == CLIENT_GONE && exchange.duration >= ABANDONED_AFTER);
+        self.abandoned +=
+            u64::from(exchange.status == CLIENT_GONE && exchange.duration >= ABANDONED_AFTER);
         if let Some(task) = exchange.task_id {
             let now = Instant::now();
             self.tasks
@@ -95,7 +96,7 @@ self.abandoned += u64::from(exchange.status == CLIENT_GONE && exchange.duration 
         self.time += other.time;
         self.sent += other.sent;
         self.failed += other.failed;
-self.abandoned += other.abandoned;
+        self.abandoned += other.abandoned;
     }
 }
 
@@ -236,8 +237,14 @@ impl Metrics {
         for (name, counts) in services.iter().filter(|(name, _)| !name.is_empty()) {
             page.sample("", &[("service", name)], counts.failed);
         }
-page.begin("weft_http_abandoned_requests_total", "counter", "Requests whose client gave up after waiting two seconds or more.");
-for (name, counts) in services.iter().filter(|(name, _)| !name.is_empty()) { page.sample("", &[("service", name)], counts.abandoned); }
+        page.begin(
+            "weft_http_abandoned_requests_total",
+            "counter",
+            "Requests whose client gave up after waiting two seconds or more.",
+        );
+        for (name, counts) in services.iter().filter(|(name, _)| !name.is_empty()) {
+            page.sample("", &[("service", name)], counts.abandoned);
+        }
     }
 
     fn task_traffic(&self, page: &mut Page) {

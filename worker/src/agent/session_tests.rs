@@ -139,7 +139,7 @@ impl Node {
             runtime: runtime.clone(),
             tracer: Arc::new(FakeTracer),
             sampler: Arc::new(crate::stats::Sampler::new(crate::stats::SamplerConfig {
-router: tokio::sync::watch::channel(Default::default()).1,
+                router: tokio::sync::watch::channel(Default::default()).1,
                 runtime: runtime.clone(),
                 metrics: Default::default(),
                 nano_cpus: 0,

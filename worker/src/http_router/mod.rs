@@ -55,7 +55,7 @@ pub fn run(
     desired: watch::Receiver<Arc<Desired>>,
     peers: watch::Receiver<PeerHealth>,
     kernel: watch::Receiver<u64>,
-(applied, report): (watch::Sender<u64>, watch::Sender<RouterReport>),
+    (applied, report): (watch::Sender<u64>, watch::Sender<RouterReport>),
     shutdown: CancellationToken,
 ) -> impl Future<Output = ()> + Send + use<> {
     let progress = watch::Sender::new(None);
@@ -103,7 +103,7 @@ impl Supervisor {
             checked |= known;
             if !needed && !left {
                 self.progress.send_replace(None);
-self.report.send_replace(RouterReport::default());
+                self.report.send_replace(RouterReport::default());
                 if self.desired.changed().await.is_err() {
                     return;
                 }
@@ -119,8 +119,9 @@ self.report.send_replace(RouterReport::default());
             }
             let pause = BACKOFF.delay(failures);
             failures += 1;
-let why = format!("its router does not run: {}", error_chain(&error));
-self.report.send_modify(|report| report.ports = vec![RouterPort { port: 0, error: why }]);
+            let why = format!("its router does not run: {}", error_chain(&error));
+            self.report
+                .send_modify(|report| report.ports = vec![RouterPort { port: 0, error: why }]);
             let lost = Instant::now();
             self.progress.send_modify(|progress| {
                 let progress = progress.get_or_insert_with(|| Progress::begin(lost));

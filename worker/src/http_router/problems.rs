@@ -20,7 +20,7 @@ const FILE: &str = "problems";
 #[derive(Debug)]
 pub(super) struct Problems {
     dir: PathBuf,
-report: watch::Sender<wire::RouterReport>,
+    report: watch::Sender<wire::RouterReport>,
     known: BTreeMap<String, &'static str>,
     /// The open ports, as last recorded.
     open: Option<BTreeSet<u16>>,
@@ -33,7 +33,7 @@ impl Problems {
 
     /// Updates the problems from a router report.
     pub(super) fn update(&mut self, report: &wire::RouterReport, desired: &Desired) {
-self.report.send_replace(report.clone());
+        self.report.send_replace(report.clone());
         let open = report.ports.iter().filter(|state| state.error.is_empty());
         self.record_open(open.filter_map(|state| state.port.try_into().ok()).collect());
         let now = problems(report, desired);

@@ -126,8 +126,8 @@ impl Sampler {
         let mut routes = self.traffic.lock().recent(desired);
         if request.route_traffic {
             let mut router = self.config.router.borrow().clone();
-router.problems.truncate(MAX_ROUTE_PROBLEMS);
-return wire::NodeStats { routes, router: Some(router), ..wire::NodeStats::default() };
+            router.problems.truncate(MAX_ROUTE_PROBLEMS);
+            return wire::NodeStats { routes, router: Some(router), ..wire::NodeStats::default() };
         }
         routes.iter_mut().for_each(|route| route.history.clear());
         let range = Range::covering(request.range_seconds);

@@ -25,7 +25,7 @@ impl Clock for TokioClock {
 
 fn sampler(dir: &Path) -> Sampler {
     Sampler::new(SamplerConfig {
-router: tokio::sync::watch::channel(Default::default()).1,
+        router: tokio::sync::watch::channel(Default::default()).1,
         runtime: Arc::new(FakeRuntime::default()),
         metrics: Registry::default(),
         nano_cpus: reading::NANO,

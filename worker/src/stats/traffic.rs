@@ -91,7 +91,7 @@ fn increase(from: HttpTraffic, to: HttpTraffic) -> HttpTraffic {
         (Some(requests), Some(errors)) if errors <= requests => {
             let duration_us = to.duration_us.saturating_sub(from.duration_us);
             let abandoned = to.abandoned.saturating_sub(from.abandoned);
-HttpTraffic { requests, errors, duration_us, abandoned }
+            HttpTraffic { requests, errors, duration_us, abandoned }
         }
         // The counters have started from zero.
         _ => to,
@@ -113,7 +113,10 @@ fn traffic(page: &str) -> BTreeMap<String, HttpTraffic> {
     for (metric, service, labels, value) in page.lines().filter_map(sample) {
         let more = match metric {
             "weft_http_requests_total" => requests(labels, value),
-"weft_http_abandoned_requests_total" => HttpTraffic { abandoned: value.parse().unwrap_or_default(), ..HttpTraffic::default() },
+            "weft_http_abandoned_requests_total" => HttpTraffic {
+                abandoned: value.parse().unwrap_or_default(),
+                ..HttpTraffic::default()
+            },
             "weft_http_request_duration_seconds_sum" => {
                 let seconds: f64 = value.parse().unwrap_or_default();
                 let micros = Duration::try_from_secs_f64(seconds).unwrap_or_default().as_micros();

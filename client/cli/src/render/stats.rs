@@ -198,7 +198,12 @@ mod tests {
     fn a_route_without_requests_has_no_latency() {
         let route = |service: &str, requests: u64| wire::RouteStats {
             service: service.to_owned(),
-            recent: Some(wire::HttpTraffic { requests, errors: 0, duration_us: requests * 12_340, abandoned: 0 }),
+            recent: Some(wire::HttpTraffic {
+                requests,
+                errors: 0,
+                duration_us: requests * 12_340,
+                abandoned: 0,
+            }),
             ..Default::default()
         };
         let text = routes(&route_rows(&[route("idle", 0), route("web", 4)]));

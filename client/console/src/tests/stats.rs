@@ -19,7 +19,7 @@ fn measured() -> wire::GetStatsResponse {
         limit: Some(wire::Resources { nano_cpus: 0, memory_bytes: 99 }),
         ..wire::UsageStats::default()
     };
-    let busy = wire::HttpTraffic { requests: 4, errors: 1, duration_us: 100 };
+    let busy = wire::HttpTraffic { requests: 4, errors: 1, duration_us: 100, abandoned: 0 };
     wire::GetStatsResponse {
         nodes: vec![row("n1", 70)],
         services: vec![row("s1", 30)],

@@ -2,8 +2,8 @@
 
 use crate::api::error::ApiError;
 use crate::api::feature_gate;
-use crate::http_routing::publisher;
 use crate::api::service::port_validation;
+use crate::http_routing::publisher;
 use crate::store::State;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;

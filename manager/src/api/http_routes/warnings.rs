@@ -126,4 +126,3 @@ fn of_routes(
     }
     warnings
 }
-

@@ -65,7 +65,8 @@ fn history(
 fn may_mute(timeline: &Timeline, scope: &Scope, key: &str) -> bool {
     timeline.listed().any(|(problem, _)| {
         problem.key == key
-            && (scope.only().is_none() || problem.concerns(scope.only()) && problem.stacks.len() == 1)
+            && (scope.only().is_none()
+                || problem.concerns(scope.only()) && problem.stacks.len() == 1)
     })
 }
 

@@ -317,7 +317,7 @@ pub(super) fn read(
     feature_gate::check_service(state, &spec)?;
     follow_tag::check_label(state, &spec)?;
     orchestrator::reschedule_delay(&spec)?;
-crate::problems::is_muted_by_label(&spec)?;
+    crate::problems::is_muted_by_label(&spec)?;
     crate::api::volume::check_mounts(state, &spec.task)?;
     port_validation::check(state, &spec.ports, &spec.task.host_ports)?;
     file_refs::resolve_placeholders(state, &mut spec, None)?;

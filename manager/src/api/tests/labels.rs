@@ -35,7 +35,7 @@ fn decide(label: KnownLabel) -> Unreadable {
         | L::FollowTag
         | L::Prefer
         | L::RescheduleDelay
-| L::MuteProblems
+        | L::MuteProblems
         | L::MeshRoute => OnService(label.key(), &[]),
         L::MeshRoutes => OnService("com.docker.ucp.mesh.http.80", &[]),
         L::Routes => OnService("weft.http.https-only", &[("weft.http.host", "a.test")]),

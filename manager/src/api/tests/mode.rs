@@ -28,7 +28,8 @@ impl Harness {
             started: Timestamp::from_millis(1),
             ended: None,
             message: String::new(),
-            restart_from: None, automatic: false,
+            restart_from: None,
+            automatic: false,
         });
         let object = service.into();
         let expect = Precondition::Any;

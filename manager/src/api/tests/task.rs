@@ -81,7 +81,8 @@ async fn waiting_tasks_report_their_deadline() {
         started: Timestamp::from_millis(1),
         ended: None,
         message: String::new(),
-        restart_from: None, automatic: false,
+        restart_from: None,
+        automatic: false,
     });
     let mut failed = task(1, &svc).slot(1).on(&node(1)).at(10).state(TaskState::Failed);
     failed.status.at = Timestamp::from_millis(20_000);

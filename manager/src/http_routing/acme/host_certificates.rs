@@ -17,7 +17,8 @@ use weft_routes::{
 };
 
 /// Why a route gets no automatic certificate.
-pub const ACME_DISABLED: &str = "ACME is not enabled: enable it with \"weft cluster update --acme-email YOUR_EMAIL\"";
+pub const ACME_DISABLED: &str =
+    "ACME is not enabled: enable it with \"weft cluster update --acme-email YOUR_EMAIL\"";
 /// Why an order has to wait.
 pub const OVER_LIMIT: &str = "the limit of orders for the cluster or the stack is reached";
 

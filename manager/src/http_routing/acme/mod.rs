@@ -25,10 +25,10 @@ mod renewal_tests;
 #[cfg(test)]
 mod tests;
 
-pub use host_certificates::{ACME_DISABLED, OVER_LIMIT, host_certificates};
 pub use crate::http_routing::acme::failed_names::Failure;
 pub use crate::http_routing::acme::rate_limits::count_order;
 pub use error::{Challenge, OrderError};
+pub use host_certificates::{ACME_DISABLED, OVER_LIMIT, host_certificates};
 pub use http_client::{AuthorityClients, HttpsClients, NoAuthorities};
 pub(crate) use http_client::{Client, Purpose};
 pub use plan::{Plan, awaited, plan};

@@ -64,9 +64,10 @@ fn of_site(rows: &[HostCertificate], now: Timestamp) -> Option<Problem> {
         false => "Put a new certificate into its secret, or set the label weft.http.tls=auto.",
     };
     let object = object(ObjectKind::Certificate, "", &rows.first()?.host);
-    let problem = Problem::new("certificate", object, &format!("The certificate for {hosts} {what}"))
-        .critical_if(end.since(now) < CRITICAL)
-        .because([&validity, &worst.error])
-        .remedy(remedy, "weft route certificates");
+    let problem =
+        Problem::new("certificate", object, &format!("The certificate for {hosts} {what}"))
+            .critical_if(end.since(now) < CRITICAL)
+            .because([&validity, &worst.error])
+            .remedy(remedy, "weft route certificates");
     Some(problem)
 }

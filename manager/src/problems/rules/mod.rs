@@ -96,10 +96,11 @@ fn of_receivers(state: &State) -> impl Iterator<Item = Problem> {
         let failure = receiver.failure.as_ref()?;
         let name = &receiver.name;
         let title = format!("Receiver {name} gets no notifications");
-        let problem = Problem::new("receiver", object(ObjectKind::Receiver, secret.id, name), &title)
-            .warning()
-            .because([&failure.error])
-            .remedy("Check that the managers reach it.", &format!("weft notify test {name}"));
+        let problem =
+            Problem::new("receiver", object(ObjectKind::Receiver, secret.id, name), &title)
+                .warning()
+                .because([&failure.error])
+                .remedy("Check that the managers reach it.", &format!("weft notify test {name}"));
         Some(problem)
     })
 }

@@ -88,7 +88,9 @@ fn absence(state: &State, node: &Node, waiting: &[&Service], now: Timestamp) -> 
         .because(cause)
         .because([lacking(waiting)])
         .because(data)
-        .because(node.manager.map(|_| "It is a manager, so the cluster tolerates one failure less."))
+        .because(
+            node.manager.map(|_| "It is a manager, so the cluster tolerates one failure less."),
+        )
         .remedy(&remedy, "weft node ls");
     Some(problem.inhibited_if(is_in_maintenance))
 }

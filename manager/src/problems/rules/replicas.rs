@@ -63,7 +63,8 @@ impl<'a> Replica<'a> {
             now.since(task.status.at).max(survived.saturating_sub(STARTING))
         });
         SERIES.into_iter().find_map(|(count, gap)| {
-            let series = crashes.chunk_by(|a, b| b.status.at.since(a.status.at) <= gap).next_back()?;
+            let series =
+                crashes.chunk_by(|a, b| b.status.at.since(a.status.at) <= gap).next_back()?;
             // The first may have run for weeks.
             let longest = series.iter().skip(1).map(|task| lifetime(task)).max()?;
             let lasts = series.len() >= count && survived < (longest * 2).max(MIN_WORK);
@@ -82,7 +83,9 @@ impl<'a> Replica<'a> {
             Some(task) if !is_starting(task, urgent, now) => Some(task),
             // After a task that has failed early, the next one gets no benefit of the doubt.
             Some(task) => self.exited.last().copied().filter(|last| {
-                has_failed(last) && last.spec == task.spec && now.since(last.meta.created_at) < STARTING
+                has_failed(last)
+                    && last.spec == task.spec
+                    && now.since(last.meta.created_at) < STARTING
             }),
             None => self.exited.last().copied().filter(|task| !service.is_completed_by(task)),
         }

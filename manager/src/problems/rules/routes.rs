@@ -58,7 +58,8 @@ pub(super) fn unserved(
 }
 
 pub(super) fn closed_ports(state: &State, observations: &Observations) -> Vec<Problem> {
-    let is_published = |port: u32| u16::try_from(port).is_ok_and(|it| publisher(state, it).is_some());
+    let is_published =
+        |port: u32| u16::try_from(port).is_ok_and(|it| publisher(state, it).is_some());
     let mut found = Vec::new();
     for (id, ports) in &observations.closed_ports {
         let closed = ports.iter().filter(|it| !is_published(it.port)).take(MAX_ERRORS);
@@ -97,7 +98,11 @@ pub(super) fn failing_requests(
             break;
         }
         // Beside requests that succeed, abandoned ones are long polls or impatient users.
-        latest.push(if all_failed { HttpTraffic { errors: point.requests, ..*point } } else { *point });
+        latest.push(if all_failed {
+            HttpTraffic { errors: point.requests, ..*point }
+        } else {
+            *point
+        });
         end = end.before(STEP);
     }
     let HttpTraffic { requests, errors, .. } = failures(&latest)?;

@@ -53,7 +53,8 @@ pub(super) fn problems<'a>(
         !matches!(update.state, UpdateState::Completed | UpdateState::RollbackCompleted)
     });
     let is_in_update = is_unfinished
-        && wanted().any(|task| serves(state, task) && !service.spec.task.keeps_tasks_of(&task.spec));
+        && wanted()
+            .any(|task| serves(state, task) && !service.spec.task.keeps_tasks_of(&task.spec));
     let running = format!("{} of {} tasks are running.", count.running, count.wanted);
     let requests = failing.iter().flat_map(|failing| &failing.evidence);
     let of_tasks =

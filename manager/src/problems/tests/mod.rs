@@ -123,7 +123,8 @@ fn a_paused_update_and_its_failing_tasks_are_one_problem() {
         started: at(-10),
         ended: Some(at(0)),
         message: String::new(),
-        restart_from: None, automatic: false,
+        restart_from: None,
+        automatic: false,
     });
     let mut objects = crash_loop(&service, &node);
     assert_eq!(titles(objects.clone(), None), ["Service svc1 is failing"]);
@@ -152,7 +153,6 @@ fn full_disks_and_blocked_paths_are_problems_of_the_cluster_only() {
     assert!(titles(objects, Some("shop")).is_empty());
 }
 
-
 #[test]
 fn a_rollback_is_a_problem_for_a_day_unless_a_user_asked_for_it() {
     let listed = |automatic, hours_ago: i64| {
@@ -179,7 +179,9 @@ fn a_muted_problem_is_listed_but_not_sent_until_its_mute_ends() {
     labeled.spec.labels.insert("weft.problems.mute".to_owned(), "true".to_owned());
     let other = fixture::service(2, 1);
     let mut cluster = fixture::cluster();
-    cluster.mutes.insert(format!("service/{}", other.id), Mute { until: at(60), by: String::new() });
+    cluster
+        .mutes
+        .insert(format!("service/{}", other.id), Mute { until: at(60), by: String::new() });
     let state = fixture::state(vec![cluster.into(), labeled.into(), other.into()]);
     let mut timeline = Timeline::new(at(0));
     for (now, active) in [(at(59), 0), (at(60), 1)] {

@@ -39,25 +39,32 @@ fn check(service: &Service, cases: &[(&[Life], i64, &str)]) {
 #[test]
 fn crashes_are_a_problem_at_any_pace_until_a_task_outlives_them() {
     let slow = [(0, Failed, 170), (175, Failed, 345), (350, Running, 351)];
-    let hourly = [(0, Failed, 3600), (3605, Failed, 7200), (7205, Failed, 10800), (10805, Running, 10806)];
+    let hourly =
+        [(0, Failed, 3600), (3605, Failed, 7200), (7205, Failed, 10800), (10805, Running, 10806)];
     let at_start = [(0, Failed, 1), (6, Failed, 7), (12, Failed, 13), (18, Running, 19)];
-    check(&fixture::service(1, 1), &[
-        (&slow, 520, "is failing"),
-        (&slow, 700, ""),
-        (&slow[1..], 360, ""),
-        (&hourly, 14000, "is failing"),
-        (&hourly[1..], 11000, ""),
-        (&at_start, 20, "is failing"),
-        (&at_start, 40, ""),
-        (&at_start[..3], 9000, "lacks tasks"),
-    ]);
+    check(
+        &fixture::service(1, 1),
+        &[
+            (&slow, 520, "is failing"),
+            (&slow, 700, ""),
+            (&slow[1..], 360, ""),
+            (&hourly, 14000, "is failing"),
+            (&hourly[1..], 11000, ""),
+            (&at_start, 20, "is failing"),
+            (&at_start, 40, ""),
+            (&at_start[..3], 9000, "lacks tasks"),
+        ],
+    );
 }
 
 #[test]
 fn success_is_a_crash_only_without_work_and_without_a_pause() {
     let at_once = [(0, Complete, 1), (6, Complete, 7)];
     let mut service = fixture::service(1, 1);
-    check(&service, &[(&at_once, 8, "is failing"), (&[(0, Complete, 60), (65, Complete, 125)], 127, "")]);
+    check(
+        &service,
+        &[(&at_once, 8, "is failing"), (&[(0, Complete, 60), (65, Complete, 125)], 127, "")],
+    );
     service.spec.task.restart.delay = Duration::from_secs(300);
     check(&service, &[(&at_once, 290, ""), (&at_once, 400, "lacks tasks")]);
 }
@@ -70,15 +77,18 @@ fn a_task_has_time_to_pull_and_its_start_period_but_not_to_find_a_node() {
         start_period: Duration::from_secs(1200),
         ..HealthCheck::off()
     });
-    check(&service, &[
-        (&[(0, Pending, 0)], 5, ""),
-        (&[(0, Pending, 14)], 15, "lacks tasks"),
-        (&[(0, Preparing, 1)], 500, ""),
-        (&[(0, Preparing, 1)], 700, "lacks tasks"),
-        (&[(0, Starting, 1)], 1200, ""),
-        (&[(0, Starting, 1)], 1300, "lacks tasks"),
-        (&[(0, Failed, 90), (95, Starting, 96)], 100, "lacks tasks"),
-    ]);
+    check(
+        &service,
+        &[
+            (&[(0, Pending, 0)], 5, ""),
+            (&[(0, Pending, 14)], 15, "lacks tasks"),
+            (&[(0, Preparing, 1)], 500, ""),
+            (&[(0, Preparing, 1)], 700, "lacks tasks"),
+            (&[(0, Starting, 1)], 1200, ""),
+            (&[(0, Starting, 1)], 1300, "lacks tasks"),
+            (&[(0, Failed, 90), (95, Starting, 96)], 100, "lacks tasks"),
+        ],
+    );
 }
 
 #[test]
@@ -88,12 +98,15 @@ fn a_scheduled_job_is_a_problem_until_a_run_succeeds() {
     job.spec.schedule = Some("* * * * *".parse().unwrap());
     job.run = Some(JobRun::new(2));
     let runs = [(0, Complete, 1), (60, Running, 61)];
-    check(&job, &[
-        (&[(0, Failed, 1), (60, Running, 61)], 70, "is failing"),
-        (&[(0, Failed, 1), (60, Complete, 61)], 70, ""),
-        (&[(0, Complete, 1), (60, Pending, 60)], 80, "cannot start"),
-        (&runs, 110, ""),
-    ]);
+    check(
+        &job,
+        &[
+            (&[(0, Failed, 1), (60, Running, 61)], 70, "is failing"),
+            (&[(0, Failed, 1), (60, Complete, 61)], 70, ""),
+            (&[(0, Complete, 1), (60, Pending, 60)], 80, "cannot start"),
+            (&runs, 110, ""),
+        ],
+    );
     job.run = Some(JobRun { skipped: Some(at(120)), ..JobRun::new(2) });
     check(&job, &[(&runs, 125, "has not finished in time")]);
 }
@@ -116,7 +129,8 @@ fn requests_fail_if_many_did_lately_and_todays_tasks_got_them() {
         ((-60, Starting, -60), &[(33, 33)], "Service svc1 lacks tasks"),
     ] {
         let service = fixture::service(1, 1);
-        let step = |&(errors, requests)| wire::HttpTraffic { requests, errors, ..Default::default() };
+        let step =
+            |&(errors, requests)| wire::HttpTraffic { requests, errors, ..Default::default() };
         let mut observations = Observations::default();
         observations.traffic.insert(service.id, (steps.iter().map(step).collect(), at(-1)));
         let found = find(&lived(&service, &[life]), &observations, at(0)).into_iter();

@@ -48,7 +48,8 @@ const READS: &[&str] = &[
     "Control/GetKeys",
     "Control/GetProgrammed",
     "Control/GetStats",
-"Control/ListProblems","Control/ListHistory",
+    "Control/ListProblems",
+    "Control/ListHistory",
     "Control/Explain",
     "Control/ExplainPort",
     "Control/ListUsers",
@@ -70,7 +71,7 @@ const NEED_AN_AGENT: &[&str] = &[
     "Control/SubmitRelease",
     "Control/RollbackStack",
     "Control/UpdateRelease",
-"Control/MuteProblem",
+    "Control/MuteProblem",
 ];
 
 /// The calls of this test, in order, and the expected audit entries.

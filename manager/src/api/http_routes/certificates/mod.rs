@@ -2,21 +2,21 @@
 
 pub(in crate::api) mod handlers;
 
-use crate::http_routing::acme::{ACME_DISABLED, OVER_LIMIT, host_certificates};
-use weft_proto::wire;
 use crate::api::error::ApiError;
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Decision;
-use crate::http_routing::acme::{Schedule, certificate_record, request_attempt};
+use crate::http_routing::acme::{
+    ACME_DISABLED, OVER_LIMIT, Schedule, certificate_record, host_certificates, request_attempt,
+};
 use crate::http_routing::{certified_names, find_certificate, wanted};
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tonic::Status;
-use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;
 use weft_proto::object::{AcmeCertificate, AcmeRecord, Feature, SecretOrConfig};
 use weft_proto::time::Timestamp;
+use weft_proto::{SecretOrConfigId, wire};
 use weft_routes::{Certificate, Route, acme_orders, covering_names};
 
 /// Minimum time between the attempts that a stack's users request at the expense of the cluster's
@@ -66,7 +66,11 @@ impl From<CertificateError> for Status {
 }
 
 /// Lists the names of the caller's routes that have a certificate or need one.
-pub(in crate::api) fn list(state: &State, scope: &Scope, now: Timestamp) -> Vec<wire::HostCertificate> {
+pub(in crate::api) fn list(
+    state: &State,
+    scope: &Scope,
+    now: Timestamp,
+) -> Vec<wire::HostCertificate> {
     host_certificates(state, &|labels| scope.has(labels), now)
 }
 
