@@ -47,7 +47,7 @@ pub(super) fn problems(state: &State, now: Timestamp) -> (Vec<Problem>, BTreeSet
 fn of_site(rows: &[HostCertificate], now: Timestamp) -> Option<Problem> {
     let worst = rows.iter().min_by_key(|row| row.valid_until_ms)?;
     let alike = rows.iter().filter(|row| row.valid_until_ms == worst.valid_until_ms);
-    let hosts = abbreviate_names(alike.map(|row| row.host.as_str()).collect());
+    let hosts = abbreviate_names(alike.map(|row| row.host.as_str()));
     let end = Timestamp::from_millis(worst.valid_until_ms);
     let what = match (worst.automatic, end > now) {
         (true, true) => "was not renewed",

@@ -100,7 +100,9 @@ impl LogStore {
                     due.retain(|(task, _)| !tasks.contains(task));
                     due.extend(tasks.into_iter().map(|task| (task, Cause::Rotated)));
                 }
-                Some(task) = jobs.next() => _ = busy.remove(&task),
+                Some(task) = jobs.next() => {
+                    busy.remove(&task);
+                }
             }
             due.retain(|(task, cause)| {
                 let starts = busy.len() < CONCURRENT_TASKS && busy.insert(*task);
