@@ -84,7 +84,7 @@ fn a_gigabyte_is_searched_in_little_memory() -> anyhow::Result<()> {
         let ours = [&["service", "logs", "--raw", "web", "--grep"][..], search].concat();
         let theirs =
             [&["env", "LC_ALL=C", "grep", "-rhE"][..], search, &[dir.as_str()][..]].concat();
-        let (time, found) = fastest(|| weft(&ours))?;
+        let (time, found) = fastest(|| Ok(weft(&ours)?))?;
         let (grep, expected) = fastest(|| Ok(node.sh(&theirs)?.stdout))?;
         ensure!(found == expected && found > 0, "{search:?}: {found} lines, not {expected}");
         println!(
