@@ -11,7 +11,8 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 
 .PHONY: release-check test-matrix test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
 	data-upgrade stacks compose-judge traefik-judge docker-py discovery from-swarm sim chaos releases power-cuts calm \
-	keys-soak http-soak nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
+	keys-soak http-soak log-search log-shipping outages \
+	nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
 	postgres-move bucket-restore bench cost scale failover full-node large-image large-run million-files
 
 ## Before a release
@@ -147,6 +148,10 @@ nat: deps ## run clusters across clouds, home routers and relays [MACHINES=guest
 		WEFT_BINARY="$(abspath $(WEFT_BINARY))" $(CARGO) nextest run --workspace --locked --run-ignored all --no-capture \
 		-E 'binary(end_to_end) & test(/^[a-z]+::nat::.*$(ONLY)/)'
 
+outages: deps ## stage outages and harmless events, and check every view and message [ONLY=rows or clusters] [WEFT_BINARY=..]
+	$(BUILD_WEFT)
+	OUTAGES=$(ONLY) WEFT_BINARY="$(abspath $(WEFT_BINARY))" $(IGNORED) outages::
+
 cycles: ## create and remove networks, services and tasks [CYCLES=200] times, and check for leaks
 	$(CARGO) build --release --locked --bin weft
 	$(BUILD_WEFT) --example chaos
@@ -224,6 +229,14 @@ full-node: ## run [TASKS=1000] on one node with default settings, and reach ever
 large-image: deps ## push 2 GB to three managers, and check that none holds an election or grows
 	$(BUILD_WEFT)
 	$(IGNORED) stored_images::breaks::a_push_of_two
+
+log-search: deps ## search 1 GB of logs, and print the time beside grep's, and the memory
+	$(BUILD_WEFT)
+	$(IGNORED) logs::a_gigabyte
+
+log-shipping: deps ## ship the output of tasks with examples/log-shipping
+	$(BUILD_WEFT)
+	$(IGNORED) logs::the_example_ships
 
 large-run: deps ## pass 1 GB through weft run in both directions, and check hashes and memory
 	$(BUILD_WEFT)

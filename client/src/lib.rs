@@ -10,6 +10,7 @@ pub mod env;
 mod error;
 #[cfg(feature = "test-util")]
 pub mod fake;
+pub mod logs;
 pub mod registry_login;
 pub mod release;
 mod retry;

@@ -19,12 +19,12 @@ use crate::reconciler::{
     DRAIN_TIMEOUT, LISTEN_TIMEOUT, MachineStop, NETWORK_TIMEOUT, Reconciler, ReconcilerConfig,
     RoundCounts,
 };
-use crate::stats::Sampler;
+use crate::stats::{Sampler, SamplerConfig};
 use crate::task::NodeFacts;
 use crate::trace::KernelTracer;
 use crate::volume_jobs::{JobRunner, JobSetting, ManagerCalls};
 use crate::volumes::{NodeData, NodeDataConfig, VolumeLink};
-use crate::{health, http_router, reconciler};
+use crate::{health, http_router, log_owners, reconciler};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -38,19 +38,25 @@ use weft_proto::NodeId;
 use weft_proto::metrics::{OpenCount, Registration, Registry};
 use weft_proto::object::{NodeCondition, NodeDescription, PeerPaths, VipBackend};
 use weft_proto::time::Clock;
+use weft_proto::wire::RouterReport;
 use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
 use weft_runtime::engine::{ClusterImages, ImageLink, ImageSupport};
+use weft_runtime::log::store::LogStore;
 
 /// Capacity of the channel for status reports from the reconciler.
 const REPORTS: usize = 256;
 
 /// Directory of the node's volumes, below the state directory.
 const VOLUMES_DIR: &str = "volumes";
+/// Directory of the output of tasks, below the state directory.
+const LOGS_DIR: &str = "logs";
 /// File below the state directory that records which data the node has.
 const DATA_LEDGER: &str = "data.json";
 /// File below the state directory with the tasks that have completed.
 const COMPLETED_TASKS: &str = "completed.json";
+/// Directory with the history of resource usage, below the state directory.
+const STATS_DIR: &str = "stats";
 
 /// The configuration of a worker.
 #[derive(Clone, Debug)]
@@ -174,7 +180,7 @@ pub async fn run(
 
     let mut components = JoinSet::new();
     spawn(&mut components, "completed task writer", completed.follow(outbox_rx.clone()));
-    let by_kernel = route_http(
+    let (by_kernel, router) = route_http(
         &mut components,
         http_router,
         (config.me, config.state_dir.as_path()),
@@ -197,15 +203,17 @@ pub async fn run(
     let data = open_data(&config, &runtime, desired_rx.clone(), &volumes);
     spawn(&mut components, "volume sync", Arc::clone(&data).run(end.clone()));
     let disk = start_disk_watcher(&mut components, &config, &end);
-    let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx, disk };
+    let logs = keep_logs(&mut components, &config, &runtime, desired_rx.clone(), &end);
+    let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx, disk, router };
     // Without an agent the desired state never changes; its channels must stay open.
     let idle_channels = match &config.credentials {
         None => Some(channels),
         Some(live) => {
             let (mut agent, renewal) =
-                build_agent(&config, live, channels, desired_rx.clone(), &runtime, &volumes);
+                build_agent(&config, live, channels, desired_rx.clone(), &runtime, &volumes, &logs);
             agent.sessions = sessions;
-            spawn(&mut components, "sampler", Arc::clone(&agent.sampler).run(end.clone()));
+            let sampler = Arc::clone(&agent.sampler).run(desired_rx.clone(), end.clone());
+            spawn(&mut components, "sampler", sampler);
             spawn(&mut components, "agent", agent.run(end.clone()));
             spawn(&mut components, "certificate renewal", renewal.run(end.clone()));
             let jobs = volume_jobs(&config, live, &data, &runtime, desired_rx.clone());
@@ -224,6 +232,7 @@ pub async fn run(
         resolv_conf: config.resolvers.subscribe(),
         runtime,
         data_guard: Some(data),
+        logs: Some(logs),
         network,
         reports,
         applied: by_kernel,
@@ -315,6 +324,24 @@ fn volume_jobs(
     })
 }
 
+fn keep_logs(
+    components: &mut JoinSet<&'static str>,
+    config: &WorkerConfig,
+    runtime: &Arc<dyn Runtime>,
+    desired: watch::Receiver<Arc<Desired>>,
+    end: &CancellationToken,
+) -> Arc<LogStore> {
+    let store = LogStore::open(
+        config.state_dir.join(LOGS_DIR),
+        Arc::clone(runtime),
+        Arc::clone(&config.clock),
+    );
+    let owners = log_owners::follow(Arc::clone(&store), desired);
+    let (both, end) = (futures::future::join(owners, Arc::clone(&store).run()), end.clone());
+    spawn(components, "log store", async move { _ = end.run_until_cancelled(both).await });
+    store
+}
+
 /// Returns whether the disk of the state directory is nearly full.
 fn start_disk_watcher(
     components: &mut JoinSet<&'static str>,
@@ -401,7 +428,8 @@ fn register_metrics(
 }
 
 /// Starts the HTTP router, if one is configured. It publishes in `applied` the revision that both
-/// it and the kernel have applied. Returns the sender for the kernel's revision.
+/// it and the kernel have applied. Returns the sender for the kernel's revision, and the router's
+/// reports.
 fn route_http(
     components: &mut JoinSet<&'static str>,
     router: Option<CompanionConfig>,
@@ -410,18 +438,21 @@ fn route_http(
     peers: watch::Receiver<PeerHealth>,
     applied: watch::Sender<u64>,
     end: &CancellationToken,
-) -> watch::Sender<u64> {
+) -> (watch::Sender<u64>, watch::Receiver<RouterReport>) {
+    let (report, reports) = watch::channel(RouterReport::default());
     let Some(router) = router else {
-        return applied;
+        return (applied, reports);
     };
     let (by_kernel, kernel) = watch::channel(0);
-    let routed = http_router::run(router, node, desired, peers, kernel, applied, end.clone());
+    let routed =
+        http_router::run(router, node, desired, peers, kernel, (applied, report), end.clone());
     spawn(components, "HTTP router", routed);
-    by_kernel
+    (by_kernel, reports)
 }
 
 /// The agent's ends of the channels that connect it to the rest of the worker.
 struct AgentChannels {
+    router: watch::Receiver<RouterReport>,
     desired: watch::Sender<Arc<Desired>>,
     outbox: watch::Receiver<Outbox>,
     applied: watch::Receiver<u64>,
@@ -436,8 +467,9 @@ fn build_agent(
     desired_rx: watch::Receiver<Arc<Desired>>,
     runtime: &Arc<dyn Runtime>,
     volumes: &VolumeLink,
+    logs: &Arc<LogStore>,
 ) -> (Agent, Renewal) {
-    let AgentChannels { desired, outbox, applied, disk } = channels;
+    let AgentChannels { desired, outbox, applied, disk, router } = channels;
     let dial = dialer(live);
     let images = ManagerImages {
         dial: Arc::clone(&dial),
@@ -478,6 +510,7 @@ fn build_agent(
         certificate: live.summaries(),
         certificate_validity,
         policy: policy.clone(),
+        logs: Arc::clone(logs),
         sessions: OpenCount::default(),
         runtime: Arc::clone(runtime),
         tracer: Arc::new(KernelTracer {
@@ -486,7 +519,15 @@ fn build_agent(
             vip_backend: config.description.vip_backend.unwrap_or(VipBackend::Nftables),
             runtime: Arc::clone(runtime),
         }),
-        sampler: Arc::new(Sampler::new(Arc::clone(runtime), config.metrics.clone())),
+        sampler: Arc::new(Sampler::new(SamplerConfig {
+            router,
+            runtime: Arc::clone(runtime),
+            metrics: config.metrics.clone(),
+            nano_cpus: config.description.resources.nano_cpus,
+            data_dirs: vec![config.state_dir.clone(), config.state_dir.join(VOLUMES_DIR)],
+            dir: config.state_dir.join(STATS_DIR),
+            clock: Arc::clone(&config.clock),
+        })),
         clock: Arc::clone(&config.clock),
         seed: config.seed,
     };
@@ -515,8 +556,16 @@ pub async fn clear(
     runtime: Arc<dyn Runtime>,
     network: &mut impl Network,
 ) -> Vec<String> {
+    // Samples that stay do no harm: another cluster has other service IDs.
+    let _ = std::fs::remove_dir_all(state_dir.join(STATS_DIR));
     let mut problems = reconciler::clear(runtime, network).await;
     problems.extend(Db::new(state_dir).remove().err().map(|error| error.to_string()));
+    let logs = state_dir.join(LOGS_DIR);
+    if logs.exists()
+        && let Err(error) = std::fs::remove_dir_all(&logs)
+    {
+        problems.push(format!("cannot delete {}: {error}", logs.display()));
+    }
     problems
 }
 

@@ -4,6 +4,8 @@ use crate::convert::limits::{INGRESS_PREFIXES, KEY_ROTATIONS, SUBNET_PREFIXES_V6
 use crate::convert::{ConvertError, certificate, data, field, try_from_wire};
 use crate::defaults::AUTO_PORTS;
 use crate::object::{Cluster, ClusterSettings, DataPorts, HttpSettings};
+use crate::problem::Mute;
+use crate::time::Timestamp;
 use crate::{defaults, wire};
 use ipnet::{IpNet, Ipv4Net};
 use std::mem::take;
@@ -26,6 +28,15 @@ impl From<&Cluster> for wire::Cluster {
             keys_wanted: cluster.keys_wanted,
             former_stacks: cluster.former_stacks.iter().map(ToString::to_string).collect(),
             lost_copies: cluster.lost_copies.iter().map(Into::into).collect(),
+            mutes: cluster
+                .mutes
+                .iter()
+                .map(|(key, mute)| wire::ProblemMute {
+                    key: key.clone(),
+                    until_ms: mute.until.as_millis(),
+                    by: mute.by.clone(),
+                })
+                .collect(),
             unlock_key: cluster.unlock_key.as_ref().map_or_else(Vec::new, |key| key.to_vec()),
         }
     }
@@ -57,6 +68,10 @@ pub(super) fn read(mut wire: wire::Cluster) -> Result<Cluster, ConvertError> {
             .map(|stack| field::parse("former_stacks", stack))
             .collect::<Result<_, _>>()?,
         lost_copies: field::list("lost_copies", take(&mut wire.lost_copies), data::read_lost)?,
+        mutes: take(&mut wire.mutes)
+            .into_iter()
+            .map(|it| (it.key, Mute { until: Timestamp::from_millis(it.until_ms), by: it.by }))
+            .collect(),
         unlock_key: read_unlock_key(take(&mut wire.unlock_key))?,
     })
 }
@@ -79,6 +94,8 @@ try_from_wire!(Cluster => Cluster, read, "cluster");
 impl From<&ClusterSettings> for wire::ClusterSettings {
     fn from(settings: &ClusterSettings) -> Self {
         wire::ClusterSettings {
+            name: settings.name.clone(),
+            console_url: settings.console_url.clone(),
             address_pools: settings.address_pools.iter().map(IpNet::to_string).collect(),
             subnet_prefix: settings.subnet_prefix.into(),
             ingress_pool: settings.ingress_pool.to_string(),
@@ -95,6 +112,7 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             reschedule_delay_ms: field::millis(settings.reschedule_delay),
             certificate_grace_ms: field::millis(settings.certificate_grace),
             safe_deploys: settings.safe_deploys,
+            log_retention: settings.log_retention.to_wire(),
             release_history: settings.release_history,
             release_monitor_ms: settings.release_monitor.map(field::millis),
             data_ports: Some(settings.data_ports.into()),
@@ -127,6 +145,8 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         ));
     }
     Ok(ClusterSettings {
+        name: wire.name,
+        console_url: wire.console_url,
         address_pools: field::list("address_pools", wire.address_pools, |pool| {
             field::cidr("", &pool)
         })?,
@@ -146,6 +166,7 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         reschedule_delay: Duration::from_millis(wire.reschedule_delay_ms),
         certificate_grace: Duration::from_millis(wire.certificate_grace_ms),
         safe_deploys: wire.safe_deploys,
+        log_retention: wire.log_retention.unwrap_or_default().into(),
         release_history: wire.release_history,
         release_monitor: wire.release_monitor_ms.map(Duration::from_millis),
         metrics_clients: field::list("metrics_clients", wire.metrics_clients, |net| {

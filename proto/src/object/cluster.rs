@@ -2,6 +2,7 @@
 
 use crate::defaults::{HTTP_PORT, HTTPS_PORT, VXLAN_PORT, WIREGUARD_PORT};
 use crate::id::ClusterId;
+use crate::log_retention::LogRetention;
 use crate::name::Name;
 use crate::object::{CertificateSettings, Meta, PreviousRoot, RootRotation};
 use crate::secret_text::SecretText;
@@ -45,6 +46,30 @@ pub struct Cluster {
     pub former_stacks: BTreeSet<Name>,
     /// Data that tasks wait for, although its node was removed.
     pub lost_copies: Vec<crate::object::LostCopy>,
+    /// The muted problems, by key.
+    pub mutes: std::collections::BTreeMap<String, crate::problem::Mute>,
+}
+
+impl Cluster {
+    /// Returns its name, or else its short ID.
+    pub fn display_name(&self) -> String {
+        self.settings.name.clone().unwrap_or_else(|| self.id.short().to_owned())
+    }
+
+    /// Validates a name for a cluster.
+    ///
+    /// # Errors
+    /// What is expected instead.
+    pub fn parse_name(text: &str) -> Result<String, &'static str> {
+        let is_valid = text.chars().count() <= 63
+            && text.starts_with(char::is_alphanumeric)
+            && text.ends_with(char::is_alphanumeric)
+            && text.chars().all(|c| c.is_alphanumeric() || " .-_".contains(c));
+        is_valid.then(|| text.to_owned()).ok_or(
+            "expected at most 63 letters, digits, spaces, '.', '-' and '_', beginning and ending \
+             with a letter or digit",
+        )
+    }
 }
 
 impl fmt::Debug for Cluster {
@@ -63,6 +88,12 @@ impl fmt::Debug for Cluster {
 /// Settings of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSettings {
+    /// What people call the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The console that notifications link to; `None`: the shared one, if it is enabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub console_url: Option<String>,
     /// Address pools that subnets are allocated from, in order.
     pub address_pools: Vec<IpNet>,
     /// Prefix length of an allocated subnet.
@@ -118,6 +149,9 @@ pub struct ClusterSettings {
     /// clusters that were created before this setting existed.
     #[serde(default)]
     pub certificate_grace: Duration,
+    /// How much output of tasks each node keeps.
+    #[serde(default, skip_serializing_if = "LogRetention::is_default")]
+    pub log_retention: LogRetention,
     /// Services that take requests start their new tasks first, failed releases are rolled back, and
     /// likely mistakes are refused. Off in clusters that were created before this setting existed.
     #[serde(default)]

@@ -29,6 +29,7 @@ impl Harness {
             ended: None,
             message: String::new(),
             restart_from: None,
+            automatic: false,
         });
         let object = service.into();
         let expect = Precondition::Any;
