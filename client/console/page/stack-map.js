@@ -15,7 +15,7 @@ export function stackMap(services, routes, volumes) {
   const rows = services.map((service) => {
     const page = address('services', service.id);
     const ways = [
-      ...routes.filter((route) => route.service === service.id).map((route) => box('routes', '#/routes', { ...route, name: route.name || 'invalid label' })),
+      ...routes.filter((route) => route.service === service.id).map((route) => box('routes', '#/routes', { ...route, name: route.name.replace(/^\{(.*)\}$/, (_, hosts) => hosts.replaceAll(',', ', ')) || 'invalid label' })),
       ...service.ports.map((port) => box('networks', page, { name: port.replace('->', ' → '), health: service.running ? 'good' : service.health, status: service.running ? 'published port' : 'no task ready' })),
     ];
     const data = volumes.filter((volume) => volume.services.includes(service.name))

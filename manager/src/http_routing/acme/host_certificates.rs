@@ -135,7 +135,22 @@ impl<'a> Index<'a> {
                 row.error = self.why_none(name, service, route);
             }
         }
+        if row.source.is_empty() {
+            row.expired_ms = self.expired_at(name, routes).unwrap_or_default().as_millis();
+        }
         Some(row)
+    }
+
+    /// Returns when the last certificate for a name has expired, if one has.
+    fn expired_at(&self, name: &str, routes: &Routes<'a>) -> Option<Timestamp> {
+        let in_secrets = routes
+            .iter()
+            .filter_map(|(service, route)| certified_by(secret_of(self.state, service, route)?))
+            .filter(|(names, _)| covering_names(name).any(|name| names.contains(&name)))
+            .map(|(_, end)| end);
+        let orders = covering_names(name).filter_map(|name| self.ordered.get(&name)).flatten();
+        let ordered = orders.filter_map(|order| order.0?.valid).map(|(_, end)| end);
+        in_secrets.chain(ordered).filter(|end| *end <= self.now).max()
     }
 
     fn describe_orders(&self, row: &mut wire::HostCertificate) {

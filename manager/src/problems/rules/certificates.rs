@@ -50,10 +50,11 @@ fn of_site(rows: &[HostCertificate], now: Timestamp) -> Option<Problem> {
     let hosts = abbreviate_names(alike.map(|row| row.host.as_str()));
     let end = Timestamp::from_millis(worst.valid_until_ms);
     let what = match (worst.automatic, end > now) {
+        _ if worst.expired_ms > 0 => "has expired",
         (true, true) => "was not renewed",
         (true, false) => "was not issued",
         (false, true) => "expires soon",
-        (false, false) => "is missing, has expired or does not fit",
+        (false, false) => "is missing or does not fit",
     };
     let validity = match end > now {
         true => format!("It is valid until {}.", end.rfc3339()),
