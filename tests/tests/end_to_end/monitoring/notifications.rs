@@ -40,13 +40,7 @@ impl MockReceiver {
     }
 
     fn respond(&self, mut stream: &TcpStream) -> anyhow::Result<()> {
-        let mut reader = BufReader::new(stream);
-        let lines = reader.by_ref().lines().map_while(Result::ok);
-        let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-        let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
-        let mut body = vec![0; length.context("no length")?.parse()?];
-        reader.read_exact(&mut body)?;
-        let message: Value = serde_json::from_slice(&body)?;
+        let message = read_message(stream)?;
         let refusal = self.inbox().refusal;
         // The disk of the machine that runs the test may really be full.
         if message["cause"] != "disk-full" {
@@ -62,6 +56,16 @@ impl MockReceiver {
         let title = |message: &Value| message["title"].as_str().unwrap_or_default().to_owned();
         self.inbox().accepted.iter().map(title).collect()
     }
+}
+
+pub(super) fn read_message(stream: &TcpStream) -> anyhow::Result<Value> {
+    let mut reader = BufReader::new(stream);
+    let lines = reader.by_ref().lines().map_while(Result::ok);
+    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
+    let mut body = vec![0; length.context("no length")?.parse()?];
+    reader.read_exact(&mut body)?;
+    Ok(serde_json::from_slice(&body)?)
 }
 
 fn weft(cluster: &Cluster, command: &str) -> anyhow::Result<String> {

@@ -7,10 +7,11 @@ mod table;
 mod views;
 
 use super::console::Page;
-use anyhow::{Context, anyhow, ensure};
+use super::notifications::read_message;
+use anyhow::{anyhow, ensure};
 use outcome::{DEADLINE, Outcome};
 use serde_json::Value;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::Write;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc;
 use std::thread;
@@ -155,12 +156,7 @@ fn start_receiver(host: &Host) -> anyhow::Result<(mpsc::Receiver<(Instant, Value
 }
 
 fn receive(mut stream: &TcpStream) -> anyhow::Result<Value> {
-    let mut reader = BufReader::new(stream);
-    let lines = reader.by_ref().lines().map_while(Result::ok);
-    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-    let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
-    let mut body = vec![0; length.context("no length")?.parse()?];
-    reader.read_exact(&mut body)?;
+    let message = read_message(stream)?;
     stream.write_all(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")?;
-    Ok(serde_json::from_slice(&body)?)
+    Ok(message)
 }
