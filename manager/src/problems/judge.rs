@@ -72,7 +72,7 @@ struct LastRound {
 }
 
 /// Holds the list of problems and their history.
-pub struct Judge {
+pub(crate) struct Judge {
     config: JudgeConfig,
     timeline: Mutex<Arc<Timeline>>,
     history: Arc<Mutex<History>>,

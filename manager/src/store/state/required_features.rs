@@ -117,6 +117,7 @@ impl State {
 
     /// Checks whether an object needs a feature. The downgrade guard also asks an excerpt with the
     /// cluster and the tasks, services and nodes that changed, so these must show it by themselves.
+    #[expect(clippy::too_many_lines, reason = "one arm for each feature")]
     pub fn uses(&self, feature: Feature) -> bool {
         let services = || self.services().flat_map(|service| service_specs(service));
         match feature {
