@@ -186,12 +186,12 @@ impl Netlink {
     ) -> Result<(Device, Device), NetlinkError> {
         let operation =
             || Operation::CreateVeth { link: here.name.clone(), peer: peer.name.clone() };
-        if self.link(&here.name).await?.is_none() && there.link(&peer.name).await?.is_none() {
+        let mut ends = (self.link(&here.name).await?, there.link(&peer.name).await?);
+        if matches!(ends, (None, None)) {
             self.make(operation, veth_message(here, there, peer)).await?;
+            ends = (self.link(&here.name).await?, there.link(&peer.name).await?);
         }
-        let (Some(mine), Some(other)) =
-            (self.link(&here.name).await?, there.link(&peer.name).await?)
-        else {
+        let (Some(mine), Some(other)) = ends else {
             let found = "the end of another pair, or no end at all".to_owned();
             return Err(self.failed(operation(), Cause::Differs { what: "peer", found }));
         };

@@ -8,7 +8,7 @@ use crate::network::{NetnsPaths, NetworkError};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use weft_kernel::netlink::{
-    AddressOptions, Device, IfName, Netlink, NetlinkError, OperState, PortFlags, VethEnd,
+    AddressOptions, Device, IfName, Link, Netlink, NetlinkError, OperState, PortFlags, VethEnd,
 };
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
@@ -96,11 +96,18 @@ async fn attach_link(
     );
     let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
     let (port, eth) = ensure_veth(devices, inside, &port, &eth).await.map_err(failed)?;
-    attach_to_bridge(&port, devices, link).await.map_err(failed)?;
+    // Reading links is the largest part of a full resync, so those that work are not read again.
+    let port_seen = port.observe().await.map_err(failed)?;
+    let eth_seen = eth.observe().await.map_err(failed)?;
+    attach_to_bridge(&port, &port_seen, devices, link).await.map_err(failed)?;
     sync_addresses(&eth, link).await.map_err(failed)?;
+    if !eth_seen.up {
+        eth.set_up().await.map_err(failed)?;
+    }
     subnet_routes::add(&eth, link).await.map_err(failed)?;
+    let were_up = [port_seen, eth_seen].iter().all(|seen| seen.up && seen.oper == OperState::Up);
     for device in [port, eth] {
-        if !wait_for_carrier(&device).await.map_err(failed)? {
+        if !were_up && !wait_for_carrier(&device).await.map_err(failed)? {
             return Err(NetworkError::NoCarrier { of: of() });
         }
     }
@@ -139,10 +146,10 @@ async fn ensure_veth(
 
 async fn attach_to_bridge(
     port: &Device,
+    seen: &Link,
     devices: &OverlayDevices,
     link: &TaskLink,
 ) -> Result<(), NetlinkError> {
-    let seen = port.observe().await?;
     if seen.master != Some(devices.bridge.index()) {
         port.set_master(&devices.bridge).await?;
     }
@@ -165,9 +172,6 @@ async fn sync_addresses(eth: &Device, link: &TaskLink) -> Result<(), NetlinkErro
     for missing in link.addresses.iter().filter(|net| !found.contains(net)) {
         let at_once = AddressOptions { nodad: true, no_prefix_route: false };
         eth.add_address(*missing, at_once).await?;
-    }
-    if !eth.observe().await?.up {
-        eth.set_up().await?;
     }
     Ok(())
 }
