@@ -5,9 +5,12 @@
 
 mod connection;
 pub mod contexts;
+pub mod drain;
+pub mod env;
 mod error;
 #[cfg(feature = "test-util")]
 pub mod fake;
+pub mod logs;
 pub mod registry_login;
 pub mod release;
 mod retry;
@@ -18,6 +21,7 @@ pub mod task_stream;
 pub mod terminal_text;
 pub mod text_file;
 pub mod time_point;
+pub mod volume_job;
 
 pub use connection::{Client, Control, default_socket};
 pub use error::{RequestError, Unreachable, is_denied};

@@ -181,6 +181,7 @@ mod tests {
             ended: None,
             message: String::new(),
             restart_from: None,
+            automatic: false,
         });
         let runs = fixture::task(1, &web).on(&node).state(TaskState::Running);
         let mut drained = fixture::node(2);

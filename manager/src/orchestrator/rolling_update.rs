@@ -172,6 +172,7 @@ pub fn failed_update(
         ended: Some(now),
         message: reason,
         restart_from: status.restart_from,
+        automatic: status.automatic,
     });
     service
 }

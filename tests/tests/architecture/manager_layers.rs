@@ -73,6 +73,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "auth::admission",
             "images::blobs",
             "images::lookup_and_expiry",
+            "problems",
             "notifications",
             // Sends test messages.
             "notifications::sender",
@@ -140,6 +141,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer(
         "metrics",
         &[
+            "problems",
             "api",
             "auth::authz",
             "leader",
@@ -189,6 +191,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer(
         "consensus::peer",
         &[
+            "problems",
             "consensus",
             "leader",
             "agents::logs",
@@ -247,26 +250,43 @@ pub(crate) const MANAGER: &[Layer] = &[
         ],
         NO_ENGINE,
     ),
-    // What is wrong, who has been told, and in which words.
-    layer(
-        "notifications",
-        &["store", "orchestrator", "volumes::jobs", "http_routing::acme", "http_routing"],
-        PURE,
-    ),
+    // Who has been told of problems, and in which words.
+    layer("notifications", &["store", "problems", "http_routing::acme"], PURE),
     // Sends them with the HTTP client of `acme`.
     layer(
         "notifications::sender",
         &[
             "notifications",
             "http_routing::acme",
+            "problems",
             "store",
             "consensus::propose",
             "entropy",
             "agents",
+            "agents::logs",
         ],
         NO_ENGINE,
     ),
     layer("grpc_status", &["allocator", "consensus::propose"], NO_ENGINE),
+    // What is wrong.
+    layer(
+        "problems",
+        &[
+            "store",
+            "orchestrator",
+            "volumes",
+            "volumes::jobs",
+            "http_routing::acme",
+            "http_routing",
+        ],
+        PURE,
+    ),
+    // Asks the routers and the leader, and keeps the file.
+    layer(
+        "problems::judge",
+        &["problems", "store", "consensus::propose", "agents", "agents::trace", "http_routing"],
+        NO_ENGINE,
+    ),
     layer("entropy", &[], PURE),
     // The keys that encrypt the disk.
     layer("consensus::vault", &[], NO_ENGINE),

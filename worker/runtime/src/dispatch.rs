@@ -158,6 +158,14 @@ impl Runtime for Runtimes {
         self.containers.remove_volume(name).await
     }
 
+    fn log_dir(&self, task: TaskId) -> Option<PathBuf> {
+        self.processes.log_dir(task)
+    }
+
+    async fn log_rotation_dir(&self, task: TaskId) -> Option<PathBuf> {
+        self.of(task).log_rotation_dir(task).await
+    }
+
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {
         self.of(task).logs(task, query).await
     }

@@ -2,11 +2,12 @@
 
 use crate::render::host_certificate::CertificateSettingsRow;
 use crate::render::node::{Managers, QuorumRow};
-use crate::render::{table, time};
+use crate::render::{table, time, unit};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::defaults::{HTTP_PORT, HTTPS_PORT};
+use weft_proto::log_retention::LogRetention;
 use weft_proto::object::{DataPorts, RouteSettings};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -36,6 +37,10 @@ pub(crate) struct ClusterInfo {
 /// State and settings of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct ClusterState {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) console_url: Option<String>,
     /// Hash of the root certificate, as in join tokens.
     pub(crate) root_digest: String,
     /// Number of changes so far.
@@ -68,6 +73,9 @@ pub(crate) struct ClusterState {
     /// How long tasks wait for a node that is down; absent if they do not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reschedule_delay: Option<String>,
+    /// How much output each node keeps; absent if it is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) log_retention: Option<String>,
     /// Deployments have the safer defaults.
     pub(crate) safe_deploys: bool,
     /// Number of releases that are kept of each stack; absent if it is the default.
@@ -216,6 +224,8 @@ pub(crate) fn info(
             let ports =
                 DataPorts::try_from(settings.data_ports.unwrap_or_default()).unwrap_or_default();
             ClusterState {
+                name: settings.name,
+                console_url: settings.console_url,
                 root_digest: cluster.root_digest,
                 revision: cluster.revision,
                 address_pools: settings.address_pools,
@@ -232,6 +242,10 @@ pub(crate) fn info(
                 image_cache: settings.image_cache,
                 certificate_grace_period: period(settings.certificate_grace_ms),
                 reschedule_delay: period(settings.reschedule_delay_ms),
+                log_retention: settings.log_retention.map(LogRetention::from).map(|it| {
+                    let [service, node] = [it.service_bytes(), it.node_bytes()].map(unit::bytes);
+                    format!("{}, {service} per service, {node} per node", time::span(it.max_age()))
+                }),
                 safe_deploys: settings.safe_deploys,
                 release_history: settings.release_history,
                 release_monitor: settings
@@ -268,8 +282,10 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         ("Version", info.version.clone()),
         ("This node", state.to_owned()),
     ];
+    let name = info.cluster.as_ref().and_then(|cluster| cluster.name.clone());
     let optional = [
         ("Node ID", &info.node_id),
+        ("Cluster name", &name),
         ("Cluster ID", &info.cluster_id),
         ("Leader", &info.leader_node_id),
         ("Certificate expires", &info.certificate_expires),
@@ -282,6 +298,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.push(("Managers", info.managers.join(", ")));
     }
     if let Some(cluster) = &info.cluster {
+        rows.extend(cluster.console_url.clone().map(|it| ("Console URL", it)));
         rows.push(("Root digest", cluster.root_digest.clone()));
         rows.push((
             "Address pools",
@@ -303,6 +320,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.push(("Certificate lifetime", cluster.certificate_ttl.clone()));
         rows.extend(cluster.certificate_grace_period.clone().map(|it| ("Certificate grace", it)));
         rows.extend(cluster.reschedule_delay.clone().map(|it| ("Reschedule delay", it)));
+        rows.extend(cluster.log_retention.clone().map(|it| ("Log retention", it)));
         rows.extend(cluster.safe_deploys.then(|| ("Safe deploys", "on".to_owned())));
         rows.extend(cluster.release_history.map(|it| ("Release history", it.to_string())));
         rows.extend(cluster.release_monitor.clone().map(|it| ("Release monitor", it)));

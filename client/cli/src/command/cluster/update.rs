@@ -13,6 +13,7 @@ use clap::Args;
 use ipnet::IpNet;
 use std::net::IpAddr;
 use weft_client::{Client, Control, RequestError};
+use weft_proto::log_retention::LogRetention;
 use weft_proto::object::HttpSettings;
 use weft_proto::spec::Constraint;
 use weft_proto::wire;
@@ -21,6 +22,12 @@ use weft_proto::wire;
 #[derive(Debug, Args)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct UpdateArgs {
+    /// Name of the cluster in notifications, deployments and the console; empty to remove it
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// URL of the console for links in notifications; empty for that of "weft console enable"
+    #[arg(long, value_name = "URL")]
+    console_url: Option<String>,
     /// Validity period for node certificates, from 1h to 2160h (90 days); shortening it renews all
     /// certificates
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
@@ -71,6 +78,15 @@ pub(crate) struct UpdateArgs {
     /// new cluster)
     #[arg(long, value_name = "true|false")]
     image_cache: Option<bool>,
+    /// How long nodes keep the output of tasks (7d in a new cluster)
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
+    log_max_age: Option<u64>,
+    /// Output that each node keeps of one service (256M in a new cluster)
+    #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
+    log_max_service_size: Option<u64>,
+    /// Output that each node keeps of all services (2G in a new cluster)
+    #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
+    log_max_node_size: Option<u64>,
     /// Start new tasks before old ones stop where that is safe, roll failed releases back, and refuse
     /// deployments that are likely mistakes (on in a new cluster)
     #[arg(long, value_name = "true|false")]
@@ -164,12 +180,15 @@ fn change<T: Clone + PartialEq>(list: &mut Vec<T>, add: &[T], remove: &[T]) {
 /// Builds the request, or returns `None` if no option needs it. Autolock uses a separate RPC.
 fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
     let asked = args.cert_ttl.is_some()
+        || args.name.is_some()
+        || args.console_url.is_some()
         || args.ingress_encrypted.is_some()
         || args.ingress_addr_pool_add.len() + args.ingress_addr_pool_rm.len() > 0
         || args.strict_data.is_some()
         || args.strict_access.is_some()
         || args.node_access.is_some()
         || args.image_cache.is_some()
+        || log_retention(args).is_some()
         || args.cert_grace_period.is_some()
         || args.reschedule_delay.is_some()
         || args.safe_deploys.is_some()
@@ -178,6 +197,8 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         || args.metrics_client_add.len() + args.metrics_client_rm.len() > 0;
     let texts = |networks: &[IpNet]| networks.iter().map(IpNet::to_string).collect();
     asked.then(|| wire::UpdateClusterRequest {
+        name: args.name.clone(),
+        console_url: args.console_url.clone(),
         metrics_clients_add: texts(&args.metrics_client_add),
         metrics_clients_rm: texts(&args.metrics_client_rm),
         certificate_ttl_ms: args.cert_ttl,
@@ -189,6 +210,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         strict_access: args.strict_access,
         node_access: args.node_access,
         image_cache: args.image_cache,
+        log_retention: log_retention(args),
         certificate_grace_ms: args.cert_grace_period,
         reschedule_delay_ms: args.reschedule_delay,
         safe_deploys: args.safe_deploys,
@@ -196,6 +218,15 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         release_monitor_ms: args.release_monitor,
         ..wire::UpdateClusterRequest::default()
     })
+}
+
+fn log_retention(args: &UpdateArgs) -> Option<wire::LogRetention> {
+    LogRetention {
+        max_age_ms: args.log_max_age,
+        service_bytes: args.log_max_service_size,
+        node_bytes: args.log_max_node_size,
+    }
+    .to_wire()
 }
 
 async fn update(
@@ -206,6 +237,14 @@ async fn update(
     let request = wire::UpdateClusterRequest { request_id: context.request_id(), ..request };
     client.send(&request, Control::update_cluster).await?;
     Ok(())
+}
+
+/// Names a new cluster.
+pub(super) async fn set_name(context: &CliContext, name: String) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let request = wire::UpdateClusterRequest { name: Some(name), ..Default::default() };
+    update(context, &client, request).await?;
+    confirm(&client, "--name", |it| it.name.is_some()).await
 }
 
 /// Checks that a setting is on: an older manager ignores it, and reports success.
@@ -264,6 +303,12 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
                  wherever applications trust the ingress pool as their proxy."
             );
         }
+        if args.name.as_ref().is_some_and(|name| !name.is_empty()) {
+            confirm(&client, "--name", |it| it.name.is_some()).await?;
+        }
+        if args.console_url.as_ref().is_some_and(|url| !url.is_empty()) {
+            confirm(&client, "--console-url", |it| it.console_url.is_some()).await?;
+        }
         if args.strict_data == Some(true) {
             confirm(&client, "--strict-data", |settings| settings.strict_data).await?;
         }
@@ -279,6 +324,9 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         }
         if args.image_cache == Some(true) {
             confirm(&client, "--image-cache", |settings| settings.image_cache).await?;
+        }
+        if log_retention(args).is_some() {
+            confirm(&client, "--log-max-*", |it| it.log_retention.is_some()).await?;
         }
         if args.cert_grace_period > Some(0) {
             confirm(&client, "--cert-grace-period", |it| it.certificate_grace_ms > 0).await?;

@@ -1,23 +1,22 @@
 //! Lists the certificates of HTTP routes, and requests attempts to obtain them.
 
 pub(in crate::api) mod handlers;
-mod list;
-
-pub(in crate::api) use list::list;
 
 use crate::api::error::ApiError;
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Decision;
-use crate::http_routing::acme::{Schedule, certificate_record, request_attempt};
+use crate::http_routing::acme::{
+    ACME_DISABLED, OVER_LIMIT, Schedule, certificate_record, host_certificates, request_attempt,
+};
 use crate::http_routing::{certified_names, find_certificate, wanted};
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tonic::Status;
-use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;
 use weft_proto::object::{AcmeCertificate, AcmeRecord, Feature, SecretOrConfig};
 use weft_proto::time::Timestamp;
+use weft_proto::{SecretOrConfigId, wire};
 use weft_routes::{Certificate, Route, acme_orders, covering_names};
 
 /// Minimum time between the attempts that a stack's users request at the expense of the cluster's
@@ -29,7 +28,7 @@ const MIN_PAUSE: Duration = Duration::from_secs(600);
 pub(in crate::api) enum CertificateError {
     #[error("{0}")]
     Invalid(String),
-    #[error("ACME is not enabled: enable it with \"weft cluster update --acme-email YOUR_EMAIL\"")]
+    #[error("{ACME_DISABLED}")]
     AcmeDisabled,
     #[error("{0} runs an older release, which does not support this: upgrade it first")]
     OlderNode(String),
@@ -64,6 +63,15 @@ impl From<CertificateError> for Status {
             | CertificateError::IsDefault(_) => Status::failed_precondition(text),
         }
     }
+}
+
+/// Lists the names of the caller's routes that have a certificate or need one.
+pub(in crate::api) fn list(
+    state: &State,
+    scope: &Scope,
+    now: Timestamp,
+) -> Vec<wire::HostCertificate> {
+    host_certificates(state, &|labels| scope.has(labels), now)
 }
 
 /// Whether a route asks for an automatic certificate for a wildcard, which the cluster cannot order.
@@ -145,7 +153,7 @@ fn check_attempt(
         }
     };
     let is_new = known.is_none_or(|known| known.valid.is_none());
-    not_before(schedule.allowed_at(stack, is_new), list::OVER_LIMIT)?;
+    not_before(schedule.allowed_at(stack, is_new), OVER_LIMIT)?;
     let Some(known) = known else {
         return Ok(());
     };
