@@ -45,6 +45,9 @@ pub(super) fn write(route: &Route) -> RouteMessage {
 pub(super) fn dump_request(family: Family, filter: &RouteFilter) -> RouteMessage {
     let mut message = RouteMessage::default();
     message.header.address_family = family_of(family);
+    if !filter.foreign {
+        message.header.protocol = super::PROTOCOL_OURS.into();
+    }
     message.attributes.extend(filter.table.map(RouteAttribute::Table));
     message.attributes.extend(filter.link.map(|link| RouteAttribute::Oif(link.0)));
     message
