@@ -327,6 +327,13 @@ impl peer_server::Peer for Relay {
         Err(Status::unimplemented("only logs here"))
     }
 
+    async fn copy_problems(
+        &self,
+        _: Request<wire::HistoryPosition>,
+    ) -> Result<Response<wire::ProblemRecords>, Status> {
+        Err(Status::unimplemented("only logs here"))
+    }
+
     type RelayAccessStream = crate::agents::access::Frames;
 
     async fn relay_access(
