@@ -21,8 +21,8 @@ if [ ! -e "$cache/image.tar" ]; then
 fi
 docker import "$cache/image.tar" log-collector:1
 docker run -d --name receiver --network host --log-driver local log-collector:1 \
-    /bin/busybox nc -ll -p 5140 -e /bin/busybox sh -c 'cat >&2'
-sed '/build:/d' examples/log-shipping/compose.yaml >"$work/compose.yaml"
+    /bin/busybox nc -ll -p 5140 -e /bin/busybox sh -c '/bin/busybox cat >&2'
+sed 's/build: .*/pull_policy: never/' examples/log-shipping/compose.yaml >"$work/compose.yaml"
 cp examples/log-shipping/syslog-ng.conf "$work"
 "$weft" stack deploy -c "$work/compose.yaml" shipping
 
@@ -44,7 +44,7 @@ run() {
     fail "no line of $1 among: $(docker logs receiver 2>&1)"
 }
 
-run shop_web --image log-collector:1 --container-label com.docker.stack.namespace=shop \
+run shop_web --image log-collector:1 --pull never --container-label com.docker.stack.namespace=shop \
     --log-opt labels=com.docker.stack.namespace,com.docker.swarm.service.name,com.docker.swarm.task.id -- /bin/busybox
 run shop_job --
 "$weft" service update --force shipping_collector

@@ -18,7 +18,7 @@ fn after_100_crashes_the_first_one_and_the_last_good_release_can_be_read() -> an
         cluster.wait(words, || weft(line).ok().filter(|text| text.contains(words)))
     };
     let create = "service create --name web --label com.docker.stack.namespace=shop \
-                  --mount source=d,target=/d --env TASK={{.Task.ID}} --restart-delay 1ms \
+                  --mount source=runs,target=/d --env TASK={{.Task.ID}} --restart-delay 1ms \
                   --update-failure-action continue -- sh -c";
     let script = format!("[ $BAD ] || {{ echo good release; exec sleep 999; }}; {CRASHES}");
     node.weft_ok(&create.split_whitespace().chain([script.as_str()]).collect::<Vec<_>>())?;
