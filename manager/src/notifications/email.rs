@@ -119,7 +119,11 @@ pub(super) fn explain(error: &smtp::Error) -> String {
         if error.is_response() {
             return "the response is not SMTP: check the port, and try smtps://".to_owned();
         }
-        return line(&error.source().map_or_else(|| error.to_string(), ToString::to_string));
+        let causes = std::iter::successors(Some(error as &dyn Error), |&error| error.source());
+        let cause = line(&causes.last().map(ToString::to_string).unwrap_or_default());
+        return format!(
+            "{cause}: check the host and port, and whether it needs smtp:// or smtps://"
+        );
     };
     let hint = match u16::from(code) {
         530 | 534 | 535 | 538 => ": check the user name and password in the URL",

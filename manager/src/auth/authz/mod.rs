@@ -87,9 +87,9 @@ pub enum Denied {
     #[error("you are not signed in")]
     SignedOut,
     /// The call is not available to sessions of the console.
-    #[error("{path} is not permitted in the console: use the command")]
+    #[error("{path} is not permitted in the console: use the command line")]
     NotInConsole {
-        /// The RPC, by its command.
+        /// What the RPC does.
         path: String,
     },
     /// The certificate is that of an unknown or removed user.
@@ -107,7 +107,7 @@ pub enum Denied {
          ask a user without that limit"
     )]
     OtherThanStack {
-        /// The RPC, by its command.
+        /// What the RPC does.
         path: String,
         /// The stack.
         stack: Name,
@@ -115,7 +115,7 @@ pub enum Denied {
     /// The caller's role lacks the permission.
     #[error("{path} is not permitted for {caller}{remedy}")]
     Forbidden {
-        /// The RPC, by its command.
+        /// What the RPC does.
         path: String,
         /// The caller.
         caller: Caller,

@@ -38,11 +38,11 @@ pub(super) struct Rpc {
     pub(super) path: &'static str,
     callers: &'static [Caller],
     pub(super) in_stack: bool,
-    command: Option<&'static str>,
+    action: Option<&'static str>,
 }
 
 const fn rpc(path: &'static str, callers: &'static [Caller]) -> Rpc {
-    Rpc { path, callers, in_stack: false, command: None }
+    Rpc { path, callers, in_stack: false, action: None }
 }
 
 impl Rpc {
@@ -52,10 +52,9 @@ impl Rpc {
         Rpc { in_stack: true, ..self }
     }
 
-    /// Names the `weft` command that error messages show for the RPC. If several commands use it,
-    /// this is the most common one.
-    const fn cli(self, command: &'static str) -> Rpc {
-        Rpc { command: Some(command), ..self }
+    /// Says what the RPC does, for error messages. They name no command, since several may use it.
+    const fn does(self, action: &'static str) -> Rpc {
+        Rpc { action: Some(action), ..self }
     }
 }
 
@@ -69,116 +68,116 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Ca/Issue", EVERYONE),
     rpc("/weft.v1.Ca/Renew", MEMBERS),
     rpc("/weft.v1.Ca/RenewExpired", EVERYONE),
-    rpc("/weft.v1.Control/GetCluster", VIEWERS).cli("cluster info"),
-    rpc("/weft.v1.Control/GetJoinToken", ADMINS).cli("cluster join-token"),
-    rpc("/weft.v1.Control/ListNodes", VIEWERS).cli("node ls"),
+    rpc("/weft.v1.Control/GetCluster", VIEWERS).does("reading the cluster's settings"),
+    rpc("/weft.v1.Control/GetJoinToken", ADMINS).does("access to join tokens"),
+    rpc("/weft.v1.Control/ListNodes", VIEWERS).does("listing nodes"),
     // The handler also rejects role changes by non-admins.
-    rpc("/weft.v1.Control/UpdateNode", OPERATORS).cli("node update"),
-    rpc("/weft.v1.Control/RemoveNode", ADMINS).cli("node rm"),
-    rpc("/weft.v1.Control/CreateNetwork", OPERATORS).in_stack().cli("network create"),
-    rpc("/weft.v1.Control/ListNetworks", VIEWERS).in_stack().cli("network ls"),
-    rpc("/weft.v1.Control/UpdateNetwork", OPERATORS).in_stack().cli("network update"),
-    rpc("/weft.v1.Control/RemoveNetwork", OPERATORS).in_stack().cli("network rm"),
-    rpc("/weft.v1.Control/CreateVolume", OPERATORS).in_stack().cli("volume create"),
-    rpc("/weft.v1.Control/ListVolumes", VIEWERS).in_stack().cli("volume ls"),
-    rpc("/weft.v1.Control/RemoveVolume", OPERATORS).in_stack().cli("volume rm"),
+    rpc("/weft.v1.Control/UpdateNode", OPERATORS).does("updating nodes"),
+    rpc("/weft.v1.Control/RemoveNode", ADMINS).does("removing nodes"),
+    rpc("/weft.v1.Control/CreateNetwork", OPERATORS).in_stack().does("creating networks"),
+    rpc("/weft.v1.Control/ListNetworks", VIEWERS).in_stack().does("listing networks"),
+    rpc("/weft.v1.Control/UpdateNetwork", OPERATORS).in_stack().does("updating networks"),
+    rpc("/weft.v1.Control/RemoveNetwork", OPERATORS).in_stack().does("removing networks"),
+    rpc("/weft.v1.Control/CreateVolume", OPERATORS).in_stack().does("creating volumes"),
+    rpc("/weft.v1.Control/ListVolumes", VIEWERS).in_stack().does("listing volumes"),
+    rpc("/weft.v1.Control/RemoveVolume", OPERATORS).in_stack().does("removing volumes"),
     // The handler also rejects bind mounts for users of a stack.
-    rpc("/weft.v1.Control/UseVolume", OPERATORS).in_stack().cli("volume use"),
-    rpc("/weft.v1.Control/UpdateVolume", OPERATORS).in_stack().cli("volume update"),
+    rpc("/weft.v1.Control/UseVolume", OPERATORS).in_stack().does("choosing copies"),
+    rpc("/weft.v1.Control/UpdateVolume", OPERATORS).in_stack().does("updating volumes"),
     rpc("/weft.v1.Control/StartVolumeJob", OPERATORS)
         .in_stack()
-        .cli("volume backup|restore|move|promote|discard"),
-    rpc("/weft.v1.Control/CancelVolumeJob", OPERATORS).in_stack().cli("volume cancel"),
-    rpc("/weft.v1.Control/ListVolumeJobs", VIEWERS).in_stack().cli("volume jobs"),
-    rpc("/weft.v1.Control/ListBackups", VIEWERS).in_stack().cli("backup ls"),
-    rpc("/weft.v1.Control/AddBackupTarget", ROOT).cli("backup target add"),
-    rpc("/weft.v1.Control/UpdateBackupTarget", ROOT).cli("backup target update"),
-    rpc("/weft.v1.Control/GetRecoveryKey", ROOT).cli("backup target key"),
-    rpc("/weft.v1.Control/RemoveBackupTarget", ROOT).cli("backup target rm"),
-    rpc("/weft.v1.Control/ListBackupTargets", VIEWERS).in_stack().cli("backup target ls"),
-    rpc("/weft.v1.Control/AddReceiver", ROOT).cli("notify add"),
-    rpc("/weft.v1.Control/ListReceivers", ROOT).cli("notify ls"),
-    rpc("/weft.v1.Control/RemoveReceiver", ROOT).cli("notify rm"),
-    rpc("/weft.v1.Control/TestReceiver", ROOT).cli("notify test"),
-    rpc("/weft.v1.Control/PutImage", OPERATORS).in_stack().cli("image push"),
-    rpc("/weft.v1.Control/PutLayer", OPERATORS).in_stack().cli("image push"),
-    rpc("/weft.v1.Control/ListImages", VIEWERS).in_stack().cli("image ls"),
-    rpc("/weft.v1.Control/RemoveImage", OPERATORS).in_stack().cli("image rm"),
-    rpc("/weft.v1.Control/CreateService", OPERATORS).in_stack().cli("service create"),
-    rpc("/weft.v1.Control/CreateStoppedService", OPERATORS).in_stack().cli("cluster import"),
-    rpc("/weft.v1.Control/UpdateService", OPERATORS).in_stack().cli("service update"),
+        .does("backing up, restoring or moving data"),
+    rpc("/weft.v1.Control/CancelVolumeJob", OPERATORS).in_stack().does("canceling volume jobs"),
+    rpc("/weft.v1.Control/ListVolumeJobs", VIEWERS).in_stack().does("listing volume jobs"),
+    rpc("/weft.v1.Control/ListBackups", VIEWERS).in_stack().does("listing backups"),
+    rpc("/weft.v1.Control/AddBackupTarget", ROOT).does("adding backup targets"),
+    rpc("/weft.v1.Control/UpdateBackupTarget", ROOT).does("updating backup targets"),
+    rpc("/weft.v1.Control/GetRecoveryKey", ROOT).does("reading recovery keys"),
+    rpc("/weft.v1.Control/RemoveBackupTarget", ROOT).does("removing backup targets"),
+    rpc("/weft.v1.Control/ListBackupTargets", VIEWERS).in_stack().does("listing backup targets"),
+    rpc("/weft.v1.Control/AddReceiver", ROOT).does("adding receivers"),
+    rpc("/weft.v1.Control/ListReceivers", ROOT).does("listing receivers"),
+    rpc("/weft.v1.Control/RemoveReceiver", ROOT).does("removing receivers"),
+    rpc("/weft.v1.Control/TestReceiver", ROOT).does("testing receivers"),
+    rpc("/weft.v1.Control/PutImage", OPERATORS).in_stack().does("pushing images"),
+    rpc("/weft.v1.Control/PutLayer", OPERATORS).in_stack().does("pushing images"),
+    rpc("/weft.v1.Control/ListImages", VIEWERS).in_stack().does("listing images"),
+    rpc("/weft.v1.Control/RemoveImage", OPERATORS).in_stack().does("removing images"),
+    rpc("/weft.v1.Control/CreateService", OPERATORS).in_stack().does("creating services"),
+    rpc("/weft.v1.Control/CreateStoppedService", OPERATORS).in_stack().does("creating services"),
+    rpc("/weft.v1.Control/UpdateService", OPERATORS).in_stack().does("updating services"),
     // The manager contacts a registry with the cluster's credentials.
-    rpc("/weft.v1.Control/ResolveServiceImage", OPERATORS).in_stack().cli("stack deploy"),
-    rpc("/weft.v1.Control/CheckDeployment", OPERATORS).in_stack().cli("stack deploy"),
-    rpc("/weft.v1.Control/SubmitRelease", OPERATORS).in_stack().cli("stack deploy"),
-    rpc("/weft.v1.Control/RollbackStack", OPERATORS).in_stack().cli("stack rollback"),
-    rpc("/weft.v1.Control/UpdateRelease", OPERATORS).in_stack().cli("stack promote"),
-    rpc("/weft.v1.Control/ListReleases", VIEWERS).in_stack().cli("stack history"),
-    rpc("/weft.v1.Control/DiffReleases", VIEWERS).in_stack().cli("stack diff"),
-    rpc("/weft.v1.Control/RollbackService", OPERATORS).in_stack().cli("service rollback"),
-    rpc("/weft.v1.Control/RemoveService", OPERATORS).in_stack().cli("service rm"),
-    rpc("/weft.v1.Control/StopService", OPERATORS).in_stack().cli("service stop"),
-    rpc("/weft.v1.Control/StartService", OPERATORS).in_stack().cli("service start"),
-    rpc("/weft.v1.Control/ListServices", VIEWERS).in_stack().cli("service ls"),
-    rpc("/weft.v1.Control/ListTasks", VIEWERS).in_stack().cli("service ps"),
-    rpc("/weft.v1.Control/ServiceLogs", VIEWERS).in_stack().cli("service logs"),
-    rpc("/weft.v1.Control/Watch", VIEWERS).in_stack().cli("events"),
+    rpc("/weft.v1.Control/ResolveServiceImage", OPERATORS).in_stack().does("deploying stacks"),
+    rpc("/weft.v1.Control/CheckDeployment", OPERATORS).in_stack().does("deploying stacks"),
+    rpc("/weft.v1.Control/SubmitRelease", OPERATORS).in_stack().does("deploying stacks"),
+    rpc("/weft.v1.Control/RollbackStack", OPERATORS).in_stack().does("rolling back stacks"),
+    rpc("/weft.v1.Control/UpdateRelease", OPERATORS).in_stack().does("changing releases"),
+    rpc("/weft.v1.Control/ListReleases", VIEWERS).in_stack().does("listing releases"),
+    rpc("/weft.v1.Control/DiffReleases", VIEWERS).in_stack().does("comparing releases"),
+    rpc("/weft.v1.Control/RollbackService", OPERATORS).in_stack().does("rolling back services"),
+    rpc("/weft.v1.Control/RemoveService", OPERATORS).in_stack().does("removing services"),
+    rpc("/weft.v1.Control/StopService", OPERATORS).in_stack().does("stopping services"),
+    rpc("/weft.v1.Control/StartService", OPERATORS).in_stack().does("starting services"),
+    rpc("/weft.v1.Control/ListServices", VIEWERS).in_stack().does("listing services"),
+    rpc("/weft.v1.Control/ListTasks", VIEWERS).in_stack().does("listing tasks"),
+    rpc("/weft.v1.Control/ServiceLogs", VIEWERS).in_stack().does("reading logs"),
+    rpc("/weft.v1.Control/Watch", VIEWERS).in_stack().does("watching events"),
     rpc("/weft.v1.Control/StateHash", VIEWERS),
-    rpc("/weft.v1.Control/Backup", ROOT).cli("cluster backup"),
-    rpc("/weft.v1.Control/ListAudit", ROOT).cli("audit"),
-    rpc("/weft.v1.Control/CreateUser", ROOT).cli("user create"),
-    rpc("/weft.v1.Control/ListUsers", VIEWERS).cli("user ls"),
-    rpc("/weft.v1.Control/UpdateUser", ROOT).cli("user update"),
-    rpc("/weft.v1.Control/RemoveUser", ROOT).cli("user rm"),
-    rpc("/weft.v1.Control/RenewUser", USERS).in_stack().cli("user renew"),
+    rpc("/weft.v1.Control/Backup", ROOT).does("backing up the cluster"),
+    rpc("/weft.v1.Control/ListAudit", ROOT).does("reading the audit log"),
+    rpc("/weft.v1.Control/CreateUser", ROOT).does("creating users"),
+    rpc("/weft.v1.Control/ListUsers", VIEWERS).does("listing users"),
+    rpc("/weft.v1.Control/UpdateUser", ROOT).does("updating users"),
+    rpc("/weft.v1.Control/RemoveUser", ROOT).does("removing users"),
+    rpc("/weft.v1.Control/RenewUser", USERS).in_stack().does("renewing users"),
     rpc("/weft.v1.Control/SignIn", BROWSERS),
     rpc("/weft.v1.Control/CheckSession", USERS).in_stack(),
     rpc("/weft.v1.Control/SignOut", USERS).in_stack(),
-    rpc("/weft.v1.Control/CreateJoinToken", ADMINS).cli("cluster join-token create"),
-    rpc("/weft.v1.Control/ListJoinTokens", ADMINS).cli("cluster join-token ls"),
-    rpc("/weft.v1.Control/RemoveJoinToken", ADMINS).cli("cluster join-token rm"),
-    rpc("/weft.v1.Control/DecideNode", ADMINS).cli("node accept"),
-    rpc("/weft.v1.Control/SetAutolock", LOCAL).cli("cluster update --autolock"),
-    rpc("/weft.v1.Control/GetUnlockKey", LOCAL).cli("cluster unlock-key"),
-    rpc("/weft.v1.Control/UpdateCluster", ADMINS).cli("cluster update"),
-    rpc("/weft.v1.Control/ListCertificates", VIEWERS).in_stack().cli("route certificates"),
-    rpc("/weft.v1.Control/RenewCertificates", OPERATORS).in_stack().cli("route renew"),
-    rpc("/weft.v1.Control/GetCa", VIEWERS).cli("cluster ca"),
-    rpc("/weft.v1.Control/RotateCa", ADMINS).cli("cluster ca --rotate"),
-    rpc("/weft.v1.Control/CreateSecret", OPERATORS).in_stack().cli("secret create"),
-    rpc("/weft.v1.Control/UpdateSecret", OPERATORS).in_stack().cli("secret update"),
-    rpc("/weft.v1.Control/ListSecrets", OPERATORS).in_stack().cli("secret ls"),
-    rpc("/weft.v1.Control/RemoveSecret", OPERATORS).in_stack().cli("secret rm"),
-    rpc("/weft.v1.Control/LoginRegistry", OPERATORS).cli("registry login"),
-    rpc("/weft.v1.Control/CreateConfig", OPERATORS).in_stack().cli("config create"),
-    rpc("/weft.v1.Control/UpdateConfig", OPERATORS).in_stack().cli("config update"),
-    rpc("/weft.v1.Control/ListConfigs", OPERATORS).in_stack().cli("config ls"),
-    rpc("/weft.v1.Control/RemoveConfig", OPERATORS).in_stack().cli("config rm"),
-    rpc("/weft.v1.Control/GetKeys", VIEWERS).cli("cluster keys"),
+    rpc("/weft.v1.Control/CreateJoinToken", ADMINS).does("creating join tokens"),
+    rpc("/weft.v1.Control/ListJoinTokens", ADMINS).does("listing join tokens"),
+    rpc("/weft.v1.Control/RemoveJoinToken", ADMINS).does("removing join tokens"),
+    rpc("/weft.v1.Control/DecideNode", ADMINS).does("accepting or rejecting nodes"),
+    rpc("/weft.v1.Control/SetAutolock", LOCAL).does("changing autolock"),
+    rpc("/weft.v1.Control/GetUnlockKey", LOCAL).does("access to the unlock key"),
+    rpc("/weft.v1.Control/UpdateCluster", ADMINS).does("updating the cluster"),
+    rpc("/weft.v1.Control/ListCertificates", VIEWERS).in_stack().does("listing certificates"),
+    rpc("/weft.v1.Control/RenewCertificates", OPERATORS).in_stack().does("renewing certificates"),
+    rpc("/weft.v1.Control/GetCa", VIEWERS).does("reading the CA"),
+    rpc("/weft.v1.Control/RotateCa", ADMINS).does("rotating the CA"),
+    rpc("/weft.v1.Control/CreateSecret", OPERATORS).in_stack().does("creating secrets"),
+    rpc("/weft.v1.Control/UpdateSecret", OPERATORS).in_stack().does("updating secrets"),
+    rpc("/weft.v1.Control/ListSecrets", OPERATORS).in_stack().does("listing secrets"),
+    rpc("/weft.v1.Control/RemoveSecret", OPERATORS).in_stack().does("removing secrets"),
+    rpc("/weft.v1.Control/LoginRegistry", OPERATORS).does("logging in to registries"),
+    rpc("/weft.v1.Control/CreateConfig", OPERATORS).in_stack().does("creating configs"),
+    rpc("/weft.v1.Control/UpdateConfig", OPERATORS).in_stack().does("updating configs"),
+    rpc("/weft.v1.Control/ListConfigs", OPERATORS).in_stack().does("listing configs"),
+    rpc("/weft.v1.Control/RemoveConfig", OPERATORS).in_stack().does("removing configs"),
+    rpc("/weft.v1.Control/GetKeys", VIEWERS).does("reading the status of keys"),
     rpc("/weft.v1.Control/GetProgrammed", VIEWERS).in_stack(),
-    rpc("/weft.v1.Control/ListProblems", VIEWERS).in_stack().cli("status"),
-    rpc("/weft.v1.Control/MuteProblem", OPERATORS).in_stack().cli("problem mute"),
-    rpc("/weft.v1.Control/ListHistory", VIEWERS).in_stack().cli("problem history"),
-    rpc("/weft.v1.Control/GetStats", VIEWERS).in_stack().cli("stats"),
+    rpc("/weft.v1.Control/ListProblems", VIEWERS).in_stack().does("listing problems"),
+    rpc("/weft.v1.Control/MuteProblem", OPERATORS).in_stack().does("changing mutes"),
+    rpc("/weft.v1.Control/ListHistory", VIEWERS).in_stack().does("reading the history"),
+    rpc("/weft.v1.Control/GetStats", VIEWERS).in_stack().does("reading resource usage"),
     // The task's node opens a connection on behalf of the task.
-    rpc("/weft.v1.Control/Explain", OPERATORS).in_stack().cli("explain"),
+    rpc("/weft.v1.Control/Explain", OPERATORS).in_stack().does("tracing connections"),
     // Nodes open connections here too.
-    rpc("/weft.v1.Control/ExplainPort", OPERATORS).cli("explain"),
+    rpc("/weft.v1.Control/ExplainPort", OPERATORS).does("tracing published ports"),
     // Access to a task grants all the privileges of that task.
-    rpc("/weft.v1.Control/Access", OPERATORS).in_stack().cli("exec"),
-    rpc("/weft.v1.Control/UpdateKeys", ADMINS).cli("cluster keys"),
+    rpc("/weft.v1.Control/Access", OPERATORS).in_stack().does("access to tasks"),
+    rpc("/weft.v1.Control/UpdateKeys", ADMINS).does("updating keys"),
     rpc("/weft.v1.Dispatcher/Session", MEMBERS),
     rpc("/weft.v1.Dispatcher/Access", MEMBERS),
     rpc("/weft.v1.Dispatcher/FindAttachableNetwork", MEMBERS),
     rpc("/weft.v1.Dispatcher/Attach", MEMBERS),
     rpc("/weft.v1.Dispatcher/Detach", MEMBERS),
-    rpc("/weft.v1.Local/Info", LOCAL).cli("cluster info"),
-    rpc("/weft.v1.Local/Init", LOCAL).cli("cluster init"),
-    rpc("/weft.v1.Local/Join", LOCAL).cli("cluster join"),
-    rpc("/weft.v1.Local/Leave", LOCAL).cli("cluster leave"),
-    rpc("/weft.v1.Local/Restore", LOCAL).cli("cluster restore"),
-    rpc("/weft.v1.Local/UpdateAddress", LOCAL).cli("cluster update-addr"),
-    rpc("/weft.v1.Local/Unlock", LOCAL).cli("cluster unlock"),
+    rpc("/weft.v1.Local/Info", LOCAL).does("reading a node's own status"),
+    rpc("/weft.v1.Local/Init", LOCAL).does("creating a cluster"),
+    rpc("/weft.v1.Local/Join", LOCAL).does("joining a cluster"),
+    rpc("/weft.v1.Local/Leave", LOCAL).does("leaving the cluster"),
+    rpc("/weft.v1.Local/Restore", LOCAL).does("restoring a cluster"),
+    rpc("/weft.v1.Local/UpdateAddress", LOCAL).does("changing a node's address"),
+    rpc("/weft.v1.Local/Unlock", LOCAL).does("unlocking a manager"),
     rpc("/weft.v1.Membership/Announce", MEMBERS),
     rpc("/weft.v1.Membership/Depart", MEMBERS),
     rpc("/weft.v1.Membership/GetStanding", MEMBERS),
@@ -213,12 +212,9 @@ fn find(path: &str) -> Option<&'static Rpc> {
     TABLE.iter().find(|rpc| rpc.path == path)
 }
 
-/// Describes the RPC at `path` by its command, or by the path itself if it has no command.
+/// Describes the RPC at `path` by what it does, or else by the path itself.
 fn describe(path: &str) -> String {
-    match find(path).and_then(|rpc| rpc.command) {
-        Some(command) => format!("\"weft {command}\""),
-        None => truncated(path),
-    }
+    find(path).and_then(|rpc| rpc.action).map_or_else(|| truncated(path), str::to_owned)
 }
 
 fn truncated(path: &str) -> String {
@@ -242,7 +238,8 @@ pub fn authorize_stack(path: &str, stack: &Name) -> Result<(), Denied> {
 /// # Errors
 /// The call is denied.
 pub(super) fn authorize_session(path: &str) -> Result<(), Denied> {
-    let is_open = |rpc: &Rpc| rpc.callers.contains(&OPERATOR) || rpc.command == Some("audit");
+    let is_open =
+        |rpc: &Rpc| rpc.callers.contains(&OPERATOR) || rpc.path == "/weft.v1.Control/ListAudit";
     if find(path).is_some_and(is_open) {
         return Ok(());
     }
@@ -302,14 +299,14 @@ mod tests {
     }
 
     #[test]
-    fn every_rpc_that_users_call_names_its_command() {
+    fn every_rpc_that_users_call_says_what_it_does() {
         // Other commands use these internally, and the console those about sessions.
         let internal = ["GetProgrammed", "StateHash", "SignIn", "CheckSession", "SignOut"];
         for path in rpcs() {
             let user_facing = ["/weft.v1.Control/", "/weft.v1.Local/"];
             let called = user_facing.iter().any(|service| path.starts_with(service));
             let internal = internal.iter().any(|method| path.ends_with(method));
-            let named = describe(path).starts_with("\"weft ");
+            let named = !describe(path).contains("weft");
             assert_eq!(named, called && !internal, "{path}");
         }
     }
