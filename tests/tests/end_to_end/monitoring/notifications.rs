@@ -129,8 +129,10 @@ fn a_dead_node_is_one_message_across_leaders_and_a_receiver_that_is_away_gets_th
     wait_for_listing(&cluster, "the error in the list", |ops| {
         ops["error"].as_str().is_some_and(|error| error.contains("503"))
     })?;
-    let doctor = cluster.first_manager().weft(&["doctor"])?.combined();
-    ensure!(doctor.contains("receiver ops gets no messages"), "{doctor}");
+    let doctor = cluster.wait("doctor's warning", || {
+        let doctor = cluster.first_manager().weft(&["doctor"]).ok()?.combined();
+        doctor.contains("Receiver ops gets no notifications").then_some(doctor)
+    })?;
     shown.push_str(&doctor);
     for command in ["notify ls", "notify ls --format json", "secret ls", "audit"] {
         shown.push_str(&weft(&cluster, command)?);
