@@ -20,6 +20,11 @@ use table::{Group, Row};
 use weft_rig::{Host, Rig};
 use weft_tests::{Cluster, Machines, QuickRestic, weft_binary};
 
+/// Pauses between the starts of clusters and of rows: all at once would starve two CPUs, which is
+/// an outage of its own.
+const CLUSTER_SPACING: Duration = Duration::from_secs(45);
+const ROW_SPACING: Duration = Duration::from_secs(1);
+
 struct Pace {
     receiver_options: &'static [&'static str],
     /// Pause between two readings of the views.
@@ -59,8 +64,13 @@ fn run(pace: &Pace, is_picked: impl Fn(&str, &Row) -> bool) -> anyhow::Result<()
     let mut failures = 0;
     println!("     ROW           KIND     SECONDS VIEWS MISSING MESSAGES");
     thread::scope(|scope| {
-        let runs: Vec<_> =
-            groups.iter().map(|it| scope.spawn(move || run_group(it, pace, restic))).collect();
+        let mut runs = Vec::new();
+        for (n, group) in (0..).zip(&groups) {
+            runs.push(scope.spawn(move || {
+                thread::sleep(CLUSTER_SPACING * n);
+                run_group(group, pace, restic)
+            }));
+        }
         for (group, run) in groups.iter().zip(runs) {
             let verdicts = run.join().unwrap_or_else(|_| Err(anyhow!("it panicked")));
             let broken = |err| vec![(false, format!("cluster {}: {err:#}", group.name))];
@@ -113,6 +123,7 @@ fn run_group(
         for (n, row) in rows.iter().enumerate() {
             let (sender, cluster) = (sender.clone(), &cluster);
             scope.spawn(move || sender.send((n, staging::stage(cluster, row))).is_ok());
+            thread::sleep(ROW_SPACING);
         }
         while outcomes.iter().zip(rows).any(|(it, row)| it.is_open(row, pace.watch)) {
             thread::sleep(pace.interval);

@@ -36,8 +36,10 @@ impl Outcome {
 
     /// Returns whether it has passed, and its line in the report.
     pub(super) fn verdict(&self, row: &Row) -> (bool, String) {
-        let Some(Ok(visible)) = self.visible else {
-            return (false, format!("{:<13} was not staged: {:?}", row.name, self.visible));
+        let visible = match &self.visible {
+            Some(Ok(visible)) => *visible,
+            Some(Err(err)) => return (false, format!("{:<13} was not staged: {err:#}", row.name)),
+            None => return (false, format!("{:<13} is still being staged", row.name)),
         };
         let delay = self.messages.first().map(|(at, _)| at.saturating_duration_since(visible));
         // No outage ends, so a message that it is resolved is one too many.

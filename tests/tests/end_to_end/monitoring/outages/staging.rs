@@ -37,10 +37,11 @@ pub(super) fn stage(cluster: &Cluster, row: &Row) -> anyhow::Result<Instant> {
             "start-daemon" => {
                 node.start_daemon()?;
             }
-            "start-daemon-with-docker" => {
+            "install-docker" => {
                 let engine = Docker::start(&cluster.rig, node)?;
                 engine.import("box:1", &[], &[])?;
                 let socket = engine.socket().display().to_string();
+                node.stop_daemon()?;
                 node.start_daemon_with(&["--container-engine", &socket])?;
             }
             _ => bail!("unknown step {verb}"),

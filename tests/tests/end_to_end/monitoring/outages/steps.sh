@@ -37,7 +37,7 @@ END
 # database: a service that keeps writing to the row's volume.
 database() { service 'while date >/data/file; do sleep 10; done' --mount "source=$IT,target=/data"; }
 target() { mkdir target && weft backup target add "$IT" "dir://$PWD/target"; }
-label() { weft volume update "$IT" --label-add "$1"; }
+label() { weft volume update "$IT" --label-add "$@"; }
 
 # certificate NAME SECONDS: a secret with a certificate of 90 days, of which so many seconds are left.
 certificate() {
