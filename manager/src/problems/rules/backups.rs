@@ -51,5 +51,5 @@ pub(super) fn problems(state: &State, now: Timestamp) -> Vec<Problem> {
 fn explained(problem: Problem, last: Option<Timestamp>, why: &str) -> Problem {
     let last = last.map(|at| format!("The last good one is from {}.", at.rfc3339()));
     let why = why.split(RESTIC_OUTPUT).next().map(|own| own.trim_end_matches([':', ' ']));
-    problem.warning().because([last.as_deref().unwrap_or("There is no good one.")]).details(why)
+    problem.warning().because([last.as_deref().unwrap_or("None has succeeded yet.")]).details(why)
 }

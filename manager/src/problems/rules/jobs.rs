@@ -37,7 +37,11 @@ pub(super) fn problem(state: &State, job: &Service, now: Timestamp) -> Option<Pr
         let command = format!("weft service ps {name}");
         return Some(problem("cannot start", task).remedy("Provide what it waits for.", &command));
     }
-    let task = wanted().next().filter(|_| run.skipped.is_some())?;
+    // The first run begins with the job, perhaps just before a scheduled time.
+    let schedule = job.spec.schedule.as_ref().filter(|_| run.skipped.is_some())?;
+    let next = schedule.next_after(run.started)?;
+    let is_late = run.iteration > 1 || now.since(run.started) >= schedule.next_after(next)?.since(next);
+    let task = wanted().next().filter(|_| is_late)?;
     let began = run.started.rfc3339();
     let overdue = problem("has not finished in time", task)
         .because([format!("Its run of {began} has not ended, so scheduled runs are skipped.")])

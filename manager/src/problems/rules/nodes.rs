@@ -68,6 +68,7 @@ fn absence(state: &State, node: &Node, waiting: &[&Service], now: Timestamp) -> 
         NodeState::Unknown if now.since(node.meta.updated_at) > CONNECTING => "has not connected",
         NodeState::Ready | NodeState::Unknown => return None,
     };
+let status = &node.status.message;
     let expired = NodeCondition::CertificateExpired;
     let cause =
         node.has(expired).then(|| format!("It {}: {}.", expired.summary(), expired.remedy(host)));
@@ -84,7 +85,7 @@ fn absence(state: &State, node: &Node, waiting: &[&Service], now: Timestamp) -> 
         "Start the machine or its daemon. If it is permanently lost, run \"weft node rm {host}\"."
     );
     let problem = Problem::of_node("node-down", node, &format!("Node {host} {what}"))
-        .because([&node.status.message])
+        .because((!status.is_empty()).then(|| format!("Status: {status}.")))
         .because(cause)
         .because([lacking(waiting)])
         .because(data)

@@ -49,7 +49,7 @@ impl<'a> Replica<'a> {
     pub(super) fn crash_loop(&self, service: &Service, now: Timestamp) -> Option<Vec<&'a Task>> {
         let lifetime = |task: &Task| task.status.at.since(task.meta.created_at);
         let is_crash = |task: &&Task| {
-            let is_idle = lifetime(task).max(task.spec.restart.delay) < MIN_WORK
+            let is_idle = task.spec.restart.delay < MIN_WORK && lifetime(task) < STARTING_URGENTLY
                 && !service.is_completed_by(task);
             (has_failed(task) || is_idle) && service.spec.task.keeps_tasks_of(&task.spec)
         };
@@ -67,7 +67,9 @@ impl<'a> Replica<'a> {
                 crashes.chunk_by(|a, b| b.status.at.since(a.status.at) <= gap).next_back()?;
             // The first may have run for weeks.
             let longest = series.iter().skip(1).map(|task| lifetime(task)).max()?;
-            let lasts = series.len() >= count && survived < (longest * 2).max(MIN_WORK);
+            // One slow start on a busy node does not end a series of immediate exits.
+let certain = series.iter().filter(|task| has_failed(task) || lifetime(task) < MIN_WORK);
+let lasts = certain.count() >= count && survived < (longest * 2).max(MIN_WORK);
             lasts.then(|| series.to_vec())
         })
     }
@@ -128,6 +130,7 @@ pub(in crate::problems) fn has_failed(task: &Task) -> bool {
 pub(in crate::problems) fn describe(task: &Task) -> String {
     let status = &task.status;
     let why = if status.error.is_empty() { &status.message } else { &status.error };
-    let colon = if why.is_empty() { "" } else { ": " };
-    format!("{} ({}){colon}{why}", task.name(), status.state)
+    let state = status.state.to_string();
+    let why = if why.is_empty() || *why == state { String::new() } else { format!(": {why}") };
+    format!("{} ({state}){why}", task.name())
 }

@@ -2,21 +2,19 @@
 
 use crate::http_routing::{clusters_of, publisher, router_nodes};
 use crate::problems::{Observations, Problem};
-use crate::store::State;
+use crate::store::{ServiceRoutes, State};
+use weft_routes::Action;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::Service;
 use weft_proto::stats::{STEP, last_step_end};
 use weft_proto::task_state::TaskState;
 use weft_proto::wire::HttpTraffic;
 
-/// Requests fail if so many of the last ones all did,
-const ALL_OF: u64 = 3;
-/// or if in a sample of so many, at least so many did, and one in so many.
-const SAMPLE: u64 = 100;
-const MIN_ERRORS: u64 = 5;
-const ONE_IN: u64 = 10;
-/// That is over when so many of the last requests are clearly better.
+/// Requests fail if, of about so many of the last ones, at least so many did, and one in so many.
+const THRESHOLDS: [(u64, u64, u64); 3] = [(100, 5, 10), (LATEST, 3, 4), (3, 3, 1)];
+/// That is over when, of so many of the last requests, fewer than one in so many failed.
 const LATEST: u64 = 10;
+const RECOVERED_ONE_IN: u64 = 20;
 /// Maximum number of errors that a problem quotes.
 const MAX_ERRORS: usize = 3;
 
@@ -35,7 +33,7 @@ pub(super) fn unserved(
     observations: &Observations,
     service: &Service,
 ) -> Option<Problem> {
-    state.service_routes(service.id).filter(|_| !has_own_proxy(state, service))?;
+let routes = state.service_routes(service.id).filter(|_| !has_own_proxy(state, service))?;
     let is_taken = |port: &u16| publisher(state, *port).is_some_and(|it| it.id != service.id);
     let mut evidence: Vec<String> = router_ports(state)
         .filter(is_taken)
@@ -44,16 +42,26 @@ pub(super) fn unserved(
     if clusters_of(state, service.id).iter().any(|it| router_nodes(state, it).next().is_none()) {
         evidence.push("No node is chosen to serve it.".to_owned());
     }
-    let errors = observations.route_errors.get(&service.id);
-    if errors.is_some() {
+    let mut errors = observations.route_errors.get(&service.id).cloned().unwrap_or_default();
+    if refusals(routes).next().is_some() {
+        errors.extend(refusals(&ServiceRoutes::clone(routes).without_secrets()));
+    }
+    if !errors.is_empty() {
         evidence.push("The routers cannot use its labels or secrets.".to_owned());
     }
     (!evidence.is_empty()).then(|| {
         let title = format!("A route of service {} is not served as configured", service.spec.name);
         Problem::of_service("route", service, &title)
             .because(evidence)
-            .details(errors.into_iter().flatten().take(MAX_ERRORS))
+            .details(errors.iter().take(MAX_ERRORS))
             .remedy("Correct its labels, or restore what they refer to.", "weft route ls")
+    })
+}
+
+fn refusals(routes: &ServiceRoutes) -> impl Iterator<Item = String> {
+    routes.read().routes.iter().filter_map(|route| {
+        let Action::Refuse(refusal) = &route.action else { return None };
+        Some(format!("{}: {}", route.address(), refusal.reason))
     })
 }
 
@@ -127,9 +135,9 @@ fn failures(steps: &[HttpTraffic]) -> Option<HttpTraffic> {
         steps.iter().fold(HttpTraffic::default(), add)
     };
     let exceeds = |sum: HttpTraffic, one_in| sum.errors.saturating_mul(one_in) >= sum.requests;
-    let sample = last(SAMPLE);
-    if sample.errors >= MIN_ERRORS && exceeds(sample, ONE_IN) && exceeds(last(LATEST), 2 * ONE_IN) {
-        return Some(sample);
-    }
-    Some(last(ALL_OF)).filter(|few| few.errors >= ALL_OF && exceeds(*few, 1))
+    THRESHOLDS.into_iter().find_map(|(count, errors, one_in)| {
+        let sample = last(count);
+        let goes_on = exceeds(last(count.min(LATEST)), RECOVERED_ONE_IN);
+        (sample.errors >= errors && exceeds(sample, one_in) && goes_on).then_some(sample)
+    })
 }
