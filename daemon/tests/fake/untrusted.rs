@@ -197,6 +197,22 @@ impl Fake {
             ..Default::default()
         };
         fake.set_response("GetStats", &stats);
+        let problems = vec![wire::Problem {
+            key: text(),
+            title: text(),
+            evidence: vec![text()],
+            remedy: text(),
+            command: text(),
+            ..Default::default()
+        }];
+        fake.set_response(
+            "ListProblems",
+            &wire::ListProblemsResponse { problems, cluster_name: text() },
+        );
+        fake.set_response("MuteProblem", &wire::MuteProblemResponse {});
+        let entries =
+            vec![wire::HistoryEntry { title: text(), details: vec![text()], ..Default::default() }];
+        fake.set_response("ListHistory", &wire::ListHistoryResponse { entries, truncated: false });
         let certificates = vec![wire::HostCertificate {
             host: "web".to_owned(),
             error: text(),

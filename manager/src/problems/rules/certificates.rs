@@ -51,15 +51,17 @@ fn of_site(rows: &[HostCertificate], now: Timestamp) -> Option<Problem> {
     let end = Timestamp::from_millis(worst.valid_until_ms);
     let what = match (worst.automatic, end > now) {
         _ if worst.expired_ms > 0 => "has expired",
-(_, false) if worst.expired_ms != 0 => "has expired",
-(true, true) => "was not renewed",
+        (true, true) => "was not renewed",
         (true, false) => "was not issued",
         (false, true) => "expires soon",
         (false, false) => "is missing or does not fit",
     };
     let validity = match end > now {
         true => format!("It is valid until {}.", end.rfc3339()),
-false if worst.expired_ms != 0 => format!("Clients refuse HTTPS since {}.", Timestamp::from_millis(worst.expired_ms).rfc3339()),
+        false if worst.expired_ms != 0 => format!(
+            "Clients refuse HTTPS since {}.",
+            Timestamp::from_millis(worst.expired_ms).rfc3339()
+        ),
         false => "Clients refuse HTTPS.".to_owned(),
     };
     let remedy = match worst.automatic {

@@ -40,7 +40,8 @@ pub(super) fn problem(state: &State, job: &Service, now: Timestamp) -> Option<Pr
     // The first run begins with the job, perhaps just before a scheduled time.
     let schedule = job.spec.schedule.as_ref().filter(|_| run.skipped.is_some())?;
     let next = schedule.next_after(run.started)?;
-    let is_late = run.iteration > 1 || now.since(run.started) >= schedule.next_after(next)?.since(next);
+    let is_late =
+        run.iteration > 1 || now.since(run.started) >= schedule.next_after(next)?.since(next);
     let task = wanted().next().filter(|_| is_late)?;
     let began = run.started.rfc3339();
     let overdue = problem("has not finished in time", task)

@@ -68,7 +68,7 @@ fn absence(state: &State, node: &Node, waiting: &[&Service], now: Timestamp) -> 
         NodeState::Unknown if now.since(node.meta.updated_at) > CONNECTING => "has not connected",
         NodeState::Ready | NodeState::Unknown => return None,
     };
-let status = &node.status.message;
+    let status = &node.status.message;
     let expired = NodeCondition::CertificateExpired;
     let cause =
         node.has(expired).then(|| format!("It {}: {}.", expired.summary(), expired.remedy(host)));

@@ -49,7 +49,8 @@ impl<'a> Replica<'a> {
     pub(super) fn crash_loop(&self, service: &Service, now: Timestamp) -> Option<Vec<&'a Task>> {
         let lifetime = |task: &Task| task.status.at.since(task.meta.created_at);
         let is_crash = |task: &&Task| {
-            let is_idle = task.spec.restart.delay < MIN_WORK && lifetime(task) < STARTING_URGENTLY
+            let is_idle = task.spec.restart.delay < MIN_WORK
+                && lifetime(task) < STARTING_URGENTLY
                 && !service.is_completed_by(task);
             (has_failed(task) || is_idle) && service.spec.task.keeps_tasks_of(&task.spec)
         };
@@ -68,8 +69,9 @@ impl<'a> Replica<'a> {
             // The first may have run for weeks.
             let longest = series.iter().skip(1).map(|task| lifetime(task)).max()?;
             // One slow start on a busy node does not end a series of immediate exits.
-let certain = series.iter().filter(|task| has_failed(task) || lifetime(task) < MIN_WORK);
-let lasts = certain.count() >= count && survived < (longest * 2).max(MIN_WORK);
+            let certain =
+                series.iter().filter(|task| has_failed(task) || lifetime(task) < MIN_WORK);
+            let lasts = certain.count() >= count && survived < (longest * 2).max(MIN_WORK);
             lasts.then(|| series.to_vec())
         })
     }

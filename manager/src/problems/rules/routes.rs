@@ -3,12 +3,12 @@
 use crate::http_routing::{clusters_of, publisher, router_nodes};
 use crate::problems::{Observations, Problem};
 use crate::store::{ServiceRoutes, State};
-use weft_routes::Action;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::Service;
 use weft_proto::stats::{STEP, last_step_end};
 use weft_proto::task_state::TaskState;
 use weft_proto::wire::HttpTraffic;
+use weft_routes::Action;
 
 /// Requests fail if, of about so many of the last ones, at least so many did, and one in so many.
 const THRESHOLDS: [(u64, u64, u64); 3] = [(100, 5, 10), (LATEST, 3, 4), (3, 3, 1)];
@@ -33,7 +33,7 @@ pub(super) fn unserved(
     observations: &Observations,
     service: &Service,
 ) -> Option<Problem> {
-let routes = state.service_routes(service.id).filter(|_| !has_own_proxy(state, service))?;
+    let routes = state.service_routes(service.id).filter(|_| !has_own_proxy(state, service))?;
     let is_taken = |port: &u16| publisher(state, *port).is_some_and(|it| it.id != service.id);
     let mut evidence: Vec<String> = router_ports(state)
         .filter(is_taken)
@@ -44,7 +44,8 @@ let routes = state.service_routes(service.id).filter(|_| !has_own_proxy(state, s
     }
     let mut errors = observations.route_errors.get(&service.id).cloned().unwrap_or_default();
     if refusals(routes).next().is_some() {
-        errors.extend(refusals(&ServiceRoutes::clone(routes).without_secrets()));
+        let public = state.routes_of(&service.spec).map(ServiceRoutes::without_secrets);
+        errors.extend(public.iter().flat_map(refusals));
     }
     if !errors.is_empty() {
         evidence.push("The routers cannot use its labels or secrets.".to_owned());

@@ -109,9 +109,9 @@ fn a_scheduled_job_is_a_problem_until_a_run_succeeds() {
     );
     job.run = Some(JobRun { skipped: Some(at(120)), ..JobRun::new(2) });
     check(&job, &[(&runs, 125, "has not finished in time")]);
-job.run = Some(JobRun { skipped: Some(at(60)), started: at(59), ..JobRun::new(1) });
-let first = [(59, Running, 60)];
-check(&job, &[(&first, 110, ""), (&first, 120, "has not finished in time")]);
+    job.run = Some(JobRun { skipped: Some(at(60)), started: at(59), ..JobRun::new(1) });
+    let first = [(59, Running, 60)];
+    check(&job, &[(&first, 110, ""), (&first, 120, "has not finished in time")]);
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn requests_fail_if_many_did_lately_and_todays_tasks_got_them() {
         (old, &[(33, 33), (0, 0)][..], FAILING),
         (old, &[(1, 1), (0, 0), (1, 1), (1, 1)], FAILING),
         (old, &[(3, 10), (4, 10), (0, 2)], FAILING),
-(old, &[(0, 90), (2, 7), (1, 4)], FAILING),
+        (old, &[(0, 90), (2, 7), (1, 4)], FAILING),
         (old, &[(1, 1)], ""),
         (old, &[(50, 5000)], ""),
         (old, &[(50, 50), (0, 10)], ""),
