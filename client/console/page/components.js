@@ -61,8 +61,11 @@ export const buttons = (object, actions, first) => mayChange() && h('span.button
 // Lines break between the words of a command, rather than at the dashes of an option.
 const words = (text) => h('code.words', {}, text.split(/( )/).map((word) => (word === ' ' ? word : h('span', {}, word))));
 
+// The value of an option stays as it is.
+const withLocalTimes = (text) => text.replace(/(--\w+ )?\d{4}-\d\d-\d\dT[\d:.]+Z/g, (at, option) => (option || !Date.parse(at) ? at : clock(Date.parse(at))));
+
 // A manager's message, in which commands are in backticks.
-export const prose = (text) => text.split(/`(weft [^`]+)`/).map((part, index) => (index % 2 ? words(part) : part));
+export const prose = (text) => text.split(/`(weft [^`]+)`/).map((part, index) => (index % 2 ? words(part) : withLocalTimes(part)));
 
 // A command to copy.
 export const command = (text) => h('span.command', {}, words(text), h('button.small', {

@@ -66,7 +66,7 @@ export function confirm({ title, text, more, fields = [], line, yes, path, body 
   const [shown, error, outcome] = [h('p'), h('p.says', { role: 'alert' }), h('div.outcome', { role: 'status' })];
   const question = h('div', {}, h('p', {}, text), more, fields.map((field, index) => field && h('label', {}, field.name, inputs[index])), h('small', {}, 'Equivalent command'), shown);
   const submit = h(`button.${danger ? 'danger' : 'primary'}`, { type: 'submit' }, yes);
-  const cancel = h('button', { type: 'button', autofocus: !inputs[0], onclick: () => dialog.close() }, 'Cancel');
+  const cancel = h('button', { type: 'button', autofocus: !inputs.some((input) => input.autofocus), onclick: () => dialog.close() }, 'Cancel');
   const check = () => {
     shown.replaceChildren(command(line(...values())));
     submit.disabled = fields.some((field, index) => field && field.expected && field.expected !== values()[index]);

@@ -82,7 +82,7 @@ class Logs extends HTMLElement {
     } catch (error) {
       if (signal.aborted) return true;
       if (error.status < 500) this.state = 'ended';
-      this.trouble = `Not up to date: ${error.message}`;
+      this.trouble = error.status < 500 ? error.message : `Not up to date: ${error.message}`;
     }
     this.schedule();
     return this.state === 'ended';

@@ -78,7 +78,7 @@ function draw() {
   if (drawn !== null && drawn !== location.hash) {
     // The view changed: move the focus to its heading, for screen readers and keyboards.
     scrollTo(0, 0);
-    main.querySelector('h1').focus({ preventScroll: true });
+    (main.querySelector('.open .terminal textarea') ?? main.querySelector('h1')).focus({ preventScroll: true });
   }
   drawn = location.hash;
 }

@@ -74,10 +74,10 @@ export function problemsView() {
 const offer = (text, action, open) => h('div.offer', { 'data-key': 'offer' }, h('p', {}, text), action && mayChange() && h('button.primary', { type: 'button', onclick: open }, `${action}…`));
 
 /**
- * Names the last change before a problem, and offers to undo it unless another one has followed.
+ * Names the last change before a problem, and offers to undo it unless that is done, or another change has ended the problem.
  * @param {Subject} subject @param {number} began @param {Release[]} releases
  */
-function lastChange({ kind, id, name, stacks: [stack] }, began, releases) {
+function lastChange({ key, kind, id, name, stacks: [stack] }, began, releases) {
   const own = releases.filter(({ changes }) => kind === 'stack' || changes.some(({ service }) => service === name));
   const last = own.find(({ created }) => created <= began);
   if (!last) {
@@ -90,7 +90,8 @@ function lastChange({ kind, id, name, stacks: [stack] }, began, releases) {
   const later = own.find((release) => release.number > last.number && release.state !== 'rolled-back');
   const note = later ? ` Release ${later.number} has changed it since.` : last.state === 'rolled-back' ? ' It was rolled back automatically.' : '';
   const good = releases.find((release) => release.number < last.number && release.can_return && release.state === 'succeeded')?.number;
-  return offer(text + note, good && !note ? `Roll back to release ${good}` : '', () => rollBackStack(stack, good ?? 0));
+  const isUndone = last.state === 'rolled-back' || (later && (later.restores === good || !store.problems.some((one) => one.key === key)));
+  return offer(text + note, good && !isUndone ? `Roll back to release ${good}` : '', () => rollBackStack(stack, good ?? 0));
 }
 
 /** @param {string} key @returns {View} */
@@ -114,7 +115,7 @@ export function problemView(key) {
     title: subject.title,
     aside: active ? [state(problemHealth(active), active.muted ? 'muted' : 'ongoing'), muteButton(active)] : state(entry?.ended ? 'good' : 'past', entry?.ended ? 'ended' : 'no longer listed'),
     content: [
-      h(`div.says${active ? `.${problemHealth(active)}` : '.past'}`, {}, h('p', {}, prose(active?.why ?? entry?.details.join(' ') ?? '')), active && remedy(active)),
+      h(`div.says${active ? `.${problemHealth(active)}` : '.past'}`, {}, (active ? [active.why] : entry?.details)?.map((text) => h('p', {}, prose(text))), active && remedy(active)),
       releases && lastChange(subject, began, releases),
       section('Output of the first failed task', task && h('weft-last-lines', { target: task, lines: 20, explain: true }), link('tasks', task, 'All its logs', 'logs')),
       section('Details', facts([

@@ -132,7 +132,7 @@ export function restore(volume, { at, target, hostname, dump }, all) {
   confirm({
     title: `Restore ${volume.name}?`,
     text: dump ? 'This backup is a dump. It becomes a file in a new volume, from which you can load it.'
-      : 'What was written since then leaves the volume, and is kept as a spare copy that you can return to. Restoring into a new volume stops and replaces nothing.',
+      : 'The volume goes back to this time. Its present data is kept as a spare copy, to which you can return. Restoring into a new volume stops and replaces nothing.',
     more: facts([['Data from', `${dayAndTime(at)} (${ago(at)})`], ['Source', target ?? `spare copy on ${hostname}`], ['Stopped for the switch', !dump && volume.services.join(', ')]]),
     fields: [
       { name: dump ? 'New volume' : 'Into a new volume instead (optional)', input: { required: dump, autofocus: false } },
@@ -159,7 +159,7 @@ export const drain = (node) => withPreview(`nodes/${node.id}/volumes`, (/** @typ
     title: `Drain ${node.name}?`,
     text: `Its tasks move to other nodes, and it gets no new ones until you activate it again.${volumes.length ? ' A task whose volume stays here stops until then.' : ''}`,
     more: [isLast && h('p.says', {}, 'No other node can take its tasks.'), facts([['Tasks', left().map(({ name }) => name).join(', ') || 'none'], ['Volumes', volumes.join(', ')]])],
-    fields: [volumes.length > 0 && !isDown && { name: 'Move the volumes first. Their tasks restart once; if a volume cannot move, the node is not drained.', input: { type: 'checkbox', checked: true } }],
+    fields: [volumes.length > 0 && !isDown && { name: 'Move the volumes first. Their tasks restart once; if a volume cannot move, the node is not drained.', input: { type: 'checkbox', checked: true, autofocus: false } }],
     line: (move) => `weft node drain ${node.name}${move ? ' --move-volumes' : ''}`,
     yes: 'Drain',
     danger: true,

@@ -3,6 +3,7 @@
 import { h } from './dom.js';
 import { now, store } from './store.js';
 import { byHealth, list, problemHealth, problemsOf, rank, serviceLink, serviceLinks, state, table } from './components.js';
+import { problemList } from './problems.js';
 import { withRemote } from './remote.js';
 import { gaps, trafficColumns } from './stats.js';
 import { clock, day, plural } from './format.js';
@@ -26,8 +27,8 @@ function readiness({ problem, port, service }, ready, certificate) {
   if (store.services.get(service)?.stopped) return ['past', 'stopped'];
   if (port === null) return ['good', 'ready'];
   if (!ready) return [store.services.get(service)?.health === 'working' ? 'working' : 'bad', 'no task ready'];
-  const failing = store.problems.find(({ id, cause }) => id === service && ['requests-failing', 'route'].includes(cause));
-  if (failing) return [problemHealth(failing), failing.cause === 'route' ? 'needs attention' : 'requests fail'];
+  const failing = store.problems.find(({ id, cause }) => id === service && ['requests-failing', 'route', 'service'].includes(cause));
+  if (failing) return [problemHealth(failing), failing.cause === 'requests-failing' ? 'requests fail' : 'needs attention'];
   return certificate?.health === 'bad' ? ['bad', 'HTTPS fails'] : ['good', `${plural(ready, 'task')} ready`];
 }
 
@@ -46,10 +47,17 @@ export function routeRows(listed) {
 
 // Only a plain host name and path make a link, not a pattern.
 const address = (text) => (/^https?:\/\/[\w.-]+(\/[\w./~-]*)?$/.test(text) ? h('a', { href: text, target: '_blank', rel: 'noopener noreferrer' }, text) : text || 'invalid label');
+
+// Several hosts are written as https://{a,b}/path.
+function addresses(text) {
+  const [, scheme, hosts, path] = /^(https?:\/\/)\{([\w.*,-]+)\}(.*)$/.exec(text) ?? [];
+  return hosts ? hosts.split(',').map((host) => h('div', {}, address(scheme + host + path))) : address(text);
+}
+
 const serviceName = (route) => store.services.get(route.service)?.name ?? '';
 
 const columns = [
-  { name: 'Route', kind: 'main', by: 'name', cell: (route) => address(route.address) },
+  { name: 'Route', kind: 'main', by: 'name', cell: (route) => addresses(route.address) },
   { name: 'State', kind: 'status', by: rank, cell: (route) => state(route.health, route.status) },
   { name: 'Service', kind: 'line', by: serviceName, cell: (route) => h('span.whole', {}, serviceLink(route.service), route.port && h('span.quiet', {}, `:${route.port}`)) },
   { name: 'Certificate', kind: 'line', by: (route) => route.certificate?.expires ?? Infinity, cell: ({ certificate }) => certificate && state(certificate.health, certificate.status) },
@@ -71,6 +79,7 @@ export const routeTable = (label, listed, test = () => true) => table({ label, c
 export const routes = () => ({
   title: 'Routes',
   content: withRemote('/api/routes', (listed) => [
+    problemList(store.problems.filter(({ cause }) => ['requests-failing', 'route', 'router', 'certificate'].includes(cause)), true),
     listed.routes.length > 0 && [gaps(), h('p.gaps', {}, 'Requests, errors and latency are those of the last five minutes, for all routes of a service together.')],
     list({ label: 'All routes', columns: [...columns.slice(0, -1), ...trafficColumns, columns.at(-1)], rows: routeRows(listed), empty: EMPTY, filter: 'Filter by host, path or service', text: (route) => [route.address, serviceName(route), route.status] }),
     listed.certificates.length > 0 && [h('h2', {}, 'Certificates'),

@@ -53,9 +53,10 @@ const endOf = ({ what, at, ended }) => ended || (what === 'problem' ? now() : at
 
 /**
  * A lane for each of the objects with the newest entries, which shows what came together.
- * @param {Entry[]} all @param {number} length
+ * @param {Entry[]} all @param {number} longest
  */
-function lanes(all, length) {
+function lanes(all, longest) {
+  const length = [3_600_000, 86_400_000].find((span) => span < longest && all.every(({ at }) => at > now() - span)) ?? longest;
   /** @param {number} at */
   const x = (at) => `${Math.max(0, 100 - 100 * (now() - at) / length).toFixed(2)}%`;
   const ticks = timeTicks(now() - length, now());

@@ -73,7 +73,7 @@ impl From<wire::Problem> for Problem {
             name: object.name,
             stacks: problem.stacks,
             title: problem.title,
-            why: problem.evidence.join(" "),
+            why: problem.evidence.iter().map(|line| sentence(line)).collect::<Vec<_>>().join(" "),
             remedy: problem.remedy,
             command: problem.command,
             since: problem.since_ms,
@@ -83,6 +83,11 @@ impl From<wire::Problem> for Problem {
             task: problem.task_id,
         }
     }
+}
+
+/// Some evidence quotes an error, which has no period.
+fn sentence(line: &str) -> String {
+    format!("{line}{}", if line.ends_with(['.', '?', '!']) { "" } else { "." })
 }
 
 /// Gives rows the health that the list implies, and a message if they have none.
@@ -99,10 +104,14 @@ pub(crate) fn color(problems: &[Problem], nodes: &mut [NodeRow], services: &mut 
     for node in nodes {
         apply(&node.id, &mut node.health, &mut node.message);
     }
-    // The list has the failed node instead of the services that have lost tasks with it.
-    let has_bad_node = problems.iter().any(|it| it.kind == "node" && it.grade == Grade::Problem);
     for service in services {
-        if service.health == Health::Bad && !(has_bad_node && service.running < service.wanted) {
+        // The list has the failed node or release instead of the services that lack tasks because of it.
+        let is_cause = |it: &Problem| match it.kind.as_str() {
+            "node" => it.grade == Grade::Problem,
+            kind => kind == "stack" && it.name == service.stack,
+        };
+        let is_effect = service.running < service.wanted && problems.iter().any(is_cause);
+        if service.health == Health::Bad && !is_effect {
             service.health = Health::Working;
         }
         apply(&service.id, &mut service.health, &mut service.says);

@@ -59,13 +59,33 @@ fn a_service_whose_tasks_run_has_the_color_of_its_problem() {
             severity: severity.to_owned(),
             object: Some(wire::ObjectRef { id: "s1".to_owned(), ..Default::default() }),
             title: "Requests fail".to_owned(),
+            evidence: vec!["exit code 1".to_owned(), "Twice.".to_owned()],
             muted,
             ..wire::Problem::default()
         });
         assert_eq!(titles(&lists), ["Requests fail"]);
         let overview = Overview::new(&lists, NOW);
         assert_eq!((overview.services[0].health, overview.nodes[0].health), (health, Health::Good));
+        assert_eq!(overview.problems[0].why, "exit code 1. Twice.");
         assert!(overview.services[0].says.starts_with("Requests fail"));
+    }
+}
+
+#[test]
+fn a_service_that_is_part_of_the_problem_of_a_node_or_release_is_red() {
+    for (kind, health) in
+        [("node", Health::Bad), ("stack", Health::Bad), ("volume", Health::Working)]
+    {
+        let mut lists = Lists { services: fixture::services(1, 2), ..lists() };
+        lists.tasks.tasks[0] = fixture::failed(1);
+        let object = Some(wire::ObjectRef { kind: kind.to_owned(), ..Default::default() });
+        lists
+            .problems
+            .as_mut()
+            .unwrap()
+            .problems
+            .push(wire::Problem { object, ..Default::default() });
+        assert_eq!(Overview::new(&lists, NOW).services[0].health, health, "{kind}");
     }
 }
 
