@@ -75,7 +75,7 @@ def deploy(database, message):
         "secrets": ["token"],
         "deploy": {
             "labels": {"weft.http.host": "shop.example.com", "weft.http.port": "80"},
-            "restart_policy": {"delay": "200ms"},
+            "restart_policy": {"delay": "2s"},
         },
     }
     stack = {"services": {"api": api}, "volumes": {"data": {}}, "secrets": {"token": {"file": "./token"}}}

@@ -127,7 +127,7 @@ class Views(unittest.TestCase):
             phone.open("services/" + phone.driver.current_url.split("/")[-1][:12])
             phone.sees("shop_api", "h1")
 
-    def test_a_route_whose_requests_fail_is_red_until_it_is_muted(self):
+    def test_a_route_whose_requests_fail_is_red_and_can_be_muted(self):
         weft("service create -d --name lost --label weft.stack=lost --label weft.http.host=lost.example.com",
              *"--label weft.http.port=3000 -- weft whoami".split())
         self.addCleanup(weft, "service rm lost")

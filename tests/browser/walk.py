@@ -1,7 +1,7 @@
 """From a notification's link on a phone to the cause and a rollback, as the user of one stack."""
 
 from browser import Browser
-from cluster import deploy, enable_console, in_api, problems, until, user
+from cluster import deploy, enable_console, in_api, problems, until, user, weft
 
 deploy("db", "First version")
 deploy("typo", "Move the database")
@@ -19,6 +19,8 @@ with Browser(width=390) as phone:
     phone.sees("Live", "header")
     assert phone.fits()
 
+    # The history leaves out problems that end within seconds.
+    until("its history", lambda: problem["key"] in weft("problem history --format json"))
     phone.click("Roll back to release 1")
     phone.sees("DATABASE_URL", "dialog")
     phone.confirm("weft stack rollback shop 1", "shop runs release 1 again")

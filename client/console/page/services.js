@@ -68,7 +68,7 @@ function status(service, spec, tasks) {
   const imageOf = spec?.image ? (task) => spec.other_images[task.id] ?? spec.image : undefined;
   const last = service.update;
   return [
-    problemList(problemsOf('service', service.name)) || (service.says && !last?.active && h('p.says.calm', { 'data-key': 'says' }, prose(service.says))),
+    problemList(problemsOf('service', service.name)) || (service.says && !last?.active && h(service.health === 'bad' ? 'p.says' : 'p.says.calm', { 'data-key': 'says' }, prose(service.says))),
     facts([
       ['Runs', h(service.runs.length > LONG_COMMAND ? 'code.long' : 'code', {}, service.runs)],
       ['Mode', service.schedule ? `${service.mode}, at ${service.schedule} (UTC)` : service.mode],
