@@ -8,6 +8,9 @@ use std::ops::Range;
 /// Response header of a manager that applies `grep` and `stack`. An older one ignores them.
 pub const SEARCH_HEADER: &str = "weft-log-search";
 
+/// Begins a change of color.
+pub const ESCAPE: u8 = 0x1b;
+
 /// Maximum length of a pattern in bytes.
 const MAX_BYTES: usize = 1024;
 /// Maximum size of a compiled pattern in bytes. `\w` takes about 50 kB.
@@ -59,12 +62,13 @@ impl LogPattern {
         }))
     }
 
-    /// Checks the text of one line.
+    /// Checks the text of one line, as it is and as it looks.
     pub fn is_match(&self, line: &[u8]) -> bool {
-        self.line.is_match(line)
+        self.line.is_match(line) || (line.contains(&ESCAPE) && self.line.is_match(&without_colors(line)))
     }
 
-    /// Searches many lines at once. No line before the result matches; those that it touches may.
+    /// Searches many lines without an [`ESCAPE`] at once. No line before the result matches; those that
+    /// it touches may.
     pub fn candidate(&self, block: &[u8]) -> Option<Range<usize>> {
         self.block.find(block).map(|found| found.range())
     }
@@ -78,6 +82,16 @@ pub fn plain_text(text: &str) -> String {
 /// Makes a pattern match in any case.
 pub fn ignoring_case(pattern: &str) -> String {
     if pattern.is_empty() { String::new() } else { format!("(?i){pattern}") }
+}
+
+fn without_colors(line: &[u8]) -> Vec<u8> {
+    let mut parts = line.split(|byte| *byte == ESCAPE);
+    let mut text = parts.next().unwrap_or_default().to_vec();
+    for part in parts {
+        let end = part.iter().position(u8::is_ascii_alphabetic).filter(|_| part.starts_with(b"["));
+        text.extend_from_slice(&part[end.map_or(0, |end| end + 1)..]);
+    }
+    text
 }
 
 fn without_anchors(pattern: &Hir) -> Hir {
@@ -109,6 +123,13 @@ mod tests {
             assert!(pattern.is_match(b"a b"), "{text}");
             assert_eq!(pattern.candidate(b"F a b\nF c").unwrap().start, 2, "{text}");
         }
+    }
+
+    #[test]
+    fn colors_do_not_hide_a_match() {
+        let pattern = LogPattern::new("^ERROR: db$").unwrap().unwrap();
+        assert!(pattern.is_match(b"\x1b[1;31mERROR\x1b[0m: db\x1b[K"));
+        assert!(!pattern.is_match(b"\x1b[32mno ERROR\x1b[0m: db"));
     }
 
     #[test]

@@ -11,6 +11,8 @@ use weft_proto::object::{NotificationStatus, Receiver};
 
 /// Maximum number of tasks whose lines a message has.
 const MAX_TASKS: usize = 3;
+/// Number of lines in which the beginning of a stack trace is looked for.
+const MAX_TRACE: u8 = 200;
 
 impl Notifier {
     /// Adds the lines that the receiver may see, as far as they can be read.
@@ -30,6 +32,28 @@ impl Notifier {
 }
 
 async fn read(logs: &dyn LogSource, key: String, task: TaskId) -> (String, Vec<String>) {
-    let lines = last_lines(logs, task, LOG_LINES.into()).await;
-    (key, lines.iter().map(|line| log_line(line)).collect())
+    let lines = last_lines(logs, task, MAX_TRACE.into()).await;
+    (key, excerpt(&lines).iter().map(|line| log_line(line)).collect())
+}
+
+/// Returns the last lines; of a long stack trace, the error and the first frames.
+fn excerpt(lines: &[String]) -> &[String] {
+    let count = usize::from(LOG_LINES).min(lines.len());
+    let error = lines.iter().rposition(|line| line.starts_with(|c: char| !c.is_whitespace()));
+    &lines[error.unwrap_or(usize::MAX).min(lines.len() - count)..][..count]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_stack_trace_keeps_its_error() {
+        let mut lines = vec!["started".to_owned(), "FATAL".to_owned()];
+        assert_eq!(excerpt(&lines), lines);
+        lines.extend((0..25).map(|frame| format!("\tat {frame}")));
+        assert_eq!(excerpt(&lines), &lines[1..11]);
+        lines.push("KeyError".to_owned());
+        assert_eq!(excerpt(&lines), &lines[18..]);
+    }
 }

@@ -35,19 +35,25 @@ pub(super) fn problems<'a>(
     }
     let replicas = replicas(state, service);
     let wanted = || replicas.values().flat_map(|replica| &replica.wanted);
-    let of_tasks = crashing(service, &replicas, now)
-        .or_else(|| not_listening(service, &replicas))
-        .or_else(|| {
-            let urgent = failing.is_some();
-            let problem = lacking(service, &replicas, count, urgent, now)?;
-            let lost = lost_slots(state, service, now);
-            let is_stranded = lost.len() >= missing(count);
-            let nodes: BTreeSet<NodeId> = lost.into_values().filter(|_| is_stranded).collect();
-            for node in nodes {
-                stranded.entry(node).or_default().push(service);
-            }
-            Some(problem.inhibited_if(is_stranded))
-        });
+    let mut blame = |nodes: BTreeSet<NodeId>, problem: Problem| {
+        for node in &nodes {
+            stranded.entry(*node).or_default().push(service);
+        }
+        problem.inhibited_if(!nodes.is_empty())
+    };
+    let loops = replicas.values().filter_map(|replica| replica.crash_loop(service, now));
+    let loops = loops.map(|crashes| (crashes.last().and_then(|it| sick_node(state, it)), crashes));
+    // One on a healthy node comes first.
+    let of_tasks = match loops.min_by_key(|(sick, _)| *sick) {
+        Some((sick, crashes)) => Some(blame(sick.into_iter().collect(), crashing(service, &crashes))),
+        None => not_listening(service, &replicas).or_else(|| exited(service, &replicas, count)),
+    };
+    let of_tasks = of_tasks.or_else(|| {
+        let problem = lacking(service, &replicas, count, failing.is_some(), now)?;
+        let lost = lost_slots(state, service, now);
+        let is_stranded = lost.len() >= missing(count);
+        Some(blame(lost.into_values().filter(|_| is_stranded).collect(), problem))
+    });
     // While old tasks serve, the trouble is that of the update: it ends, or says so by pausing.
     let is_unfinished = service.update.as_ref().is_some_and(|update| {
         !matches!(update.state, UpdateState::Completed | UpdateState::RollbackCompleted)
@@ -80,21 +86,28 @@ fn of_tasks(service: &Service, what: &str, task: Option<&Task>) -> Problem {
         .with_task(task.map(|task| task.id))
 }
 
-fn crashing(service: &Service, replicas: &Replicas<'_>, now: Timestamp) -> Option<Problem> {
-    let crashes = replicas.values().find_map(|replica| replica.crash_loop(service, now))?;
-    let first = crashes.first()?;
-    let problem = of_tasks(service, "is failing", crashes.last().copied())
-        .because([format!(
-            "It has exited {} times since {}.",
-            crashes.len(),
-            first.status.at.rfc3339()
-        )])
-        .with_task(Some(first.id))
+fn crashing(service: &Service, crashes: &[&Task]) -> Problem {
+    let pace = crashes.last_chunk().map(|[before, last]| {
+        let seconds = last.status.at.since(before.status.at).as_secs();
+        format!("It keeps exiting; the last two times were {seconds} s apart.")
+    });
+    of_tasks(service, "is failing", crashes.last().copied())
+        .because(pace)
+        .with_task(crashes.first().map(|first| first.id))
         .remedy(
             "Its output may say why. If an update caused it, roll back.",
             &format!("weft service logs {}", service.spec.name),
-        );
-    Some(problem)
+        )
+}
+
+/// A service that gets traffic is not done when its tasks are.
+fn exited(service: &Service, replicas: &Replicas<'_>, count: Count) -> Option<Problem> {
+    let mut last = replicas.values().filter_map(|replica| replica.exited.last());
+    let task = last.find(|task| count.completed >= count.wanted && !task.ports.is_empty())?;
+    Some(of_tasks(service, "has exited, and nothing serves its ports", Some(task)).remedy(
+        "Have it restarted after any exit.",
+        &format!("weft service update --force --restart-condition any {}", service.spec.name),
+    ))
 }
 
 /// One closed port among open ones is usually a feature that is turned off.
@@ -183,6 +196,12 @@ fn serves(state: &State, task: &Task) -> bool {
     task.is_wanted() && task.status.state == TaskState::Running && !node.is_some_and(|n| is_down(n))
 }
 
+/// Returns the node of a task, if that is up but cannot run it.
+fn sick_node(state: &State, task: &Task) -> Option<NodeId> {
+    let node = state.node(task.node?).filter(|node| !is_down(node))?;
+    node.blocking_condition(&task.spec).map(|_| node.id)
+}
+
 /// Returns the slots that no task serves since their node failed, each with that node.
 fn lost_slots(state: &State, service: &Service, now: Timestamp) -> BTreeMap<u32, NodeId> {
     let mut lost = BTreeMap::new();
@@ -192,7 +211,7 @@ fn lost_slots(state: &State, service: &Service, now: Timestamp) -> BTreeMap<u32,
         };
         // A global service wants no task on a node that is down.
         let is_lost = (is_down(node) && !service.spec.mode.is_global())
-            || (!is_down(node) && node.blocking_condition(&task.spec).is_some())
+            || sick_node(state, task).is_some()
             || (is_recovering(node, now) && task.meta.created_at < node.status.since);
         if is_lost {
             lost.insert(task.slot, node.id);
@@ -203,7 +222,7 @@ fn lost_slots(state: &State, service: &Service, now: Timestamp) -> BTreeMap<u32,
         let lost_at = lost.get(&task.slot).and_then(|id| state.node(*id)).map(|node| {
             node.status.conditions.values().copied().fold(node.status.since, Timestamp::max)
         });
-        let failed_since = has_failed(task) && lost_at.is_some_and(|at| task.meta.created_at > at);
+        let failed_since = has_failed(task) && sick_node(state, task).is_none() && lost_at.is_some_and(|at| task.meta.created_at > at);
         if serves(state, task) || failed_since {
             lost.remove(&task.slot);
         }

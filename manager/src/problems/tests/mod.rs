@@ -190,3 +190,12 @@ fn a_muted_problem_is_listed_but_not_sent_until_its_mute_ends() {
         assert_eq!(Timeline::from(timeline.to_wire()), timeline);
     }
 }
+
+#[test]
+fn a_full_disk_explains_the_crashes_on_its_node() {
+    let mut node = fixture::node(1);
+    node.status.conditions.insert(weft_proto::object::NodeCondition::DiskFull, at(-60));
+    let found = reported(crash_loop(&fixture::service(1, 1), &node), None);
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert!(found[0].cause == "disk-full" && found[0].text().contains("svc1"), "{found:?}");
+}

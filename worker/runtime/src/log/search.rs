@@ -11,7 +11,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
-use weft_proto::log_pattern::LogPattern;
+use weft_proto::log_pattern::{ESCAPE, LogPattern};
 
 /// Bytes that are searched at once: several records of any length, and within a CPU's cache.
 const BLOCK_BYTES: usize = 8 * RECORD_BYTES;
@@ -148,8 +148,9 @@ impl Search {
         if is_plain && is_out_of_range(filter, block) {
             return;
         }
+let pattern = filter.pattern.as_ref().filter(|_| is_plain && memchr(ESCAPE, block).is_none());
         while !block.is_empty() {
-            let (start, end) = match filter.pattern.as_ref().filter(|_| is_plain) {
+            let (start, end) = match pattern {
                 None => (0, block.len()),
                 Some(pattern) => match pattern.candidate(block) {
                     Some(found) => (line_start(block, found.start), line_end(block, found.end)),
