@@ -2,12 +2,12 @@
 
 use weft_client::{Client, RequestError};
 use weft_proto::object::HttpSettings;
-use weft_proto::{Name, wire};
+use weft_proto::wire;
 
 /// Fetches the cluster's name, by a call that is open to the users of a stack and needs no quorum.
 /// `None` from an older manager.
-pub(crate) async fn cluster_name(client: &Client, stack: &Name) -> Option<String> {
-    let request = wire::ListProblemsRequest { stack: stack.to_string() };
+pub(crate) async fn cluster_name(client: &Client) -> Option<String> {
+    let request = wire::ListProblemsRequest::default();
     let name = client.control().list_problems(request).await.ok()?.into_inner().cluster_name;
     Some(name).filter(|name| !name.is_empty())
 }

@@ -157,6 +157,8 @@ fn a_burst_is_one_message_with_name_and_link_and_only_one_receiver_gets_logs() -
 {
     let cluster = Cluster::start("burst", 1, 0)?;
     weft(&cluster, "cluster update --name prod --console-url https://ops.test")?;
+    let unknown = cluster.first_manager().weft(&["stack", "rollback", "new"])?.combined();
+    ensure!(unknown.contains("stack new in prod, "), "{unknown}");
     let ((chat, chat_addr), (hook, hook_addr)) =
         (MockReceiver::start(&cluster.client)?, MockReceiver::start(&cluster.client)?);
     chat.inbox().refusal = Some("429 Too Many Requests\r\nRetry-After: 1");

@@ -241,7 +241,7 @@ pub(super) async fn print_cluster(
             format!("context {name} ({})", managers.join(", "))
         }
     };
-    match cluster_name(client, stack).await {
+    match cluster_name(client).await {
         Some(name) => eprintln!("weft: stack {stack} in {name}, {cluster}"),
         None => eprintln!("weft: stack {stack} in {cluster}"),
     }
