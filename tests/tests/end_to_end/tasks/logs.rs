@@ -98,9 +98,9 @@ fn a_gigabyte_is_searched_in_little_memory() -> anyhow::Result<()> {
     cluster.down()
 }
 
-/// Returns the seconds of the fastest of five runs, and the number of lines.
+/// Returns the seconds of the fastest of three runs, and the number of lines.
 fn fastest(run: impl Fn() -> anyhow::Result<String>) -> anyhow::Result<(f64, usize)> {
-    (0..5).try_fold((f64::MAX, 0), |(best, _), _| {
+    (0..3).try_fold((f64::MAX, 0), |(best, _), _| {
         let started = Instant::now();
         let lines = run()?.lines().count();
         Ok((best.min(started.elapsed().as_secs_f64()), lines))

@@ -89,12 +89,12 @@ impl Search {
         self.files.is_empty()
     }
 
-    /// Returns the lines of the next block that has any, or none after a while.
+    /// Returns the next lines: half a block of them or more, or what it has found after a while.
     pub(super) fn step(&mut self) -> io::Result<Vec<LogLine>> {
-        let (mut buffer, mut lines) = (vec![0; BLOCK_BYTES], Vec::new());
-        let mut opened = self.open()?;
+        let (mut buffer, mut lines) = (vec![0; BLOCK_BYTES], Vec::<LogLine>::new());
+        let (mut opened, mut found) = (self.open()?, 0);
         for _ in 0..BLOCKS_PER_STEP {
-            let Some(file) = self.files.front().filter(|_| lines.is_empty()) else { break };
+            let Some(file) = self.files.front().filter(|_| found < BLOCK_BYTES / 2) else { break };
             let left = usize::try_from(file.bytes - self.at.1).unwrap_or(usize::MAX);
             let read = match &opened {
                 Some(opened) => opened.read_at(&mut buffer[..left.min(BLOCK_BYTES)], self.at.1)?,
@@ -104,7 +104,10 @@ impl Search {
                 let block = &buffer[..=end];
                 let start =
                     if std::mem::take(&mut self.unaligned) { line_end(block, 0) } else { 0 };
+                let known = lines.len();
                 self.search(&block[start..], &mut lines);
+                found +=
+                    lines[known..].iter().map(|it| it.bytes.len() + size_of_val(it)).sum::<usize>();
                 self.at.1 += block.len() as u64;
             } else if read == BLOCK_BYTES {
                 // No record is this long: a power failure has left a hole.
