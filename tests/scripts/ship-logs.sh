@@ -21,7 +21,7 @@ if [ ! -e "$cache/image.tar" ]; then
 fi
 docker import "$cache/image.tar" log-collector:1
 docker run -d --name receiver --network host --log-driver local log-collector:1 \
-    /bin/busybox nc -ll -p 5140 -e /bin/busybox sh -c '/bin/busybox cat >&2'
+    /bin/busybox nc -ll -p 5140 -e /bin/busybox awk '{ print >"/dev/stderr"; fflush("/dev/stderr") }'
 sed 's/build: .*/pull_policy: never/' examples/log-shipping/compose.yaml >"$work/compose.yaml"
 cp examples/log-shipping/syslog-ng.conf "$work"
 "$weft" stack deploy -c "$work/compose.yaml" shipping
