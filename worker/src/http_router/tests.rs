@@ -74,7 +74,7 @@ impl Node {
             desired_rx,
             peers_rx,
             kernel_rx,
-            applied_tx,
+            (applied_tx, watch::Sender::default()),
             stop.clone(),
         ));
         Self { desired, _peers: peers, kernel, applied, socket, stop, running, _dir: dir }
