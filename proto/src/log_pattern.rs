@@ -64,7 +64,8 @@ impl LogPattern {
 
     /// Checks the text of one line, as it is and as it looks.
     pub fn is_match(&self, line: &[u8]) -> bool {
-        self.line.is_match(line) || (line.contains(&ESCAPE) && self.line.is_match(&without_colors(line)))
+        self.line.is_match(line)
+            || (line.contains(&ESCAPE) && self.line.is_match(&without_colors(line)))
     }
 
     /// Searches many lines without an [`ESCAPE`] at once. No line before the result matches; those that

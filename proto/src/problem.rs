@@ -2,6 +2,7 @@
 
 use crate::named_enum::named_enum;
 use crate::time::Timestamp;
+use crate::wire;
 
 named_enum! {
     /// How bad a problem is, the worst first.
@@ -48,10 +49,20 @@ named_enum! {
 }
 
 /// Keeps a problem from being reported for some time.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mute {
     /// Its end.
     pub until: Timestamp,
     /// The name of the user who asked for it.
     pub by: String,
+    /// The name of the problem's object, by which users find it after the problem has ended.
+    pub object_name: String,
+}
+
+impl Mute {
+    /// Returns it with the key of its problem.
+    pub fn to_wire(&self, key: &str) -> wire::ProblemMute {
+        let Mute { until, by, object_name } = self.clone();
+        wire::ProblemMute { key: key.to_owned(), until_ms: until.as_millis(), by, object_name }
+    }
 }

@@ -117,7 +117,7 @@ export function problemView(key) {
     content: [
       h(`div.says${active ? `.${problemHealth(active)}` : '.past'}`, {}, (active ? [active.why] : entry?.details)?.map((text) => h('p', {}, prose(text))), active && remedy(active)),
       releases && lastChange(subject, began, releases),
-      section('Output of the first failed task', task && h('weft-last-lines', { target: task, lines: 20, explain: true }), link('tasks', task, 'All its logs', 'logs')),
+      section('Output of the first failed task', task && h('weft-last-lines', { target: task, lines: 200, explain: true }), link('tasks', task, 'All its logs', 'logs')),
       section('Details', facts([
         [capitalized(subject.kind.replace('-', ' ')), page ? h('a', { href: page }, subject.name) : subject.name],
         ['Stack', subject.kind !== 'stack' && joined(subject.stacks.map(stackLink))],

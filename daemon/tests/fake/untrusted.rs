@@ -201,13 +201,14 @@ impl Fake {
             key: text(),
             title: text(),
             evidence: vec![text()],
+            object: Some(wire::ObjectRef { name: "web".to_owned(), ..Default::default() }),
             remedy: text(),
             command: text(),
             ..Default::default()
         }];
         fake.set_response(
             "ListProblems",
-            &wire::ListProblemsResponse { problems, cluster_name: text() },
+            &wire::ListProblemsResponse { problems, cluster_name: text(), idle_mutes: Vec::new() },
         );
         fake.set_response("MuteProblem", &wire::MuteProblemResponse {});
         let entries =

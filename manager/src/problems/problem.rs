@@ -155,7 +155,7 @@ impl From<wire::ProblemRecord> for Problem {
             stacks: problem.stacks.into_iter().collect(),
             for_cluster: record.for_cluster,
             inhibited: !record.listed,
-            mute: problem.muted.then_some(Mute { until, by: problem.muted_by }),
+            mute: problem.muted.then_some(Mute { until, by: problem.muted_by, ..Mute::default() }),
         }
     }
 }

@@ -241,6 +241,7 @@ pub(super) fn cluster() -> impl Strategy<Value = Cluster> {
                 crate::problem::Mute {
                     until: crate::time::Timestamp::from_millis(7),
                     by: "ann".to_owned(),
+                    object_name: "web".to_owned(),
                 },
             )]
             .into(),

@@ -28,15 +28,7 @@ impl From<&Cluster> for wire::Cluster {
             keys_wanted: cluster.keys_wanted,
             former_stacks: cluster.former_stacks.iter().map(ToString::to_string).collect(),
             lost_copies: cluster.lost_copies.iter().map(Into::into).collect(),
-            mutes: cluster
-                .mutes
-                .iter()
-                .map(|(key, mute)| wire::ProblemMute {
-                    key: key.clone(),
-                    until_ms: mute.until.as_millis(),
-                    by: mute.by.clone(),
-                })
-                .collect(),
+            mutes: cluster.mutes.iter().map(|(key, mute)| mute.to_wire(key)).collect(),
             unlock_key: cluster.unlock_key.as_ref().map_or_else(Vec::new, |key| key.to_vec()),
         }
     }
@@ -70,7 +62,16 @@ pub(super) fn read(mut wire: wire::Cluster) -> Result<Cluster, ConvertError> {
         lost_copies: field::list("lost_copies", take(&mut wire.lost_copies), data::read_lost)?,
         mutes: take(&mut wire.mutes)
             .into_iter()
-            .map(|it| (it.key, Mute { until: Timestamp::from_millis(it.until_ms), by: it.by }))
+            .map(|it| {
+                (
+                    it.key,
+                    Mute {
+                        until: Timestamp::from_millis(it.until_ms),
+                        by: it.by,
+                        object_name: it.object_name,
+                    },
+                )
+            })
             .collect(),
         unlock_key: read_unlock_key(take(&mut wire.unlock_key))?,
     })

@@ -107,7 +107,7 @@ async fn mute(
     target: &str,
     duration_ms: u64,
 ) -> anyhow::Result<()> {
-    let mut problems = list(client, None).await?.problems;
+    let wire::ListProblemsResponse { mut problems, idle_mutes, .. } = list(client, None).await?;
     problems
         .retain(|it| it.key == target || it.object.as_ref().is_some_and(|it| it.name == target));
     ensure!(
@@ -115,10 +115,9 @@ async fn mute(
         "{target} is muted by the label weft.problems.mute: remove that from the service"
     );
     let mut keys: Vec<String> = problems.into_iter().map(|problem| problem.key).collect();
-    if keys.is_empty() {
-        // The managers know whether it is a mute that has outlasted its problem.
-        keys.push(target.to_owned());
-    }
+    let idle = idle_mutes.into_iter().filter(|it| it.key == target || it.object_name == target);
+    keys.extend(idle.filter(|_| duration_ms == 0).map(|mute| mute.key));
+    ensure!(!keys.is_empty(), "{target} has no problem now: see \"weft status\"");
     for key in keys {
         let request =
             wire::MuteProblemRequest { key, duration_ms, request_id: context.request_id() };

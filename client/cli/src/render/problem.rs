@@ -15,6 +15,8 @@ pub(crate) struct Status {
     /// There is no problem, or all are muted.
     healthy: bool,
     problems: Vec<ProblemRow>,
+    #[serde(skip)]
+    idle_mutes: Vec<wire::ProblemMute>,
 }
 
 #[derive(Debug, Serialize)]
@@ -93,6 +95,7 @@ impl From<wire::ListProblemsResponse> for Status {
         };
         Status {
             cluster: response.cluster_name,
+            idle_mutes: response.idle_mutes,
             healthy: response.problems.iter().all(|problem| problem.muted),
             problems: response.problems.into_iter().map(row).collect(),
         }
@@ -120,7 +123,13 @@ impl Status {
         let counts = if counts.is_empty() { "no problems".to_owned() } else { counts.join(", ") };
         let head = format!("Cluster {}: {counts}.", one_line(&self.cluster));
         let problems = self.problems.iter().map(|problem| problem.text(now));
-        [head].into_iter().chain(problems).collect::<Vec<_>>().join("\n\n")
+        let idle = self.idle_mutes.iter().map(
+            |wire::ProblemMute { key, object_name, until_ms, .. }| {
+                let until = Timestamp::from_millis(*until_ms).rfc3339();
+                one_line(&format!("Over, but muted until {until}: {key} of {object_name}"))
+            },
+        );
+        [head].into_iter().chain(problems).chain(idle).collect::<Vec<_>>().join("\n\n")
     }
 }
 

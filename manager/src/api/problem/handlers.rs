@@ -42,7 +42,12 @@ pub(in crate::api) async fn list(
     if !requested.is_empty() && !stacks.any(|name| name == requested) {
         return Err(Status::not_found(format!("no such stack: {requested}")));
     }
+    let mutes = view.cluster().filter(|_| stack.is_none()).into_iter().flat_map(|it| &it.mutes);
+    let idle = mutes.filter(|(key, mute)| {
+        mute.until > api.now() && timeline.listed().all(|(it, _)| it.key != **key)
+    });
     Ok(Response::new(wire::ListProblemsResponse {
+        idle_mutes: idle.map(|(key, mute)| mute.to_wire(key)).collect(),
         problems: problem::list(&timeline, stack.as_ref()),
         cluster_name: view.cluster().map(|cluster| cluster.display_name()).unwrap_or_default(),
     }))
@@ -89,7 +94,9 @@ pub(in crate::api) async fn mute(
     });
     let now = api.now();
     let decide = |state: &State| {
-        let mute = Mute { until: now.after(duration), by: caller_name(state, &scope) };
+        let problem = timeline.listed().find(|(problem, _)| problem.key == key);
+        let object_name = problem.map(|(it, _)| it.object.name.clone()).unwrap_or_default();
+        let mute = Mute { until: now.after(duration), by: caller_name(state, &scope), object_name };
         problem::mute(state, &key, mute, now)
     };
     api.transact_idempotent(id, Consistency::Linearizable, decide).await?;

@@ -88,9 +88,12 @@ fn each_set_of_hosts_gets_one_certificate_once_there_is_an_account() {
 #[test]
 fn receivers_hear_of_a_failed_order_while_a_route_needs_its_certificate() {
     let reported = |route: &str, error: &str, valid| {
-        let known = certificate(1, &["a.test"], |known| {
+        let mut known = certificate(1, &["a.test"], |known| {
             (known.error, known.valid) = (error.to_owned(), valid);
         });
+        if of(&known).valid.is_some() {
+            known.versions = secret(1, 1).versions;
+        }
         let mut titles =
             reported_titles(&world(vec![routed(1, route), known.into()]), at(70 * DAY));
         titles.retain(|title| title.contains("certificate"));

@@ -46,7 +46,7 @@ pub(crate) fn find(state: &State, observations: &Observations, now: Timestamp) -
         own.extend(services::unfollowed_tag(service, now));
         if is_muted_by_label(&service.spec).unwrap_or(false) {
             for problem in &mut own {
-                problem.mute = Some(Mute { until: Timestamp::default(), by: String::new() });
+                problem.mute = Some(Mute::default());
             }
         }
         of_services.extend(own);

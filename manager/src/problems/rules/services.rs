@@ -45,7 +45,9 @@ pub(super) fn problems<'a>(
     let loops = loops.map(|crashes| (crashes.last().and_then(|it| sick_node(state, it)), crashes));
     // One on a healthy node comes first.
     let of_tasks = match loops.min_by_key(|(sick, _)| *sick) {
-        Some((sick, crashes)) => Some(blame(sick.into_iter().collect(), crashing(service, &crashes))),
+        Some((sick, crashes)) => {
+            Some(blame(sick.into_iter().collect(), crashing(service, &crashes)))
+        }
         None => not_listening(service, &replicas).or_else(|| exited(service, &replicas, count)),
     };
     let of_tasks = of_tasks.or_else(|| {
@@ -222,7 +224,9 @@ fn lost_slots(state: &State, service: &Service, now: Timestamp) -> BTreeMap<u32,
         let lost_at = lost.get(&task.slot).and_then(|id| state.node(*id)).map(|node| {
             node.status.conditions.values().copied().fold(node.status.since, Timestamp::max)
         });
-        let failed_since = has_failed(task) && sick_node(state, task).is_none() && lost_at.is_some_and(|at| task.meta.created_at > at);
+        let failed_since = has_failed(task)
+            && sick_node(state, task).is_none()
+            && lost_at.is_some_and(|at| task.meta.created_at > at);
         if serves(state, task) || failed_since {
             lost.remove(&task.slot);
         }

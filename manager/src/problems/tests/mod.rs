@@ -148,8 +148,8 @@ fn full_disks_and_blocked_paths_are_problems_of_the_cluster_only() {
     let objects: Vec<Object> = vec![one.into(), two.into()];
     let found = titles(objects.clone(), None);
     assert_eq!(found.len(), 2, "{found:?}");
-    assert_eq!(found[0], "Node n1 has a nearly full disk");
-    assert!(found[1].contains("cannot reach"), "{found:?}");
+    assert_eq!(found[1], "Node n1 has a nearly full disk");
+    assert!(found[0].contains("cannot reach"), "{found:?}");
     assert!(titles(objects, Some("shop")).is_empty());
 }
 
@@ -181,7 +181,7 @@ fn a_muted_problem_is_listed_but_not_sent_until_its_mute_ends() {
     let mut cluster = fixture::cluster();
     cluster
         .mutes
-        .insert(format!("service/{}", other.id), Mute { until: at(60), by: String::new() });
+        .insert(format!("service/{}", other.id), Mute { until: at(60), ..Mute::default() });
     let state = fixture::state(vec![cluster.into(), labeled.into(), other.into()]);
     let mut timeline = Timeline::new(at(0));
     for (now, active) in [(at(59), 0), (at(60), 1)] {

@@ -151,7 +151,8 @@ impl Search {
         if is_plain && is_out_of_range(filter, block) {
             return;
         }
-let pattern = filter.pattern.as_ref().filter(|_| is_plain && memchr(ESCAPE, block).is_none());
+        let pattern =
+            filter.pattern.as_ref().filter(|_| is_plain && memchr(ESCAPE, block).is_none());
         while !block.is_empty() {
             let (start, end) = match pattern {
                 None => (0, block.len()),
