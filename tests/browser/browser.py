@@ -81,7 +81,8 @@ class Browser:
         self.sees(command, "dialog .command")
         self.find("dialog [type=submit]").click()
         self.sees(outcome, ".succeeded, dialog [role=alert], #notice")
-        self.click("Close", ":is(dialog, #notice)")
+        # A notice may have gone by itself.
+        self.run("document.querySelector('dialog .buttons button, #notice button')?.click()")
 
     def fits(self):
         return self.run("const { scrollWidth, clientWidth } = document.documentElement;"

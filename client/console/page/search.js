@@ -58,7 +58,7 @@ export function openSearch() {
     event.preventDefault();
   };
   const input = h('input', { placeholder: 'Name, ID, image or address', 'aria-label': 'Search', autocapitalize: 'off', spellcheck: 'false', oninput: draw });
-  const dialog = h('dialog.search', { 'aria-label': 'Search', onkeydown: press, onclick: (/** @type {Event} */ { target }) => target === dialog && dialog.close() }, input, results, gaps);
+  const dialog = h('dialog.search', { 'aria-label': 'Search', onkeydown: press, onclick: (/** @type {Event} */ { target }) => { if (target === dialog) dialog.close(); } }, input, results, gaps);
   draw();
   showDialog(dialog);
   for (const place of ['routes', 'volumes', 'images', ...mayReadSecrets() ? ['secrets', 'configs'] : []]) {
