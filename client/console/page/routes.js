@@ -81,7 +81,7 @@ export const routes = () => ({
   content: withRemote('/api/routes', (listed) => [
     problemList(store.problems.filter(({ cause }) => ['requests-failing', 'route', 'router', 'certificate'].includes(cause)), true),
     listed.routes.length > 0 && [gaps(), h('p.gaps', {}, 'Requests, errors and latency are those of the last five minutes, for all routes of a service together.')],
-    list({ label: 'All routes', columns: [...columns.slice(0, -1), ...trafficColumns, columns.at(-1)], rows: routeRows(listed), empty: EMPTY, filter: 'Filter by host, path or service', text: (route) => [route.address, serviceName(route), route.status] }),
+    list({ label: 'All routes', columns: [...columns.slice(0, -1), ...trafficColumns, columns.at(-1)], without: ['Certificate'], rows: routeRows(listed), empty: EMPTY, filter: 'Filter by host, path or service', text: (route) => [route.address, serviceName(route), route.status] }),
     listed.certificates.length > 0 && [h('h2', {}, 'Certificates'),
       list({ label: 'Certificates', columns: certificateColumns, rows: certificates(listed), filter: 'Filter certificates', text: (row) => [row.host, row.services, row.status] })],
   ]),
