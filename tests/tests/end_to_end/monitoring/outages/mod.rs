@@ -117,12 +117,13 @@ fn run_group(
         rows.iter().position(|row| text.contains(&row.object) || row.name == group.name)
     };
     let mut outcomes: Vec<_> = rows.iter().map(|_| Outcome::default()).collect();
+    let mut engines: Vec<_> = rows.iter().map(|_| None).collect();
     let mut verdicts = Vec::new();
     thread::scope(|scope| {
         let (sender, staged) = mpsc::channel();
-        for (n, row) in rows.iter().enumerate() {
+        for (n, (row, engine)) in rows.iter().zip(&mut engines).enumerate() {
             let (sender, cluster) = (sender.clone(), &cluster);
-            scope.spawn(move || sender.send((n, staging::stage(cluster, row))).is_ok());
+            scope.spawn(move || sender.send((n, staging::stage(cluster, row, engine))).is_ok());
             thread::sleep(ROW_SPACING);
         }
         while outcomes.iter().zip(rows).any(|(it, row)| it.is_open(row, pace.watch)) {

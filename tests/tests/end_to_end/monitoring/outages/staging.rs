@@ -14,8 +14,13 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 /// Pause between two attempts of a step. Dozens of rows wait at once.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Returns the time at which the event was visible to users.
-pub(super) fn stage(cluster: &Cluster, row: &Row) -> anyhow::Result<Instant> {
+/// Returns the time at which the event was visible to users. An engine that the row installs
+/// runs for as long as the caller keeps it.
+pub(super) fn stage(
+    cluster: &Cluster,
+    row: &Row,
+    engine: &mut Option<Docker>,
+) -> anyhow::Result<Instant> {
     let node = cluster.node(&row.object).unwrap_or(cluster.first_manager());
     for (verb, argument) in &row.steps {
         let began = Instant::now();
@@ -38,7 +43,7 @@ pub(super) fn stage(cluster: &Cluster, row: &Row) -> anyhow::Result<Instant> {
                 node.start_daemon()?;
             }
             "install-docker" => {
-                let engine = Docker::start(&cluster.rig, node)?;
+                let engine = engine.insert(Docker::start(&cluster.rig, node)?);
                 engine.import("box:1", &[], &[])?;
                 let socket = engine.socket().display().to_string();
                 node.stop_daemon()?;
