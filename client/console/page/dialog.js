@@ -91,6 +91,7 @@ export function confirm({ title, text, more, fields = [], line, yes, path, body 
       /** @type {string[]} */
       const notes = await (send ?? request)(`/api/${path}`, body(...sent), report);
       if (question.hidden && dialog.open) {
+        dialog.querySelector('h2')?.replaceChildren('Done');
         outcome.replaceChildren(h('p.succeeded', {}, icon('good'), done(...sent)), ...notes.map((note) => h('p', {}, prose(note))));
       } else {
         notify(done(...sent), notes);
@@ -101,6 +102,8 @@ export function confirm({ title, text, more, fields = [], line, yes, path, body 
       const { message } = /** @type {Error} */ (failure);
       outcome.replaceChildren();
       error.replaceChildren(...prose(message));
+      // The change was made, so its problem has the logs and a rollback.
+      if (question.hidden) error.append(' ', h('a', { href: '#/problems' }, 'See the problems'));
       error.scrollIntoView({ block: 'nearest' });
       submit.disabled = question.inert = false;
       if (!dialog.open) notify(`${title.replace('?', '')}: failed.`, [message]);

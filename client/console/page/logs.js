@@ -72,7 +72,7 @@ class Logs extends HTMLElement {
     const hasEnded = () => this.query.until || (this.hasAttribute('single') && (store.tasks.get(this.query.target)?.health ?? 'past') === 'past');
     const follow = !hasEnded();
     const opened = () => {
-      Object.assign(this, { lines: [], notices: new Set(), missed: 0, trouble: '', state: follow && !this.pattern ? 'following' : 'loading' });
+      Object.assign(this, { lines: [], notices: new Set(), away: new Map(), missed: 0, trouble: '', state: follow && !this.pattern ? 'following' : 'loading' });
       this.schedule();
     };
     try {
@@ -89,6 +89,9 @@ class Logs extends HTMLElement {
   }
 
   add(line) {
+    // A node that sends lines is back.
+    if (isNotice(line) && !line.task_id) this.away.set(line.node_id, [...this.away.get(line.node_id) ?? [], line.text]);
+    else if (!line.note) this.away.get(line.node_id)?.splice(0).forEach((text) => this.notices.delete(text));
     if (line.mark === 'past-end') this.state = 'following';
     else if (isNotice(line)) this.notices.add(line.text);
     else if (this.lines.push(line) > MAX_SHOWN) this.trim();

@@ -115,7 +115,7 @@ export function problemView(key) {
     title: subject.title,
     aside: active ? [state(problemHealth(active), active.muted ? 'muted' : 'ongoing'), muteButton(active)] : state(entry?.ended ? 'good' : 'past', entry?.ended ? 'ended' : 'no longer listed'),
     content: [
-      h(`div.says${active ? `.${problemHealth(active)}` : '.past'}`, {}, (active ? [active.why] : entry?.details)?.map((text) => h('p', {}, prose(text))), active && remedy(active)),
+      h(`div.says${active ? `.${problemHealth(active)}` : '.past'}`, {}, !active && h('p', {}, 'At that time:'), (active ? [active.why] : entry?.details)?.map((text) => h('p', {}, prose(text))), active && remedy(active)),
       releases && lastChange(subject, began, releases),
       section('Output of the first failed task', task && h('weft-last-lines', { target: task, lines: 200, explain: true }), link('tasks', task, 'All its logs', 'logs')),
       section('Details', facts([

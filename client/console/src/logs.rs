@@ -44,6 +44,8 @@ struct LogsQuery {
 struct Line {
     task: String,
     task_id: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    node_id: String,
     at: i64,
     /// Written to standard error.
     err: bool,
@@ -72,6 +74,7 @@ impl From<Result<wire::LogLine, Status>> for Line {
         Line {
             task: line.task_name,
             task_id: line.task_id,
+            node_id: line.node_id,
             at: line.at_ms,
             err: line.stderr,
             text: String::from_utf8_lossy(&line.line).trim_end_matches('\n').to_owned(),

@@ -4,7 +4,9 @@ use crate::problems::Problem;
 use crate::problems::problem::{object, stack};
 use crate::problems::rules::nodes::is_down;
 use crate::store::State;
-use crate::volumes::jobs::History;
+use crate::volumes::jobs::{History, Settings};
+use std::collections::BTreeMap;
+use weft_proto::object::abbreviate_names;
 use weft_proto::problem::ObjectKind;
 use weft_proto::reason::RESTIC_OUTPUT;
 use weft_proto::time::Timestamp;
@@ -13,7 +15,8 @@ const REMEDY: &str = "Fix the cause of the last job's error. The next attempt st
 
 pub(super) fn problems(state: &State, now: Timestamp) -> Vec<Problem> {
     let history = History::of(state);
-    let mut found = Vec::new();
+    // Each with the volumes whose backups to it fail too.
+    let mut of_targets = BTreeMap::new();
     for target in state.backup_targets().filter(|target| !target.paused || !target.is_writable()) {
         let protection = history.target(target, now);
         if let Some(why) = &protection.backup_problem {
@@ -23,9 +26,11 @@ pub(super) fn problems(state: &State, now: Timestamp) -> Vec<Problem> {
             let problem =
                 Problem::new("backup", object(ObjectKind::BackupTarget, target.id, name), &title);
             let problem = explained(problem, protection.backup.map(|(at, _)| at), why);
-            found.push(problem.remedy(REMEDY, "weft backup target ls"));
+            of_targets
+                .insert(target.id, (problem.remedy(REMEDY, "weft backup target ls"), Vec::new()));
         }
     }
+    let mut found = Vec::new();
     for volume in state.volumes() {
         let name = &volume.spec.name;
         let protection = history.volume(volume, now);
@@ -41,9 +46,22 @@ pub(super) fn problems(state: &State, now: Timestamp) -> Vec<Problem> {
                 .remedy(REMEDY, "weft volume jobs")
                 .of_stacks(stack(&volume.spec.labels))
                 .inhibited_if(is_lost);
-            found.push(explained(problem, last, &why));
+            let target = Settings::of(state, name).ok().and_then(|settings| settings.target);
+            let target = target.and_then(|name| state.backup_target_named(&name));
+            let shared =
+                target.filter(|_| cause == "backup").and_then(|it| of_targets.get_mut(&it.id));
+            // The users of its stack do not see the target's problem.
+            found.push(Problem { for_cluster: shared.is_none(), ..explained(problem, last, &why) });
+            if let Some((_, volumes)) = shared {
+                volumes.push(name.as_str());
+            }
         }
     }
+    found.extend(of_targets.into_values().map(|(problem, volumes)| {
+        let names = (!volumes.is_empty()).then(|| abbreviate_names(volumes));
+        problem
+            .because(names.map(|names| format!("The backups of these volumes fail too: {names}.")))
+    }));
     found
 }
 

@@ -4,7 +4,9 @@ use crate::orchestrator::{self, Count};
 use crate::problems::Problem;
 use crate::problems::rules::nodes::{is_down, is_recovering};
 use crate::problems::rules::releases::ROLLED_BACK_FOR;
-use crate::problems::rules::replicas::{PLACING, Replica, describe, has_failed, replicas};
+use crate::problems::rules::replicas::{
+    PLACING, Replica, describe, has_failed, is_starting, replicas,
+};
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -48,7 +50,9 @@ pub(super) fn problems<'a>(
         Some((sick, crashes)) => {
             Some(blame(sick.into_iter().collect(), crashing(service, &crashes)))
         }
-        None => not_listening(service, &replicas).or_else(|| exited(service, &replicas, count)),
+        None => not_listening(service, &replicas)
+            .or_else(|| exited(service, &replicas, count))
+            .or_else(|| unreplaced(service, &replicas, count, now)),
     };
     let of_tasks = of_tasks.or_else(|| {
         let problem = lacking(service, &replicas, count, failing.is_some(), now)?;
@@ -64,9 +68,16 @@ pub(super) fn problems<'a>(
         && wanted()
             .any(|task| serves(state, task) && !service.spec.task.keeps_tasks_of(&task.spec));
     let running = format!("{} of {} tasks are running.", count.running, count.wanted);
+    let given_up = of_tasks.iter().flat_map(|_| orchestrator::pending_reasons(state, service.id));
+    let given_up =
+        given_up.filter(|(_, reason)| reason.until.is_none()).find_map(|(id, reason)| {
+            let task = state.task(id).filter(|task| has_failed(task))?;
+            Some(format!("{}: {}", task.name(), reason.why))
+        });
     let requests = failing.iter().flat_map(|failing| &failing.evidence);
-    let of_tasks =
-        of_tasks.map(|it| it.because([&running]).because(requests).inhibited_if(is_in_update));
+    let of_tasks = of_tasks.map(|it| {
+        it.because(given_up).because([&running]).because(requests).inhibited_if(is_in_update)
+    });
     let is_explained = of_tasks.as_ref().is_some_and(|it| !it.inhibited);
     let failing = failing.map(|it| it.inhibited_if(is_explained || count.running == 0));
     let of_update = of_update(service, &replicas, now)
@@ -123,6 +134,24 @@ fn not_listening(service: &Service, replicas: &Replicas<'_>) -> Option<Problem> 
         "Make it listen on 0.0.0.0, or correct the port of its route or published port.",
         &format!("weft service ps {}", service.spec.name),
     ))
+}
+
+/// Finds a task that has to leave its node, and serves on only for a while.
+fn unreplaced(
+    service: &Service,
+    replicas: &Replicas<'_>,
+    count: Count,
+    now: Timestamp,
+) -> Option<Problem> {
+    let mut wanted = replicas.values().flat_map(|replica| &replica.wanted);
+    let task = wanted.find(|task| {
+        missing(count) == 0
+            && task.status.state == TaskState::Pending
+            && !is_starting(task, false, now)
+    })?;
+    let command = format!("weft service ps {}", service.spec.name);
+    let problem = of_tasks(service, "cannot replace a task", Some(task)).warning();
+    Some(problem.remedy("Provide what the new task waits for.", &command))
 }
 
 fn lacking(

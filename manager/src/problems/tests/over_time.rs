@@ -81,6 +81,7 @@ fn a_task_has_time_to_pull_and_its_start_period_but_not_to_find_a_node() {
         &service,
         &[
             (&[(0, Pending, 0)], 5, ""),
+            (&[(0, Running, 0), (9, Pending, 9)], 30, "cannot replace a task"),
             (&[(0, Pending, 14)], 15, "lacks tasks"),
             (&[(0, Preparing, 1)], 500, ""),
             (&[(0, Preparing, 1)], 700, "lacks tasks"),

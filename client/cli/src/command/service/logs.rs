@@ -132,7 +132,13 @@ async fn show(
     let mut lines =
         weft_client::logs::open(client.control(), request).await.map_err(RequestError::from)?;
     let (mut is_incomplete, mut has_output) = (false, false);
-    while let Some(line) = lines.message().await.map_err(RequestError::from)? {
+    let explain = |error: RequestError| match error.is_disconnected() {
+        true => anyhow::anyhow!(
+            "the connection to the manager was lost: run the command again, with --since to skip what you have"
+        ),
+        false => error.into(),
+    };
+    while let Some(line) = lines.message().await.map_err(|status| explain(status.into()))? {
         match line.mark() {
             wire::LogMark::PastEnd => continue,
             wire::LogMark::Replaced if args.raw || args.grep.is_some() => continue,
