@@ -22,6 +22,7 @@ matrix='
         | test(no_request_fails_when_the_leaders_daemon_is_killed)
     )
     | test(stored_images::what_podman_builds)
+    | binary(soaks) & (test(faults::five_managers_) | test(keys::pairs_share_keys_))
     | test(gpus::podman_)
     | package(weft-sim) & test(/^seeds::seeds_from_(11|16|21|26)_/)'
 case ${1:-} in

@@ -134,7 +134,7 @@ fn a_lasting_problem_is_repeated_only_on_request_and_not_while_it_waits_or_is_mu
         assert!(receiver.outbox.iter().all(|it| it.is_reminder && it.at == at(0)));
         receiver.outbox.clear();
         let mut muted = problem(1);
-        muted.mute = Some(Mute { until: at(9_000), by: String::new() });
+        muted.mute = Some(Mute { object_name: String::new(), until: at(9_000), by: String::new() });
         assert_eq!(look(receiver, timeline, &[muted], &[1_400, 3_000]), 0);
     }
 }
