@@ -10,7 +10,7 @@ use std::io::Write;
 use weft_proto::time::Timestamp;
 
 /// Names of the fields that are times.
-const TIMES: [&str; 30] = [
+const TIMES: [&str; 32] = [
     "asked",
     "at",
     "born",
@@ -24,6 +24,7 @@ const TIMES: [&str; 30] = [
     "failing_since",
     "held_until",
     "modified",
+    "muted_until",
     "next_attempt_ms",
     "next_run",
     "not_after",
@@ -37,6 +38,7 @@ const TIMES: [&str; 30] = [
     "started_ms",
     "taken_at_ms",
     "time_ms",
+    "told_at",
     "tried_at",
     "updated_at",
     "waits_until",

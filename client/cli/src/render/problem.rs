@@ -37,12 +37,10 @@ struct ProblemRow {
     evidence: Vec<String>,
     remedy: String,
     command: String,
-    since: String,
-    #[serde(skip)]
-    began: Timestamp,
+    since: Timestamp,
     muted: bool,
     /// `None` also if a label mutes it.
-    muted_until: Option<String>,
+    muted_until: Option<Timestamp>,
     muted_by: String,
     task: String,
 }
@@ -52,10 +50,8 @@ struct ProblemRow {
 pub(crate) struct HistoryRow {
     kind: String,
     key: String,
-    time: String,
-    ended: Option<String>,
-    #[serde(skip)]
-    lasted: Option<Duration>,
+    at: Timestamp,
+    ended: Option<Timestamp>,
     object: Object,
     stacks: Vec<String>,
     title: String,
@@ -86,10 +82,9 @@ impl From<wire::ListProblemsResponse> for Status {
             evidence: problem.evidence,
             remedy: problem.remedy,
             command: problem.command,
-            since: Timestamp::from_millis(problem.since_ms).rfc3339(),
-            began: Timestamp::from_millis(problem.since_ms),
+            since: Timestamp::from_millis(problem.since_ms),
             muted: problem.muted,
-            muted_until: optional(problem.muted_until_ms).map(Timestamp::rfc3339),
+            muted_until: optional(problem.muted_until_ms),
             muted_by: problem.muted_by,
             task: problem.task_id,
         };
@@ -140,9 +135,9 @@ impl ProblemRow {
         lines.extend(self.evidence.iter().cloned());
         lines.push(self.remedy.clone());
         lines.extend((!self.command.is_empty()).then(|| format!("Run: {}", self.command)));
-        lines.push(format!("Began {}. Key: {}", time::ago(now, self.began), self.key));
+        lines.push(format!("Began {}. Key: {}", time::ago(now, self.since), self.key));
         lines.extend(self.muted.then(|| match &self.muted_until {
-            Some(until) => format!("Muted by {} until {until}.", self.muted_by),
+            Some(until) => format!("Muted by {} until {}.", self.muted_by, until.rfc3339()),
             None => "Muted by the label weft.problems.mute.".to_owned(),
         }));
         lines.iter().map(|line| one_line(line)).collect::<Vec<_>>().join("\n          ")
@@ -151,14 +146,11 @@ impl ProblemRow {
 
 impl From<wire::HistoryEntry> for HistoryRow {
     fn from(entry: wire::HistoryEntry) -> Self {
-        let began = Timestamp::from_millis(entry.at_ms);
-        let ended = optional(entry.ended_ms);
         HistoryRow {
             kind: entry.kind,
             key: entry.key,
-            time: began.rfc3339(),
-            ended: ended.map(Timestamp::rfc3339),
-            lasted: ended.map(|ended| Duration::from_secs(ended.since(began).as_secs())),
+            at: Timestamp::from_millis(entry.at_ms),
+            ended: optional(entry.ended_ms),
             object: object(entry.object),
             stacks: entry.stacks,
             title: entry.title,
@@ -172,9 +164,10 @@ impl From<wire::HistoryEntry> for HistoryRow {
 
 pub(crate) fn history(rows: &[HistoryRow]) -> String {
     let line = |row: &HistoryRow| {
+        let lasted = row.ended.map(|ended| Duration::from_secs(ended.since(row.at).as_secs()));
         [
-            row.time.clone(),
-            row.lasted.map_or_else(|| "ongoing".to_owned(), time::span),
+            row.at.rfc3339(),
+            lasted.map_or_else(|| "ongoing".to_owned(), time::span),
             row.kind.clone(),
             row.state.clone(),
             row.title.clone(),

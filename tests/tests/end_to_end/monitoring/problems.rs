@@ -54,13 +54,13 @@ fn a_problem_and_its_history_outlast_the_leader_and_the_quorum() -> anyhow::Resu
 
     follower.weft_ok(&["service", "rm", "crash"])?;
     cluster
-        .wait("its end", || history(follower, "problem").filter(|it| it["ended"].is_string()))?;
+        .wait("its end", || history(follower, "problem").filter(|it| it["ended"].is_i64()))?;
     follower.weft_ok(&["problem", "unmute", "crash"])?;
     others[1].kill_daemon()?;
     follower.stop_daemon()?;
     follower.start_daemon()?;
     cluster.wait("the lost quorum", || status(follower, "no-majority"))?;
-    assert_eq!(history(follower, "problem").context("no entry")?["time"], problem["since"]);
+    assert_eq!(history(follower, "problem").context("no entry")?["at"], problem["since"]);
     assert_eq!(history(follower, "restart").context("no restarts")?["task"], problem["task"]);
     cluster.down()
 }
