@@ -29,8 +29,11 @@ cp examples/log-shipping/syslog-ng.conf "$work"
 # received SERVICE: counts its lines that have all fields.
 received() {
     task=$("$weft" service ps --format '{{.ID}}' "$1")
-    docker logs receiver 2>&1 | grep -F "\"task\":\"$task" | grep -F '"stack":"shop"' |
-        grep -F "\"service\":\"$1\"" | grep -cF '"message":"a \"line\""' || true
+    service=$1 stack='"stack":"shop"'
+    # Without an image, there is only the service's ID.
+    [ "$1" = shop_web ] || service=$("$weft" service inspect --format '{{.ID}}' "$1") stack=
+    docker logs receiver 2>&1 | grep -F "\"task\":\"$task" | grep -F "$stack" |
+        grep -F "\"service\":\"$service\"" | grep -cF '"message":"a \"line\""' || true
 }
 
 # run SERVICE OPTION...: runs a task that prints one line, and waits until that has arrived.

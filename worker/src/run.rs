@@ -335,11 +335,25 @@ fn keep_logs(
         config.state_dir.join(LOGS_DIR),
         Arc::clone(runtime),
         Arc::clone(&config.clock),
+        config.local_key.clone().map(|key| Arc::new(LogKey(key)) as _),
     );
     let owners = log_owners::follow(Arc::clone(&store), desired);
     let (both, end) = (futures::future::join(owners, Arc::clone(&store).run()), end.clone());
     spawn(components, "log store", async move { _ = end.run_until_cancelled(both).await });
     store
+}
+
+#[derive(Debug)]
+struct LogKey(LocalKey);
+
+impl weft_runtime::RecordKey for LogKey {
+    fn seal(&self, plain: &[u8]) -> std::io::Result<Vec<u8>> {
+        self.0.seal(LOGS_DIR.as_bytes(), plain).map_err(std::io::Error::other)
+    }
+
+    fn open(&self, sealed: &[u8]) -> Option<Vec<u8>> {
+        self.0.open(LOGS_DIR.as_bytes(), sealed)
+    }
 }
 
 /// Returns whether the disk of the state directory is nearly full.

@@ -181,6 +181,8 @@ impl NodeHandle {
             format!("cannot listen on {port}: is another manager running on this machine?")
         })?;
         let identity = credentials.current().identity();
+        let agent_key = self.agent_key.clone();
+        let vault = self.vault.clone();
         let manager = Manager::start(ManagerConfig {
             node: identity.node,
             cluster: identity.cluster,
@@ -192,6 +194,8 @@ impl NodeHandle {
             listener,
             clock: self.clock.clone(),
             entropy: Arc::new(rand::random::<u128>),
+            // Not loaded yet: that would store a new key before autolock protects it.
+            local_key: Box::new(move || agent_key.load(&*vault).ok().flatten()),
             image_dir: self.config.paths.images(),
             images: Some(self.images.clone()),
             upstream: Some(self.images.clone()),

@@ -16,13 +16,14 @@ use parking_lot::Mutex;
 use prost::Message;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, fs};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use weft_pki::LocalKey;
 use weft_proto::object::{Feature, NodeState};
 use weft_proto::time::Clock;
 use weft_proto::wire::peer_client::PeerClient;
@@ -43,6 +44,8 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
 const COPY_TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum size of a message between managers, in bytes.
 const MAX_MESSAGE: usize = 8 << 20;
+/// Tells the file from others that have the same key.
+const PURPOSE: &[u8] = b"problems";
 /// Bytes per second at which the file is rewritten, on average.
 const WRITE_RATE: u32 = 32 << 10;
 
@@ -52,6 +55,8 @@ pub(crate) struct JudgeConfig {
     /// Random, and new with each start.
     pub(crate) instance: u64,
     pub(crate) file: PathBuf,
+    /// Loads the key of the file.
+    pub(crate) key: Box<dyn Fn() -> Option<LocalKey> + Send + Sync>,
     pub(crate) proposer: Arc<dyn Proposer>,
     pub(crate) leader: Box<dyn Fn() -> Option<NodeId> + Send + Sync>,
     pub(crate) peers: Arc<dyn Peers>,
@@ -95,7 +100,7 @@ impl Judge {
             last: tokio::sync::Mutex::default(),
             config,
         };
-        match read(&judge.config.file) {
+        match read(&judge.config) {
             Ok(records) => judge.adopt(records),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => tracing::warn!(%error, "cannot read the history of problems"),
@@ -123,8 +128,8 @@ impl Judge {
                 }
                 let bytes = self.records(wire::HistoryPosition::default()).encode_to_vec();
                 pause = INTERVAL.max(Duration::from_secs(bytes.len() as u64) / WRITE_RATE);
-                let file = self.config.file.clone();
-                match spawn_blocking(move || write(&file, &bytes)).await {
+                let this = Arc::clone(&self);
+                match spawn_blocking(move || write(&this.config, &bytes)).await {
                     Ok(Ok(())) => saved = changes,
                     // A disk that fails is a problem of its own.
                     failed => tracing::debug!(?failed, "cannot save the history of problems"),
@@ -255,15 +260,20 @@ impl Judge {
     }
 }
 
-fn read(file: &Path) -> io::Result<wire::ProblemRecords> {
-    Ok(wire::ProblemRecords::decode(fs::read(file)?.as_slice())?)
+fn read(JudgeConfig { file, key, .. }: &JudgeConfig) -> io::Result<wire::ProblemRecords> {
+    let sealed = fs::read(file)?;
+    let plain =
+        key().and_then(|key| key.open(PURPOSE, &sealed)).ok_or(io::ErrorKind::InvalidData)?;
+    Ok(wire::ProblemRecords::decode(plain.as_slice())?)
 }
 
-fn write(file: &Path, bytes: &[u8]) -> io::Result<()> {
+fn write(JudgeConfig { file, key, .. }: &JudgeConfig, plain: &[u8]) -> io::Result<()> {
+    let sealed =
+        key().ok_or(io::ErrorKind::NotFound)?.seal(PURPOSE, plain).map_err(io::Error::other)?;
     let next = file.with_extension("new");
     let mut opened =
         fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&next)?;
-    opened.write_all(bytes)?;
+    opened.write_all(&sealed)?;
     opened.sync_all()?;
     fs::rename(next, file)
 }

@@ -114,6 +114,8 @@ pub struct ManagerConfig {
     pub image_dir: PathBuf,
     /// Encryption keys of the log.
     pub vault: Arc<Vault>,
+    /// Loads the key that encrypts the history of problems; without one, that is not saved.
+    pub local_key: Box<dyn Fn() -> Option<weft_pki::LocalKey> + Send + Sync>,
     /// Certificate and key of the node.
     pub credentials: Arc<LiveCredentials>,
     /// Listener of the control port.
@@ -234,6 +236,7 @@ impl Manager {
             me: config.node,
             instance: u64::try_from(entropy.bits() >> 64).unwrap_or_default(),
             file: config.dir.join(PROBLEMS_FILE),
+            key: config.local_key,
             proposer: proposer.clone(),
             leader: Box::new(move || status.borrow().leader.map(|leader| leader.node_id)),
             peers: channels.clone(),

@@ -135,6 +135,7 @@ impl Node {
                 "/nonexistent/logs".into(),
                 runtime.clone(),
                 Arc::new(weft_proto::time::SystemClock),
+                None,
             ),
             runtime: runtime.clone(),
             tracer: Arc::new(FakeTracer),

@@ -17,9 +17,18 @@ use weft_kernel::durable;
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, ServiceId, TaskId};
 
-const RECORD_FILE: &str = "task.json";
+/// It has names, so it is encrypted like the assignments.
+const RECORD_FILE: &str = "task";
 /// Exit codes after SIGKILL and SIGTERM.
 const STOP_CODES: [i32; 2] = [137, 143];
+
+/// Encrypts the records of logs.
+pub trait RecordKey: Send + Sync + std::fmt::Debug {
+    /// Encrypts a record.
+    fn seal(&self, plain: &[u8]) -> io::Result<Vec<u8>>;
+    /// Decrypts a record; `None` if it is damaged.
+    fn open(&self, sealed: &[u8]) -> Option<Vec<u8>>;
+}
 
 /// The task that wrote a log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +98,7 @@ struct Record {
 #[derive(Debug)]
 pub(super) struct Entry {
     dir: PathBuf,
+    key: Option<Arc<dyn RecordKey>>,
     owner: Arc<LogOwner>,
     kept: Mutex<Kept>,
     /// Held while files are added or deleted.
@@ -96,26 +106,33 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn new(root: &Path, owner: LogOwner) -> Self {
+    pub(super) fn new(root: &Path, key: Option<Arc<dyn RecordKey>>, owner: LogOwner) -> Self {
         // Log collectors take their fields from this name.
-        let stack = owner.stack.as_ref().map_or("", Name::as_str);
         let kind = if owner.has_image { "container" } else { "process" };
-        let dir = root.join(format!("{kind}@{stack}@{}@{}", owner.name, owner.task));
-        Self::at(dir, Record { owner, kept: Kept::default() })
+        let dir = root.join(format!("{kind}@{}@{}", owner.service, owner.task));
+        Self::at(dir, key, Record { owner, kept: Kept::default() })
     }
 
     /// Loads a directory. One without a record is deleted, since nobody may read it.
-    pub(super) fn load(dir: PathBuf) -> Option<Self> {
-        let Some(mut record) = read_json::<Record>(&dir.join(RECORD_FILE)) else {
+    pub(super) fn load(dir: PathBuf, key: &Arc<dyn RecordKey>) -> Option<Self> {
+        let sealed = fs::read(dir.join(RECORD_FILE)).unwrap_or_default();
+        let plain = key.open(&sealed).unwrap_or_default();
+        let Ok(mut record) = serde_json::from_slice::<Record>(&plain) else {
             _ = fs::remove_dir_all(dir);
             return None;
         };
         record.kept.files = files(&dir, record.kept.next_file).ok()?;
-        Some(Self::at(dir, record))
+        Some(Self::at(dir, Some(key.clone()), record))
     }
 
-    fn at(dir: PathBuf, Record { owner, kept }: Record) -> Self {
-        Entry { dir, owner: Arc::new(owner), kept: Mutex::new(kept), writing: Default::default() }
+    fn at(dir: PathBuf, key: Option<Arc<dyn RecordKey>>, Record { owner, kept }: Record) -> Self {
+        Entry {
+            dir,
+            key,
+            owner: Arc::new(owner),
+            kept: Mutex::new(kept),
+            writing: Default::default(),
+        }
     }
 
     pub(super) fn owner(&self) -> &Arc<LogOwner> {
@@ -194,7 +211,9 @@ impl Entry {
         *self.kept.lock() = kept.clone();
         create_dir(&self.dir)?;
         let record = Record { owner: LogOwner::clone(&self.owner), kept };
-        durable::replace_volatile(&self.dir.join(RECORD_FILE), &serde_json::to_vec(&record)?)
+        let Some(key) = &self.key else { return Ok(()) };
+        let sealed = key.seal(&serde_json::to_vec(&record)?);
+        durable::replace_volatile(&self.dir.join(RECORD_FILE), &sealed?)
     }
 
     /// Deletes the oldest `bytes`.

@@ -13,7 +13,7 @@ mod rotations;
 #[cfg(test)]
 mod tests;
 
-pub use entry::LogOwner;
+pub use entry::{LogOwner, RecordKey};
 pub use read::{LogEvent, LogEvents, LogRead};
 
 use crate::Runtime;
@@ -37,6 +37,7 @@ const SEARCH_THREADS: usize = 2;
 #[derive(Debug)]
 pub struct LogStore {
     dir: PathBuf,
+    key: Option<Arc<dyn RecordKey>>,
     runtime: Arc<dyn Runtime>,
     clock: Arc<dyn Clock>,
     entries: Mutex<BTreeMap<TaskId, Arc<Entry>>>,
@@ -51,14 +52,20 @@ pub struct LogStore {
 }
 
 impl LogStore {
-    /// Loads what is kept in `dir`.
-    pub fn open(dir: PathBuf, runtime: Arc<dyn Runtime>, clock: Arc<dyn Clock>) -> Arc<Self> {
+    /// Loads what is kept in `dir`. Without the key, as on a locked manager, that is left alone.
+    pub fn open(
+        dir: PathBuf,
+        runtime: Arc<dyn Runtime>,
+        clock: Arc<dyn Clock>,
+        key: Option<Arc<dyn RecordKey>>,
+    ) -> Arc<Self> {
         let found = fs::read_dir(&dir).into_iter().flatten().flatten();
-        let entries = found.filter_map(|found| Entry::load(found.path()));
+        let entries = found.filter_map(|found| Entry::load(found.path(), key.as_ref()?));
         let entries = entries.map(|entry| (entry.owner().task, Arc::new(entry))).collect();
         Arc::new(LogStore {
             retention: Mutex::new(entry::read_json(&dir.join(RETENTION_FILE)).unwrap_or_default()),
             dir,
+            key,
             runtime,
             clock,
             entries: Mutex::new(entries),
@@ -75,7 +82,7 @@ impl LogStore {
         let new = tasks.iter().copied().filter(|task| !entries.contains_key(task));
         let owners: Vec<_> = new.filter_map(describe).collect();
         for owner in owners {
-            entries.insert(owner.task, Arc::new(Entry::new(&self.dir, owner)));
+            entries.insert(owner.task, Arc::new(Entry::new(&self.dir, self.key.clone(), owner)));
             self.registered.notify_one();
         }
         *self.assigned.lock() = tasks;

@@ -45,7 +45,12 @@ impl Node {
     }
 
     fn open(dir: tempfile::TempDir, runtime: Arc<FakeRuntime>) -> Self {
-        let store = LogStore::open(dir.path().to_owned(), runtime.clone(), Arc::new(Second100));
+        let store = LogStore::open(
+            dir.path().to_owned(),
+            runtime.clone(),
+            Arc::new(Second100),
+            Some(Arc::new(Plain)),
+        );
         Node { dir, runtime, store }
     }
 
@@ -143,4 +148,17 @@ async fn limits_outlast_a_restart_and_leave_whole_lines_of_the_end() {
     node.store.set_retention(LogRetention { max_age_ms: Some(0), ..Default::default() });
     sweep(node.store.clone()).await.unwrap();
     assert_eq!(node.restart().store.owner(task), None);
+}
+
+#[derive(Debug)]
+struct Plain;
+
+impl super::RecordKey for Plain {
+    fn seal(&self, plain: &[u8]) -> std::io::Result<Vec<u8>> {
+        Ok(plain.to_vec())
+    }
+
+    fn open(&self, sealed: &[u8]) -> Option<Vec<u8>> {
+        Some(sealed.to_vec())
+    }
 }
