@@ -42,7 +42,7 @@ use weft_proto::wire::RouterReport;
 use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
 use weft_runtime::engine::{ClusterImages, ImageLink, ImageSupport};
-use weft_runtime::log::store::LogStore;
+use weft_runtime::log::store::{LogStore, RecordKey};
 
 /// Capacity of the channel for status reports from the reconciler.
 const REPORTS: usize = 256;
@@ -346,7 +346,7 @@ fn keep_logs(
 #[derive(Debug)]
 struct LogKey(LocalKey);
 
-impl weft_runtime::RecordKey for LogKey {
+impl RecordKey for LogKey {
     fn seal(&self, plain: &[u8]) -> std::io::Result<Vec<u8>> {
         self.0.seal(LOGS_DIR.as_bytes(), plain).map_err(std::io::Error::other)
     }
