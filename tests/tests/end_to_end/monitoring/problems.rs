@@ -53,8 +53,7 @@ fn a_problem_and_its_history_outlast_the_leader_and_the_quorum() -> anyhow::Resu
     ensure!(later["since"] == problem["since"] && later["muted"] == true, "{problem} {later}");
 
     follower.weft_ok(&["service", "rm", "crash"])?;
-    cluster
-        .wait("its end", || history(follower, "problem").filter(|it| it["ended"].is_i64()))?;
+    cluster.wait("its end", || history(follower, "problem").filter(|it| it["ended"].is_i64()))?;
     follower.weft_ok(&["problem", "unmute", "crash"])?;
     others[1].kill_daemon()?;
     follower.stop_daemon()?;
