@@ -47,7 +47,7 @@ pub mod vault;
 
 #[cfg(test)]
 pub(crate) use dialer::Alone;
-pub use dialer::ManagerDialer;
+pub use dialer::{ConsensusDialer, ManagerDialer};
 pub use proposer::{ClusterProposer, ProposerWork};
 pub use raft_config::raft_config;
 pub use state_machine::StoreMachine;

@@ -126,7 +126,10 @@ impl Peer for PeerService {
         }
         let now = tokio::time::Instant::now();
         let caller = weft_pki::peer_of(request.extensions()).and_then(|peer| peer.node);
-        let heard = request.into_inner().heard;
+        let wire::PresenceRequest { heard, overloaded } = request.into_inner();
+        if overloaded {
+            self.liveness.manager_overloaded(now);
+        }
         self.liveness.heard(&heard, now);
         let RebalancePlan { move_to, agents } =
             caller.map(|caller| self.balance.hear(caller.node, &heard, now)).unwrap_or_default();

@@ -8,6 +8,11 @@ use weft_proto::command::{Conflict, ConflictKind, StoreSnapshot};
 use weft_proto::convert::{ConvertError, Decoder, decode_entry, encode_result, encode_results};
 use weft_raft::{Capture, RestoreError, StateMachine};
 
+/// Sizes up to which an entry is applied within some milliseconds, even if its commands scan the
+/// state.
+const SMALL_ENTRY: usize = 64 << 10;
+const SMALL_STATE: usize = 2_000;
+
 /// Implements the Raft state machine on a [`Store`].
 #[derive(Debug)]
 pub struct StoreMachine {
@@ -42,6 +47,10 @@ impl StateMachine for StoreMachine {
             return encode_results(results.collect());
         }
         results.next().unwrap_or_default()
+    }
+
+    fn may_be_slow(&self, entry: &[u8]) -> bool {
+        entry.len() > SMALL_ENTRY || self.store.view().count_objects() > SMALL_STATE
     }
 
     fn advance(&self, index: u64) {

@@ -193,6 +193,11 @@ impl State {
         self.tasks.values()
     }
 
+    /// Returns the number of objects of those kinds that a large cluster has many of.
+    pub fn count_objects(&self) -> usize {
+        self.tasks.size() + self.services.size() + self.networks.size() + self.count_nodes()
+    }
+
     /// Returns the number of tasks.
     pub fn count_tasks(&self) -> usize {
         self.tasks.size()
