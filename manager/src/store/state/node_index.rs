@@ -2,9 +2,12 @@
 //! ask for them, and they are usually few however large the cluster is.
 
 use super::State;
+use super::lookups::set_member;
+use crate::store::unique_claims::Claim;
 use rpds::RedBlackTreeSetSync;
 use std::sync::Arc;
-use weft_proto::object::{Feature, Node, PeerPath};
+use weft_proto::addr::NodeNumber;
+use weft_proto::object::{Feature, Node, ObjectKey, PeerPath};
 use weft_proto::{NodeId, Role};
 
 #[derive(Clone, Debug, Default)]
@@ -29,12 +32,7 @@ impl NodeIndex {
             (&mut self.with_nat, is(has_nat)),
             (&mut self.with_conditions, is(|node| !node.status.conditions.is_empty())),
         ] {
-            // Any change would copy a part of the tree.
-            match (set.contains(&id), is_member) {
-                (false, true) => set.insert_mut(id),
-                (true, false) => _ = set.remove_mut(&id),
-                (true, true) | (false, false) => {}
-            }
+            set_member(set, id, is_member);
         }
     }
 }
@@ -43,6 +41,15 @@ impl State {
     /// Returns the number of nodes.
     pub fn count_nodes(&self) -> usize {
         self.nodes.size()
+    }
+
+    /// Returns the node whose first number this is.
+    pub fn node_numbered(&self, number: u32) -> Option<&Arc<Node>> {
+        let number = NodeNumber::try_from(u16::try_from(number).ok()?).ok()?;
+        let ObjectKey::Node(id) = self.holder(&Claim::NodeNumber(number))? else {
+            return None;
+        };
+        self.node(id).filter(|node| node.number == number)
     }
 
     /// Returns the nodes that are managers, or are about to be, by ID.
