@@ -88,6 +88,7 @@ fn absence(state: &State, node: &Node, waiting: &[&Service], now: Timestamp) -> 
         .because((!status.is_empty()).then(|| format!("Status: {status}.")))
         .because(cause)
         .because([lacking(waiting)])
+        .explaining(waiting)
         .because(data)
         .because(
             node.manager.map(|_| "It is a manager, so the cluster tolerates one failure less."),
@@ -121,6 +122,7 @@ fn of_condition(node: &Node, condition: NodeCondition, waiting: &[&Service]) -> 
     let all: Vec<String> = node.conditions().map(|it| it.to_string()).collect();
     let problem = Problem::of_node(cause, node, &format!("Node {host} {}", condition.summary()))
         .critical_if(critical)
+        .explaining(waiting)
         .because([format!("Its conditions: {}.", all.join(", ")), lacking(waiting)])
         .remedy(&format!("To fix it: {}.", condition.remedy(host)), "");
     Some(problem.inhibited_if(has_bad_disk && may_be_effect))
@@ -143,6 +145,7 @@ fn for_stacks(node: &Node, waiting: &[&Service]) -> Vec<Problem> {
         let problem = Problem::new("node-down", object(ObjectKind::Stack, "", stack), &title)
             .because([lacking(&services)])
             .remedy("Tell an administrator of the cluster.", "")
+            .explaining(&services)
             .of_stacks([stack])
             .inhibited_if(what.is_none());
         Problem { key: format!("node-down/{}/{stack}", node.id), for_cluster: false, ..problem }
