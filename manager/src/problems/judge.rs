@@ -38,6 +38,8 @@ const PAUSE_FACTOR: u32 = 20;
 /// Time between two reports of a router; in a large cluster, so much for each node.
 const REPORT_INTERVAL: Duration = Duration::from_secs(15);
 const REPORT_INTERVAL_PER_NODE: Duration = Duration::from_millis(10);
+/// How long a new judge may miss problems, since agents and their routers have yet to report to it.
+const TAKEOVER: Duration = Duration::from_secs(60);
 /// How long the majority may take to respond: longer than an election.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the leader may take, which may be waiting for a silent node.
@@ -71,6 +73,8 @@ struct LastRound {
     work: Duration,
     revision: u64,
     lacked_quorum: bool,
+    /// Since when this manager has judged with a quorum.
+    took_over: Option<Instant>,
     observations: Arc<Observations>,
     observed: Option<Instant>,
     copied: wire::HistoryPosition,
@@ -156,6 +160,11 @@ impl Judge {
         }
     }
 
+    /// Returns the history as users see it.
+    pub(crate) fn history(&self) -> Vec<wire::HistoryRecord> {
+        self.history.lock().joined()
+    }
+
     /// Returns a current timeline.
     pub(crate) async fn refresh(self: &Arc<Self>) -> Arc<Timeline> {
         // In a task of its own, so that impatient callers cannot keep rounds from ending.
@@ -211,11 +220,17 @@ impl Judge {
         let view: View = proposer.local_view();
         let now = clock.timestamp();
         let first = last.lacked_quorum.then(|| no_majority(&view, *me));
-        let mut timeline = Timeline::clone(&self.timeline());
+        last.took_over = (!last.lacked_quorum).then(|| last.took_over.unwrap_or_else(Instant::now));
+        let may_miss = last.took_over.is_none_or(|at| at.elapsed() < TAKEOVER);
+        let before = self.timeline();
         let observations = Arc::clone(&last.observations);
         let history = Arc::clone(&self.history);
         let judged = spawn_blocking(move || {
             let began = Instant::now();
+            let mut timeline = Timeline::clone(&before);
+            if may_miss {
+                timeline.bridge(now);
+            }
             timeline
                 .observe(first.into_iter().chain(find(&view, &observations, now)).collect(), now);
             history.lock().record(&view, &timeline);
