@@ -27,6 +27,7 @@ pub(super) const NO_MAJORITY: &str = "no-majority";
 /// Returns all problems: critical ones first, and causes before their effects.
 pub(crate) fn find(state: &State, observations: &Observations, now: Timestamp) -> Vec<Problem> {
     let (of_certificates, uncertified) = certificates::problems(state, now);
+    let served = routes::served_clusters(state);
     let mut stranded = services::Stranded::new();
     let mut of_services = Vec::new();
     // Whoever has started a one-off task sees its outcome.
@@ -36,7 +37,7 @@ pub(crate) fn find(state: &State, observations: &Observations, now: Timestamp) -
             Vec::from_iter(jobs::problem(state, service, now))
         } else {
             let lacks_certificate = uncertified.contains(service.spec.name.as_str());
-            let unserved = routes::unserved(state, observations, service);
+            let unserved = routes::unserved(state, &served, observations, service);
             let unserved = unserved.map(|it| it.inhibited_if(lacks_certificate));
             let failing = routes::failing_requests(state, observations, service);
             let failing = failing.map(|it| it.inhibited_if(unserved.is_some()));
