@@ -56,7 +56,8 @@ impl History {
     /// Returns the entries as users see them. Managers that have judged apart, as under a leader of
     /// an older release, disagree on when a problem began: entries of it that overlap are one.
     pub(super) fn joined(&self) -> Vec<HistoryRecord> {
-        let end = |entry: &HistoryEntry| if entry.ended_ms == 0 { i64::MAX } else { entry.ended_ms };
+        let end =
+            |entry: &HistoryEntry| if entry.ended_ms == 0 { i64::MAX } else { entry.ended_ms };
         let mut records = self.changed_after(0);
         records.dedup_by(|later, first| {
             let (Some(later), Some(first)) = (&later.entry, &mut first.entry) else { return false };

@@ -148,7 +148,8 @@ impl ControlService {
         if view.manager_without(Feature::Releases).is_some() {
             return Some(view.revision());
         }
-        let (transactions, waits) = block_in_place_if_large(&view, || history::maintain(&view, self.now()));
+        let (transactions, waits) =
+            block_in_place_if_large(&view, || history::maintain(&view, self.now()));
         let is_done = transactions.is_empty() && !waits;
         for changes in transactions {
             if let Err(error) = self.proposer.propose(changes).await {

@@ -34,7 +34,9 @@ pub(in crate::api) async fn task_traffic(
     let query = wire::NodeStatsRequest { task_traffic: true, ..Default::default() };
     let mut asked = Vec::new();
     for node in state.nodes() {
-        if node.description.features.contains(&Feature::Releases) && cluster_of_router(state, node.id).is_some() {
+        if node.description.features.contains(&Feature::Releases)
+            && cluster_of_router(state, node.id).is_some()
+        {
             asked.push(timeout(NODE_TIMEOUT, ask(api, node, query.clone())));
         }
     }

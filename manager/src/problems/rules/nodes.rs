@@ -63,7 +63,13 @@ fn lacking(services: &[&Service]) -> String {
     }
 }
 
-fn absence(state: &State, node: &Node, waiting: &[&Service], names_volumes: bool, now: Timestamp) -> Option<Problem> {
+fn absence(
+    state: &State,
+    node: &Node,
+    waiting: &[&Service],
+    names_volumes: bool,
+    now: Timestamp,
+) -> Option<Problem> {
     let host = &node.description.hostname;
     let what = match node.status.state {
         NodeState::Down => "is down",
