@@ -30,6 +30,8 @@ pub enum Assignment {
     Published(PublishedRecord),
     /// A node of the routing mesh, this node included.
     Peer(PeerRecord),
+    /// The addresses of a block of nodes; sent while not all nodes are peers of each other.
+    NodeAddresses(NodeAddressesRecord),
     /// A secret or config mounted as a file into a task of this node.
     SecretOrConfig(SecretOrConfigRecord),
     /// The WireGuard tunnel to another node that shares an encrypted network with this one.
@@ -57,6 +59,8 @@ pub enum AssignmentKey {
     Published(Protocol, u16),
     /// A node.
     Peer(NodeId),
+    /// The addresses of a block of nodes.
+    NodeAddresses(u16),
     /// A version of a secret or config.
     SecretOrConfig(SecretOrConfigId, u64),
     /// The tunnel to another node.
@@ -85,6 +89,7 @@ impl Assignment {
                 AssignmentKey::Published(published.protocol, published.port)
             }
             Assignment::Peer(peer) => AssignmentKey::Peer(peer.node),
+            Assignment::NodeAddresses(record) => AssignmentKey::NodeAddresses(record.block),
             Assignment::SecretOrConfig(record) => {
                 AssignmentKey::SecretOrConfig(record.id, record.version)
             }
@@ -282,6 +287,20 @@ impl PeerRecord {
     pub fn may_cross_nat(&self, other: &PeerRecord) -> bool {
         may_cross_nat((self.data_addr, self.external), (other.data_addr, other.external))
     }
+}
+
+/// The addresses of some nodes with consecutive numbers. A node must keep its tasks from all nodes,
+/// also from those that are not its peers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeAddressesRecord {
+    /// Number of the block.
+    pub block: u16,
+    /// The data address of each node.
+    pub data_addrs: Vec<IpAddr>,
+    /// Their other addresses, each as often as nodes report it.
+    pub other_addrs: Vec<IpAddr>,
+    /// TLS ports of their Docker APIs.
+    pub docker_ports: BTreeSet<u16>,
 }
 
 /// One version of a secret or config, with its data.

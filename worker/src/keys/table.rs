@@ -38,6 +38,7 @@ impl KeyTable {
                 | AssignmentKey::Service(..)
                 | AssignmentKey::Published(..)
                 | AssignmentKey::SecretOrConfig(..)
+                | AssignmentKey::NodeAddresses(_)
                 | AssignmentKey::HttpRouter
                 | AssignmentKey::HttpService(_)
                 | AssignmentKey::Peer(_) => {}
@@ -53,6 +54,7 @@ impl KeyTable {
                 | Assignment::Service(_)
                 | Assignment::Published(_)
                 | Assignment::SecretOrConfig(_)
+                | Assignment::NodeAddresses(_)
                 | Assignment::HttpRouter(_)
                 | Assignment::HttpService(_)
                 | Assignment::Peer(_) => {}

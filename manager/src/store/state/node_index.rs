@@ -1,15 +1,17 @@
-//! Indexes the managers, the nodes of older releases, and those with NAT or conditions. Most writes
-//! ask for them, and they are usually few however large the cluster is.
+//! Indexes the managers, the ingress nodes, the nodes of older releases, and those with NAT or
+//! conditions. Most writes ask for them, and they are usually few however large the cluster is.
 
 use super::State;
 use rpds::RedBlackTreeSetSync;
 use std::sync::Arc;
-use weft_proto::object::{Feature, Node, PeerPath};
+use weft_proto::label::KnownLabel;
+use weft_proto::object::{Feature, Node, NodeState, PeerPath};
 use weft_proto::{NodeId, Role};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeIndex {
     managers: RedBlackTreeSetSync<NodeId>,
+    ingress: RedBlackTreeSetSync<NodeId>,
     /// Nodes that lack some feature.
     older: RedBlackTreeSetSync<NodeId>,
     with_nat: RedBlackTreeSetSync<NodeId>,
@@ -26,6 +28,7 @@ impl NodeIndex {
                 is(|node| node.manager.is_some() || node.spec.role == Role::Manager),
             ),
             (&mut self.older, is(|node| Feature::ALL.into_iter().any(|it| lacks(node, it)))),
+            (&mut self.ingress, is(has_ingress_label)),
             (&mut self.with_nat, is(has_nat)),
             (&mut self.with_conditions, is(|node| !node.status.conditions.is_empty())),
         ] {
@@ -48,6 +51,35 @@ impl State {
     /// Returns the nodes that are managers, or are about to be, by ID.
     pub fn managers(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.node_index.managers.iter().filter_map(|id| self.node(*id))
+    }
+
+    /// Checks whether only the labeled nodes serve published ports and HTTP routes.
+    pub fn has_ingress_nodes(&self) -> bool {
+        self.cluster().is_some_and(|cluster| !cluster.settings.ingress_nodes.is_all())
+    }
+
+    /// Checks whether a node serves published ports, as all do by default.
+    pub fn is_ingress_node(&self, node: NodeId) -> bool {
+        !self.has_ingress_nodes() || self.node_index.ingress.contains(&node)
+    }
+
+    /// Returns the nodes with the label `weft.ingress=true`, whether or not it has an effect, by ID.
+    pub fn ingress_nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.node_index.ingress.iter().copied()
+    }
+
+    /// Returns those of them that are ready.
+    pub fn ready_ingress_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.ingress_nodes()
+            .filter_map(|id| self.node(id))
+            .filter(|node| node.status.state == NodeState::Ready)
+    }
+
+    /// Returns the nodes that serve published ports: all, or the labeled ones.
+    pub fn publishing_nodes(&self) -> impl Iterator<Item = NodeId> {
+        let labeled = self.has_ingress_nodes().then(|| self.ingress_nodes());
+        let all = labeled.is_none().then(|| self.nodes.keys().copied());
+        labeled.into_iter().flatten().chain(all.into_iter().flatten())
     }
 
     /// Returns a node whose release lacks a feature, if there is one.
@@ -85,6 +117,10 @@ impl State {
         self.node_index.set(id, None);
         self.nodes.remove_mut(&id);
     }
+}
+
+fn has_ingress_label(node: &Node) -> bool {
+    node.spec.labels.get(KnownLabel::Ingress.key()).is_some_and(|value| value == "true")
 }
 
 fn has_nat(node: &Node) -> bool {

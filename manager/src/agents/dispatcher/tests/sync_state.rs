@@ -134,6 +134,7 @@ fn secrets(received: &Assignments) -> Vec<String> {
         | Assignment::Published(_)
         | Assignment::Peer(_)
         | Assignment::Tunnel(_)
+        | Assignment::NodeAddresses(_)
         | Assignment::HttpRouter(_)
         | Assignment::HttpService(_)
         | Assignment::Epochs(_) => None,
