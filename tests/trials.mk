@@ -13,7 +13,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 	data-upgrade stacks compose-judge traefik-judge docker-py discovery from-swarm sim chaos releases power-cuts calm \
 	keys-soak http-soak log-search log-shipping outages \
 	nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
-	postgres-move bucket-restore bench cost scale failover full-node large-image large-run million-files
+	postgres-move bucket-restore bench cost scale overload failover full-node large-image large-run million-files
 
 ## Before a release
 
@@ -213,8 +213,11 @@ cost: ## count the instructions of one write, one placement and one endpoint cha
 	$(CARGO) build --release --locked --bin weft --bin weft-bench --bin weft-rig-init
 	@$(TARGET_DIR)/release/weft-bench --cost
 
-scale: ## measure three managers with [NODES=200,2000] simulated agents, with 50 tasks each
-	@$(MAKE) bench ONLY=p28 ARGS="--fleet $(or $(NODES),200$(comma)2000) $(ARGS)"
+scale: ## measure three managers with [NODES=200,5000] simulated agents, [TASKS=30] each [INGRESS=number of ingress nodes]
+	@$(MAKE) bench ONLY=p28 ARGS="--fleet $(or $(NODES),200$(comma)5000) $(if $(TASKS),--tasks-per-node $(TASKS)) $(if $(INGRESS),--ingress-nodes $(INGRESS)) $(ARGS)"
+
+overload: ## flood three managers while [NODES=200] simulated agents return, and check that they only slow down
+	@$(MAKE) bench ONLY=p31 ARGS="$(if $(NODES),--fleet $(NODES)) $(ARGS)"
 
 failover: ## kill the leader [KILLS=100] times and time the next write
 	$(CARGO) build --release --locked --bin weft

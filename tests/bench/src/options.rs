@@ -63,6 +63,8 @@ pub(crate) enum Metric {
     P29,
     /// Time of a move, a backup and a restore of a volume.
     P30,
+    /// Checks that overload only slows the managers down. Runs only if it is named.
+    P31,
 }
 
 /// Benchmarks Weft against etcd and Swarm mode, and its networks against manually configured ones.
@@ -138,10 +140,22 @@ pub(crate) struct Options {
     /// P8: number of nodes, with a daemon each.
     #[arg(long, default_value_t = 100)]
     pub(crate) agents: usize,
-    /// P28: numbers of simulated agents, one cluster for each.
+    /// P28, P31: numbers of simulated agents, one cluster for each.
     #[arg(long, value_delimiter = ',', default_values_t = [200])]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) fleet: Vec<u16>,
+    /// P28, P31: tasks on each simulated node.
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u16).range(2..))]
+    pub(crate) tasks_per_node: u16,
+    /// P28: number of nodes that accept published ports, the managers first [default: all]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) ingress_nodes: Option<u16>,
+    /// P31: labels in each write. More make it costlier, and so the overload easier to reach.
+    #[arg(long, default_value_t = 500)]
+    pub(crate) labels: usize,
+    /// P28, P31: other programs may stall the managers, so elections and delays are no failures.
+    #[arg(long)]
+    pub(crate) busy_machine: bool,
     /// P5: number of simulated nodes.
     #[arg(long, default_value_t = 1_000)]
     pub(crate) nodes: u16,

@@ -8,7 +8,7 @@ use crate::metrics::{
     p10_vip_updates, p11_vxlan, p12_wireguard_userspace, p13_wireguard_kernel, p14_dns,
     p17_rolling_update, p18_p19_state_size, p20_join, p21_service_create, p22_http_requests,
     p23_http_routes, p24_scrape, p25_container_start, p26_route_soak, p27_many_tasks, p28_scale,
-    p29_image_push, p30_volumes,
+    p29_image_push, p30_volumes, p31_overload,
 };
 use crate::options::{Metric, Options};
 use crate::report::{Environment, Report};
@@ -58,6 +58,10 @@ async fn measure(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     }
     if options.wants(Metric::P28) {
         p28_scale::run(options, report).await.context("P28")?;
+        report.surroundings.load.push(load());
+    }
+    if options.only.contains(&Metric::P31) {
+        p31_overload::run(options, report).await.context("P31")?;
         report.surroundings.load.push(load());
     }
     data_plane(options, report).await
