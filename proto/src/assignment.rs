@@ -327,6 +327,13 @@ pub struct EpochsRecord {
     pub derived: BTreeMap<u64, DerivedEpoch>,
 }
 
+impl EpochsRecord {
+    /// Returns true if the keys of an epoch are still accepted, or others are derived from them.
+    pub fn needs(&self, epoch: u64) -> bool {
+        epoch >= self.oldest || self.derived.values().any(|derived| derived.base == epoch)
+    }
+}
+
 /// Turns each pair's key of an earlier epoch into that of a later one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DerivedEpoch {

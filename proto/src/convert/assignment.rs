@@ -19,6 +19,7 @@ impl From<&Assignments> for wire::Assignments {
             upserts: step.upserts.iter().map(Into::into).collect(),
             removals: step.removals.iter().map(Into::into).collect(),
             manager_addrs: step.managers.iter().map(ToString::to_string).collect(),
+            ..wire::Assignments::default()
         }
     }
 }

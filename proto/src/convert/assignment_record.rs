@@ -145,7 +145,7 @@ impl From<&Backend> for wire::Backend {
     }
 }
 
-fn read_backend(wire: wire::Backend) -> Result<Backend, ConvertError> {
+pub(super) fn read_backend(wire: wire::Backend) -> Result<Backend, ConvertError> {
     Ok(Backend {
         task: field::parse("task_id", &wire.task_id)?,
         addr: field::ipv4("addr", &wire.addr)?,
