@@ -80,8 +80,7 @@ fn update_keys(tunnel: &mut TunnelRecord, epochs: &EpochsRecord, renewed: bool) 
             tunnel.keys.extend(key.map(|key| (*epoch, key)));
         }
     }
-    let is_base = |epoch: &u64| epochs.derived.values().any(|derived| derived.base == *epoch);
-    tunnel.keys.retain(|epoch, _| *epoch >= epochs.oldest || is_base(epoch));
+    tunnel.keys.retain(|epoch, _| epochs.needs(*epoch));
 }
 
 fn concerned(step: &Assignments) -> bool {
