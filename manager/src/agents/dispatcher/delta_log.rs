@@ -1,13 +1,14 @@
 //! Keeps the latest deltas in a ring buffer that all sessions share.
 
 use crate::agents::dispatcher::affected_nodes::Audience;
+use crate::agents::dispatcher::assignment::peer;
 use crate::agents::dispatcher::delta::AssignmentDelta;
-use crate::agents::dispatcher::encoded::Changes;
+use crate::agents::dispatcher::encoded::{Changes, encode};
 use crate::agents::dispatcher::pacer::Pacer;
 use crate::agents::dispatcher::snapshot::SnapshotParts;
 use crate::agents::sessions::SessionRegistry;
-use crate::http_routing::ServiceCluster;
 use crate::store::{Store, View};
+use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
+use weft_proto::assignment::AssignmentKey;
 use weft_proto::object::ObjectKey;
 use weft_proto::{NetworkId, NodeId};
 
@@ -42,12 +44,11 @@ const OFFLOAD_ABOVE: usize = 200;
 pub(super) struct DeltaEntry {
     pub(super) old: View,
     pub(super) new: View,
-    /// `None` if the changed objects are unknown.
+    /// `None` if the changed objects are unknown, or most assignments of all nodes change.
     pub(super) delta: Option<AssignmentDelta>,
     /// Those of its changes that many nodes get, encoded.
-    pub(super) common: Changes,
     pub(super) networks: BTreeMap<NetworkId, Changes>,
-    pub(super) routes: BTreeMap<ServiceCluster, Changes>,
+    peers: Mutex<BTreeMap<NodeId, Bytes>>,
     audience: Audience,
     /// Number of changed objects, whose old versions it keeps in memory, and assignments.
     size: usize,
@@ -56,22 +57,27 @@ pub(super) struct DeltaEntry {
 impl DeltaEntry {
     /// `changed` has every object that differs between the states; `None` if they are unknown.
     pub(super) fn new(old: View, new: View, changed: Option<&BTreeSet<ObjectKey>>) -> DeltaEntry {
+        let changed = changed.filter(|_| old.has_ingress_nodes() == new.has_ingress_nodes());
         let delta = changed.map(|changed| AssignmentDelta::of(&old, &new, changed));
         let audience = changed
             .zip(delta.as_ref())
             .map_or(Audience::All, |(changed, delta)| Audience::of(&old, &new, changed, delta));
         let networks = delta.iter().flat_map(|delta| &delta.networks);
-        let routes = delta.iter().flat_map(|delta| &delta.routes);
         DeltaEntry {
-            common: delta.as_ref().map(|delta| Changes::of(&delta.common)).unwrap_or_default(),
             networks: networks.map(|(id, changes)| (*id, Changes::of(changes))).collect(),
-            routes: routes.map(|(of, its)| (of.clone(), Changes::of(&its.services))).collect(),
+            peers: Mutex::default(),
             size: changed.map_or(0, BTreeSet::len) + delta.as_ref().map_or(0, AssignmentDelta::len),
             audience,
             old,
             new,
             delta,
         }
+    }
+
+    /// Returns the upsert or removal that gives a node's record of the new state.
+    pub(super) fn peer(&self, id: NodeId) -> (AssignmentKey, Bytes) {
+        let (key, mut peers) = (AssignmentKey::Peer(id), self.peers.lock());
+        (key, peers.entry(id).or_insert_with(|| encode(&(key, peer(&self.new, id))).1).clone())
     }
 
     /// Returns true if the session of this node must be woken.

@@ -1,16 +1,18 @@
 //! Answers questions that would otherwise take a scan of all services.
 
 use super::State;
+use super::peers::NetworksByNode;
 use crate::store::item::Item;
 use rpds::RedBlackTreeSetSync;
 use std::sync::Arc;
 use weft_proto::object::{ObjectKey, Service};
 use weft_proto::{NetworkId, ServiceId};
 
-/// Indexes of services.
+/// Indexes of what is on networks.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lookups {
     services_by_network: RedBlackTreeSetSync<(NetworkId, ServiceId)>,
+    pub(super) networks_by_node: NetworksByNode,
 }
 
 impl State {
@@ -31,6 +33,10 @@ impl State {
 
     /// Updates the indexes for an object that is about to be written, or to be deleted.
     pub(super) fn index_lookups(&mut self, item: &Item, stays: bool) {
+        if let Item::Task(task) = item {
+            let was = self.tasks.get(&task.id).map(|old| &**old);
+            self.lookups.networks_by_node.update(was, stays.then_some(&**task));
+        }
         if let Item::Service(service) = item {
             let was = self.services.get(&service.id).map_or(&[][..], |old| &old.spec.task.networks);
             let is = if stays { &service.spec.task.networks[..] } else { &[] };

@@ -12,6 +12,7 @@ mod ingress_slices;
 mod lookups;
 mod node_access;
 mod node_index;
+mod peers;
 mod recent_commands;
 mod releases;
 mod required_features;
