@@ -7,6 +7,7 @@
 mod agent;
 mod join;
 mod machine;
+mod share;
 mod stream;
 mod workload;
 
