@@ -48,7 +48,7 @@ pub struct Lagged(pub u64);
 
 #[derive(Debug)]
 struct Kept {
-versions: usize,
+    versions: usize,
     set: Arc<ChangeSet>,
     delta: Arc<Delta>,
 }
@@ -75,12 +75,13 @@ impl History {
         at: Timestamp,
         steps: Vec<Step>,
         before: Vec<Item>,
-bytes: usize,
-) {
-let versions = steps.len().max(bytes / VERSION_BYTES);
-self.versions += versions;
+        bytes: usize,
+    ) {
+        let versions = steps.len().max(bytes / VERSION_BYTES);
+        self.versions += versions;
         let changed = steps.iter().map(Step::key).collect();
-        self.kept.push_back(Kept {versions,
+        self.kept.push_back(Kept {
+            versions,
             set: Arc::new(ChangeSet { revision, changed }),
             delta: Arc::new(Delta {
                 revision,

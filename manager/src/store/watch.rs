@@ -81,7 +81,7 @@ impl Store {
         &self,
         index: u64,
         bytes: usize,
-commands: impl IntoIterator<Item = Result<Command, Conflict>>,
+        commands: impl IntoIterator<Item = Result<Command, Conflict>>,
     ) -> Vec<CommandResult> {
         let commands = commands.into_iter();
         let (count, _) = commands.size_hint();

@@ -1,6 +1,7 @@
 //! Answers questions that would otherwise take a scan of all services, networks or tasks.
 
 use super::State;
+use super::peers::NetworksByNode;
 use crate::store::item::Item;
 use rpds::RedBlackTreeSetSync;
 use std::sync::Arc;
@@ -15,6 +16,7 @@ pub(super) struct Lookups {
     removed_networks: RedBlackTreeSetSync<NetworkId>,
     failed_starts: TaskSet,
     replacements: TaskSet,
+    pub(super) networks_by_node: NetworksByNode,
 }
 
 type TaskSet = RedBlackTreeSetSync<(ServiceId, TaskId)>;
@@ -74,6 +76,8 @@ impl State {
     /// Updates the indexes for an object that is about to be written, or to be deleted.
     pub(super) fn index_lookups(&mut self, item: &Item, stays: bool) {
         if let Item::Task(task) = item {
+            let was = self.tasks.get(&task.id).map(|old| &**old);
+            self.lookups.networks_by_node.update(was, stays.then_some(&**task));
             let key = (task.service, task.id);
             let failed = matches!(task.status.state, TaskState::Failed | TaskState::Rejected)
                 && task.status.exit_code.is_none();

@@ -9,6 +9,7 @@ mod join;
 mod machine;
 mod monitor;
 mod retry;
+mod share;
 mod stream;
 mod verdict;
 mod workload;
