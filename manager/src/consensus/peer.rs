@@ -105,6 +105,7 @@ impl Peer for PeerService {
         &self,
         request: Request<wire::ProposeManyRequest>,
     ) -> Result<Response<wire::ProposeManyResponse>, Status> {
+        self.raft.expedite_commits();
         let response = self.proposer.serve_proposals(request.into_inner()).await;
         Ok(Response::new(response))
     }
@@ -113,6 +114,7 @@ impl Peer for PeerService {
         &self,
         _: Request<wire::ReadIndexRequest>,
     ) -> Result<Response<wire::ReadIndexResponse>, Status> {
+        self.raft.expedite_commits();
         Ok(Response::new(self.proposer.serve_read_index().await?))
     }
 
