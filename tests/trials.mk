@@ -201,11 +201,25 @@ bucket-restore: deps ## destroy a cluster with a database, and restore it from a
 
 ## Speed and size
 
-bench: ## benchmark against etcd, Swarm mode and hand-built networks: ONLY=p1,p6 ROUNDS=3 ARGS=--quick [PGO=1] [FROM=COMMIT: beside its binary]
+BUILD_BENCH = $(if $(PGO),CARGO="$(CARGO)" deploy/release/build-pgo.sh,$(CARGO) build --release --locked --bin weft --bin weft-bench --bin weft-rig-init)
+WITH_ETCD := etcd=$$(tests/scripts/fetch-engine.sh etcd) && PATH="$$etcd:$$PATH" &&
+WITH_NOMAD := nomad=$$(tests/scripts/fetch-conda.sh nomad) && PATH="$$PATH:$${nomad%/*}" &&
+# Not empty if ONLY selects one of these metrics.
+selects = $(if $(ONLY),$(filter $(1),$(subst P,p,$(subst $(comma), ,$(ONLY)))),all)
+
+.PHONY: figures
+figures: ## measure what docs/reference/performance.md lacks for this build, then write it and the README's figures [ONLY=p1,p32: these, anew] [PGO=1]
 	@deploy/install-deps.sh bench
-	$(if $(PGO),@CARGO="$(CARGO)" deploy/release/build-pgo.sh,$(CARGO) build --release --locked --bin weft --bin weft-bench --bin weft-rig-init)
+	$(BUILD_BENCH)
+	@commit=$$(git describe --always --dirty) && $(WITH_ETCD) $(WITH_NOMAD) \
+		$(RELEASE)/weft-bench $(ONLY) --figures "$$commit$(if $(PGO), with PGO)" --out $(TARGET_DIR)/figures
+
+bench: ## benchmark against etcd, Nomad, Swarm mode and hand-built networks: ONLY=p1,p6 ROUNDS=3 ARGS=--quick [PGO=1] [FROM=COMMIT: beside its binary]
+	@deploy/install-deps.sh bench
+	$(BUILD_BENCH)
 	@old=$(if $(FROM),$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)" release)) && \
-		WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh) $(RELEASE)/weft-bench $(ONLY) \
+		$(if $(call selects,p1 p2 p3 p4 p6 p18 p19),$(WITH_ETCD)) $(if $(call selects,p32),$(WITH_NOMAD)) \
+		$(if $(call selects,p13),WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh)) $(RELEASE)/weft-bench $(ONLY) \
 		$(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(FROM),--builds "$$old") $(ARGS)
 
 cost: ## count the instructions of one write, one placement and one endpoint change, against their budgets

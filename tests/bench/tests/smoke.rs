@@ -55,7 +55,7 @@ fn all_http_proxies_serve_the_load_in_each_protocol_and_pace() -> anyhow::Result
     let output = String::from_utf8_lossy(&ended.stderr);
     anyhow::ensure!(ended.status.success(), "{output}");
     let table = std::fs::read_to_string(out.path().join("results.md"))?;
-    for peer in ["haproxy", "nginx", "itself"] {
+    for peer in ["HAProxy", "nginx", "itself"] {
         let rows = table.lines().filter(|line| {
             let measured = line.contains(peer) && !line.contains("not measured");
             measured && line.starts_with("| P22 | CPU time")
