@@ -7,12 +7,13 @@ use weft_pki::{Expect, LiveCredentials, channel, consensus_channel};
 use weft_raft::{Dialer, Member};
 
 /// Opens connections to other managers with mutual authentication: the peer must be the very node
-/// that the Raft membership names.
+/// that the Raft membership names. They belong to the given runtime, whoever uses them first.
 #[derive(Clone, Debug)]
-pub struct ManagerDialer(pub Arc<LiveCredentials>);
+pub struct ManagerDialer(pub Arc<LiveCredentials>, pub Handle);
 
 impl Dialer for ManagerDialer {
     fn channel(&self, member: &Member) -> Channel {
+        let _runtime = self.1.enter();
         channel(member.addr, self.0.clone(), Expect::manager(member.node_id))
     }
 }

@@ -200,7 +200,7 @@ impl Manager {
     #[boxed]
     pub async fn start(config: ManagerConfig) -> Result<Manager, StartError> {
         let store = Arc::new(Store::default());
-        let dialer = Arc::new(ManagerDialer(config.credentials.clone()));
+        let dialer = Arc::new(ManagerDialer(config.credentials.clone(), Handle::current()));
         let threads = Threads::start().map_err(StartError::Threads)?;
         let consensus_dialer =
             Arc::new(ConsensusDialer(config.credentials.clone(), threads.consensus.clone()));
@@ -355,7 +355,7 @@ impl Manager {
         tasks.spawn(async move { dispatcher.run().await });
 
         let record = move |response| peers.record_report(response, Instant::now());
-        tasks.spawn_on(reporter.run(record, stop.clone()), &threads.consensus);
+        tasks.spawn_on(reporter.run(record, stop.clone()), &threads.reports);
         tasks.spawn(announce_addr::keep(
             store.clone(),
             raft.clone(),

@@ -14,8 +14,10 @@ const CONSENSUS_PRIORITY: i32 = 10;
 /// Dropping this stops them.
 #[derive(Debug)]
 pub(super) struct Threads {
-    /// Raft, forwarded proposals, and the reports of heartbeats to the leader.
+    /// Raft, and the calls of managers to their leader.
     pub(super) consensus: Handle,
+    /// The reports of heartbeats to the leader, which wait for locks of the sessions.
+    pub(super) reports: Handle,
     pub(super) handshakes: Handle,
     /// The calls of remote users and of joining nodes.
     pub(super) users: Handle,
@@ -30,6 +32,7 @@ impl Threads {
         users.worker_threads(Handle::current().metrics().num_workers().div_ceil(2));
         Ok(Threads {
             consensus: spawn("raft", Builder::new_current_thread(), CONSENSUS_PRIORITY, &stop)?,
+            reports: spawn("reports", Builder::new_current_thread(), 0, &stop)?,
             handshakes: spawn("handshakes", Builder::new_current_thread(), 0, &stop)?,
             users: spawn("users", users, 0, &stop)?,
             stop: on_error.disarm(),

@@ -83,7 +83,8 @@ impl Expect {
 /// If the [address book](LiveCredentials::set_address_book) has alternatives to `addr`, the first
 /// of all addresses to complete a handshake is used.
 pub fn channel(addr: SocketAddr, live: Arc<LiveCredentials>, expect: Expect) -> Channel {
-    node_channel(addr, live, expect, Purpose::Node)
+    let is_worker = live.current().identity().role == Role::Worker;
+    node_channel(addr, live, expect, if is_worker { Purpose::Node } else { Purpose::Other })
 }
 
 /// Like [`channel`], from one manager to another, which serves it ahead of all other work. Only for

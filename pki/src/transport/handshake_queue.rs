@@ -2,7 +2,8 @@
 //! agents delay neither an election nor a user's command.
 
 use std::io;
-use tokio::sync::{Mutex, Semaphore};
+use std::sync::Arc;
+use tokio::sync::Mutex;
 
 /// Maximum number of nodes that wait for their turn. Others are disconnected before any key is
 /// computed, and retry: in a longer queue, they would give up just when the work is done.
@@ -14,9 +15,9 @@ const MAX_WAITING_NODES: usize = 128;
 pub(super) enum Purpose {
     /// Raft, and the calls of managers to their leader.
     Consensus,
-    /// All else of a node, which retries.
+    /// A worker, which retries.
     Node,
-    /// Users, joining nodes, and the nodes of older releases.
+    /// Users, joining nodes, managers' other calls, and the nodes of older releases.
     Other,
 }
 
@@ -38,45 +39,40 @@ impl Purpose {
 }
 
 /// One queue for each purpose.
-#[derive(Debug)]
-pub(super) struct HandshakeQueue {
-    turns: [Mutex<()>; 3],
-    nodes: Semaphore,
-}
-
-impl Default for HandshakeQueue {
-    fn default() -> Self {
-        HandshakeQueue { turns: Default::default(), nodes: Semaphore::new(MAX_WAITING_NODES) }
-    }
-}
+#[derive(Debug, Default)]
+pub(super) struct HandshakeQueue([Arc<Mutex<()>>; 3]);
 
 impl HandshakeQueue {
     /// Waits until a handshake may begin: one of each purpose, whenever the runtime has done all
     /// else that is ready, which includes finishing those that have begun.
     pub(super) async fn turn(&self, purpose: Purpose) -> io::Result<()> {
-        let place = (purpose == Purpose::Node).then(|| self.nodes.try_acquire()).transpose();
-        let _place = place.map_err(|_| io::Error::other("too many nodes are connecting"))?;
-        let _turn = self.turns[purpose as usize].lock().await;
+        if purpose == Purpose::Node && self.waiting(purpose) >= MAX_WAITING_NODES {
+            return Err(io::Error::other("too many nodes are connecting"));
+        }
+        let _turn = Arc::clone(&self.0[purpose as usize]).lock_owned().await;
         tokio::task::yield_now().await;
         Ok(())
     }
 
-    /// Returns true if nodes connect faster than they are served.
-    pub(super) fn is_congested(&self) -> bool {
-        self.nodes.available_permits() < MAX_WAITING_NODES * 3 / 4
+    /// Returns true if such clients connect faster than they are served.
+    pub(super) fn is_congested(&self, purpose: Purpose) -> bool {
+        self.waiting(purpose) > MAX_WAITING_NODES / 4
+    }
+
+    fn waiting(&self, purpose: Purpose) -> usize {
+        Arc::strong_count(&self.0[purpose as usize]) - 1
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Arc;
     use tokio::task::JoinSet;
 
     #[tokio::test]
     async fn managers_and_users_overtake_a_crowd_of_nodes_whose_excess_is_refused() {
         let queue = Arc::new(HandshakeQueue::default());
-        let blocked = queue.turns[Purpose::Node as usize].lock().await;
+        let blocked = queue.0[Purpose::Node as usize].lock().await;
         let mut nodes = JoinSet::new();
         for _ in 0..=MAX_WAITING_NODES {
             let queue = Arc::clone(&queue);
@@ -87,9 +83,9 @@ mod tests {
 
         queue.turn(Purpose::Consensus).await.unwrap();
         queue.turn(Purpose::Other).await.unwrap();
-        assert!(queue.is_congested());
+        assert!(queue.is_congested(Purpose::Node));
         assert!(nodes.join_all().await.iter().all(Result::is_ok));
-        assert!(!queue.is_congested());
+        assert!(!queue.is_congested(Purpose::Node));
     }
 
     #[test]

@@ -378,7 +378,10 @@ impl<'a> Session<'a> {
         let known = match successor.known {
             None if !step.snapshot => return Err(SessionEnd::OutOfOrder),
             None => Desired::default().after(step),
-            Some(known) => known.after(step),
+            Some(known) => {
+                self.answers |= known.is_unchanged_by(&step);
+                known.after(step)
+            }
         };
         if known.revision < self.agent.desired.borrow().revision {
             self.successor = Some(Successor { known: Some(known), keys, ..successor });

@@ -7,7 +7,7 @@ mod window;
 #[cfg(test)]
 mod tests;
 
-use crate::api::flow_control::queue::{Flow, Flows, Running};
+use crate::api::flow_control::queue::{Flow, Flows, Limit, Running};
 use crate::auth::request_context::{self, LogLimiter};
 use crate::store::Store;
 use bytes::Bytes;
@@ -33,8 +33,8 @@ use tower::Service;
 const MAX_WAIT: Duration = Duration::from_secs(5);
 /// When a refused call should be repeated, in the header that gRPC libraries obey.
 const RETRY_AFTER_MS: u32 = 1_000;
-/// Objects that the responses to one flow may hold together, if each lists the whole state.
-const MAX_LISTED: usize = 200_000;
+/// Tasks that the responses to one caller may hold together, if each lists all.
+const MAX_LISTED: usize = 32_000;
 
 /// Wraps the control service. Clones share their queues.
 #[derive(Clone, Debug)]
@@ -85,8 +85,16 @@ where
                 (request_context::identity().unwrap_or_default(), request.uri().path());
             let flow = shared.flows.lock().get(caller, rpc, Instant::now());
             let is_list = rpc.starts_with("/weft.v1.Control/List");
-            let limit =
-                if is_list { max_lists(shared.store.view().count_objects()) } else { window::MAX };
+            let limit = match rpc {
+                // At least two, so that one client that has stopped reading does not block its user.
+                "/weft.v1.Control/ListTasks" => {
+                    let lists = MAX_LISTED / shared.store.view().count_tasks().max(1);
+                    Limit::Window(u32::try_from(lists).unwrap_or(u32::MAX).max(2))
+                }
+                // A deployment asks for all its images at once, and they wait only for registries.
+                "/weft.v1.Control/ResolveServiceImage" => Limit::Fixed(window::MAX),
+                _ => Limit::Window(window::MAX),
+            };
             let running = match flow.enter(limit).now_or_never() {
                 Some(running) => Ok(running),
                 None => Box::pin(timeout(MAX_WAIT, wait(&flow, limit, request.body_mut()))).await,
@@ -116,21 +124,28 @@ impl Shared {
     }
 }
 
-/// At least two, so that one client that has stopped reading does not block its user.
-fn max_lists(objects: usize) -> u32 {
-    u32::try_from(MAX_LISTED / objects.max(1)).unwrap_or(u32::MAX).max(2)
-}
-
+/// Counts a call until its response is sent. The body is dropped long before, when its data is queued.
 fn holding(body: Body, running: Running) -> Body {
+    struct Unsent {
+        data: Bytes,
+        _running: Arc<Running>,
+    }
+
+    impl AsRef<[u8]> for Unsent {
+        fn as_ref(&self) -> &[u8] {
+            &self.data
+        }
+    }
+
+    let running = Arc::new(running);
     Body::new(body.map_frame(move |frame| {
-        let _held = &running;
-        frame
+        frame.map_data(|data| Bytes::from_owner(Unsent { data, _running: Arc::clone(&running) }))
     }))
 }
 
 /// Waits for a call's turn; forever if its request is lost or does not fit into memory. Reads the
 /// request meanwhile, which would otherwise fill the connection's window and block running calls.
-async fn wait(flow: &Arc<Flow>, limit: u32, body: &mut Body) -> Running {
+async fn wait(flow: &Arc<Flow>, limit: Limit, body: &mut Body) -> Running {
     {
         let (mut read, mut memory) = (Vec::new(), flow.memory.try_acquire_many(0));
         let (mut turn, mut is_complete) = (pin!(flow.enter(limit)), false);

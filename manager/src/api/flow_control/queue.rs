@@ -64,14 +64,28 @@ struct FlowState {
     used: Instant,
 }
 
+/// How many calls of a flow may run at once.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Limit {
+    /// As many as its window allows, but at most these.
+    Window(u32),
+    Fixed(u32),
+}
+
 impl Flow {
-    /// Waits until the window has room, and fewer than `limit` calls run.
-    pub(super) async fn enter(self: &Arc<Self>, limit: u32) -> Running {
+    /// Waits until another call may run.
+    pub(super) async fn enter(self: &Arc<Self>, limit: Limit) -> Running {
         let _head = self.head.lock().await;
         loop {
             {
                 let mut state = self.state.lock();
-                if state.running < limit && state.window.has_room(state.running) {
+                let has_room = match limit {
+                    Limit::Window(max) => {
+                        state.running < max && state.window.has_room(state.running)
+                    }
+                    Limit::Fixed(max) => state.running < max,
+                };
+                if has_room {
                     state.running += 1;
                     return Running { flow: Arc::clone(self), since: Instant::now() };
                 }

@@ -104,7 +104,8 @@ async fn requests_wait_whole_and_in_bounded_memory() {
 async fn unread_lists_block_only_the_same_list_of_their_caller() {
     let service = service();
     let call = |caller, rpc| call(&service, caller, rpc, Bytes::from("x"));
-    let unread = join_all((0..window::MIN).map(|_| call("a", LIST))).await;
+    let queued = async |_| call("a", LIST).await.unwrap().frame().await;
+    let unread = join_all((0..window::MIN).map(queued)).await;
     call("a", LIST).await.unwrap_err();
     call("a", WRITE).await.unwrap();
     call("b", LIST).await.unwrap();
