@@ -20,6 +20,8 @@ use weft_raft::{Member, RaftNode};
 /// Report interval: a quarter of the agents' heartbeat interval, so that the leader's view is
 /// hardly older than theirs.
 const PERIOD: Duration = Duration::from_millis(250);
+/// The same for each connected agent, up to twice that.
+const PERIOD_EACH: Duration = Duration::from_micros(500);
 /// A manager that sleeps longer than planned by this much was stalled, and has not yet read its
 /// agents' heartbeats.
 const STALLED: Duration = Duration::from_millis(500);
@@ -117,11 +119,13 @@ impl PresenceReporter {
     ) {
         loop {
             let started = Instant::now();
+            let agents = u32::try_from(self.presence.count()).unwrap_or(u32::MAX);
+            let period = (PERIOD_EACH * agents).clamp(PERIOD, PERIOD * 2);
             tokio::select! {
-                () = sleep(PERIOD) => {}
+                () = sleep(period) => {}
                 () = self.progress_counts() => {}
             }
-            if started.elapsed() > PERIOD + STALLED {
+            if started.elapsed() > period + STALLED {
                 continue;
             }
             let overloaded = match self.load.check(Instant::now()) {

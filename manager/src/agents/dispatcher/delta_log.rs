@@ -31,6 +31,8 @@ const COST_FACTOR: u32 = 10;
 /// Cost of waking a session: a few times that of a message and the agent's response to it. Changes
 /// that concern thousands of nodes thus come in fewer deltas.
 const COST_OF_WAKING: Duration = Duration::from_micros(500);
+/// The same for any session, which looks at each delta after its next heartbeat.
+const COST_OF_LOOKING: Duration = Duration::from_micros(100);
 /// Such cost that causes no pause after an idle period: a command's few deltas to all sessions.
 const WAKING_CREDIT: Duration = Duration::from_secs(2);
 /// Longest pause after a delta. With longer ones, the store would drop changes that are not in a
@@ -158,7 +160,9 @@ impl DeltaLog {
             let woken = step.map_or(0, |step| sessions.wake(|node| step.concerns(node)));
             self.trim(sessions.oldest_applied());
             let woken = u32::try_from(woken).unwrap_or(u32::MAX);
-            waking.record(started, COST_OF_WAKING.saturating_mul(woken).min(MAX_COST));
+            let all = u32::try_from(sessions.count()).unwrap_or(u32::MAX);
+            waking
+                .record(started, (COST_OF_WAKING * woken).max(COST_OF_LOOKING * all).min(MAX_COST));
             pacer.record(started, (started.elapsed() * COST_FACTOR).min(MAX_COST));
             sleep_until(pacer.next().max(waking.next())).await;
             if views.changed().await.is_err() {
