@@ -39,7 +39,6 @@ pub mod problem;
 pub mod quorum;
 pub mod reason;
 mod redacted;
-pub mod resume;
 mod role;
 mod secret_text;
 mod shared;

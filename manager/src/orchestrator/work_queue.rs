@@ -95,7 +95,8 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
         }
     }
     if !nodes.is_empty() {
-        services.extend(after.global_services());
+        let global = after.services().filter(|s| s.spec.mode.is_global());
+        services.extend(global.map(|service| service.id));
         // Their tasks may have somewhere to go now.
         for node in after.nodes_with_conditions() {
             services.extend(after.tasks_of_node(node.id).map(|task| task.service));

@@ -1,8 +1,8 @@
 //! Connects this manager to the others. Bulk data has its own connections, apart from those for
-//! short calls.
+//! consensus and other short calls.
 
 use crate::agents::Peers;
-
+use crate::consensus::ClusterProposer;
 use crate::images::blobs::{BlobPeer, BlobPeers};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -11,28 +11,20 @@ use tonic::transport::Channel;
 use weft_proto::NodeId;
 use weft_raft::{Dialer, Member, RaftNode};
 
-type Pool = Mutex<BTreeMap<Member, Channel>>;
-
 pub(super) struct BulkChannels {
     raft: RaftNode,
+    proposer: Arc<ClusterProposer>,
     dialer: Arc<dyn Dialer>,
-    short: Pool,
-    bulk: Pool,
+    open: Mutex<BTreeMap<Member, Channel>>,
 }
 
 impl BulkChannels {
-    pub(super) fn new(raft: RaftNode, dialer: Arc<dyn Dialer>) -> Self {
-        BulkChannels { raft, dialer, short: Pool::default(), bulk: Pool::default() }
-    }
-
-    fn channel(&self, pool: &Pool, manager: NodeId) -> Option<Channel> {
-        let members = self.raft.status().borrow().members.clone();
-        let member = members.values().find(|member| member.node_id == manager)?;
-        let mut open = pool.lock();
-        // Streams that are open keep the connection to a former manager.
-        open.retain(|known, _| members.contains_key(&known.raft_id));
-        let channel = open.entry(*member).or_insert_with(|| self.dialer.channel(member));
-        Some(channel.clone())
+    pub(super) fn new(
+        raft: RaftNode,
+        proposer: Arc<ClusterProposer>,
+        dialer: Arc<dyn Dialer>,
+    ) -> Self {
+        BulkChannels { raft, proposer, dialer, open: Mutex::default() }
     }
 }
 
@@ -43,12 +35,18 @@ impl Peers for BulkChannels {
             .members
             .values()
             .filter(|member| **member != status.me)
-            .filter_map(|member| Some((member.node_id, self.channel(&self.short, member.node_id)?)))
+            .map(|member| (member.node_id, self.proposer.channel(*member)))
             .collect()
     }
 
     fn bulk_channel(&self, manager: NodeId) -> Option<Channel> {
-        self.channel(&self.bulk, manager)
+        let members = self.raft.status().borrow().members.clone();
+        let member = members.values().find(|member| member.node_id == manager)?;
+        let mut open = self.open.lock();
+        // Streams that are open keep the connection to a former manager.
+        open.retain(|known, _| members.contains_key(&known.raft_id));
+        let channel = open.entry(*member).or_insert_with(|| self.dialer.channel(member));
+        Some(channel.clone())
     }
 }
 

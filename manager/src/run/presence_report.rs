@@ -4,14 +4,11 @@
 use crate::agents::sessions::SessionRegistry;
 use crate::consensus::ClusterProposer;
 use crate::leader::{AgentBalancer, Liveness, Progress, RebalancePlan};
-use crate::run::handover::transfer_leadership;
 use crate::run::isolation::{Isolation, TICK};
-use crate::run::load::{Load, LoadMonitor};
 use crate::store::Store;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use weft_proto::wire;
@@ -20,8 +17,6 @@ use weft_raft::{Member, RaftNode};
 /// Report interval: a quarter of the agents' heartbeat interval, so that the leader's view is
 /// hardly older than theirs.
 const PERIOD: Duration = Duration::from_millis(250);
-/// The same for each connected agent, up to twice that.
-const PERIOD_EACH: Duration = Duration::from_micros(500);
 /// A manager that sleeps longer than planned by this much was stalled, and has not yet read its
 /// agents' heartbeats.
 const STALLED: Duration = Duration::from_millis(500);
@@ -57,11 +52,10 @@ pub struct PresenceReporter {
     pub liveness: Arc<Liveness>,
     /// Balances agents between managers, on the leader.
     pub balance: Arc<AgentBalancer>,
-    pub(super) load: Arc<LoadMonitor>,
 }
 
 impl PresenceReporter {
-    /// Creates a reporter from these parts, in the runtime that serves the agents.
+    /// Creates a reporter from these parts.
     pub fn new(
         raft: &RaftNode,
         store: &Arc<Store>,
@@ -77,7 +71,6 @@ impl PresenceReporter {
             presence: presence.clone(),
             liveness: liveness.clone(),
             balance: balance.clone(),
-            load: Arc::new(LoadMonitor::of(Handle::current())),
         }
     }
 
@@ -119,24 +112,13 @@ impl PresenceReporter {
     ) {
         loop {
             let started = Instant::now();
-            let agents = u32::try_from(self.presence.count()).unwrap_or(u32::MAX);
-            let period = (PERIOD_EACH * agents).clamp(PERIOD, PERIOD * 2);
             tokio::select! {
-                () = sleep(period) => {}
+                () = sleep(PERIOD) => {}
                 () = self.progress_counts() => {}
             }
-            if started.elapsed() > period + STALLED {
+            if started.elapsed() > PERIOD + STALLED {
                 continue;
             }
-            let overloaded = match self.load.check(Instant::now()) {
-                Load::Normal => false,
-                Load::Overloaded => true,
-                // Raft alone would keep a leader whose control loops have stopped.
-                Load::Hung => {
-                    transfer_leadership(&self.raft).await;
-                    continue;
-                }
-            };
             let heard = self.presence.heard();
             let status = self.raft.status().borrow().clone();
             let own = status.me.node_id;
@@ -145,9 +127,6 @@ impl PresenceReporter {
                 // A leader that is cut off does not learn of its successor.
                 if status.holds_lease(now) {
                     isolation.lock().reported(0);
-                }
-                if overloaded {
-                    self.liveness.manager_overloaded(now);
                 }
                 self.liveness.heard(&heard, now);
                 self.presence.refuse(&self.liveness.refused(now));
@@ -160,9 +139,7 @@ impl PresenceReporter {
             } else {
                 let leader = status.leader.filter(|leader| *leader != status.me);
                 let response = match leader {
-                    Some(leader) => {
-                        self.report(leader, wire::PresenceRequest { heard, overloaded }).await
-                    }
+                    Some(leader) => self.report(leader, heard).await,
                     None => None,
                 };
                 let Some(response) = response else {
@@ -225,10 +202,10 @@ impl PresenceReporter {
     async fn report(
         &self,
         leader: Member,
-        request: wire::PresenceRequest,
+        heard: Vec<wire::Heard>,
     ) -> Option<wire::PresenceResponse> {
         let mut peer = self.proposer.peer(leader);
-        let response = timeout(TIMEOUT, peer.presence(request)).await;
+        let response = timeout(TIMEOUT, peer.presence(wire::PresenceRequest { heard })).await;
         match response.ok()? {
             Ok(response) => Some(response.into_inner()),
             Err(status) => {

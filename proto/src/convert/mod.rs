@@ -10,7 +10,6 @@ mod assignment;
 mod assignment_record;
 mod attachment;
 mod audit;
-mod backend_changes;
 mod backup_target;
 mod batch;
 mod capability;

@@ -10,7 +10,6 @@ use prost::Message;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use weft_proto::assignment::{Assignment, AssignmentKey};
-use weft_proto::resume::Digest;
 use weft_proto::wire;
 
 /// Protobuf key of `ManagerMessage.assignments`: field 2, length-delimited.
@@ -74,78 +73,36 @@ pub(super) fn upserts(assignments: impl IntoIterator<Item = Assignment>) -> Byte
     wire::Assignments { upserts, ..wire::Assignments::default() }.encode_to_vec().into()
 }
 
-/// Encoded assignments with their digest.
-#[derive(Debug)]
-pub(super) struct Part {
-    pub(super) bytes: Bytes,
-    pub(super) digest: Digest,
-}
-
-impl Part {
-    pub(super) fn of(assignments: impl IntoIterator<Item = Assignment>) -> Part {
-        let all: Vec<_> = assignments.into_iter().collect();
-        Part { digest: all.iter().map(Digest::of).sum(), bytes: upserts(all) }
-    }
-}
-
-/// Encoded changes of assignments.
+/// Encoded changes of assignments: the last one of each.
 #[derive(Debug, Default)]
-pub(super) struct Changes {
-    /// The last upsert or removal of each.
-    records: BTreeMap<AssignmentKey, Bytes>,
-    /// The changes of its backends since, in order. Only a session's own changes have any.
-    backends: BTreeMap<AssignmentKey, Vec<Bytes>>,
-}
+pub(super) struct Changes(BTreeMap<AssignmentKey, Bytes>);
 
 impl Changes {
     pub(super) fn of(changes: &[AssignmentChange]) -> Changes {
-        Changes { records: changes.iter().map(encode).collect(), backends: BTreeMap::new() }
+        Changes(changes.iter().map(encode).collect())
     }
 
-    /// Adds later upserts and removals, without copying their encoding.
+    /// Adds later changes, without copying their encoding.
     pub(super) fn share(&mut self, later: &Changes) {
-        later.records.iter().for_each(|(key, part)| self.put((*key, part.clone())));
-    }
-
-    /// Adds an upsert or removal.
-    pub(super) fn put(&mut self, (key, part): (AssignmentKey, Bytes)) {
-        self.backends.remove(&key);
-        self.records.insert(key, part);
-    }
-
-    /// Adds a change of backends.
-    pub(super) fn amend(&mut self, key: AssignmentKey, part: Bytes) {
-        self.backends.entry(key).or_default().push(part);
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.records.len() + self.backends.len()
+        self.0.extend(later.0.iter().map(|(key, part)| (*key, part.clone())));
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.len() == 0
+        self.0.is_empty()
     }
 
     pub(super) fn into_parts(self) -> Vec<Bytes> {
-        self.records.into_values().chain(self.backends.into_values().flatten()).collect()
+        self.0.into_values().collect()
     }
 }
 
 impl Extend<AssignmentChange> for Changes {
     fn extend<I: IntoIterator<Item = AssignmentChange>>(&mut self, changes: I) {
-        changes.into_iter().for_each(|change| self.put(encode(&change)));
+        self.0.extend(changes.into_iter().map(|change| encode(&change)));
     }
 }
 
-impl FromIterator<AssignmentChange> for Changes {
-    fn from_iter<I: IntoIterator<Item = AssignmentChange>>(changes: I) -> Changes {
-        let mut all = Changes::default();
-        all.extend(changes);
-        all
-    }
-}
-
-pub(super) fn encode((key, assignment): &AssignmentChange) -> (AssignmentKey, Bytes) {
+fn encode((key, assignment): &AssignmentChange) -> (AssignmentKey, Bytes) {
     let mut part = wire::Assignments::default();
     match assignment {
         Some(assignment) => part.upserts = vec![assignment.into()],
@@ -158,10 +115,6 @@ pub(super) fn encode((key, assignment): &AssignmentChange) -> (AssignmentKey, By
 impl Update {
     /// Reads the message as an agent does.
     pub(super) fn decode(self) -> weft_proto::assignment::Assignments {
-        self.into_wire().try_into().unwrap()
-    }
-
-    pub(super) fn into_wire(self) -> wire::Assignments {
         let bytes = Encoded::from(self).0.concat();
         let (prefix, message) = bytes.split_at(5);
         assert_eq!(prefix[1..], u32::try_from(message.len()).unwrap().to_be_bytes());
@@ -169,6 +122,6 @@ impl Update {
         let Some(wire::manager_message::Kind::Assignments(update)) = kind else {
             panic!("{kind:?}");
         };
-        update
+        update.try_into().unwrap()
     }
 }

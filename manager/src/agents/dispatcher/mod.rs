@@ -7,7 +7,6 @@
 mod affected_nodes;
 mod assignment;
 mod attachment_calls;
-mod backends;
 mod certificates;
 mod data_requests;
 mod delta;
@@ -17,7 +16,6 @@ mod encoded;
 mod feed;
 mod http_routes;
 mod log_retention;
-mod membership;
 mod needed_images;
 mod node_hello;
 mod node_role;

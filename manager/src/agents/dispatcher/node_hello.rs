@@ -14,7 +14,6 @@ use weft_proto::object::{
     ExternalAddrs, Feature, MAX_PEER_PATHS, Node, NodeDescription, NodeState, ObjectKey, PeerPath,
     PeerPaths,
 };
-use weft_proto::resume::Digests;
 use weft_proto::spec::{GenericResources, is_volume_name};
 use weft_proto::{Name, NodeId, VolumeId, wire};
 
@@ -49,8 +48,6 @@ pub(super) struct NodeHello {
     pub(super) instance: u64,
     /// Whether it has another session; `None` if its release does not say.
     pub(super) is_handover: Option<bool>,
-    /// What it can resume from; `None` if its release cannot.
-    pub(super) offered: Option<Digests>,
 }
 
 impl NodeHello {
@@ -115,7 +112,6 @@ impl NodeHello {
             volumes_listed: hello.volumes_listed,
             instance: hello.instance,
             is_handover: hello.is_handover,
-            offered: hello.resume.map(Digests::from),
         })
     }
 
@@ -422,7 +418,6 @@ mod tests {
         let moved = |addr: IpAddr| {
             let reported = NodeHello {
                 is_handover: None,
-                offered: None,
                 description: two.description.clone(),
                 data_addr: addr,
                 tunnel_key: None,

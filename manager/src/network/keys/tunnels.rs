@@ -6,7 +6,8 @@ use std::net::IpAddr;
 use weft_pki::tunnel::{derived_pair_key, epoch_secret, pair_key};
 use weft_proto::assignment::{Assignment, AssignmentKey, DerivedEpoch, EpochsRecord, TunnelRecord};
 use weft_proto::key::{SecretKey, TunnelKey};
-use weft_proto::object::{Feature, KeyBase, KeyEpoch, KeyRing};
+use weft_proto::object::{Feature, KeyBase, KeyEpoch, KeyRing, Task};
+use weft_proto::task_state::TaskState;
 use weft_proto::{ClusterId, NetworkId, NodeId};
 
 /// An assignment to upsert, or to remove if `None`.
@@ -28,7 +29,7 @@ pub(super) struct End {
 /// The nodes that a node has tunnels to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Reach {
-    /// All that it knows, since the routing mesh is encrypted.
+    /// All, since the routing mesh is encrypted.
     All,
     /// Those on these encrypted networks.
     Networks(BTreeSet<NetworkId>),
@@ -43,9 +44,9 @@ impl End {
             Reach::All
         } else {
             let networks: BTreeSet<NetworkId> = state
-                .networks_of_node(node.id)
-                .iter()
-                .copied()
+                .tasks_of_node(node.id)
+                .filter(|task| live_node(task).is_some())
+                .flat_map(|task| task.addresses.keys().copied())
                 .filter(|id| is_encrypted(state, *id))
                 .collect();
             (!networks.is_empty()).then_some(Reach::Networks(networks))?
@@ -86,8 +87,8 @@ pub struct Tunnels<'a> {
 
 impl<'a> Tunnels<'a> {
     /// Returns the tunnels of `node`: to every node that shares an encrypted network with it, and
-    /// to all that it knows if the routing mesh is encrypted. `None` if it shares none, has reported
-    /// no public key, or there are no keys yet.
+    /// to all nodes if the routing mesh is encrypted. `None` if it shares none, has reported no
+    /// public key, or there are no keys yet.
     pub fn of(state: &'a State, node: NodeId) -> Option<Tunnels<'a>> {
         let ring = &**state.key_ring()?;
         let end = End::of(state, node)?;
@@ -105,32 +106,12 @@ impl<'a> Tunnels<'a> {
     /// Returns all assignments for these tunnels.
     pub fn all(&self) -> impl Iterator<Item = Assignment> {
         let tunnels = self.peers().into_iter().map(|(peer, contact)| self.tunnel(peer, contact));
-        [Assignment::Epochs(self.epochs())].into_iter().chain(tunnels.map(Assignment::Tunnel))
-    }
-
-    /// Returns a test for which of the nodes that it knows it has a tunnel to, given a public key.
-    pub fn reaches(&self) -> impl Fn(NodeId) -> bool {
-        move |peer| {
-            peer != self.node
-                && match &self.end.reach {
-                    Reach::All => true,
-                    Reach::Networks(own) => {
-                        self.state.networks_of_node(peer).iter().any(|id| own.contains(id))
-                    }
-                }
-        }
-    }
-
-    /// Derives the tunnel to a node that it knows and [reaches](Tunnels::reaches).
-    pub fn to(&self, peer: NodeId) -> Option<TunnelRecord> {
-        let peer = self.state.node(peer)?;
-        Some(self.tunnel(peer.id, (peer.tunnel_key?, peer.data_addr)))
+        [Assignment::Epochs(self.epochs())].into_iter().chain(tunnels)
     }
 
     /// Returns the assignments that differ between `old` and `new`. `ends` has every node that
     /// differs as an end of tunnels, before and after: other peers are looked at only if the node's
-    /// own encrypted networks or keys have changed. The caller adds the tunnels of the routing mesh
-    /// to nodes that merely become known or unknown.
+    /// own networks or keys have changed.
     pub(super) fn changes(
         old: Option<&Tunnels<'_>>,
         new: Option<&Tunnels<'_>>,
@@ -147,14 +128,12 @@ impl<'a> Tunnels<'a> {
         let mut compare = |peer: NodeId, was: Option<Contact>, is: Option<Contact>| {
             if was != is || kept.is_none() {
                 let now = new.zip(is).map(|(new, contact)| new.tunnel(peer, contact));
-                pieces.push((AssignmentKey::Tunnel(peer), now.map(Assignment::Tunnel)));
+                pieces.push((AssignmentKey::Tunnel(peer), now));
             }
         };
         if let Some((old, new)) = kept.filter(|(old, new)| old.end.reach == new.end.reach) {
-            let (knew, knows) = (old.state.known_to(old.node), new.state.known_to(new.node));
             for (peer, [was, is]) in ends.iter().filter(|(peer, _)| **peer != new.node) {
-                let was = old.end.contact(was.as_ref()).filter(|_| knew(*peer));
-                compare(*peer, was, new.end.contact(is.as_ref()).filter(|_| knows(*peer)));
+                compare(*peer, old.end.contact(was.as_ref()), new.end.contact(is.as_ref()));
             }
         } else {
             let was = old.map(Tunnels::peers).unwrap_or_default();
@@ -168,10 +147,7 @@ impl<'a> Tunnels<'a> {
 
     fn peers(&self) -> BTreeMap<NodeId, Contact> {
         let nodes: Vec<_> = match &self.end.reach {
-            Reach::All => {
-                let knows = self.state.known_to(self.node);
-                self.state.nodes().filter(|node| knows(node.id)).collect()
-            }
+            Reach::All => self.state.nodes().collect(),
             Reach::Networks(own) => {
                 let ids: BTreeSet<_> =
                     own.iter().flat_map(|id| nodes_on(self.state, *id)).collect();
@@ -185,8 +161,7 @@ impl<'a> Tunnels<'a> {
             .collect()
     }
 
-    /// Returns the key epochs as the node gets them.
-    pub fn epochs(&self) -> EpochsRecord {
+    fn epochs(&self) -> EpochsRecord {
         let derived = |epoch: &KeyEpoch| {
             let base = epoch.derived_from().filter(|_| self.end.derives)?.epoch;
             Some((epoch.number, DerivedEpoch { base, secret: epoch_secret(&epoch.key)? }))
@@ -209,7 +184,7 @@ impl<'a> Tunnels<'a> {
             && (self.sources == old.sources || drops && old.sources.ends_with(&self.sources))
     }
 
-    fn tunnel(&self, peer: NodeId, (public_key, data_addr): Contact) -> TunnelRecord {
+    fn tunnel(&self, peer: NodeId, (public_key, data_addr): Contact) -> Assignment {
         let of_pair = |key: &SecretKey, epoch| {
             pair_key(key, epoch, self.cluster, (self.node, self.end.key), (peer, public_key))
         };
@@ -223,7 +198,7 @@ impl<'a> Tunnels<'a> {
             Some((source.epoch, key?))
         };
         let keys = self.sources.iter().filter_map(key).collect();
-        TunnelRecord { node: peer, public_key, data_addr, keys }
+        Assignment::Tunnel(TunnelRecord { node: peer, public_key, data_addr, keys })
     }
 }
 
@@ -232,7 +207,8 @@ pub(super) fn nodes_on(state: &State, network: NetworkId) -> BTreeSet<NodeId> {
     if !is_encrypted(state, network) {
         return BTreeSet::new();
     }
-    state.nodes_of_network(network)
+    let tasks = state.tasks_of_network(network);
+    tasks.filter_map(|task| live_node(task)).collect()
 }
 
 /// Returns true if traffic of the routing mesh is encrypted.
@@ -244,4 +220,10 @@ pub(super) fn encrypts_mesh(state: &State) -> bool {
 pub(super) fn is_encrypted(state: &State, network: NetworkId) -> bool {
     let network = state.network(network);
     network.is_some_and(|network| network.spec.encrypted)
+}
+
+/// Returns the node that a task runs on.
+pub(super) fn live_node(task: &Task) -> Option<NodeId> {
+    let state = task.status.state;
+    task.node.filter(|_| state >= TaskState::Assigned && !state.is_terminal())
 }

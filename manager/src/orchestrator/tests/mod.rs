@@ -2,7 +2,6 @@
 
 mod commands;
 mod incremental;
-mod large_services;
 mod script;
 mod services;
 mod stopped;

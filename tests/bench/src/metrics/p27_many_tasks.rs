@@ -58,9 +58,7 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
         running = tasks;
     }
     // Long enough for exactly one periodic check.
-    let Some(rest) = options.rest_or(CHECK_EVERY) else {
-        return Ok(());
-    };
+    let rest = if options.quick { options.time() } else { CHECK_EVERY };
     at_rest(report, &sides, &format!("with {running} tasks"), rest, None)?;
     drop(sides);
     for side in start_sides(options, 1)? {

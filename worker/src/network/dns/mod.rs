@@ -17,7 +17,6 @@ mod forward;
 mod links;
 mod node_resolvers;
 mod origin;
-mod quota;
 mod resolv_conf;
 mod server;
 mod snapshot;

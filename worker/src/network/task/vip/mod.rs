@@ -18,7 +18,6 @@ mod marks;
 mod nftables;
 mod plan;
 mod programmed;
-mod subset;
 mod task_vips;
 
 pub use backend::{NoBackend, VipChoice};
