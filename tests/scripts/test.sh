@@ -5,11 +5,11 @@ set -u
 
 : "${CARGO:=cargo}" "${PROFILE:=default}"
 
-# Repetitions of what `make test` covers: on another kernel, on another engine, or with more seeds. `make test-matrix`
-# runs these, and `make test` all others.
+# Repetitions of what `make test` covers, on another kernel, on another engine or with more seeds, and the tests that
+# need a disk with Debian. `make test-matrix` runs these, and `make test` all others.
 matrix='
     test(guest::balancers_encryption_and_resolvers_work_on_a_distribution_kernel)
-    | test(systemd::install_script::)
+    | binary(end_to_end) & test(install::systemd::)
     | binary(/^services_in_/) & (test(networks_do_not_reach_each_other) | test(a_cluster_with_custom_ports))
     | binary(services_in_guests) & (test(every_node_serves_) | test(tasks_find_services_by_name))
     | binary(/^services_in_(docker|podman)$/) & test(services_scale_update_and_leave_drained_nodes)
@@ -49,8 +49,9 @@ leave_out() {
 
 # Guests have a kernel of their own: built once, which takes some minutes, and then cached.
 prepare_guests() {
-    WEFT_UML_KERNEL=$(tests/scripts/build-uml-kernel.sh) && WEFT_DEBIAN_KERNEL=$(tests/scripts/fetch-debian-kernel.sh) &&
-        tests/scripts/build-debian-guest.sh >/dev/null
+    WEFT_UML_KERNEL=$(tests/scripts/build-uml-kernel.sh) || return
+    WEFT_DEBIAN_KERNEL=$(tests/scripts/fetch-debian-kernel.sh) || return
+    [ "$tests" != "$matrix" ] || tests/scripts/build-debian-guest.sh >/dev/null
 }
 
 unprivileged=''
