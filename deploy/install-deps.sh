@@ -84,7 +84,6 @@ openssl       openssl
 
 # The systems that the benchmarks compare with. They are not started here, and tests do not need them.
 [ "${1:-all}" != bench ] || needs="$needs
-etcd          etcd-server
 wireguard-go  wireguard-go
 wg            wireguard-tools
 unbound       unbound

@@ -21,8 +21,8 @@ use weft_proto::{Name, defaults, wire};
 /// Timeout for probing a remote manager: the 5 s of a handshake, and one call.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Maximum size of a response. Fits the largest cluster: 10,000 tasks of a few hundred bytes each.
-const MESSAGE_MAX: usize = 64 << 20;
+/// Maximum size of a response. Fits the largest cluster: 150,000 tasks of 3 KB each, with their specs.
+const MESSAGE_MAX: usize = 512 << 20;
 
 /// Client of the `Control` service.
 pub type Control = ControlClient<Channel>;

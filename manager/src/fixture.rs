@@ -4,7 +4,8 @@ pub(crate) use weft_proto::fixture::*;
 
 use crate::store::{State, apply};
 use weft_proto::command::{Change, Command};
-use weft_proto::object::{KeyDigest, Meta, Object, User, UserRole};
+use weft_proto::label::KnownLabel;
+use weft_proto::object::{Cluster, IngressNodes, KeyDigest, Meta, Node, Object, User, UserRole};
 use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, UserId};
 
@@ -16,6 +17,20 @@ pub(crate) fn state(objects: Vec<Object>) -> State {
     let applied = apply(&State::default(), 1, &command);
     applied.result.unwrap();
     applied.state
+}
+
+/// A cluster in which only labeled nodes serve published ports.
+pub(crate) fn cluster_with_ingress_nodes() -> Cluster {
+    let mut cluster = cluster();
+    cluster.settings.ingress_nodes = IngressNodes::Labeled;
+    cluster
+}
+
+/// A worker with that label.
+pub(crate) fn ingress_node(n: u16) -> Node {
+    let mut node = node(n);
+    node.spec.labels.insert(KnownLabel::Ingress.key().to_owned(), "true".to_owned());
+    node
 }
 
 /// An operator who is limited to a stack.

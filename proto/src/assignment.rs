@@ -30,6 +30,8 @@ pub enum Assignment {
     Published(PublishedRecord),
     /// A node of the routing mesh, this node included.
     Peer(PeerRecord),
+    /// The addresses of a block of nodes; sent while not all nodes are peers of each other.
+    NodeAddresses(NodeAddressesRecord),
     /// A secret or config mounted as a file into a task of this node.
     SecretOrConfig(SecretOrConfigRecord),
     /// The WireGuard tunnel to another node that shares an encrypted network with this one.
@@ -57,6 +59,8 @@ pub enum AssignmentKey {
     Published(Protocol, u16),
     /// A node.
     Peer(NodeId),
+    /// The addresses of a block of nodes.
+    NodeAddresses(u16),
     /// A version of a secret or config.
     SecretOrConfig(SecretOrConfigId, u64),
     /// The tunnel to another node.
@@ -85,6 +89,7 @@ impl Assignment {
                 AssignmentKey::Published(published.protocol, published.port)
             }
             Assignment::Peer(peer) => AssignmentKey::Peer(peer.node),
+            Assignment::NodeAddresses(record) => AssignmentKey::NodeAddresses(record.block),
             Assignment::SecretOrConfig(record) => {
                 AssignmentKey::SecretOrConfig(record.id, record.version)
             }
@@ -284,6 +289,20 @@ impl PeerRecord {
     }
 }
 
+/// The addresses of some nodes with consecutive numbers. A node must keep its tasks from all nodes,
+/// also from those that are not its peers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeAddressesRecord {
+    /// Number of the block.
+    pub block: u16,
+    /// The data address of each node.
+    pub data_addrs: Vec<IpAddr>,
+    /// Their other addresses, each as often as nodes report it.
+    pub other_addrs: Vec<IpAddr>,
+    /// TLS ports of their Docker APIs.
+    pub docker_ports: BTreeSet<u16>,
+}
+
 /// One version of a secret or config, with its data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SecretOrConfigRecord {
@@ -325,6 +344,13 @@ pub struct EpochsRecord {
     pub oldest: u64,
     /// Epochs whose keys the node derives itself, by number.
     pub derived: BTreeMap<u64, DerivedEpoch>,
+}
+
+impl EpochsRecord {
+    /// Returns true if the keys of an epoch are still accepted, or others are derived from them.
+    pub fn needs(&self, epoch: u64) -> bool {
+        epoch >= self.oldest || self.derived.values().any(|derived| derived.base == epoch)
+    }
 }
 
 /// Turns each pair's key of an earlier epoch into that of a later one.

@@ -1,6 +1,6 @@
 //! Defines every default that a user can see, each with its reason.
 
-use crate::object::{ClusterSettings, DataPorts, HttpSettings, RouteSettings};
+use crate::object::{ClusterSettings, DataPorts, HttpSettings, IngressNodes, RouteSettings};
 use crate::spec::{
     FailureAction, Ratio, Resources, RestartCondition, RestartPolicy, UpdateConfig, UpdateOrder,
 };
@@ -173,6 +173,7 @@ pub fn settings() -> ClusterSettings {
         key_rotation: KEY_ROTATION,
         ingress_encrypted: NETWORK_ENCRYPTED,
         strict_data: true,
+        ingress_nodes: IngressNodes::All,
         strict_access: true,
         metrics_clients: Vec::new(),
         node_access: false,

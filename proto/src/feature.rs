@@ -199,6 +199,10 @@ features! {
     /// The label `weft.withhold-ports`.
     WithheldPorts = "withheld-ports", V0_4, Managers,
         "the label weft.withhold-ports";
+    /// Published ports on labeled nodes only. An older agent would let its tasks connect to the nodes
+    /// that are not its peers.
+    IngressNodes = "ingress-nodes", V0_4, AllNodes,
+        "ingress nodes";
     /// Conditions of nodes, tasks that outlast an absence of their node, and the settings for that.
     NodeHealth = "node-health", V0_4, Managers,
         "node conditions, the reschedule delay and the grace period of certificates",

@@ -83,6 +83,8 @@ labels! {
 
     /// Of a node: the service cluster whose routes it serves.
     RouterCluster = "http.cluster",
+    /// Of a node: it serves published ports and HTTP routes, if only labeled nodes do.
+    Ingress = "weft.ingress",
 
     /// Of a secret: the registry or repository of a login.
     Login = "weft.registry",

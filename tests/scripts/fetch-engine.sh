@@ -1,6 +1,6 @@
 #!/bin/sh
-# Fetches a container engine that is newer than the machine's own, once, and prints the directory of its programs.
-# Nothing is installed. Usage: fetch-engine.sh docker-SUITE | podman, where SUITE is one of Debian's.
+# Fetches a container engine or etcd that is newer than the machine's own, once, and prints the directory of its programs.
+# Nothing is installed. Usage: fetch-engine.sh docker-SUITE | podman | etcd, where SUITE is one of Debian's.
 set -eu
 
 keys=/usr/share/keyrings/debian-archive-keyring.gpg
@@ -9,14 +9,14 @@ cache=${XDG_CACHE_HOME:-/var/cache}/weft/engines
 
 engine=${1:-}
 case $engine in
-docker-?* | podman) ;;
-*) fail "unknown engine \"$engine\": expected docker-SUITE, such as docker-sid, or podman" ;;
+docker-?* | podman | etcd) ;;
+*) fail "unknown engine \"$engine\": expected docker-SUITE, such as docker-sid, podman or etcd" ;;
 esac
 
 # This script is the configuration. `bin` is created last, so an interrupted download starts again.
 dir=$cache/$engine-$(sha256sum <"$0" | cut -c1-16)
 done_if_there "$dir/bin"
-command -v micromamba >/dev/null 2>&1 ||
+[ "$engine" = etcd ] || command -v micromamba >/dev/null 2>&1 ||
     fail "Podman and runc come from conda-forge, which needs micromamba: install it, and add it to PATH"
 
 lock_cache
@@ -73,6 +73,10 @@ helper_binaries_dir = ["$dir/bin"]
 [engine.runtimes]
 runc = ["$dir/bin/runc"]
 CONF
+elif [ "$engine" = etcd ]; then
+    # The one of conda-forge is older than Debian 12's.
+    from_debian sid etcd-server
+    provide debian/usr/bin/etcd
 else
     from_debian "${engine#docker-}" docker.io docker-cli containerd
     # Debian's runc needs a newer C library than Debian 12 has.

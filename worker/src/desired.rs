@@ -7,7 +7,8 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use weft_proto::assignment::{
     Assignment, AssignmentKey, Assignments, EndpointRecord, HttpRouterRecord, HttpServiceRecord,
-    NetworkRecord, PeerRecord, PublishedRecord, SecretOrConfigRecord, ServiceRecord,
+    NetworkRecord, NodeAddressesRecord, PeerRecord, PublishedRecord, SecretOrConfigRecord,
+    ServiceRecord,
 };
 use weft_proto::login::{Login, LoginOwner, logins_for};
 use weft_proto::object::Task;
@@ -34,6 +35,9 @@ pub struct Desired {
     pub published: BTreeMap<(Protocol, u16), PublishedRecord>,
     /// Nodes of the routing mesh, including this one.
     pub peers: BTreeMap<NodeId, PeerRecord>,
+    /// The addresses of all nodes, by block, if only some are ingress nodes. Shared, since every
+    /// update clones the state.
+    pub node_addresses: BTreeMap<u16, Arc<NodeAddressesRecord>>,
     /// Secrets and configs of these tasks, by version.
     pub secrets_and_configs: BTreeMap<(SecretOrConfigId, u64), SecretOrConfigRecord>,
     /// Settings of this node's HTTP router; `None`: it has none.
@@ -101,6 +105,7 @@ impl Desired {
             services,
             published,
             peers,
+            node_addresses,
             secrets_and_configs,
             http_router,
             http_services,
@@ -113,6 +118,7 @@ impl Desired {
             && *services == other.services
             && *published == other.published
             && *peers == other.peers
+            && *node_addresses == other.node_addresses
             && *secrets_and_configs == other.secrets_and_configs
             && *http_router == other.http_router
             && *http_services == other.http_services
@@ -136,6 +142,7 @@ impl Desired {
             && self.services == other.services
             && self.published == other.published
             && self.peers == other.peers
+            && self.node_addresses == other.node_addresses
             && self.control_ports() == other.control_ports()
             && self.http_ports() == other.http_ports()
             && self.http_slices() == other.http_slices()
@@ -178,6 +185,8 @@ impl Desired {
         let published = Assignment::Published;
         compare(&mut delta, &earlier.published, &self.published, published);
         compare(&mut delta, &earlier.peers, &self.peers, Assignment::Peer);
+        let block = |block| Assignment::NodeAddresses(Arc::unwrap_or_clone(block));
+        compare(&mut delta, &earlier.node_addresses, &self.node_addresses, block);
         compare(
             &mut delta,
             &earlier.secrets_and_configs,
@@ -196,6 +205,17 @@ impl Desired {
         let (before, now) = (&earlier.http_services, &self.http_services);
         let service = |service| Assignment::HttpService(Arc::unwrap_or_clone(service));
         compare(delta, before, now, service);
+    }
+
+    /// Checks whether only some nodes serve published ports, so that not all may be peers.
+    pub fn has_ingress_nodes(&self) -> bool {
+        !self.node_addresses.is_empty()
+    }
+
+    /// Returns the number of nodes in the cluster.
+    pub fn count_nodes(&self) -> usize {
+        let listed: usize = self.node_addresses.values().map(|block| block.data_addrs.len()).sum();
+        listed.max(self.peers.len())
     }
 
     /// Returns the ports of HTTP and HTTPS if this node has to serve routes there.
@@ -258,6 +278,9 @@ impl Desired {
                 self.published.insert((port.protocol, port.port), port);
             }
             Assignment::Peer(peer) => _ = self.peers.insert(peer.node, peer),
+            Assignment::NodeAddresses(record) => {
+                self.node_addresses.insert(record.block, Arc::new(record));
+            }
             Assignment::SecretOrConfig(record) => {
                 self.secrets_and_configs.insert((record.id, record.version), record);
             }
@@ -283,6 +306,7 @@ impl Desired {
                 self.published.remove(&(protocol, port));
             }
             AssignmentKey::Peer(node) => _ = self.peers.remove(&node),
+            AssignmentKey::NodeAddresses(block) => _ = self.node_addresses.remove(&block),
             AssignmentKey::SecretOrConfig(id, version) => {
                 _ = self.secrets_and_configs.remove(&(id, version))
             }

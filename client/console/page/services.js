@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { find, store } from './store.js';
 import { changeImage, remove, restart, rollBack, runNow, scale, start, stop } from './actions.js';
-import { buttons, byHealth, excerpt, facts, joined, link, list, missing, networkLink, problemsOf, progress, prose, rank, section, stackLink, state, table, tabs, time } from './components.js';
+import { buttons, byHealth, excerpt, facts, joined, link, list, missing, networkLink, progress, prose, rank, section, stackLink, state, table, tabs, time } from './components.js';
 import { logs } from './logs.js';
 import { problemList } from './problems.js';
 import { remote, withRemote } from './remote.js';
@@ -68,7 +68,7 @@ function status(service, spec, tasks) {
   const imageOf = spec?.image ? (task) => spec.other_images[task.id] ?? spec.image : undefined;
   const last = service.update;
   return [
-    problemList(problemsOf('service', service.name)) || (service.says && !last?.active && h(service.health === 'bad' ? 'p.says' : 'p.says.calm', { 'data-key': 'says' }, prose(service.says))),
+    problemList(store.problems.filter((problem) => problem.id === service.id || problem.services.includes(service.id))) || (service.says && !last?.active && h(service.health === 'bad' ? 'p.says' : 'p.says.calm', { 'data-key': 'says' }, prose(service.says))),
     facts([
       ['Runs', h(service.runs.length > LONG_COMMAND ? 'code.long' : 'code', {}, service.runs)],
       ['Mode', service.schedule ? `${service.mode}, at ${service.schedule} (UTC)` : service.mode],

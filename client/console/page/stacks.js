@@ -18,7 +18,7 @@ import { assess, volumeTable } from './volumes.js';
 
 function summary(name, services) {
   const count = (test) => services.filter(test).length;
-  const problems = store.problems.filter(({ stacks: affected }) => affected.includes(name));
+  const problems = store.problems.filter((problem) => problem.stacks.includes(name) || services.some(({ id }) => problem.services.includes(id)));
   const stopped = count((service) => service.stopped);
   const healthy = `${count((service) => service.health === 'good')}/${services.length} healthy${stopped ? `, ${stopped} stopped` : ''}`;
   return {

@@ -111,11 +111,12 @@ impl Overview {
     /// Returns the number of running tasks.
     pub fn running(&self) -> usize {
         // A node that is down reports nothing, so the last state of its tasks means little.
-        let down: Vec<_> = self.nodes.iter().filter(|node| node.state == "down").collect();
+        let down = self.nodes.iter().filter(|node| node.state == "down");
+        let down: BTreeSet<&str> = down.map(|node| node.id.as_str()).collect();
         let runs = |task: &&TaskRow| {
             task.state == TaskState::Running
                 && task.health != Health::Past
-                && down.iter().all(|node| node.id != task.node)
+                && !down.contains(task.node.as_str())
         };
         self.tasks.iter().filter(runs).count()
     }

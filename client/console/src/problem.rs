@@ -34,6 +34,8 @@ pub struct Problem {
     pub name: String,
     /// The stacks that it affects.
     pub stacks: Vec<String>,
+    /// IDs of the services whose own problems it stands for.
+    pub services: Vec<String>,
     /// What is wrong, in one sentence.
     pub title: String,
     /// The evidence.
@@ -72,6 +74,7 @@ impl From<wire::Problem> for Problem {
             id: object.id,
             name: object.name,
             stacks: problem.stacks,
+            services: problem.service_ids,
             title: problem.title,
             why: problem.evidence.iter().map(|line| sentence(line)).collect::<Vec<_>>().join(" "),
             remedy: problem.remedy,

@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{Mutex, Notify, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
@@ -419,9 +419,13 @@ fn unspecified(addr: SocketAddr) -> std::net::IpAddr {
 
 /// Binds a port that a manager of this process may just have released.
 async fn listen(port: SocketAddr) -> std::io::Result<TcpListener> {
+    /// Linux's default maximum. Beyond it, a manager's connection would be dropped among the agents'.
+    const BACKLOG: u32 = 4096;
     let deadline = Instant::now() + PORT_RELEASE_TIMEOUT;
     loop {
-        match TcpListener::bind(port).await {
+        let socket = if port.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        match socket.bind(port).and_then(|()| socket.listen(BACKLOG)) {
             Err(busy)
                 if busy.kind() == std::io::ErrorKind::AddrInUse && Instant::now() < deadline =>
             {

@@ -47,6 +47,11 @@ impl RaftNode {
         self.write(command, Some(term)).await
     }
 
+    /// Announces the next commits without delay, since a caller on a follower waits for them.
+    pub fn expedite_commits(&self) {
+        *self.inner().peers.forwarded.lock() = Some(Instant::now());
+    }
+
     async fn write(&self, command: Vec<u8>, term: Option<u64>) -> Result<Applied, ProposeError> {
         let inner = self.inner();
         if command.len() > inner.max_command {

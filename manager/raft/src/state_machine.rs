@@ -31,6 +31,12 @@ pub trait StateMachine: Send + Sync + 'static {
     /// one thread at a time; must not block.
     fn apply(&self, index: u64, command: &[u8]) -> Vec<u8>;
 
+    /// Returns true if applying this command may take a noticeable part of a heartbeat interval. It
+    /// is then applied on another thread.
+    fn may_be_slow(&self, _command: &[u8]) -> bool {
+        false
+    }
+
     /// Called when a committed entry without a command is passed (a new leader's first entry, a
     /// membership change), for callers that wait until an index is applied.
     fn advance(&self, index: u64);
@@ -79,12 +85,15 @@ impl Adapter {
         }
     }
 
-    fn apply_one(&mut self, log_id: LogId, payload: Payload) -> io::Result<Vec<u8>> {
+    async fn apply_one(&mut self, log_id: LogId, payload: Payload) -> io::Result<Vec<u8>> {
         let index = log_id.index;
         let response = match payload {
             Payload::Normal(command) => {
                 self.marks.raise(command.marks.iter().map(|(&member, &index)| (member, index)));
-                catch_panic("apply", || self.app.apply(index, &command.bytes))?
+                let (app, may_be_slow) =
+                    (Arc::clone(&self.app), self.app.may_be_slow(&command.bytes));
+                let apply = move || catch_panic("apply", || app.apply(index, &command.bytes));
+                if may_be_slow { blocking(apply).await? } else { apply()? }
             }
             Payload::Blank => {
                 catch_panic("advance", || self.app.advance(index))?;
@@ -128,9 +137,14 @@ impl RaftStateMachine<TypeConfig> for Adapter {
     where
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
+        let mut is_first = true;
         while let Some(next) = entries.next().await {
+            if !std::mem::take(&mut is_first) {
+                // Heartbeats must not wait until a backlog is applied.
+                tokio::task::yield_now().await;
+            }
             let (entry, responder) = next?;
-            let response = self.apply_one(entry.log_id(), entry.payload)?;
+            let response = self.apply_one(entry.log_id(), entry.payload).await?;
             if let Some(responder) = responder {
                 responder.send(response);
             }

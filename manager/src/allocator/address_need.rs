@@ -41,8 +41,7 @@ pub fn shortage(state: &State, network: &Network, needed: u128) -> Option<Shorta
 /// virtual IPs only, since tasks that have ended hold no address.
 pub fn network_demand(state: &State, network: &Network) -> u128 {
     state
-        .services()
-        .filter(|service| service.spec.task.networks.iter().any(|net| net.id == network.id))
+        .services_of_network(network.id)
         .map(|service| {
             if service.stopped || service.spec.mode.is_job() {
                 u128::from(service.spec.endpoint_mode == EndpointMode::Vip)

@@ -161,7 +161,7 @@ pub fn choose_subnet(state: &State, requested: Option<IpNet>) -> Result<IpNet, A
     if let Some(subnet) = requested {
         return check_subnet(state, settings, subnet).map(|()| subnet);
     }
-    let is_free = free_check(state, settings);
+    let is_free = free_check(state, settings, IpAddr::is_ipv4);
     let free = || {
         settings
             .address_pools
@@ -212,7 +212,7 @@ pub fn choose_subnet6(
     if pools.is_empty() {
         pools.push(unique_local(cluster.id));
     }
-    let is_free = free_check(state, settings);
+    let is_free = free_check(state, settings, IpAddr::is_ipv6);
     pools
         .into_iter()
         .flat_map(subnets6)
@@ -245,11 +245,17 @@ fn ingress_overlap(state: &State, settings: &ClusterSettings, subnet: IpNet) -> 
     [IpNet::V4(ingress), IpNet::V6(MESH)].into_iter().find(|pool| overlap(subnet, *pool))
 }
 
-/// Returns a check for free subnets that is fast enough to try thousands.
-fn free_check(state: &State, settings: &ClusterSettings) -> impl Fn(IpNet) -> bool {
+/// Returns a check for free subnets of one family that is fast enough to try thousands.
+fn free_check(
+    state: &State,
+    settings: &ClusterSettings,
+    is_of_family: fn(&IpAddr) -> bool,
+) -> impl Fn(IpNet) -> bool {
     let networks = state.networks().flat_map(|network| network.subnets().all());
-    let taken: SubnetSet =
-        networks.chain(state.nodes().map(|node| node.data_addr.into())).collect();
+    let taken: SubnetSet = networks
+        .chain(state.nodes().map(|node| IpNet::from(node.data_addr)))
+        .filter(|net| is_of_family(&net.addr()))
+        .collect();
     move |subnet| !taken.overlaps(subnet) && ingress_overlap(state, settings, subnet).is_none()
 }
 

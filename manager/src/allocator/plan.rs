@@ -49,7 +49,10 @@ pub struct Allocator {
     room: bool,
     /// Services that may lack something.
     services: BTreeSet<ServiceId>,
+    /// Networks that are full, or were used since the last sync.
     networks: BTreeMap<NetworkId, Pool>,
+    /// Last allocated address of each network.
+    last: BTreeMap<NetworkId, IpAddr>,
     /// Networks that the plans since the last sync found full.
     growth: Growth,
 }
@@ -57,8 +60,6 @@ pub struct Allocator {
 /// Allocations from one network.
 #[derive(Clone, Debug, Default)]
 struct Pool {
-    /// Last allocated address.
-    last: Option<IpAddr>,
     /// Allocated, but not in the state yet.
     given: BTreeSet<IpAddr>,
     /// Number of tasks in the current plan that ask for an address.
@@ -70,9 +71,9 @@ struct Pool {
 }
 
 impl Pool {
-    fn choose(&mut self, state: &State, network: &Network) -> Option<IpAddr> {
+    fn choose(&mut self, state: &State, network: &Network, last: Option<IpAddr>) -> Option<IpAddr> {
         let awaited = self.awaited.get_or_insert_with(|| awaited(state, network.id));
-        choose_address_after(state, network, &self.given, awaited, self.last)
+        choose_address_after(state, network, &self.given, awaited, last)
     }
 }
 
@@ -98,6 +99,7 @@ impl Allocator {
     /// unknown, or on the first call. Discards allocations that were not committed.
     pub fn sync(&mut self, state: &State, changed: Option<&BTreeSet<ObjectKey>>) {
         let is_new = |id: &TaskId| state.task(*id).is_some_and(|task| is_new(task));
+        self.networks.retain(|_, pool| pool.exhausted.is_some());
         for pool in self.networks.values_mut() {
             pool.given.clear();
             pool.awaited = None;
@@ -113,7 +115,7 @@ impl Allocator {
                 self.successors = waiting.map(|task| task.id).collect();
                 self.room = true;
                 self.services = state.services().map(|service| service.id).collect();
-                self.networks.retain(|id, _| state.network(*id).is_some());
+                self.last.retain(|id, _| state.network(*id).is_some());
             }
             Some(changed) => {
                 for key in changed {
@@ -139,7 +141,7 @@ impl Allocator {
                         ObjectKey::Network(id) => {
                             self.room = true;
                             if state.network(*id).is_none() {
-                                self.networks.remove(id);
+                                self.last.remove(id);
                             }
                         }
                         // A service that is removed or changed may release its virtual IP.
@@ -177,7 +179,7 @@ impl Allocator {
         self.services.retain(|id| state.service(*id).is_some_and(|service| is_incomplete(service)));
         let ready: Vec<_> =
             self.services.difference(others).filter_map(|id| state.service(*id)).collect();
-        let (networks, growth) = (&mut self.networks, &mut self.growth);
+        let (networks, growth, last) = (&mut self.networks, &mut self.growth, &mut self.last);
         let mut give = |network: &Network, requested: Option<IpAddr>| {
             let pool = networks.entry(network.id).or_default();
             let addr = match requested {
@@ -186,12 +188,13 @@ impl Allocator {
                     check_address(&state, network, requested).ok().map(|()| requested)?
                 }
                 None => {
-                    let addr = pool.choose(&state, network);
+                    let addr = pool.choose(&state, network, last.get(&network.id).copied());
                     if addr.is_none() {
                         // The service waits, whether or not the network grows.
                         drop(growth.grow(&state, network, 1));
                     }
-                    *pool.last.insert(addr?)
+                    last.insert(network.id, addr?);
+                    addr?
                 }
             };
             pool.given.insert(addr);
@@ -306,7 +309,7 @@ impl Allocator {
             if let Some(exhausted) = &pool.exhausted {
                 return Err(exhausted.clone());
             }
-            let Some(addr) = pool.choose(state, network) else {
+            let Some(addr) = pool.choose(state, network, self.last.get(&id).copied()) else {
                 let grown = self.growth.grow(state, network, pool.asked);
                 let wait = grown.map_or_else(Wait::from, |_| Wait::Growth);
                 return Err(pool.exhausted.insert(wait).clone());
@@ -317,7 +320,7 @@ impl Allocator {
             let pool = self.networks.entry(*network).or_default();
             pool.given.insert(*addr);
             if inherited.get(network) != Some(addr) {
-                pool.last = Some(*addr);
+                self.last.insert(*network, *addr);
             }
             pool.asked = pool.asked.saturating_sub(1);
         }

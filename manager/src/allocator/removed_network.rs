@@ -12,8 +12,7 @@ pub fn unused_removed_networks(state: &State) -> Vec<Change> {
     // This runs every round. Most attached tasks hold an address, so a scan of all tasks is rarely
     // needed.
     let mut removed = state
-        .networks()
-        .filter(|network| network.is_removed())
+        .removed_networks()
         .filter(|network| state.tasks_of_network(network.id).next().is_none())
         .peekable();
     if removed.peek().is_none() {

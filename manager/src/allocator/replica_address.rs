@@ -76,8 +76,7 @@ pub(super) fn is_unplaced(task: &Task) -> bool {
 /// Returns the addresses of a network that replicas may want back. Others get them last.
 pub(super) fn awaited(state: &State, network: NetworkId) -> BTreeSet<IpAddr> {
     state
-        .services()
-        .filter(|service| service.spec.task.networks.iter().any(|it| it.id == network))
+        .services_of_network(network)
         .filter(|service| may_have_data(state, service))
         .flat_map(|service| state.tasks_of_service(service.id))
         .filter(|task| task.status.state.is_terminal() && keeps_address(state, task))

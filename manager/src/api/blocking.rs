@@ -4,7 +4,7 @@ use crate::store::State;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
-/// Scanning this many tasks takes about a millisecond, a small fraction of a heartbeat interval.
+/// Scanning this many tasks and nodes takes about a millisecond, a small fraction of a heartbeat interval.
 const LARGE_TASK_COUNT: usize = 1_000;
 
 /// Runs a computation over the whole state. If the state is large, the runtime moves this thread's
@@ -13,7 +13,11 @@ pub(super) fn block_in_place_if_large<T>(state: &State, make: impl FnOnce() -> T
     // A single-threaded runtime has no other thread to move it to.
     let flavor = Handle::try_current().map(|runtime| runtime.runtime_flavor());
     let others = matches!(flavor, Ok(RuntimeFlavor::MultiThread));
-    if others && state.count_tasks() > LARGE_TASK_COUNT { block_in_place(make) } else { make() }
+    if others && state.count_tasks() + state.count_nodes() > LARGE_TASK_COUNT {
+        block_in_place(make)
+    } else {
+        make()
+    }
 }
 
 #[cfg(test)]

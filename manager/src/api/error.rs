@@ -100,6 +100,11 @@ pub(super) enum ApiError {
          encrypted traffic can cross; remove the nodes behind NAT first"
     )]
     MeshAcrossNat { node: String, peer: String },
+    #[error(
+        "no ready node would serve published ports and HTTP routes: first run \"weft node update \
+         --label-add weft.ingress=true NODE\""
+    )]
+    NoIngressNode,
     #[error("network {network} cannot be removed: it is used by {user}; {remedy}")]
     NetworkUsed { network: Name, by: UsedBy, user: String, remedy: &'static str },
     #[error(
@@ -310,6 +315,7 @@ impl From<ApiError> for Status {
             | ApiError::LoginRefused { .. }
             | ApiError::CannotEncrypt(_)
             | ApiError::MeshAcrossNat { .. }
+            | ApiError::NoIngressNode
             | ApiError::VolumeUsed { .. }
             | ApiError::VolumeInRunningTask { .. }
             | ApiError::NodeHasVolumes { .. }

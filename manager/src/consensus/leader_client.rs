@@ -29,7 +29,7 @@ impl LeaderClient {
         LeaderClient { raft, dialer, channels: Mutex::default() }
     }
 
-    pub(super) fn channel(&self, member: Member) -> Channel {
+    fn channel(&self, member: Member) -> Channel {
         let mut channels = self.channels.lock();
         channels.entry(member).or_insert_with(|| self.dialer.channel(&member)).clone()
     }

@@ -35,6 +35,7 @@ mod forwarded;
 mod leader_client;
 mod linearizable_read;
 mod local;
+mod node_scan;
 pub mod peer;
 pub mod propose;
 mod proposer;
@@ -47,7 +48,8 @@ pub mod vault;
 
 #[cfg(test)]
 pub(crate) use dialer::Alone;
-pub use dialer::ManagerDialer;
+pub use dialer::{ConsensusDialer, ManagerDialer};
+pub(crate) use node_scan::scan_nodes;
 pub use proposer::{ClusterProposer, ProposerWork};
 pub use raft_config::raft_config;
 pub use state_machine::StoreMachine;

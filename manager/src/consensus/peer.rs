@@ -5,14 +5,15 @@ use crate::agents::Unreachable;
 use crate::agents::access::{AccessBroker, Frames};
 use crate::agents::logs::LogBroker;
 use crate::agents::trace::TraceBroker;
-use crate::consensus::ClusterProposer;
 use crate::consensus::propose::Proposer;
+use crate::consensus::{ClusterProposer, scan_nodes};
 use crate::leader::{AgentBalancer, Liveness, RebalancePlan, answering};
 use crate::problems::Judge;
 use futures::{Stream, StreamExt};
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 use weft_proto::convert::ConvertError;
 use weft_proto::wire::access_frame::Kind as AccessKind;
@@ -62,6 +63,31 @@ impl PeerService {
         }
     }
 
+    fn record_presence(
+        &self,
+        caller: Option<NodeId>,
+        heard: &[wire::Heard],
+        now: Instant,
+    ) -> wire::PresenceResponse {
+        self.liveness.heard(heard, now);
+        let RebalancePlan { move_to, agents } =
+            caller.map(|caller| self.balance.hear(caller, heard, now)).unwrap_or_default();
+        let progress = self.liveness.progress(&self.proposer.local_view());
+        let behind = progress.behind.into_iter();
+        let answering = answering(&self.raft.status().borrow(), now);
+        wire::PresenceResponse {
+            answering: answering.into_iter().collect(),
+            move_to: move_to.iter().map(ToString::to_string).collect(),
+            agents,
+            keys_awaited: self.liveness.keys_awaited().iter().map(ToString::to_string).collect(),
+            refused: self.liveness.refused(now),
+            programmed: progress.all,
+            behind: behind
+                .map(|(node, revision)| wire::NodeBehind { node_id: node.to_string(), revision })
+                .collect(),
+        }
+    }
+
     /// Adds access to the nodes' kernels, for `weft explain`.
     #[must_use]
     pub fn with_traces(mut self, traces: TraceBroker) -> Self {
@@ -105,6 +131,7 @@ impl Peer for PeerService {
         &self,
         request: Request<wire::ProposeManyRequest>,
     ) -> Result<Response<wire::ProposeManyResponse>, Status> {
+        self.raft.expedite_commits();
         let response = self.proposer.serve_proposals(request.into_inner()).await;
         Ok(Response::new(response))
     }
@@ -113,6 +140,7 @@ impl Peer for PeerService {
         &self,
         _: Request<wire::ReadIndexRequest>,
     ) -> Result<Response<wire::ReadIndexResponse>, Status> {
+        self.raft.expedite_commits();
         Ok(Response::new(self.proposer.serve_read_index().await?))
     }
 
@@ -120,29 +148,21 @@ impl Peer for PeerService {
         &self,
         request: Request<wire::PresenceRequest>,
     ) -> Result<Response<wire::PresenceResponse>, Status> {
-        let status = self.raft.status().borrow().clone();
-        if !status.is_leader {
+        if !self.raft.status().borrow().is_leader {
             return Err(Status::unavailable("this manager is not the leader"));
         }
-        let now = tokio::time::Instant::now();
+        let now = Instant::now();
         let caller = weft_pki::peer_of(request.extensions()).and_then(|peer| peer.node);
-        let heard = request.into_inner().heard;
-        self.liveness.heard(&heard, now);
-        let RebalancePlan { move_to, agents } =
-            caller.map(|caller| self.balance.hear(caller.node, &heard, now)).unwrap_or_default();
-        let progress = self.liveness.progress(&self.proposer.local_view());
-        let behind = progress.behind.into_iter();
-        Ok(Response::new(wire::PresenceResponse {
-            answering: answering(&status, now).into_iter().collect(),
-            move_to: move_to.iter().map(ToString::to_string).collect(),
-            agents,
-            keys_awaited: self.liveness.keys_awaited().iter().map(ToString::to_string).collect(),
-            refused: self.liveness.refused(now),
-            programmed: progress.all,
-            behind: behind
-                .map(|(node, revision)| wire::NodeBehind { node_id: node.to_string(), revision })
-                .collect(),
-        }))
+        let wire::PresenceRequest { heard, overloaded } = request.into_inner();
+        if overloaded {
+            self.liveness.manager_overloaded(now);
+        }
+        let (this, caller) = (self.clone(), caller.map(|caller| caller.node));
+        let response = scan_nodes(&self.proposer.local_view(), move || {
+            this.record_presence(caller, &heard, now)
+        })
+        .await;
+        response.map(Response::new).ok_or_else(|| Status::unavailable("this manager is stopping"))
     }
 
     type RelayLogsStream = Pin<Box<dyn Stream<Item = Result<wire::LogLine, Status>> + Send>>;

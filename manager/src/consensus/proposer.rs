@@ -109,12 +109,8 @@ impl ClusterProposer {
         &self.log
     }
 
-    /// Returns the connection to another manager, which is kept open.
-    pub fn channel(&self, member: Member) -> Channel {
-        self.leader_client.channel(member)
-    }
-
-    /// Returns a client of another manager's peer service.
+    /// Returns a client of another manager's peer service. Its calls run on the consensus thread
+    /// there, and must take next to no CPU time.
     pub fn peer(&self, member: Member) -> PeerClient<Channel> {
         self.leader_client.peer(member)
     }

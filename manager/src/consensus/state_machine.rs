@@ -8,6 +8,11 @@ use weft_proto::command::{Conflict, ConflictKind, StoreSnapshot};
 use weft_proto::convert::{ConvertError, Decoder, decode_entry, encode_result, encode_results};
 use weft_raft::{Capture, RestoreError, StateMachine};
 
+/// Sizes up to which an entry is applied within some milliseconds, even if its commands scan the
+/// state.
+const SMALL_ENTRY: usize = 64 << 10;
+const SMALL_STATE: usize = 2_000;
+
 /// Implements the Raft state machine on a [`Store`].
 #[derive(Debug)]
 pub struct StoreMachine {
@@ -36,12 +41,16 @@ impl StateMachine for StoreMachine {
         let commands = commands
             .iter()
             .map(|bytes| decoder.command(bytes).map_err(|problem| undecodable(index, &problem)));
-        let results = self.store.apply_all(index, commands);
+        let results = self.store.apply_all(index, entry.len(), commands);
         let mut results = results.iter().map(encode_result);
         if batch {
             return encode_results(results.collect());
         }
         results.next().unwrap_or_default()
+    }
+
+    fn may_be_slow(&self, entry: &[u8]) -> bool {
+        entry.len() > SMALL_ENTRY || self.store.view().count_objects() > SMALL_STATE
     }
 
     fn advance(&self, index: u64) {

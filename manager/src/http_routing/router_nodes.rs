@@ -14,10 +14,10 @@ pub const NODE_LABEL: &str = KnownLabel::RouterCluster.key();
 /// Name of a service cluster; `None`: the nodes, and the routes, without one.
 pub type ServiceCluster = Option<String>;
 
-/// Returns the service cluster whose routes a node serves. `None` if it routes no requests: the
-/// cluster's constraints exclude it, or its release does not support routing.
+/// Returns the service cluster whose routes a node serves. `None` if it routes no requests: it is
+/// no ingress node, the cluster's constraints exclude it, or its release does not support routing.
 pub fn cluster_of_router(state: &State, node: NodeId) -> Option<ServiceCluster> {
-    let node = state.node(node)?;
+    let node = state.node(node).filter(|_| state.is_ingress_node(node))?;
     let settings = &state.cluster()?.settings.http;
     let supported = node.description.features.contains(&Feature::HttpRouting);
     let routes = supported && settings.nodes.iter().all(|constraint| node.meets(constraint));
@@ -31,8 +31,7 @@ pub fn router_nodes<'a>(
     cluster: &'a ServiceCluster,
 ) -> impl Iterator<Item = NodeId> + 'a {
     state
-        .nodes()
-        .map(|node| node.id)
+        .publishing_nodes()
         .filter(move |node| cluster_of_router(state, *node).as_ref() == Some(cluster))
 }
 

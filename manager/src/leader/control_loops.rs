@@ -39,6 +39,8 @@ const YIELD_FACTOR: u32 = 4;
 const OFFLOAD_ABOVE: usize = 1_000;
 /// Period of the node liveness check.
 const LIVENESS: Duration = Duration::from_millis(250);
+/// The same for each node of a large cluster, since a check looks at all: a second with 5,000.
+const LIVENESS_EACH: Duration = Duration::from_micros(200);
 /// A manager whose timer is late by this much has not read heartbeats in time either.
 const STALLED: Duration = Duration::from_secs(1);
 /// Period at which the progress of learners is polled.
@@ -235,9 +237,11 @@ impl LeaderTerm {
         let me = self.loops.raft.status().borrow().me.node_id;
         loop {
             let started = Instant::now();
-            sleep(LIVENESS).await;
+            let nodes = u32::try_from(self.loops.store.view().count_nodes()).unwrap_or(u32::MAX);
+            let period = (LIVENESS_EACH * nodes).clamp(LIVENESS, STALLED);
+            sleep(period).await;
             // Heartbeats that arrived during the stall are still unread or in transit.
-            if started.elapsed() > LIVENESS + STALLED {
+            if started.elapsed() > period + STALLED {
                 tracing::warn!(for_ = ?started.elapsed(), "this manager was stalled");
                 since = Instant::now();
             }

@@ -17,14 +17,21 @@ const WINDOW: Duration = Duration::from_secs(5 * 60);
 /// How long the condition lasts if no task starts. The node ranks last, so few will try.
 const RETRY_AFTER: Duration = Duration::from_secs(30 * 60);
 
-/// Returns those nodes. It reads every task.
+/// Returns those nodes.
 pub(super) fn failing_nodes(state: &State, now: Timestamp) -> BTreeSet<NodeId> {
     let mut running = BTreeMap::new();
     let mut runs_elsewhere = |task: &Task| {
         let examples = running.entry(task.service).or_insert_with(|| examples(state, task.service));
         examples.iter().any(|other| other.node != task.node && other.spec == task.spec)
     };
-    let failing = state.nodes().filter(|node| keeps_failing(state, node, now, &mut runs_elsewhere));
+    let suspects: BTreeSet<NodeId> = state
+        .failed_starts()
+        .filter(|task| failed_to_start(task, now))
+        .filter_map(|task| task.node)
+        .chain(state.nodes_with_conditions().map(|node| node.id))
+        .collect();
+    let nodes = suspects.into_iter().filter_map(|id| state.node(id));
+    let failing = nodes.filter(|node| keeps_failing(state, node, now, &mut runs_elsewhere));
     failing.map(|node| node.id).collect()
 }
 

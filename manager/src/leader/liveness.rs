@@ -29,6 +29,9 @@ pub(crate) const AWAY_FOR: Duration = Duration::from_secs(15);
 /// How long nodes may be silent if most of them are, and at least [`MANY`]. The cause is then more
 /// likely with the managers or their network, and the remaining nodes could not take the load.
 const SILENT_TOGETHER_FOR: Duration = Duration::from_secs(30);
+/// How long nodes may be silent while a manager is overloaded, and perhaps does not hear them. Dead
+/// ones must be replaced in the end, whatever the load.
+const UNHEARD_FOR: Duration = Duration::from_secs(120);
 /// As in Kubernetes' rule for unhealthy zones.
 const MANY: usize = 3;
 /// Time without a heartbeat after which the machine itself is probed: two periods.
@@ -55,6 +58,8 @@ pub struct Liveness {
     failing: Mutex<Option<(BTreeSet<NodeId>, Instant)>>,
     /// When most nodes were last silent together.
     mass_silence: Mutex<Option<Instant>>,
+    /// When a manager was last overloaded.
+    overloaded: Mutex<Option<Instant>>,
     /// Progress as reported by the leader, on the other managers.
     told: Mutex<Option<Progress>>,
     wanted: Notify,
@@ -141,6 +146,25 @@ impl Liveness {
         }
     }
 
+    /// Records that a manager may have left heartbeats unread, or refused agents.
+    pub fn manager_overloaded(&self, now: Instant) {
+        *self.overloaded.lock() = Some(now);
+    }
+
+    /// Returns what is known of a node's heartbeats, and from when its silence counts at the earliest.
+    fn silence<'a>(
+        &self,
+        seen: &'a BTreeMap<NodeId, Seen>,
+        since: Instant,
+    ) -> impl Fn(NodeId) -> (Seen, Instant) + use<'a> {
+        let overloaded = *self.overloaded.lock();
+        move |node| {
+            let seen = seen.get(&node).copied().unwrap_or_default();
+            let limit = seen.heard.map_or(since, |at| since.max(at)) + UNHEARD_FOR - DOWN_AFTER;
+            (seen, overloaded.map_or(since, |at| at.clamp(since, limit)))
+        }
+    }
+
     /// Records that the machine of an unresponsive agent responded to a probe.
     pub(super) fn answered(&self, node: NodeId, now: Instant) {
         self.seen.lock().entry(node).or_default().answered = Some(now);
@@ -154,11 +178,12 @@ impl Liveness {
         now: Instant,
     ) -> Vec<(NodeId, IpAddr)> {
         let seen = self.seen.lock();
+        let silence = self.silence(&seen, since);
         state
             .nodes()
             .filter(|n| n.status.state == NodeState::Ready)
             .filter(|node| {
-                let seen = seen.get(&node.id).copied().unwrap_or_default();
+                let (seen, since) = silence(node.id);
                 let recent = |at| now.saturating_duration_since(at) < PROBE_AGAIN_AFTER;
                 seen.silent_for(since, now) >= PROBE_AFTER && !seen.answered.is_some_and(recent)
             })
@@ -246,9 +271,11 @@ impl Liveness {
         at: Timestamp,
     ) -> Vec<Change> {
         let (seen, duplicates) = (self.seen.lock(), self.duplicates.lock());
+        let silence = self.silence(&seen, since);
         let ready = || state.nodes().filter(|node| node.status.state == NodeState::Ready);
         let is_silent = |node: &&Arc<Node>| {
-            seen.get(&node.id).copied().unwrap_or_default().silent_for(since, now) >= PROBE_AFTER
+            let (seen, since) = silence(node.id);
+            seen.silent_for(since, now) >= PROBE_AFTER
         };
         let silent = ready().filter(is_silent).count();
         let most_are_silent = silent >= MANY
@@ -258,7 +285,7 @@ impl Liveness {
         *mass_silence = most_are_silent.then_some(now).or(*mass_silence);
         let changed = state.nodes().filter_map(|node| {
             let marked = duplicates.is_marked(node.id, now);
-            let seen = seen.get(&node.id).copied().unwrap_or_default();
+            let (seen, since) = silence(node.id);
             let presence = seen.presence(since, now, *mass_silence);
             let message = match presence {
                 AgentPresence::Silent => "its agent is not responding",
@@ -437,6 +464,23 @@ mod tests {
         liveness.heard(&heard(1), start + Duration::from_secs(4));
         assert_eq!(plan(8), []);
         assert_eq!(plan(9), [NodeState::Down]);
+    }
+
+    #[test]
+    fn silence_counts_from_the_end_of_an_overload_or_after_two_minutes() {
+        let state = state(vec![node(1).into()]);
+        let down_after = |overloaded_for: u64| {
+            let (liveness, start) = (Liveness::default(), Instant::now());
+            (0..200).find(|second| {
+                let now = start + Duration::from_secs(*second);
+                if *second <= overloaded_for {
+                    liveness.manager_overloaded(now);
+                }
+                states(&liveness.plan(&state, start, now, Timestamp::default()))
+                    == [NodeState::Down]
+            })
+        };
+        assert_eq!([0, 40, 200].map(down_after), [5, 45, 120].map(Some));
     }
 
     #[test]

@@ -4,3 +4,4 @@ pub mod attachments;
 pub mod drain;
 pub mod keys;
 pub(crate) mod nat;
+pub mod node_addresses;

@@ -35,8 +35,9 @@ pub(crate) fn enqueue(
     }
     let now = timeline.judged_at();
     let mut next = receiver.clone();
+    let last_seen = timeline.last_seen();
     for (key, open) in &receiver.open {
-        let at = timeline.last_seen(key);
+        let at = last_seen(key);
         if now.since(at) >= receiver.delay && next.outbox.len() < MAX_WAITING {
             next.open.remove(key);
             next.outbox.push(Notification {

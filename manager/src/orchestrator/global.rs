@@ -5,7 +5,8 @@ use crate::orchestrator::node_eligibility::{NodeEligibility, node_eligibility};
 use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
 use crate::orchestrator::reconcile;
 use crate::orchestrator::replacement_order::supports_preparing;
-use crate::orchestrator::slot_history::SlotHistory;
+use crate::orchestrator::slot_history::{SlotHistory, histories_by};
+use crate::orchestrator::slot_index::Selection;
 use crate::orchestrator::slot_tasks::Slot;
 use crate::store::State;
 use std::collections::BTreeMap;
@@ -13,14 +14,18 @@ use std::sync::Arc;
 use weft_proto::object::{Node, NodeState, Service, UpdateState};
 use weft_proto::spec::TaskSpec;
 use weft_proto::task_state::DesiredState;
-use weft_proto::{NodeId, ServiceId};
+use weft_proto::{NodeId, ServiceId, Shared};
 
-pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
+pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, selected: &Selection<'_>) {
     let state = builder.state;
-    let mut histories = histories_by_node(state, service.id);
+    let mut histories = histories_by(selected.tasks.iter().copied(), |task| task.node);
     let mut slots = Vec::new();
     let spec = placement_spec(state, service);
-    for node in state.nodes() {
+    let nodes: Vec<&Arc<Node>> = match &selected.slots {
+        Some(slots) => slots.iter().filter_map(|slot| state.node_numbered(*slot)).collect(),
+        None => state.nodes().collect(),
+    };
+    for node in nodes {
         let history = histories.remove(&node.id).unwrap_or_default();
         match node_eligibility(node, spec) {
             NodeEligibility::Run => slots.push(Slot { key: slot_key(node, 0), history }),
@@ -37,12 +42,12 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
     }
     remove_tasks_of_removed_nodes(builder, &histories);
     slots.sort_by_key(|slot| slot.key.slot);
-    reconcile::plan(builder, service, slots);
+    reconcile::plan(builder, service, slots, selected.omitted);
 }
 
 /// Returns the spec that decides which nodes have a task. An update that no node is eligible for
 /// would stop all tasks and replace none. They keep their nodes instead, where the update fails.
-pub(super) fn placement_spec<'a>(state: &State, service: &'a Service) -> &'a TaskSpec {
+pub(super) fn placement_spec<'a>(state: &State, service: &'a Service) -> &'a Shared<TaskSpec> {
     let update = service.update.as_ref().map(|status| status.state);
     let complete =
         matches!(update, None | Some(UpdateState::Completed | UpdateState::RollbackCompleted));
@@ -64,14 +69,7 @@ pub(super) fn histories_by_node(
     state: &State,
     service: ServiceId,
 ) -> BTreeMap<NodeId, SlotHistory> {
-    let mut histories: BTreeMap<NodeId, SlotHistory> = BTreeMap::new();
-    for task in state.tasks_of_service(service) {
-        if let Some(node) = task.node {
-            histories.entry(node).or_default().tasks.push(task.clone());
-        }
-    }
-    histories.values_mut().for_each(SlotHistory::sort);
-    histories
+    histories_by(state.tasks_of_service(service), |task| task.node)
 }
 
 pub(super) fn slot_key(node: &Node, iteration: u64) -> SlotKey {

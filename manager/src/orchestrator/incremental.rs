@@ -1,6 +1,7 @@
 //! Plans incrementally: only for services that changed since the last round, or whose timer
 //! expired.
 
+use crate::orchestrator::slot_index::SlotIndex;
 use crate::orchestrator::{Dirty, Plan, RequeueTimers, affected, plan_some};
 use crate::store::State;
 use std::collections::BTreeSet;
@@ -23,6 +24,7 @@ pub struct Orchestrator {
     /// Services of the last plan.
     planned: Dirty,
     timers: RequeueTimers,
+    slots: SlotIndex,
 }
 
 impl Default for Orchestrator {
@@ -33,6 +35,7 @@ impl Default for Orchestrator {
             left: Vec::new(),
             planned: Dirty::default(),
             timers: RequeueTimers::default(),
+            slots: SlotIndex::default(),
         }
     }
 }
@@ -45,6 +48,10 @@ impl Orchestrator {
             Some(changed) => affected(&self.seen, state, changed),
             None => Dirty::everything(),
         });
+        match changed {
+            Some(changed) => self.slots.sync(&self.seen, state, changed),
+            None => self.slots = SlotIndex::default(),
+        }
         self.seen = state.clone();
     }
 
@@ -57,11 +64,18 @@ impl Orchestrator {
         let first: BTreeSet<ServiceId> = services.iter().copied().collect();
         services.extend(dirty.services(&self.seen).difference(&first));
         dirty.merge(first.into_iter().collect());
-        let (mut plan, left) = plan_some(&self.seen, services, MAX_CHANGES, now, new_id);
+        let (mut plan, left) =
+            plan_some(&self.seen, services, Some(&mut self.slots), MAX_CHANGES, now, new_id);
         self.timers.planned(&dirty, &plan);
         (self.left, self.planned) = (left, dirty);
         plan.wake_at = self.timers.next();
         plan
+    }
+
+    /// Returns the services of the last plan.
+    #[cfg(test)]
+    pub(super) fn planned(&self) -> &Dirty {
+        &self.planned
     }
 
     /// Marks the services of the last plan dirty again: it was not committed, or not as a whole.

@@ -19,6 +19,7 @@
 //! A caller keeps the view it planned last (`before`), takes the keys that changed since (or
 //! `Dirty::everything()` if they are unknown), adds `timers.due(now)`, and keeps a `Dirty` until its
 //! plan was committed as a whole. [`Orchestrator`] combines these four. `plan` plans for all services.
+//! Of a large service, [`Orchestrator`] reads only the slots that matter: see `slot_index`.
 
 mod abandoned_run;
 mod canary;
@@ -42,6 +43,7 @@ mod restart;
 mod rollback;
 mod rolling_update;
 mod slot_history;
+mod slot_index;
 mod slot_tasks;
 mod spec_change;
 mod stopped;
@@ -68,6 +70,7 @@ pub use stopped::{started, stopped};
 pub use work_queue::{Dirty, RequeueTimers, affected};
 
 use crate::orchestrator::plan_builder::PlanBuilder;
+use crate::orchestrator::slot_index::{Selection, SlotIndex};
 use crate::store::State;
 use std::collections::BTreeMap;
 use weft_proto::command::Change;
@@ -84,6 +87,8 @@ pub struct Plan {
     pub wake_at: Option<Timestamp>,
     /// Timers by service.
     pub wakes: BTreeMap<ServiceId, Timestamp>,
+    /// Number of tasks in the slots that were planned.
+    pub tasks_read: usize,
 }
 
 /// Plans the changes from the actual to the desired tasks. Pure: `new_id` generates the IDs of new
@@ -100,13 +105,14 @@ pub fn plan_dirty(
     new_id: &mut dyn FnMut() -> TaskId,
 ) -> Plan {
     let services = dirty.services(state).into_iter().collect();
-    plan_some(state, services, usize::MAX, now, new_id).0
+    plan_some(state, services, None, usize::MAX, now, new_id).0
 }
 
 /// Plans for services in this order until there are `max` changes. Returns the services left over.
 fn plan_some(
     state: &State,
     services: Vec<ServiceId>,
+    mut index: Option<&mut SlotIndex>,
     max: usize,
     now: Timestamp,
     new_id: &mut dyn FnMut() -> TaskId,
@@ -117,26 +123,31 @@ fn plan_some(
         && let Some(id) = services.next()
     {
         let mut builder = PlanBuilder::new(state, now, new_id);
-        plan_service(&mut builder, id);
+        let selected = index.as_mut().and_then(|index| index.select(state, id, now));
+        let selected = selected.unwrap_or_else(|| Selection::all(state, id));
+        plan.tasks_read += selected.tasks.len();
+        if !node_return::plan(&mut builder, id, &selected) {
+            plan_service(&mut builder, id, &selected);
+            if let Some(index) = &mut index {
+                index.planned(&builder, id);
+            }
+        }
         builder.finish(id, &mut plan);
     }
     (plan, services.collect())
 }
 
-fn plan_service(builder: &mut PlanBuilder<'_>, id: ServiceId) {
+fn plan_service(builder: &mut PlanBuilder<'_>, id: ServiceId, selected: &Selection<'_>) {
     let state = builder.state;
-    if node_return::plan(builder, id) {
-        return;
-    }
     if let Some(service) = state.service(id) {
         match service.spec.mode {
             _ if abandoned_run::is_due(builder, service) => return builder.remove_service(service),
             _ if service.stopped => stopped::plan(builder, service),
-            Mode::Replicated { replicas } => replicated::plan(builder, service, replicas),
-            Mode::Global => global::plan(builder, service),
+            Mode::Replicated { replicas } => replicated::plan(builder, service, replicas, selected),
+            Mode::Global => global::plan(builder, service, selected),
             Mode::ReplicatedJob { .. } | Mode::GlobalJob => job::plan(builder, service),
         }
     }
-    orphan::plan(builder, id);
-    task_reaper::plan(builder, id);
+    orphan::plan(builder, selected);
+    task_reaper::plan(builder, id, selected);
 }

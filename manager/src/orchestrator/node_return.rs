@@ -6,7 +6,8 @@
 
 use crate::orchestrator::node_eligibility::{Eviction, eviction, is_up};
 use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::slot_history::{SlotHistory, is_current, task_histories};
+use crate::orchestrator::slot_history::{SlotHistory, histories_by, is_current};
+use crate::orchestrator::slot_index::Selection;
 use crate::store::State;
 use crate::volumes;
 use std::sync::Arc;
@@ -25,13 +26,13 @@ const AWAITED_JOB_DELAY: Duration = Duration::from_secs(5 * 60);
 
 /// Resumes suspended tasks, or makes their end final. Returns true if one was resumed: the next
 /// round plans the service from there.
-pub(super) fn plan(builder: &mut PlanBuilder<'_>, id: ServiceId) -> bool {
+pub(super) fn plan(builder: &mut PlanBuilder<'_>, id: ServiceId, selected: &Selection<'_>) -> bool {
     let state = builder.state;
-    if !state.tasks_of_service(id).any(|task| task.is_suspended()) {
+    if !selected.tasks.iter().any(|task| task.is_suspended()) {
         return false;
     }
     let mut resumed = false;
-    for history in task_histories(state, id).values() {
+    for history in histories_by(selected.tasks.iter().copied(), |task| Some(task.slot)).values() {
         for task in history.tasks.iter().filter(|task| task.is_suspended()) {
             // Without the replacements of earlier updates that failed.
             let is_open = |it: &&Arc<Task>| {

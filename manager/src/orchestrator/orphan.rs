@@ -2,14 +2,14 @@
 //! down for too long, or they never had one.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
-use weft_proto::ServiceId;
+use crate::orchestrator::slot_index::Selection;
 use weft_proto::defaults::ORPHAN_AFTER;
 use weft_proto::object::{NodeState, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
 
-pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: ServiceId) {
+pub(super) fn plan(builder: &mut PlanBuilder<'_>, selected: &Selection<'_>) {
     let state = builder.state;
-    for task in state.tasks_of_service(service).filter(|task| !task.status.state.is_terminal()) {
+    for &task in selected.tasks.iter().filter(|task| !task.status.state.is_terminal()) {
         if builder.is_planned(task) {
             continue;
         }

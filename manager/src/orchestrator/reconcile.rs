@@ -30,23 +30,35 @@ const MOVE_GRACE: Duration = Duration::from_secs(60);
 /// After this many failed replacements there is no extra time.
 const MOVE_ATTEMPTS: usize = 2;
 
-/// Plans the changes for one service.
-pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, mut slots: Vec<Slot>) {
+/// Plans the changes for one service, which has `omitted` idle slots besides these.
+pub(super) fn plan(
+    builder: &mut PlanBuilder<'_>,
+    service: &Service,
+    mut slots: Vec<Slot>,
+    omitted: usize,
+) {
     let paused = rolling_update::is_paused(service);
     let histories = slots.iter_mut().map(|slot| &mut slot.history);
     let taken_over = update_in_place(builder.state, service, histories);
-    plan_slots(builder, service, &slots, paused);
+    plan_slots(builder, service, &slots, omitted, paused);
     required_ports::plan(builder, service, &slots);
     taken_over.into_iter().for_each(|task| builder.update_in_place(task));
 }
 
-fn plan_slots(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot], paused: bool) {
+fn plan_slots(
+    builder: &mut PlanBuilder<'_>,
+    service: &Service,
+    slots: &[Slot],
+    omitted: usize,
+    paused: bool,
+) {
     let held = canary::held_slots(builder.state, service, slots);
     let tasks: Vec<SlotTasks> = slots
         .iter()
         .map(|slot| slot.classify(builder.state, service, paused || held.contains(&slot.key.slot)))
         .collect();
-    let Some(progress) = rolling_update::advance(builder, service, slots, &tasks, held.len())
+    let Some(progress) =
+        rolling_update::advance(builder, service, slots, &tasks, held.len(), omitted)
     else {
         // The spec was rolled back or the update paused: the next round continues from there.
         return;
@@ -388,10 +400,7 @@ impl SlotReconciler<'_, '_> {
     }
 
     fn parallelism(&self) -> usize {
-        match self.progress.config.parallelism {
-            0 => usize::MAX,
-            parallelism => usize::try_from(parallelism).unwrap_or(usize::MAX),
-        }
+        rolling_update::at_once(self.progress.config.parallelism)
     }
 
     /// Takes the first step to replace the outdated tasks of a slot.

@@ -114,6 +114,9 @@ pub(super) fn exclusive_data(state: &State, old: &Task, new: &Task) -> Option<St
 /// Returns true if all nodes honor `Task::replaces`. An older manager would drop it, and an older
 /// agent would start the task at once.
 pub(super) fn supports_preparing(state: &State) -> bool {
+    if state.node_without(Feature::PreparedTasks).is_none() {
+        return true;
+    }
     let mut nodes = state.nodes().filter(|node| is_up(node));
     state.manager_without(Feature::PreparedTasks).is_none()
         && nodes.all(|node| node.description.features.contains(&Feature::PreparedTasks))

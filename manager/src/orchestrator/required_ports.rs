@@ -1,7 +1,7 @@
 //! Tells tasks on which ports they get traffic, and which of them an update requires them to open.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::slot_history::is_current;
+use crate::orchestrator::slot_history::{SlotHistory, is_current};
 use crate::orchestrator::slot_tasks::Slot;
 use weft_proto::object::{Feature, Service, Task, TaskPort, UpdateState};
 use weft_proto::reason::TaskReason;
@@ -38,6 +38,16 @@ fn with_required(ports: &[TaskPort], service: &Service, slots: &[Slot]) -> Vec<T
     if matches!(state, None | Some(UpdateState::Completed | UpdateState::RollbackCompleted)) {
         return ports.to_vec();
     }
+    let by_all = slots
+        .iter()
+        .filter_map(|slot| served(ports, &slot.history))
+        .reduce(|all, one| all.into_iter().zip(one).map(|(all, one)| all && one).collect())
+        .unwrap_or_else(|| vec![false; ports.len()]);
+    ports.iter().zip(by_all).map(|(port, required)| TaskPort { required, ..*port }).collect()
+}
+
+/// Returns for each port whether a slot has served it; `None` if that is unknown.
+pub(super) fn served(ports: &[TaskPort], history: &SlotHistory) -> Option<Vec<bool>> {
     // A task that had to open a port passes that on, since the record of its predecessor expires.
     let serves = |task: &Task, port: &TaskPort| {
         port.required || task.status.listening.contains(&port.socket())
@@ -46,15 +56,8 @@ fn with_required(ports: &[TaskPort], service: &Service, slots: &[Slot]) -> Vec<T
         task.status.reason == Some(TaskReason::NotListening)
             || task.ports.iter().any(|port| serves(task, port))
     };
-    let predecessors: Vec<_> = slots
-        .iter()
-        .filter_map(|slot| slot.history.tasks.iter().rfind(|task| is_known(task)))
-        .collect();
-    let was_served = |port: &TaskPort| {
-        !predecessors.is_empty()
-            && predecessors
-                .iter()
-                .all(|task| port.formerly(&task.ports, ports).is_some_and(|old| serves(task, &old)))
-    };
-    ports.iter().map(|port| TaskPort { required: was_served(port), ..*port }).collect()
+    let task = history.tasks.iter().rfind(|task| is_known(task))?;
+    let was_served =
+        |port: &TaskPort| port.formerly(&task.ports, ports).is_some_and(|old| serves(task, &old));
+    Some(ports.iter().map(was_served).collect())
 }

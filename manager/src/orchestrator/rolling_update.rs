@@ -51,6 +51,14 @@ pub(super) fn is_paused(service: &Service) -> bool {
     matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused))
 }
 
+/// Returns how many slots are replaced at a time.
+pub(super) fn at_once(parallelism: u32) -> usize {
+    match parallelism {
+        0 => usize::MAX,
+        parallelism => usize::try_from(parallelism).unwrap_or(usize::MAX),
+    }
+}
+
 /// Updates the service's update status. Returns `None` if it paused or started a rollback, which
 /// changes what is to be done. `held` slots wait for a canary, and keep it from completing.
 pub(super) fn advance(
@@ -59,6 +67,7 @@ pub(super) fn advance(
     slots: &[Slot],
     tasks: &[SlotTasks],
     held: usize,
+    omitted: usize,
 ) -> Option<UpdateProgress> {
     let under_way = service.update.as_ref().filter(|s| !s.state.has_ended());
     let Some(old) = under_way else {
@@ -86,13 +95,13 @@ pub(super) fn advance(
         .zip(tasks)
         .map(|(slot, tasks)| monitor.failure(builder, slot, tasks))
         .collect();
+    let total = slots.len() + omitted;
     let failed = failures.iter().flatten().count();
     let first = failures.iter().flatten().next().cloned();
-    if config.max_failure_ratio.is_exceeded_by(failed, slots.len())
+    if config.max_failure_ratio.is_exceeded_by(failed, total)
         && config.failure_action != FailureAction::Continue
     {
-        let reason =
-            format!("{failed} of {} tasks failed: {}", slots.len(), first.unwrap_or_default());
+        let reason = format!("{failed} of {total} tasks failed: {}", first.unwrap_or_default());
         let action = config.failure_action;
         builder.service(failed_update(
             builder.state,
@@ -117,8 +126,7 @@ pub(super) fn advance(
         };
         status.ended = Some(builder.now);
         if !status.state.is_rollback() {
-            let note =
-                first.map(|first| format!("{failed} of {} tasks failed: {first}", slots.len()));
+            let note = first.map(|first| format!("{failed} of {total} tasks failed: {first}"));
             status.message = note.or(order_note).unwrap_or_default();
         }
     } else if !status.state.is_rollback() {

@@ -115,9 +115,19 @@ impl SlotHistory {
 
 /// Groups the service's tasks by slot.
 pub(super) fn task_histories(state: &State, service: ServiceId) -> BTreeMap<u32, SlotHistory> {
-    let mut histories: BTreeMap<u32, SlotHistory> = BTreeMap::new();
-    for task in state.tasks_of_service(service) {
-        histories.entry(task.slot).or_default().tasks.push(task.clone());
+    histories_by(state.tasks_of_service(service), |task| Some(task.slot))
+}
+
+/// Groups the tasks that have a key.
+pub(super) fn histories_by<'a, K: Ord>(
+    tasks: impl Iterator<Item = &'a Arc<Task>>,
+    key: impl Fn(&Task) -> Option<K>,
+) -> BTreeMap<K, SlotHistory> {
+    let mut histories: BTreeMap<K, SlotHistory> = BTreeMap::new();
+    for task in tasks {
+        if let Some(key) = key(task) {
+            histories.entry(key).or_default().tasks.push(task.clone());
+        }
     }
     for history in histories.values_mut() {
         history.sort();

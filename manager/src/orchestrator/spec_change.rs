@@ -182,7 +182,7 @@ pub fn rolled_back(state: &State, old: &Service, target: Admitted) -> Service {
     if service.spec.mode.is_job() {
         service.run = run_after_change(state, old, &service.spec);
     } else {
-        service.update = begun(UpdateState::RollingBack, "asked for", None);
+        service.update = begun(UpdateState::RollingBack, "requested by a user", None);
     }
     service
 }

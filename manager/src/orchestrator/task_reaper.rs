@@ -2,6 +2,7 @@
 //! history limit.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
+use crate::orchestrator::slot_index::Selection;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::ServiceId;
@@ -9,11 +10,11 @@ use weft_proto::defaults::TASK_HISTORY;
 use weft_proto::object::Task;
 use weft_proto::task_state::DesiredState;
 
-pub(super) fn plan(builder: &mut PlanBuilder<'_>, id: ServiceId) {
+pub(super) fn plan(builder: &mut PlanBuilder<'_>, id: ServiceId, selected: &Selection<'_>) {
     let state = builder.state;
     let service = state.service(id);
     let mut history: BTreeMap<u32, Vec<&Arc<Task>>> = BTreeMap::new();
-    for task in state.tasks_of_service(id) {
+    for &task in &selected.tasks {
         let ended = task.status.state.is_terminal();
         let forgotten = task.desired == DesiredState::Remove;
         // An attachment has no service, and lasts until its node deletes it or is lost.

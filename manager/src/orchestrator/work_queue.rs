@@ -95,8 +95,7 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
         }
     }
     if !nodes.is_empty() {
-        let global = after.services().filter(|s| s.spec.mode.is_global());
-        services.extend(global.map(|service| service.id));
+        services.extend(after.global_services());
         // Their tasks may have somewhere to go now.
         for node in after.nodes_with_conditions() {
             services.extend(after.tasks_of_node(node.id).map(|task| task.service));

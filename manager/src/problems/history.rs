@@ -18,9 +18,9 @@ const KEEP: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 pub(super) const MAX_ENTRIES: usize = 3_000;
 const MAX_DETAILS: usize = 4;
 /// Shorter problems are not recorded: one restart of a task causes them.
-const MIN_DURATION: Duration = Duration::from_secs(15);
+pub(super) const MIN_DURATION: Duration = Duration::from_secs(15);
 /// An entry keeps the words that its problem had at this age, which are those of its notification.
-const SETTLED: Duration = Duration::from_secs(60);
+pub(super) const SETTLED: Duration = Duration::from_secs(60);
 /// Failures with less time between them are one entry.
 const SERIES_GAP: Duration = Duration::from_secs(30 * 60);
 
@@ -51,6 +51,25 @@ impl History {
         changed
             .map(|it| HistoryRecord { entry: Some(it.entry.clone()), for_cluster: it.for_cluster })
             .collect()
+    }
+
+    /// Returns the entries as users see them. Managers that have judged apart, as under a leader of
+    /// an older release, disagree on when a problem began: entries of it that overlap are one.
+    pub(super) fn joined(&self) -> Vec<HistoryRecord> {
+        let end =
+            |entry: &HistoryEntry| if entry.ended_ms == 0 { i64::MAX } else { entry.ended_ms };
+        let mut records = self.changed_after(0);
+        records.dedup_by(|later, first| {
+            let (Some(later), Some(first)) = (&later.entry, &mut first.entry) else { return false };
+            let is_same = later.key == first.key
+                && later.kind.parse() == Ok(EntryKind::Problem)
+                && later.at_ms <= end(first);
+            if is_same && end(later) > end(first) {
+                first.ended_ms = later.ended_ms;
+            }
+            is_same
+        });
+        records
     }
 
     /// Adds the entries of the leader, or of the file.

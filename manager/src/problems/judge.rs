@@ -10,7 +10,7 @@ use crate::consensus::propose::Proposer;
 use crate::http_routing::cluster_of_router;
 use crate::problems::history::History;
 use crate::problems::{Observations, Timeline, find, no_majority};
-use crate::store::{State, View};
+use crate::store::View;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use prost::Message;
@@ -35,9 +35,15 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const REUSE: Duration = Duration::from_secs(1);
 /// A round is followed by a pause of this many times its work, which limits it to 5 % of a core.
 const PAUSE_FACTOR: u32 = 20;
+/// It lasts at least this long for each task, all of which a round reads: 30 s with 150,000.
+const PAUSE_PER_TASK: Duration = Duration::from_micros(200);
+/// Time between the requests to two routers, so that thousands do not occupy a thread at once.
+const REQUEST_GAP: Duration = Duration::from_micros(100);
 /// Time between two reports of a router; in a large cluster, so much for each node.
 const REPORT_INTERVAL: Duration = Duration::from_secs(15);
 const REPORT_INTERVAL_PER_NODE: Duration = Duration::from_millis(10);
+/// How long a new judge may miss problems, since agents and their routers have yet to report to it.
+const TAKEOVER: Duration = Duration::from_secs(60);
 /// How long the majority may take to respond: longer than an election.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the leader may take, which may be waiting for a silent node.
@@ -68,9 +74,11 @@ pub(crate) struct JudgeConfig {
 #[derive(Default)]
 struct LastRound {
     ended: Option<Instant>,
-    work: Duration,
+    pause: Duration,
     revision: u64,
     lacked_quorum: bool,
+    /// Since when this manager has judged with a quorum.
+    took_over: Option<Instant>,
     observations: Arc<Observations>,
     observed: Option<Instant>,
     copied: wire::HistoryPosition,
@@ -156,6 +164,11 @@ impl Judge {
         }
     }
 
+    /// Returns the history as users see it.
+    pub(crate) fn history(&self) -> Vec<wire::HistoryRecord> {
+        self.history.lock().joined()
+    }
+
     /// Returns a current timeline.
     pub(crate) async fn refresh(self: &Arc<Self>) -> Arc<Timeline> {
         // In a task of its own, so that impatient callers cannot keep rounds from ending.
@@ -170,7 +183,7 @@ impl Judge {
         let last = &mut *self.last.lock().await;
         let revision = self.config.proposer.local_view().revision();
         let reuse = if revision == last.revision { REUSE } else { Duration::ZERO };
-        if last.ended.is_some_and(|at| at.elapsed() < reuse.max(last.work * PAUSE_FACTOR)) {
+        if last.ended.is_some_and(|at| at.elapsed() < reuse.max(last.pause)) {
             return;
         }
         match self.copy(last.copied).await {
@@ -211,11 +224,18 @@ impl Judge {
         let view: View = proposer.local_view();
         let now = clock.timestamp();
         let first = last.lacked_quorum.then(|| no_majority(&view, *me));
-        let mut timeline = Timeline::clone(&self.timeline());
+        last.took_over = (!last.lacked_quorum).then(|| last.took_over.unwrap_or_else(Instant::now));
+        let may_miss = last.took_over.is_none_or(|at| at.elapsed() < TAKEOVER);
+        let tasks = view.count_tasks();
+        let before = self.timeline();
         let observations = Arc::clone(&last.observations);
         let history = Arc::clone(&self.history);
         let judged = spawn_blocking(move || {
             let began = Instant::now();
+            let mut timeline = Timeline::clone(&before);
+            if may_miss {
+                timeline.bridge(now);
+            }
             timeline
                 .observe(first.into_iter().chain(find(&view, &observations, now)).collect(), now);
             history.lock().record(&view, &timeline);
@@ -224,20 +244,19 @@ impl Judge {
         // It fails only when the daemon stops.
         if let Ok((timeline, work)) = judged.await {
             *self.timeline.lock() = Arc::new(timeline);
-            // A stall of the process is not work.
-            last.work = work.min(REUSE);
+            last.pause = pause_after(work, tasks);
         }
     }
 
     /// Asks the routers, if it is time.
-    async fn observe(&self, state: &State, last: &mut LastRound) {
-        let nodes = u32::try_from(state.nodes().count()).unwrap_or(u32::MAX);
+    async fn observe(&self, state: &View, last: &mut LastRound) {
+        let nodes = u32::try_from(state.count_nodes()).unwrap_or(u32::MAX);
         let interval = REPORT_INTERVAL.max(REPORT_INTERVAL_PER_NODE * nodes);
         if last.observed.is_some_and(|at| at.elapsed() < interval) {
             return;
         }
         let has_routes = state.routed_services().next().is_some();
-        let mut asked = Vec::new();
+        let (mut asked, mut delay) = (Vec::new(), Duration::ZERO);
         for node in state.nodes() {
             let has = |feature| node.description.features.contains(&feature);
             let responds = node.status.state == NodeState::Ready && !node.is_away();
@@ -250,14 +269,27 @@ impl Judge {
                     ..wire::NodeStatsRequest::default()
                 };
                 let id = node.id;
-                asked.push(async move { Some((id, self.config.nodes.stats(id, request).await?)) });
+                asked.push(async move {
+                    sleep(delay).await;
+                    Some((id, self.config.nodes.stats(id, request).await?))
+                });
+                delay += REQUEST_GAP;
             }
         }
         let reports = join_all(asked).await.into_iter().flatten().collect();
         let now = self.config.clock.timestamp();
-        last.observations = Arc::new(last.observations.updated(state, reports, now));
+        let (known, state) = (Arc::clone(&last.observations), Arc::clone(state));
+        if let Ok(next) = spawn_blocking(move || known.updated(&state, reports, now)).await {
+            last.observations = Arc::new(next);
+        }
         last.observed = Some(Instant::now());
     }
+}
+
+/// Returns the shortest time between a round and the next.
+pub(super) fn pause_after(work: Duration, tasks: usize) -> Duration {
+    // A stall of the process is not work.
+    (work.min(REUSE) * PAUSE_FACTOR).max(PAUSE_PER_TASK * u32::try_from(tasks).unwrap_or(u32::MAX))
 }
 
 fn read(JudgeConfig { file, key, .. }: &JudgeConfig) -> io::Result<wire::ProblemRecords> {

@@ -7,7 +7,7 @@ use weft_proto::plain_text::one_line;
 use weft_proto::problem::{Mute, ObjectKind, Severity};
 use weft_proto::spec::{Labels, is_only_of_stack, stack_of};
 use weft_proto::time::Timestamp;
-use weft_proto::{Name, TaskId, wire};
+use weft_proto::{Name, ServiceId, TaskId, wire};
 
 /// Maximum length of a line, in bytes.
 const MAX_LINE: usize = 300;
@@ -29,6 +29,8 @@ pub(crate) struct Problem {
     pub(super) command: String,
     /// A task whose output may explain it.
     pub(crate) task: Option<TaskId>,
+    /// The services whose own problems it stands for.
+    pub(super) services: BTreeSet<ServiceId>,
     /// The stacks whose users hear of it.
     pub(crate) stacks: BTreeSet<String>,
     /// Whether the users of the whole cluster do.
@@ -56,6 +58,7 @@ impl Problem {
             remedy: String::new(),
             command: String::new(),
             task: None,
+            services: BTreeSet::new(),
             stacks: BTreeSet::new(),
             for_cluster: true,
             inhibited: false,
@@ -97,6 +100,10 @@ impl Problem {
         Problem { task, ..self }
     }
 
+    pub(super) fn explaining(self, services: &[&Service]) -> Problem {
+        Problem { services: services.iter().map(|service| service.id).collect(), ..self }
+    }
+
     pub(super) fn of_stacks<'a>(self, stacks: impl IntoIterator<Item = &'a str>) -> Problem {
         Problem { stacks: stacks.into_iter().map(str::to_owned).collect(), ..self }
     }
@@ -132,6 +139,7 @@ impl Problem {
             muted: self.mute.is_some(),
             muted_until_ms: self.mute.as_ref().map_or(0, |mute| mute.until.as_millis()),
             muted_by: self.mute.as_ref().map(|mute| mute.by.clone()).unwrap_or_default(),
+            service_ids: self.services.iter().map(ToString::to_string).collect(),
             task_id: self.task.map(|id| id.to_string()).unwrap_or_default(),
         }
     }
@@ -152,6 +160,7 @@ impl From<wire::ProblemRecord> for Problem {
             remedy: problem.remedy,
             command: problem.command,
             task: problem.task_id.parse().ok(),
+            services: problem.service_ids.iter().filter_map(|id| id.parse().ok()).collect(),
             stacks: problem.stacks.into_iter().collect(),
             for_cluster: record.for_cluster,
             inhibited: !record.listed,

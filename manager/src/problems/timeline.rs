@@ -1,6 +1,7 @@
 //! Remembers for how long problems have lasted, or have been gone.
 
 use crate::problems::Problem;
+use crate::problems::history::{MIN_DURATION, SETTLED};
 use crate::problems::rules::NO_MAJORITY;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,6 +23,18 @@ struct Record {
     last_seen: Timestamp,
 }
 
+impl Record {
+    fn was_listed_for(&self, time: Duration) -> bool {
+        self.since.is_some_and(|since| self.last_listed.since(since) >= time)
+    }
+
+    /// One that was reported goes on while something inhibits it, such as the restart of its node.
+    fn has_ended(&self, now: Timestamp) -> bool {
+        let is_hidden = self.was_listed_for(SETTLED) && now.since(self.last_seen) <= MAX_BREAK;
+        !is_hidden && now.since(self.last_listed) > MAX_BREAK
+    }
+}
+
 /// The current and recent problems.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Timeline {
@@ -35,6 +48,16 @@ impl Timeline {
     /// Starts without knowing anything about the time before `now`.
     pub(crate) fn new(now: Timestamp) -> Timeline {
         Timeline { started: now, judged: now, records: Vec::new() }
+    }
+
+    /// Keeps the time until `now` from counting as a break: the judge was away, or may not see all.
+    pub(super) fn bridge(&mut self, now: Timestamp) {
+        for record in self.records.iter_mut().filter(|it| it.was_listed_for(MIN_DURATION)) {
+            record.last_listed = now;
+            if !record.problem.inhibited {
+                record.last_seen = now;
+            }
+        }
     }
 
     /// Records the problems that there are now.
@@ -59,7 +82,7 @@ impl Timeline {
                 // The clock may have been set back.
                 record.since = Some(record.since.map_or(now, |since| since.min(now)));
                 record.last_listed = now;
-            } else if now.since(record.last_listed) > MAX_BREAK {
+            } else if record.has_ended(now) {
                 record.since = None;
             }
         }
@@ -82,10 +105,11 @@ impl Timeline {
         self.listed().filter(|(problem, _)| problem.mute.is_none() && problem.cause != NO_MAJORITY)
     }
 
-    /// Returns when a problem was last there. One that is unknown may have been until the start.
-    pub(crate) fn last_seen(&self, key: &str) -> Timestamp {
-        let record = self.records.iter().find(|record| record.problem.key == key);
-        record.map_or(self.started, |record| record.last_seen)
+    /// Returns a lookup of when a problem was last there. An unknown one may have been until the start.
+    pub(crate) fn last_seen(&self) -> impl Fn(&str) -> Timestamp {
+        let seen: BTreeMap<&str, Timestamp> =
+            self.records.iter().map(|it| (it.problem.key.as_str(), it.last_seen)).collect();
+        move |key: &str| seen.get(key).copied().unwrap_or(self.started)
     }
 
     /// Returns it as managers store and copy it.

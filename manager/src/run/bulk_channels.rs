@@ -1,8 +1,8 @@
 //! Connects this manager to the others. Bulk data has its own connections, apart from those for
-//! consensus and other short calls.
+//! short calls.
 
 use crate::agents::Peers;
-use crate::consensus::ClusterProposer;
+
 use crate::images::blobs::{BlobPeer, BlobPeers};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -11,20 +11,28 @@ use tonic::transport::Channel;
 use weft_proto::NodeId;
 use weft_raft::{Dialer, Member, RaftNode};
 
+type Pool = Mutex<BTreeMap<Member, Channel>>;
+
 pub(super) struct BulkChannels {
     raft: RaftNode,
-    proposer: Arc<ClusterProposer>,
     dialer: Arc<dyn Dialer>,
-    open: Mutex<BTreeMap<Member, Channel>>,
+    short: Pool,
+    bulk: Pool,
 }
 
 impl BulkChannels {
-    pub(super) fn new(
-        raft: RaftNode,
-        proposer: Arc<ClusterProposer>,
-        dialer: Arc<dyn Dialer>,
-    ) -> Self {
-        BulkChannels { raft, proposer, dialer, open: Mutex::default() }
+    pub(super) fn new(raft: RaftNode, dialer: Arc<dyn Dialer>) -> Self {
+        BulkChannels { raft, dialer, short: Pool::default(), bulk: Pool::default() }
+    }
+
+    fn channel(&self, pool: &Pool, manager: NodeId) -> Option<Channel> {
+        let members = self.raft.status().borrow().members.clone();
+        let member = members.values().find(|member| member.node_id == manager)?;
+        let mut open = pool.lock();
+        // Streams that are open keep the connection to a former manager.
+        open.retain(|known, _| members.contains_key(&known.raft_id));
+        let channel = open.entry(*member).or_insert_with(|| self.dialer.channel(member));
+        Some(channel.clone())
     }
 }
 
@@ -35,18 +43,12 @@ impl Peers for BulkChannels {
             .members
             .values()
             .filter(|member| **member != status.me)
-            .map(|member| (member.node_id, self.proposer.channel(*member)))
+            .filter_map(|member| Some((member.node_id, self.channel(&self.short, member.node_id)?)))
             .collect()
     }
 
     fn bulk_channel(&self, manager: NodeId) -> Option<Channel> {
-        let members = self.raft.status().borrow().members.clone();
-        let member = members.values().find(|member| member.node_id == manager)?;
-        let mut open = self.open.lock();
-        // Streams that are open keep the connection to a former manager.
-        open.retain(|known, _| members.contains_key(&known.raft_id));
-        let channel = open.entry(*member).or_insert_with(|| self.dialer.channel(member));
-        Some(channel.clone())
+        self.channel(&self.bulk, manager)
     }
 }
 

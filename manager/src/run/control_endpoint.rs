@@ -1,6 +1,6 @@
 //! Offers the control service to the other listeners of the daemon.
 
-use crate::api::ControlService;
+use crate::api::{ControlService, FlowControl};
 use crate::metrics::Counted;
 use futures::future::BoxFuture;
 use std::convert::Infallible;
@@ -12,7 +12,7 @@ use weft_proto::wire::control_server::{ControlServer, SERVICE_NAME};
 
 /// The gRPC service `weft.v1.Control` of a manager. It checks no permissions: its listener must.
 #[derive(Clone, Debug)]
-pub struct ControlEndpoint(pub(super) Counted<ControlServer<ControlService>>);
+pub struct ControlEndpoint(pub(super) Counted<FlowControl<ControlServer<ControlService>>>);
 
 impl NamedService for ControlEndpoint {
     const NAME: &'static str = SERVICE_NAME;

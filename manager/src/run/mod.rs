@@ -5,15 +5,19 @@ mod autolock;
 mod bulk_channels;
 mod console_sessions;
 mod control_endpoint;
+mod control_port;
 mod downgrade_guard;
+mod handover;
 mod host_names;
 mod isolation;
+mod load;
 mod manager_peers;
 mod presence_report;
 mod previous_root;
 mod rekey;
 mod removed_nodes;
 mod start_error;
+mod threads;
 
 pub use control_endpoint::ControlEndpoint;
 pub use presence_report::PresenceReporter;
@@ -30,14 +34,16 @@ use crate::agents::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
 use crate::agents::logs::{ClusterLogs, LogBroker};
 use crate::agents::sessions::SessionRegistry;
 use crate::agents::trace::{ClusterTraces, TraceBroker};
-use crate::api::{ControlService, ImageRegistries, Replica};
+use crate::api::{ControlService, FlowControl, ImageRegistries, Replica};
 use crate::auth::authz::{Authorize, AuthorizeLayer, Directory};
 use crate::auth::request_context::Grant;
 use crate::auth::users::UserService;
 use crate::ca::{CaService, CertifyError, certify, certify_host};
 use crate::consensus::peer::PeerService;
 use crate::consensus::propose::{ProposeError, Proposer};
-use crate::consensus::{ClusterProposer, ManagerDialer, StoreMachine, raft_config};
+use crate::consensus::{
+    ClusterProposer, ConsensusDialer, ManagerDialer, StoreMachine, raft_config,
+};
 use crate::entropy::Entropy;
 use crate::http_routing::acme::AuthorityClients;
 use crate::images::blobs::{BlobService, BlobStore, Blobs, BlobsConfig, DiskSpace, Upstream};
@@ -51,8 +57,10 @@ use crate::problems::judge::{Judge, JudgeConfig};
 use crate::run::autolock::LockFollowers;
 use crate::run::bulk_channels::BulkChannels;
 use crate::run::console_sessions::ConsoleSessions;
+use crate::run::control_port::ControlPort;
 use crate::run::host_names::host_names;
 use crate::run::manager_peers::ManagerPeers;
+use crate::run::threads::Threads;
 use crate::store::{Claim, State, Store};
 use crate::volumes::jobs::service::VolumeJobService;
 use async_recursion::async_recursion as boxed;
@@ -64,10 +72,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::transport::Channel;
 use tower::Layer;
 use weft_pki::host_certificate::HostCertificate;
@@ -171,6 +181,7 @@ pub struct Manager {
     stop: CancellationToken,
     locked: watch::Receiver<u64>,
     tasks: Arc<Mutex<JoinSet<()>>>,
+    threads: Arc<Threads>,
 }
 
 impl std::fmt::Debug for Manager {
@@ -189,13 +200,16 @@ impl Manager {
     #[boxed]
     pub async fn start(config: ManagerConfig) -> Result<Manager, StartError> {
         let store = Arc::new(Store::default());
-        let dialer = Arc::new(ManagerDialer(config.credentials.clone()));
-        let raft = consensus(&config, &store, dialer.clone()).await?;
+        let dialer = Arc::new(ManagerDialer(config.credentials.clone(), Handle::current()));
+        let threads = Threads::start().map_err(StartError::Threads)?;
+        let consensus_dialer =
+            Arc::new(ConsensusDialer(config.credentials.clone(), threads.consensus.clone()));
+        let raft = consensus(&config, &store, consensus_dialer.clone(), &threads.consensus).await?;
         let stop = CancellationToken::new();
         let (proposer, proposals) = ClusterProposer::new(
             raft.clone(),
             store.clone(),
-            dialer.clone(),
+            consensus_dialer,
             config.clock.clone(),
             config.entropy.clone(),
         );
@@ -206,7 +220,7 @@ impl Manager {
         let liveness = Arc::new(Liveness::default());
         let balance = Arc::new(AgentBalancer::new(store.clone()));
         let peers = Arc::new(ManagerPeers::new(raft.clone(), store.clone(), liveness.clone()));
-        let channels = Arc::new(BulkChannels::new(raft.clone(), proposer.clone(), dialer.clone()));
+        let channels = Arc::new(BulkChannels::new(raft.clone(), dialer.clone()));
         let dispatcher = Dispatcher::new(DispatcherConfig {
             store: store.clone(),
             proposer: proposer.clone(),
@@ -255,7 +269,7 @@ impl Manager {
             store: BlobStore::new(config.image_dir, DiskSpace::of),
             proposer: proposer.clone(),
             // A large copy would otherwise delay the keystrokes of `weft exec`.
-            peers: Arc::new(BulkChannels::new(raft.clone(), proposer.clone(), dialer.clone())),
+            peers: Arc::new(BulkChannels::new(raft.clone(), dialer.clone())),
             upstream: config.upstream,
             clock: clock.clone(),
             stop: stop.clone(),
@@ -264,7 +278,7 @@ impl Manager {
         let control = Arc::new(control.with_blobs(blobs.clone()));
         let follow_tags = control.clone().follow_tags(stop.clone());
         let releases = control.clone().run_releases(stop.clone());
-        let control = ControlServer::from_arc(control);
+        let control = FlowControl::new(ControlServer::from_arc(control), store.clone());
         let peer = PeerService::new(
             raft.clone(),
             proposer.clone(),
@@ -295,32 +309,28 @@ impl Manager {
         let membership =
             MembershipService::new(proposer.clone(), peers.clone()).with_blobs(blobs.clone());
         let announced = membership.clone();
-        let incoming = weft_pki::serve_incoming(
-            config.listener,
-            config.credentials.clone(),
-            stop.clone().cancelled_owned(),
-        );
         let authorize = AuthorizeLayer::tls(store.clone());
         let sessions = ConsoleSessions { store: store.clone(), clock: config.clock.clone() };
-        let serving = weft_pki::server()
-            .layer(calls.clone())
-            .layer(authorize.clone())
-            .add_service(raft.service())
+        let services = Routes::new(raft.service())
             .add_service(peer_server(peer))
             .add_service(dispatcher.service())
             .add_service(BlobsServer::new(BlobService(blobs.clone())))
             .add_service(VolumeJobsServer::from_arc(volume_jobs.clone()))
             .add_service(CaServer::new(ca).max_decoding_message_size(MAX_CA_MESSAGE))
             .add_service(MembershipServer::new(membership))
-            .add_service(control.clone())
-            .serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
-
+            .add_service(control.clone());
+        let reporter =
+            PresenceReporter::new(&raft, &store, &proposer, &presence, &liveness, &balance);
+        let port = ControlPort {
+            services,
+            calls: calls.clone(),
+            authorize: authorize.clone(),
+            credentials: config.credentials.clone(),
+            load: reporter.load.clone(),
+            stop: stop.clone(),
+        };
         let mut tasks = JoinSet::new();
-        tasks.spawn(async move {
-            if let Err(err) = serving.await {
-                tracing::error!(%err, "the control port's server exited");
-            }
-        });
+        port.serve(config.listener, &threads, &mut tasks).map_err(StartError::Threads)?;
         tasks.spawn(proposals.run(stop.clone()));
         tasks.spawn(blobs.run());
         tasks.spawn(follow_tags);
@@ -343,10 +353,9 @@ impl Manager {
         tasks.spawn(volume_jobs.lead(store.subscribe(), is_leader, stop.clone()));
         tasks.spawn(publish(metrics, config.metrics, stop.clone()));
         tasks.spawn(async move { dispatcher.run().await });
-        let reporter =
-            PresenceReporter::new(&raft, &store, &proposer, &presence, &liveness, &balance);
+
         let record = move |response| peers.record_report(response, Instant::now());
-        tasks.spawn(reporter.run(record, stop.clone()));
+        tasks.spawn_on(reporter.run(record, stop.clone()), &threads.reports);
         tasks.spawn(announce_addr::keep(
             store.clone(),
             raft.clone(),
@@ -395,6 +404,7 @@ impl Manager {
             stop,
             locked: locked_seen,
             tasks: Arc::new(Mutex::new(tasks)),
+            threads: Arc::new(threads),
         })
     }
 
@@ -420,11 +430,12 @@ impl Manager {
     /// same permissions apply as on the control port.
     pub fn channel_as(&self, peer: PeerIdentity) -> Channel {
         let (control, authorize) = (self.control.clone(), self.authorize.clone());
+        let runtime = self.threads.users.clone();
         weft_pki::channel_as(peer, move |stream| {
             let mut server = weft_pki::server().layer(authorize.clone());
             let one = tokio_stream::once(Ok::<_, std::io::Error>(stream));
             let serving = server.add_service(control.clone()).serve_with_incoming(one);
-            tokio::spawn(async move {
+            runtime.spawn(async move {
                 if let Err(err) = serving.await {
                     tracing::debug!(%err, "an in-process connection failed");
                 }
@@ -532,7 +543,7 @@ impl Manager {
     /// then closes all sessions and releases the log.
     #[boxed]
     pub async fn shutdown(&self) {
-        self.transfer_leadership().await;
+        handover::transfer_leadership(&self.raft).await;
         let others = self.voters();
         if !others.is_empty() {
             self.presence.hand_over(&others, AGENT_HANDOVER_TIMEOUT).await;
@@ -544,25 +555,7 @@ impl Manager {
         drop(tokio::time::timeout(Duration::from_secs(1), ended).await);
         tasks.abort_all();
         self.raft.shutdown().await;
-    }
-
-    /// Transfers leadership, so that the others need no election.
-    async fn transfer_leadership(&self) {
-        let status = self.raft.status().borrow().clone();
-        if !status.is_leader {
-            return;
-        }
-        let best = status
-            .followers
-            .iter()
-            .filter(|(id, _)| status.voters.contains(id))
-            .max_by_key(|(_, follower)| (follower.matched, follower.last_ack));
-        if let Some((id, _)) = best
-            && let Err(err) = self.raft.transfer_leader(*id).await
-        {
-            tracing::info!(%err, "leadership transfer failed; the other managers will hold an \
-                                  election");
-        }
+        self.threads.stop();
     }
 }
 
@@ -621,13 +614,15 @@ async fn consensus(
     config: &ManagerConfig,
     store: &Arc<Store>,
     dialer: Arc<dyn Dialer>,
+    runtime: &Handle,
 ) -> Result<RaftNode, StartError> {
     let me = Member { raft_id: RaftId(config.raft_id), node_id: config.node, addr: config.addr };
     let raft = raft_config(me, config.cluster, &config.dir, &config.vault).map_err(|source| {
         StartError::Keys { dir: config.dir.clone(), node: config.node, source }
     })?;
     let machine = Arc::new(StoreMachine::new(store.clone()));
-    RaftNode::start(raft, machine, dialer).await.map_err(|source| {
+    let started = runtime.spawn(RaftNode::start(raft, machine, dialer)).await;
+    started.map_err(|panic| StartError::Threads(panic.into()))?.map_err(|source| {
         let (dir, source) = (config.dir.clone(), Box::new(source));
         if source.is_damage() {
             let node = config.node;

@@ -4,11 +4,14 @@
 use crate::agents::sessions::SessionRegistry;
 use crate::consensus::ClusterProposer;
 use crate::leader::{AgentBalancer, Liveness, Progress, RebalancePlan};
+use crate::run::handover::transfer_leadership;
 use crate::run::isolation::{Isolation, TICK};
+use crate::run::load::{Load, LoadMonitor};
 use crate::store::Store;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use weft_proto::wire;
@@ -17,6 +20,8 @@ use weft_raft::{Member, RaftNode};
 /// Report interval: a quarter of the agents' heartbeat interval, so that the leader's view is
 /// hardly older than theirs.
 const PERIOD: Duration = Duration::from_millis(250);
+/// The same for each connected agent, up to twice that.
+const PERIOD_EACH: Duration = Duration::from_micros(500);
 /// A manager that sleeps longer than planned by this much was stalled, and has not yet read its
 /// agents' heartbeats.
 const STALLED: Duration = Duration::from_millis(500);
@@ -52,10 +57,11 @@ pub struct PresenceReporter {
     pub liveness: Arc<Liveness>,
     /// Balances agents between managers, on the leader.
     pub balance: Arc<AgentBalancer>,
+    pub(super) load: Arc<LoadMonitor>,
 }
 
 impl PresenceReporter {
-    /// Creates a reporter from these parts.
+    /// Creates a reporter from these parts, in the runtime that serves the agents.
     pub fn new(
         raft: &RaftNode,
         store: &Arc<Store>,
@@ -71,6 +77,7 @@ impl PresenceReporter {
             presence: presence.clone(),
             liveness: liveness.clone(),
             balance: balance.clone(),
+            load: Arc::new(LoadMonitor::of(Handle::current())),
         }
     }
 
@@ -112,13 +119,24 @@ impl PresenceReporter {
     ) {
         loop {
             let started = Instant::now();
+            let agents = u32::try_from(self.presence.count()).unwrap_or(u32::MAX);
+            let period = (PERIOD_EACH * agents).clamp(PERIOD, PERIOD * 2);
             tokio::select! {
-                () = sleep(PERIOD) => {}
+                () = sleep(period) => {}
                 () = self.progress_counts() => {}
             }
-            if started.elapsed() > PERIOD + STALLED {
+            if started.elapsed() > period + STALLED {
                 continue;
             }
+            let overloaded = match self.load.check(Instant::now()) {
+                Load::Normal => false,
+                Load::Overloaded => true,
+                // Raft alone would keep a leader whose control loops have stopped.
+                Load::Hung => {
+                    transfer_leadership(&self.raft).await;
+                    continue;
+                }
+            };
             let heard = self.presence.heard();
             let status = self.raft.status().borrow().clone();
             let own = status.me.node_id;
@@ -127,6 +145,9 @@ impl PresenceReporter {
                 // A leader that is cut off does not learn of its successor.
                 if status.holds_lease(now) {
                     isolation.lock().reported(0);
+                }
+                if overloaded {
+                    self.liveness.manager_overloaded(now);
                 }
                 self.liveness.heard(&heard, now);
                 self.presence.refuse(&self.liveness.refused(now));
@@ -139,7 +160,9 @@ impl PresenceReporter {
             } else {
                 let leader = status.leader.filter(|leader| *leader != status.me);
                 let response = match leader {
-                    Some(leader) => self.report(leader, heard).await,
+                    Some(leader) => {
+                        self.report(leader, wire::PresenceRequest { heard, overloaded }).await
+                    }
                     None => None,
                 };
                 let Some(response) = response else {
@@ -202,10 +225,10 @@ impl PresenceReporter {
     async fn report(
         &self,
         leader: Member,
-        heard: Vec<wire::Heard>,
+        request: wire::PresenceRequest,
     ) -> Option<wire::PresenceResponse> {
         let mut peer = self.proposer.peer(leader);
-        let response = timeout(TIMEOUT, peer.presence(wire::PresenceRequest { heard })).await;
+        let response = timeout(TIMEOUT, peer.presence(request)).await;
         match response.ok()? {
             Ok(response) => Some(response.into_inner()),
             Err(status) => {

@@ -38,6 +38,9 @@ pub enum StartError {
         #[source]
         source: weft_raft::KeyFileError,
     },
+    /// The system has no threads or file descriptors left.
+    #[error("cannot start the manager's threads")]
+    Threads(#[source] io::Error),
     /// The log is not usable.
     #[error("the log in {dir} cannot be used")]
     Raft {
@@ -57,7 +60,7 @@ impl StartError {
             StartError::Keys { source, .. } => {
                 matches!(source, weft_raft::KeyFileError::Missing { .. })
             }
-            StartError::Raft { .. } => false,
+            StartError::Threads(_) | StartError::Raft { .. } => false,
         }
     }
 

@@ -17,8 +17,8 @@ pub(super) struct ImageLocality(BTreeMap<String, BTreeSet<NodeId>>);
 impl ImageLocality {
     pub(super) fn of(state: &State, service: ServiceId, now: Timestamp) -> ImageLocality {
         let mut images: BTreeMap<String, BTreeSet<NodeId>> = state
-            .tasks_of_service(service)
-            .filter(|task| failed_to_pull(task) && now.since(task.status.at) < FAILURE_WINDOW)
+            .failed_starts_of(service)
+            .filter(|task| now.since(task.status.at) < FAILURE_WINDOW)
             .filter_map(|task| Some((image(task)?, BTreeSet::new())))
             .collect();
         if !images.is_empty() {
@@ -39,10 +39,6 @@ impl ImageLocality {
 
 fn image(task: &Task) -> Option<String> {
     task.spec.image.as_ref().map(Image::pinned_name)
-}
-
-fn failed_to_pull(task: &Task) -> bool {
-    matches!(task.status.state, TaskState::Failed | TaskState::Rejected) && !has_run(task)
 }
 
 fn has_run(task: &Task) -> bool {

@@ -4,12 +4,11 @@ use crate::network::nat::NatFilter;
 use crate::scheduler::attribute;
 use crate::scheduler::explain::FilterFailures;
 use crate::scheduler::filter::{FilterFailure, filter_capacity, filter_node, filter_volumes};
-use crate::scheduler::index::NodeIndex;
+use crate::scheduler::index::{Load, NodeIndex, load};
 use crate::scheduler::node_info::NodeInfo;
 use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
-use weft_proto::addr::NodeNumber;
 use weft_proto::object::{Feature, Impact, Task};
 use weft_proto::spec::{SpreadPreference, TaskSpec};
 use weft_proto::time::Timestamp;
@@ -86,7 +85,11 @@ impl TaskGroup {
 /// those that need an unavailable image, and those with a condition; then fewest tasks of
 /// the service, smallest reserved share, fewest tasks; and the lowest number as tie-breaker, so that
 /// equal states give equal plans.
-type Rank = (bool, bool, Impact, usize, u64, usize, NodeNumber);
+type Rank = (bool, bool, Impact, usize, Load);
+
+/// How many nodes [`RankedNodes::for_tasks`] passes over before it ranks them all, so that a search
+/// in vain adds little.
+const MAX_SKIPPED: usize = 256;
 
 pub(super) fn rank(info: &NodeInfo, wanted: &TaskGroup) -> Rank {
     (
@@ -94,9 +97,7 @@ pub(super) fn rank(info: &NodeInfo, wanted: &TaskGroup) -> Rank {
         wanted.must_pull(info),
         info.node.impact(&wanted.spec),
         wanted.staying(info),
-        info.load(),
-        info.total(),
-        info.node.number,
+        load(info),
     )
 }
 
@@ -153,6 +154,24 @@ impl RankedNodes {
         }
         let tree = Tree::of(suitable, &wanted.spec.preferences, &wanted);
         RankedNodes { wanted, tree, refusals }
+    }
+
+    /// Ranks only the nodes that `count` tasks can get. If that many have room and nothing against
+    /// them but their load, the least loaded of them beat all others.
+    pub(super) fn for_tasks(index: &NodeIndex, wanted: TaskGroup, count: usize) -> RankedNodes {
+        let is_ideal = |info: &&NodeInfo| {
+            matches!(rank(info, &wanted), (false, false, Impact::None, 0, _))
+                && wanted.is_home(info.node.id)
+                && wanted.refusal(info).is_none()
+                && filter_capacity(info, wanted.service, &wanted.spec).is_none()
+        };
+        let searched = if wanted.spec.preferences.is_empty() { count + MAX_SKIPPED } else { 0 };
+        let best: Vec<_> = index.by_load().take(searched).filter(is_ideal).take(count).collect();
+        if best.len() < count {
+            return RankedNodes::new(index, wanted);
+        }
+        let tree = Tree::of(best, &[], &wanted);
+        RankedNodes { wanted, tree, refusals: FilterFailures::default() }
     }
 
     /// Places one more task on the best node, and counts it. `give` assigns it. Returns `None` if
@@ -234,5 +253,35 @@ impl Tree {
                 group.full = true;
             },
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{cluster, node, service, state};
+    use weft_proto::object::Object;
+
+    #[test]
+    fn a_few_tasks_rank_as_few_nodes() {
+        let mut objects: Vec<Object> = vec![cluster().into()];
+        objects.extend((1..=50).map(|n| Object::from(node(n))));
+        let (index, web) = (NodeIndex::of(&state(objects)), service(1, 3));
+        let group = TaskGroup {
+            service: web.id,
+            spec: web.spec.task,
+            encrypted: false,
+            nat: NatFilter::default(),
+            grown: false,
+            single: None,
+            home: None,
+            unsupported_archs: BTreeSet::new(),
+            prepared_first: false,
+            leaving: BTreeMap::new(),
+            with_image: None,
+            now: Timestamp::default(),
+        };
+        let Tree::Nodes(ranked) = RankedNodes::for_tasks(&index, group, 3).tree else { panic!() };
+        assert_eq!(ranked.len(), 3);
     }
 }

@@ -13,6 +13,8 @@ const MAX_TRANSACTIONS: usize = 4096;
 /// Maximum number of object versions in them, so that large transactions do not fill the memory: at
 /// most some tens of MB.
 const MAX_VERSIONS: usize = 32_768;
+/// Encoded size of a usual object. A larger one counts as several versions.
+const VERSION_BYTES: usize = 512;
 
 /// Lists the objects that a revision changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +48,7 @@ pub struct Lagged(pub u64);
 
 #[derive(Debug)]
 struct Kept {
+    versions: usize,
     set: Arc<ChangeSet>,
     delta: Arc<Delta>,
 }
@@ -65,17 +68,20 @@ impl History {
         History { complete_since: revision, last: revision, ..History::default() }
     }
 
-    /// Adds the changes of a transaction.
+    /// Adds the changes of a transaction, which took about `bytes` in the log.
     pub(super) fn push(
         &mut self,
         revision: u64,
         at: Timestamp,
         steps: Vec<Step>,
         before: Vec<Item>,
+        bytes: usize,
     ) {
-        self.versions += steps.len();
+        let versions = steps.len().max(bytes / VERSION_BYTES);
+        self.versions += versions;
         let changed = steps.iter().map(Step::key).collect();
         self.kept.push_back(Kept {
+            versions,
             set: Arc::new(ChangeSet { revision, changed }),
             delta: Arc::new(Delta {
                 revision,
@@ -90,7 +96,7 @@ impl History {
                 return;
             };
             self.complete_since = oldest.set.revision;
-            self.versions -= oldest.delta.steps.len();
+            self.versions -= oldest.versions;
         }
     }
 
@@ -119,5 +125,20 @@ impl History {
     /// Returns the next `limit` changes after a revision.
     pub(super) fn deltas(&self, revision: u64, limit: usize) -> Result<Vec<Arc<Delta>>, Lagged> {
         Ok(self.since(revision)?.take(limit).map(|kept| kept.delta.clone()).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fewer_transactions_are_kept_if_they_are_large() {
+        let mut history = History::default();
+        for revision in 1..=100 {
+            history.push(revision, Timestamp::default(), Vec::new(), Vec::new(), 1 << 20);
+        }
+        assert_eq!(history.sets(84).unwrap().len(), 16);
+        assert_eq!(history.sets(83), Err(Lagged(83)));
     }
 }

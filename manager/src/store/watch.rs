@@ -69,17 +69,18 @@ impl Store {
 
     /// Applies a committed log entry with a single command.
     pub fn apply(&self, index: u64, command: &Command) -> CommandResult {
-        let mut results = self.apply_all(index, [Ok(command.clone())]);
+        let mut results = self.apply_all(index, 0, [Ok(command.clone())]);
         // One command has one result.
         results.pop().unwrap_or(Ok(index))
     }
 
     /// Applies the commands of a committed log entry in order, each atomically. Readers see the
     /// state before all of them or after, never one in between. A command that could not be decoded
-    /// is rejected with its conflict.
+    /// is rejected with its conflict. `bytes` is the size of the entry.
     pub fn apply_all(
         &self,
         index: u64,
+        bytes: usize,
         commands: impl IntoIterator<Item = Result<Command, Conflict>>,
     ) -> Vec<CommandResult> {
         let commands = commands.into_iter();
@@ -107,7 +108,7 @@ impl Store {
         state.advance(index);
         let mut history = self.history.lock();
         for (revision, at, steps, before) in news {
-            history.push(revision, at, steps, before);
+            history.push(revision, at, steps, before, bytes / results.len());
         }
         self.current.send_replace(Arc::new(state));
         results
@@ -115,7 +116,7 @@ impl Store {
 
     /// Advances past a log entry without a command.
     pub fn advance(&self, index: u64) {
-        self.apply_all(index, []);
+        self.apply_all(index, 0, []);
     }
 
     /// Replaces the whole state by a restored one.

@@ -11,11 +11,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustls::ServerConfig;
+use rustls::server::Acceptor;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::{debug, info, warn};
@@ -23,6 +24,7 @@ use weft_proto::Name;
 
 use crate::host_certificate::HostCertificate;
 use crate::transport::disconnect::Disconnect;
+use crate::transport::handshake_queue::{HandshakeQueue, Purpose};
 use crate::transport::lifetime::time_left;
 use crate::transport::{PeerIdentity, ServerStream};
 use crate::user::Holder;
@@ -33,7 +35,7 @@ pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of unfinished handshakes, about 40 KiB each. Beyond it, connections wait in the
 /// kernel's backlog.
-const MAX_HANDSHAKES: usize = 512;
+const MAX_HANDSHAKES: usize = 2048;
 
 /// Maximum number of unfinished handshakes from one source, so that one hostile machine cannot
 /// exhaust the limit. Legitimate nodes behind one address that exceed it are disconnected
@@ -43,7 +45,7 @@ const MAX_HANDSHAKES_PER_SOURCE: usize = 128;
 /// Number of unfinished handshakes that indicates a flood from many addresses, and the stricter
 /// timeout and per-source limit that apply then. A legitimate handshake takes a few milliseconds
 /// between nearby machines, and a fifth of a second between continents.
-const FLOOD_THRESHOLD: usize = MAX_HANDSHAKES / 2;
+const FLOOD_THRESHOLD: usize = MAX_HANDSHAKES / 4;
 const FLOOD_TIMEOUT: Duration = Duration::from_secs(1);
 const FLOOD_PER_SOURCE: usize = 16;
 
@@ -172,7 +174,7 @@ async fn accept_all(
             continue;
         };
         handshakes.spawn(async move {
-            let handshake = handshake(stream, remote, settings, &live, &callers);
+            let handshake = handshake(stream, remote, settings, &live, &callers, flood);
             let outcome = timeout(handshake_timeout, handshake).await;
             drop((place, permit));
             match outcome {
@@ -191,10 +193,15 @@ async fn handshake(
     settings: Arc<ServerConfig>,
     live: &LiveCredentials,
     callers: &OpenConnections,
+    flood: bool,
 ) -> io::Result<ServerStream> {
     // Raft and watch messages are small and latency-sensitive.
     stream.set_nodelay(true)?;
-    let tls = TlsAcceptor::from(settings).accept(stream).await?;
+    let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+    let purpose = Purpose::of(start.client_hello().alpn().into_iter().flatten());
+    callers.queue.turn(purpose).await?;
+    let congested = flood || callers.queue.is_congested(purpose);
+    let tls = start.into_stream(settings).await?;
     let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let holder = leaf.map(Holder::from_certificate).transpose().map_err(io::Error::other)?;
     let (node, user) = match holder {
@@ -212,7 +219,7 @@ async fn handshake(
     };
     let is_known = user.is_some() || (node.is_some() && !revoked);
     let peer = PeerIdentity { node, user, remote, revoked };
-    Ok(ServerStream::new(tls, peer, disconnect, byte_limit(is_known)))
+    Ok(ServerStream { tls, peer, purpose, congested, disconnect, left: byte_limit(is_known) })
 }
 
 /// Limits a node's connections, and closes this one when its certificate expires or the node is
@@ -286,6 +293,7 @@ fn report(remote: SocketAddr, error: &io::Error) {
 /// Limits of open connections, by kind of client.
 #[derive(Clone, Default)]
 struct OpenConnections {
+    queue: Arc<HandshakeQueue>,
     nodes: Arc<ConnectionLimits<NodeIdentity>>,
     users: Arc<ConnectionLimits<Name>>,
     anonymous: Arc<AnonymousLimits>,

@@ -24,6 +24,7 @@ use crate::transport::ConnectError;
 use crate::transport::accept::HANDSHAKE_TIMEOUT;
 use crate::transport::disconnect::Disconnect;
 use crate::transport::error::LATE_REFUSAL;
+use crate::transport::handshake_queue::Purpose;
 use crate::transport::lifetime::time_left;
 use crate::transport::race::first_success;
 use crate::{
@@ -82,14 +83,30 @@ impl Expect {
 /// If the [address book](LiveCredentials::set_address_book) has alternatives to `addr`, the first
 /// of all addresses to complete a handshake is used.
 pub fn channel(addr: SocketAddr, live: Arc<LiveCredentials>, expect: Expect) -> Channel {
+    let is_worker = live.current().identity().role == Role::Worker;
+    node_channel(addr, live, expect, if is_worker { Purpose::Node } else { Purpose::Other })
+}
+
+/// Like [`channel`], from one manager to another, which serves it ahead of all other work. Only for
+/// Raft and short calls to the leader.
+pub fn consensus_channel(addr: SocketAddr, live: Arc<LiveCredentials>, to: NodeId) -> Channel {
+    node_channel(addr, live, Expect::manager(to), Purpose::Consensus)
+}
+
+fn node_channel(
+    addr: SocketAddr,
+    live: Arc<LiveCredentials>,
+    expect: Expect,
+    purpose: Purpose,
+) -> Channel {
     lazy(addr, move || {
         let live = live.clone();
         async move {
             let alternatives = live.alternatives(addr);
             let stream = if alternatives.is_empty() {
-                reach_as_node(addr, &live, expect).await?
+                reach_as_node(addr, &live, expect, purpose).await?
             } else {
-                race(addr, alternatives, &live, expect).await?
+                race(addr, alternatives, &live, expect, purpose).await?
             };
             Ok(TokioIo::new(stream))
         }
@@ -100,8 +117,10 @@ async fn reach_as_node(
     addr: SocketAddr,
     live: &LiveCredentials,
     expect: Expect,
+    purpose: Purpose,
 ) -> Result<ClientStream, ConnectError> {
-    let config = own_config(live, expect)?;
+    let mut config = own_config(live, expect)?;
+    Arc::make_mut(&mut config).alpn_protocols.extend(purpose.protocol().map(Vec::from));
     let mut stream = dial(addr, config, NEXT_MANAGER_AFTER).await?;
     stream.disconnect = Some(peer_disconnect(&stream.tls, addr, live)?);
     Ok(stream)
@@ -114,13 +133,14 @@ async fn race(
     mut alternatives: Vec<Alternative>,
     live: &Arc<LiveCredentials>,
     expect: Expect,
+    purpose: Purpose,
 ) -> Result<ClientStream, ConnectError> {
     alternatives.insert(0, Alternative { addr: advertised, node: None, is_preferred: false });
     alternatives.sort_by_key(|alternative| !alternative.is_preferred);
     let place = alternatives.iter().position(|it| it.addr == advertised).unwrap_or_default();
     let attempt = |Alternative { addr, node, .. }| {
         let (live, expect) = (live.clone(), Expect { node: expect.node.or(node), ..expect });
-        async move { reach_as_node(addr, &live, expect).await }
+        async move { reach_as_node(addr, &live, expect, purpose).await }
     };
     let attempts = alternatives.into_iter().map(attempt).collect();
     first_success(attempts, ATTEMPT_DELAY).await.map_err(|errors| {

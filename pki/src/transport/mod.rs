@@ -5,6 +5,7 @@ mod address_book;
 mod connect;
 mod disconnect;
 mod error;
+mod handshake_queue;
 mod in_process;
 mod lifetime;
 mod peer;
@@ -15,7 +16,8 @@ mod server;
 pub use accept::{serve_hosts, serve_incoming, source as source_network};
 pub use address_book::{AddressBook, Alternative};
 pub use connect::{
-    Expect, NEXT_MANAGER_AFTER, channel, enrol_channel, user_channel, user_channel_to_any,
+    Expect, NEXT_MANAGER_AFTER, channel, consensus_channel, enrol_channel, user_channel,
+    user_channel_to_any,
 };
 pub use error::{ConnectError, connect_error, explain};
 pub use in_process::{InProcessStream, channel_as};

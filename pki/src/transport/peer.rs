@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -12,6 +13,7 @@ use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
 use crate::transport::disconnect::Disconnect;
+use crate::transport::handshake_queue::Purpose;
 use crate::{NodeIdentity, UserProof};
 
 /// The peer of the connection that a call came in on.
@@ -38,21 +40,35 @@ pub fn peer_of(extensions: &http::Extensions) -> Option<PeerIdentity> {
 /// An accepted connection after its handshake.
 #[derive(Debug)]
 pub struct ServerStream {
-    tls: TlsStream<TcpStream>,
-    peer: PeerIdentity,
-    disconnect: Disconnect,
+    pub(super) tls: TlsStream<TcpStream>,
+    pub(super) peer: PeerIdentity,
+    pub(super) purpose: Purpose,
+    pub(super) congested: bool,
+    pub(super) disconnect: Disconnect,
     /// Remaining bytes that the peer may send; `None`: unlimited.
-    left: Option<usize>,
+    pub(super) left: Option<usize>,
 }
 
 impl ServerStream {
-    pub(super) fn new(
-        tls: TlsStream<TcpStream>,
-        peer: PeerIdentity,
-        disconnect: Disconnect,
-        left: Option<usize>,
-    ) -> Self {
-        Self { tls, peer, disconnect, left }
+    /// Returns true if the peer has opened this as a [`consensus_channel`](crate::consensus_channel).
+    pub fn is_for_consensus(&self) -> bool {
+        self.purpose == Purpose::Consensus
+    }
+
+    /// Returns true if so many clients were connecting that others may not have got through.
+    pub fn was_congested(&self) -> bool {
+        self.congested
+    }
+
+    /// Moves the connection to the current runtime. Otherwise it would get its events only when the
+    /// one that accepted it has time.
+    ///
+    /// # Errors
+    /// No file descriptor is left.
+    pub fn rebind(mut self) -> io::Result<Self> {
+        let socket = self.tls.get_mut().0;
+        *socket = TcpStream::from_std(socket.as_fd().try_clone_to_owned()?.into())?;
+        Ok(self)
     }
 
     /// Returns the peer.

@@ -233,8 +233,8 @@ fn a_paused_update_says_that_old_tasks_keep_running() {
 
 #[test]
 fn a_requested_rollback_is_waited_for() {
-    let asked = Goal::of(&service_in_update(UpdateState::RollingBack, "asked for"));
-    let service = service_in_update(UpdateState::RollbackCompleted, "asked for");
+    let asked = Goal::of(&service_in_update(UpdateState::RollingBack, "requested by a user"));
+    let service = service_in_update(UpdateState::RollbackCompleted, "requested by a user");
     let runs = task(&service, 1, 1, TaskState::Running);
     assert!(super::evaluate(&service, &[runs], &asked).is_complete());
     // A change without a rolling update does not wait for an update that was paused earlier.

@@ -171,6 +171,7 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 certificates: certificate_settings(ingress_encrypted),
                 key_rotation,
                 ingress_encrypted,
+                ingress_nodes: crate::object::IngressNodes::labeled_if(ingress_encrypted),
                 strict_data: !ingress_encrypted,
                 strict_access: subnet_prefix % 2 == 0,
                 node_access: subnet_prefix % 3 == 0,

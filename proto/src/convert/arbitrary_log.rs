@@ -2,8 +2,8 @@
 
 use crate::assignment::{
     Assignment, AssignmentKey, Assignments, Backend, EndpointRecord, EpochsRecord, HttpBackend,
-    HttpRouterRecord, HttpSecret, HttpServiceRecord, NetworkRecord, PeerRecord, Preference,
-    PublishedRecord, SecretOrConfigRecord, ServiceRecord, TunnelRecord,
+    HttpRouterRecord, HttpSecret, HttpServiceRecord, NetworkRecord, NodeAddressesRecord,
+    PeerRecord, Preference, PublishedRecord, SecretOrConfigRecord, ServiceRecord, TunnelRecord,
 };
 use crate::audit::{Actor, AuditRecord};
 use crate::command::{
@@ -360,6 +360,17 @@ fn peer_record() -> impl Strategy<Value = PeerRecord> {
     )
 }
 
+fn node_addresses_record() -> impl Strategy<Value = NodeAddressesRecord> {
+    (any::<u16>(), vec(ip(), 0..3), vec(ip(), 0..3), btree_set(1..=u16::MAX, 0..3)).prop_map(
+        |(block, data_addrs, other_addrs, docker_ports)| NodeAddressesRecord {
+            block,
+            data_addrs,
+            other_addrs,
+            docker_ports,
+        },
+    )
+}
+
 fn secret_or_config_record() -> impl Strategy<Value = SecretOrConfigRecord> {
     let what = (secret_or_config_kind(), secret_or_config_id(), any::<u64>());
     (what, secret_or_config_name(), any::<bool>(), data()).prop_map(
@@ -438,6 +449,7 @@ pub(super) fn assignment() -> impl Strategy<Value = Assignment> {
         service_record().prop_map(Assignment::Service),
         published_record().prop_map(Assignment::Published),
         peer_record().prop_map(Assignment::Peer),
+        node_addresses_record().prop_map(Assignment::NodeAddresses),
         secret_or_config_record().prop_map(Assignment::SecretOrConfig),
         tunnel_record().prop_map(Assignment::Tunnel),
         epochs_record().prop_map(Assignment::Epochs),

@@ -19,6 +19,7 @@ impl From<&Assignments> for wire::Assignments {
             upserts: step.upserts.iter().map(Into::into).collect(),
             removals: step.removals.iter().map(Into::into).collect(),
             manager_addrs: step.managers.iter().map(ToString::to_string).collect(),
+            ..wire::Assignments::default()
         }
     }
 }
@@ -47,6 +48,7 @@ impl From<&Assignment> for wire::Assignment {
                 Assignment::Service(service) => Kind::Service(service.into()),
                 Assignment::Published(published) => Kind::Published(published.into()),
                 Assignment::Peer(peer) => Kind::Peer(peer.into()),
+                Assignment::NodeAddresses(record) => Kind::NodeAddresses(record.into()),
                 Assignment::SecretOrConfig(record) => Kind::Material(record.into()),
                 Assignment::Tunnel(tunnel) => Kind::Tunnel(tunnel.into()),
                 Assignment::Epochs(epochs) => Kind::Epochs(epochs.into()),
@@ -77,6 +79,9 @@ fn read_one(wire: wire::Assignment) -> Result<Assignment, ConvertError> {
         Kind::Peer(wire) => {
             assignment_record::read_peer(wire).map(Assignment::Peer).map_err(|e| e.within("peer"))
         }
+        Kind::NodeAddresses(wire) => assignment_record::read_node_addresses(wire)
+            .map(Assignment::NodeAddresses)
+            .map_err(|e| e.within("node_addresses")),
         Kind::Material(wire) => secret_or_config::read_record(wire)
             .map(Assignment::SecretOrConfig)
             .map_err(|e| e.within("material")),
@@ -118,6 +123,7 @@ impl From<&AssignmentKey> for wire::AssignmentKey {
                     })
                 }
                 AssignmentKey::Peer(id) => KeyKind::Peer(id.to_string()),
+                AssignmentKey::NodeAddresses(block) => KeyKind::NodeAddresses((*block).into()),
                 AssignmentKey::SecretOrConfig(id, version) => {
                     KeyKind::Material(wire::MaterialKey { id: id.to_string(), version: *version })
                 }
@@ -147,6 +153,9 @@ fn read_key(wire: wire::AssignmentKey) -> Result<AssignmentKey, ConvertError> {
             field::port("published.port", key.port)?,
         ),
         KeyKind::Peer(id) => AssignmentKey::Peer(field::parse("peer", &id)?),
+        KeyKind::NodeAddresses(block) => {
+            AssignmentKey::NodeAddresses(assignment_record::read_block(block)?)
+        }
         KeyKind::Material(key) => {
             AssignmentKey::SecretOrConfig(field::parse("material.id", &key.id)?, key.version)
         }

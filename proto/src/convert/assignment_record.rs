@@ -3,7 +3,8 @@
 
 use crate::addr::IngressSlice;
 use crate::assignment::{
-    Backend, EndpointRecord, NetworkRecord, PeerRecord, Preference, PublishedRecord, ServiceRecord,
+    Backend, EndpointRecord, NetworkRecord, NodeAddressesRecord, PeerRecord, Preference,
+    PublishedRecord, ServiceRecord,
 };
 use crate::convert::cluster::{read_ingress_pool, read_ingress_range};
 use crate::convert::network::{added_subnets, read_vni};
@@ -15,7 +16,7 @@ use crate::object::DataPorts;
 use crate::spec::{Protocol, VipScheduler};
 use crate::wire;
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 impl From<&NetworkRecord> for wire::NetworkRecord {
     fn from(record: &NetworkRecord) -> Self {
@@ -145,7 +146,7 @@ impl From<&Backend> for wire::Backend {
     }
 }
 
-fn read_backend(wire: wire::Backend) -> Result<Backend, ConvertError> {
+pub(super) fn read_backend(wire: wire::Backend) -> Result<Backend, ConvertError> {
     Ok(Backend {
         task: field::parse("task_id", &wire.task_id)?,
         addr: field::ipv4("addr", &wire.addr)?,
@@ -243,3 +244,40 @@ pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertErr
 }
 
 try_from_wire!(PeerRecord => PeerRecord, read_peer, "peer");
+
+impl From<&NodeAddressesRecord> for wire::NodeAddressesRecord {
+    fn from(record: &NodeAddressesRecord) -> Self {
+        let octets = |addr: &IpAddr| match addr {
+            IpAddr::V4(addr) => addr.octets().to_vec(),
+            IpAddr::V6(addr) => addr.octets().to_vec(),
+        };
+        wire::NodeAddressesRecord {
+            block: record.block.into(),
+            data_addrs: record.data_addrs.iter().map(octets).collect(),
+            other_addrs: record.other_addrs.iter().map(octets).collect(),
+            docker_ports: record.docker_ports.iter().copied().map(u32::from).collect(),
+        }
+    }
+}
+
+pub(super) fn read_node_addresses(
+    wire: wire::NodeAddressesRecord,
+) -> Result<NodeAddressesRecord, ConvertError> {
+    let addr = |octets: Vec<u8>| {
+        <[u8; 4]>::try_from(octets.as_slice())
+            .map(IpAddr::from)
+            .or_else(|_| <[u8; 16]>::try_from(octets.as_slice()).map(IpAddr::from))
+            .map_err(|_| ConvertError::new("expected 4 or 16 bytes"))
+    };
+    let ports = field::list("docker_ports", wire.docker_ports, |port| field::port("", port))?;
+    Ok(NodeAddressesRecord {
+        block: read_block(wire.block)?,
+        data_addrs: field::list("data_addrs", wire.data_addrs, addr)?,
+        other_addrs: field::list("other_addrs", wire.other_addrs, addr)?,
+        docker_ports: ports.into_iter().collect(),
+    })
+}
+
+pub(super) fn read_block(number: u32) -> Result<u16, ConvertError> {
+    u16::try_from(number).map_err(|_| ConvertError::at("block", "is too large"))
+}

@@ -3,7 +3,7 @@
 use crate::convert::limits::{INGRESS_PREFIXES, KEY_ROTATIONS, SUBNET_PREFIXES_V6};
 use crate::convert::{ConvertError, certificate, data, field, try_from_wire};
 use crate::defaults::AUTO_PORTS;
-use crate::object::{Cluster, ClusterSettings, DataPorts, HttpSettings};
+use crate::object::{Cluster, ClusterSettings, DataPorts, HttpSettings, IngressNodes};
 use crate::problem::Mute;
 use crate::time::Timestamp;
 use crate::{defaults, wire};
@@ -106,6 +106,7 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             key_rotation_ms: field::millis(settings.key_rotation),
             ingress_encrypted: settings.ingress_encrypted,
             strict_data: settings.strict_data,
+            labeled_ingress: !settings.ingress_nodes.is_all(),
             strict_access: settings.strict_access,
             metrics_clients: field::texts(&settings.metrics_clients),
             node_access: settings.node_access,
@@ -161,6 +162,7 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         key_rotation: read_key_rotation(wire.key_rotation_ms)?,
         ingress_encrypted: wire.ingress_encrypted,
         strict_data: wire.strict_data,
+        ingress_nodes: IngressNodes::labeled_if(wire.labeled_ingress),
         strict_access: wire.strict_access,
         node_access: wire.node_access,
         image_cache: wire.image_cache,

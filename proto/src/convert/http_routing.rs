@@ -79,7 +79,7 @@ impl From<&HttpBackend> for wire::HttpBackend {
     }
 }
 
-fn read_backend(wire: wire::HttpBackend) -> Result<HttpBackend, ConvertError> {
+pub(super) fn read_backend(wire: wire::HttpBackend) -> Result<HttpBackend, ConvertError> {
     Ok(HttpBackend {
         task: field::parse("task_id", &wire.task_id)?,
         name: wire.name,

@@ -10,6 +10,7 @@ mod assignment;
 mod assignment_record;
 mod attachment;
 mod audit;
+mod backend_changes;
 mod backup_target;
 mod batch;
 mod capability;

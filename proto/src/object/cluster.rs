@@ -111,6 +111,9 @@ pub struct ClusterSettings {
     /// setting existed.
     #[serde(default)]
     pub ingress_encrypted: bool,
+    /// The nodes that serve published ports and HTTP routes.
+    #[serde(default, skip_serializing_if = "IngressNodes::is_all")]
+    pub ingress_nodes: IngressNodes,
     /// UDP ports of the data plane. They cannot be changed: nodes that switched one by one could
     /// not reach each other.
     #[serde(default)]
@@ -174,6 +177,29 @@ impl ClusterSettings {
     pub fn release_monitor(&self) -> Duration {
         use crate::defaults::{MONITOR, RELEASE_MONITOR};
         self.release_monitor.unwrap_or(if self.safe_deploys { RELEASE_MONITOR } else { MONITOR })
+    }
+}
+
+/// The nodes that serve published ports and HTTP routes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum IngressNodes {
+    /// Every node.
+    #[default]
+    All,
+    /// Those with the label `weft.ingress=true`.
+    Labeled,
+}
+
+impl IngressNodes {
+    /// Reads the field `labeled_ingress` of a message.
+    pub fn labeled_if(labeled: bool) -> Self {
+        if labeled { Self::Labeled } else { Self::All }
+    }
+
+    /// Checks whether every node serves them.
+    pub fn is_all(&self) -> bool {
+        *self == Self::All
     }
 }
 

@@ -47,7 +47,7 @@ pub use certificate_settings::{
     CertificateSettings, DNS_PORT, DefaultCertificate, DnsProvider, DnsProviderError,
     name_server_address,
 };
-pub use cluster::{Cluster, ClusterSettings, DataPorts, HttpSettings, RouteSettings};
+pub use cluster::{Cluster, ClusterSettings, DataPorts, HttpSettings, IngressNodes, RouteSettings};
 pub use connectivity::{
     ExternalAddrs, MAX_PEER_PATHS, PeerPath, PeerPaths, is_private, may_cross_nat,
 };

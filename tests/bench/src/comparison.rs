@@ -20,12 +20,6 @@ use weft_rig::{Rig, subnet};
 /// Counter for unique names of rigs.
 static NEXT: AtomicU32 = AtomicU32::new(1);
 
-/// Name of etcd in the results.
-pub(crate) const ETCD: &str = "etcd 3.4";
-
-/// Name of Swarm mode in the results.
-pub(crate) const SWARM: &str = "swarm 20.10";
-
 /// A rig whose members keep their state below `disk`. Removed when dropped.
 pub(crate) fn rig(options: &Options) -> anyhow::Result<Rig> {
     // Inside a guest, the directories belong to the rig outside.
@@ -117,8 +111,8 @@ impl Comparison {
     }
 
     /// Starts a swarm next to the other clusters.
-    pub(crate) async fn swarm(&self) -> anyhow::Result<Swarm> {
-        Swarm::start(&self.rig, 3, object_size()).await
+    pub(crate) fn swarm(&self) -> anyhow::Result<Swarm> {
+        block_in_place(|| Swarm::start(&self.rig, 3))
     }
 
     /// Measures Weft and a swarm in alternating rounds, like [`Comparison::turns`].

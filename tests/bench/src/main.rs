@@ -1,5 +1,5 @@
-//! Benchmarks the control plane and the data plane against etcd, Swarm mode and manually configured
-//! networks.
+//! Benchmarks the control plane and the data plane against etcd, Nomad, Swarm mode and manually
+//! configured networks.
 //!
 //! Results are ratios to a peer or to a hardware baseline, measured in the same run in alternating
 //! rounds. `make bench` runs it.
@@ -8,6 +8,7 @@
 mod comparison;
 mod cost;
 mod data_plane;
+mod figures;
 mod fleet;
 mod hardware_baseline;
 mod http;
@@ -33,7 +34,10 @@ fn main() -> ExitCode {
     let done = match (options.cost, options.inside) {
         (true, true) => cost::make_changes(),
         (true, false) => cost::check(),
-        (false, _) => run::run(&options),
+        (false, _) => match &options.figures {
+            Some(commit) => figures::make(&options, commit),
+            None => run::run(&options),
+        },
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,

@@ -63,9 +63,13 @@ pub(crate) enum Metric {
     P29,
     /// Time of a move, a backup and a restore of a volume.
     P30,
+    /// Checks that overload only slows the managers down. Runs only if it is named.
+    P31,
+    /// Containers beside Nomad and Swarm mode: start, update, failures, and cost at rest.
+    P32,
 }
 
-/// Benchmarks Weft against etcd and Swarm mode, and its networks against manually configured ones.
+/// Benchmarks Weft against etcd, Nomad and Swarm mode, and its networks against manually configured ones.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "weft-bench", version)]
 pub(crate) struct Options {
@@ -99,6 +103,10 @@ pub(crate) struct Options {
     /// Counts the instructions of some changes instead, and compares them with their budgets.
     #[arg(long)]
     pub(crate) cost: bool,
+    /// Runs the benchmarks of the page of figures instead, and writes it, naming this commit.
+    // Some benchmarks run Weft's code in this process, so `weft` must be of the same build.
+    #[arg(long, value_name = "COMMIT", conflicts_with_all = ["weft", "cost", "quick", "no_peers"])]
+    pub(crate) figures: Option<String>,
     /// Set inside the virtual machine of P13, and inside callgrind.
     #[arg(long, hide = true)]
     pub(crate) inside: bool,
@@ -120,6 +128,12 @@ pub(crate) struct Options {
     /// P27: numbers of tasks on the node, in ascending order.
     #[arg(long, value_delimiter = ',', default_values_t = [20, 200])]
     pub(crate) tasks_on_node: Vec<usize>,
+    /// P32: number of containers.
+    #[arg(long, default_value_t = 100)]
+    pub(crate) containers: usize,
+    /// P27, P32: seconds at rest with all tasks; 0 leaves that out [default: 120 in P27, 30 in P32]
+    #[arg(long)]
+    pub(crate) rest: Option<u64>,
     /// P26: requests per second.
     #[arg(long, default_value_t = 1_500)]
     pub(crate) rate: usize,
@@ -138,10 +152,22 @@ pub(crate) struct Options {
     /// P8: number of nodes, with a daemon each.
     #[arg(long, default_value_t = 100)]
     pub(crate) agents: usize,
-    /// P28: numbers of simulated agents, one cluster for each.
+    /// P28, P31: numbers of simulated agents, one cluster for each.
     #[arg(long, value_delimiter = ',', default_values_t = [200])]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) fleet: Vec<u16>,
+    /// P28, P31: tasks on each simulated node.
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u16).range(2..))]
+    pub(crate) tasks_per_node: u16,
+    /// P28: number of nodes that accept published ports, the managers first [default: all]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) ingress_nodes: Option<u16>,
+    /// P31: labels in each write. More make it costlier, and so the overload easier to reach.
+    #[arg(long, default_value_t = 500)]
+    pub(crate) labels: usize,
+    /// P28, P31: other programs may stall the managers, so elections and delays are no failures.
+    #[arg(long)]
+    pub(crate) busy_machine: bool,
     /// P5: number of simulated nodes.
     #[arg(long, default_value_t = 1_000)]
     pub(crate) nodes: u16,
@@ -173,6 +199,8 @@ impl Options {
             self.agents = 5;
             self.services = vec![20];
             self.tasks_on_node = vec![2];
+            self.containers = 8;
+            self.rest = Some(2);
             self.requests = 1_000;
             self.routes_in_memory = 20;
             self.routes = 20;
@@ -191,6 +219,12 @@ impl Options {
     /// Duration of one round.
     pub(crate) fn time(&self) -> Duration {
         Duration::try_from_secs_f64(self.seconds).unwrap_or(Duration::from_secs(5))
+    }
+
+    /// Duration of a measurement at rest; `None` if it is left out.
+    pub(crate) fn rest_or(&self, default: Duration) -> Option<Duration> {
+        let rest = self.rest.map_or(default, Duration::from_secs);
+        (!rest.is_zero()).then_some(rest)
     }
 
     /// Number of failures per side.

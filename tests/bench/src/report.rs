@@ -1,7 +1,7 @@
 //! Formats the results as a Markdown table and as JSON. Pure.
 
 use crate::stats::{Spread, ratios};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::borrow::Cow;
 
 /// Direction in which it is better.
@@ -20,6 +20,7 @@ pub(crate) struct Peer {
     /// Its name and version.
     pub(crate) name: String,
     /// One value for each round.
+    #[serde(deserialize_with = "numbers")]
     pub(crate) values: Vec<f64>,
 }
 
@@ -44,6 +45,7 @@ pub(crate) struct Measurement {
     /// Direction in which it is better.
     pub(crate) better: Better,
     /// One value for each round.
+    #[serde(deserialize_with = "numbers")]
     pub(crate) values: Vec<f64>,
     /// Reference to compare with.
     pub(crate) peer: Option<Peer>,
@@ -198,6 +200,12 @@ impl Report {
         lines.push(String::new());
         lines.join("\n")
     }
+}
+
+/// Reads values of which some may have failed: JSON has `null` for what is not finite.
+fn numbers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<f64>, D::Error> {
+    let values = Vec::<Option<f64>>::deserialize(deserializer)?;
+    Ok(values.into_iter().map(|value| value.unwrap_or(f64::NAN)).collect())
 }
 
 fn figure(values: &[f64], unit: &str) -> String {

@@ -8,7 +8,7 @@ use crate::metrics::{
     p10_vip_updates, p11_vxlan, p12_wireguard_userspace, p13_wireguard_kernel, p14_dns,
     p17_rolling_update, p18_p19_state_size, p20_join, p21_service_create, p22_http_requests,
     p23_http_routes, p24_scrape, p25_container_start, p26_route_soak, p27_many_tasks, p28_scale,
-    p29_image_push, p30_volumes,
+    p29_image_push, p30_volumes, p31_overload, p32_orchestrators,
 };
 use crate::options::{Metric, Options};
 use crate::report::{Environment, Report};
@@ -60,6 +60,10 @@ async fn measure(options: &Options, report: &mut Report) -> anyhow::Result<()> {
         p28_scale::run(options, report).await.context("P28")?;
         report.surroundings.load.push(load());
     }
+    if options.only.contains(&Metric::P31) {
+        p31_overload::run(options, report).await.context("P31")?;
+        report.surroundings.load.push(load());
+    }
     data_plane(options, report).await
 }
 
@@ -91,7 +95,7 @@ async fn data_plane(options: &Options, report: &mut Report) -> anyhow::Result<()
     whole_clusters(options, report).await?;
     if options.wants(Metric::P17) || options.wants(Metric::P7) {
         let swarm = if options.wants(Metric::P7) {
-            p7_node_failure::swarm(options, report).await
+            p7_node_failure::swarm(options, report)
         } else {
             Vec::new()
         };
@@ -116,11 +120,11 @@ async fn whole_clusters(options: &Options, report: &mut Report) -> anyhow::Resul
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P20) {
-        p20_join::run(options, report).await.context("P20")?;
+        p20_join::run(options, report).context("P20")?;
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P21) {
-        p21_service_create::run(options, report).await.context("P21")?;
+        p21_service_create::run(options, report).context("P21")?;
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P22) {
@@ -153,6 +157,10 @@ async fn whole_clusters(options: &Options, report: &mut Report) -> anyhow::Resul
     }
     if options.wants(Metric::P30) {
         p30_volumes::run(options, report).context("P30")?;
+        report.surroundings.load.push(load());
+    }
+    if options.wants(Metric::P32) {
+        p32_orchestrators::run(options, report).await.context("P32")?;
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P8) {
@@ -202,7 +210,8 @@ fn write(options: &Options, report: &Report) -> anyhow::Result<()> {
     fs::write(&data, json).with_context(|| format!("write {}", data.display()))
 }
 
-fn surroundings() -> Environment {
+/// Describes this machine and this build.
+pub(crate) fn surroundings() -> Environment {
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     Environment {
         at_ms: SystemClock.timestamp().as_millis(),

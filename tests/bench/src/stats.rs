@@ -33,6 +33,11 @@ impl Spread {
             max: *sorted.last()?,
         })
     }
+
+    /// Checks whether the quartiles of ratios span 1.
+    pub(crate) fn is_tie(&self) -> bool {
+        (self.q1..=self.q3).contains(&1.0)
+    }
 }
 
 /// Quantile `q` of sorted values, with linear interpolation. `None` without values.

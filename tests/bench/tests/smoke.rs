@@ -34,13 +34,26 @@ fn a_quick_run_measures_weft_and_leaves_nothing() -> anyhow::Result<()> {
 fn simulated_agents_join_run_their_tasks_and_outlive_the_leader() -> anyhow::Result<()> {
     let out = tempfile::tempdir()?;
     let ended = Command::new(env!("CARGO_BIN_EXE_weft-bench"))
-        .args("p28 --fleet 2 --rounds 1 --seconds 0.1 --out".split(' '))
+        .args("p28 --busy-machine --fleet 2 --rounds 1 --seconds 0.1 --out".split(' '))
         .arg(out.path())
         .output()?;
     anyhow::ensure!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
     let table = std::fs::read_to_string(out.path().join("results.md"))?;
-    let unharmed = table.lines().filter(|line| line.contains("leaders elected | 0 / 0 / "));
-    assert_eq!(unharmed.count(), 3, "{table}");
+    assert!(table.contains("needless elections | 0 / 0 / "), "{table}");
+    Ok(())
+}
+
+#[test]
+fn overloaded_managers_serve_other_users_and_lose_no_node_or_write() -> anyhow::Result<()> {
+    let out = tempfile::tempdir()?;
+    let ended = Command::new(env!("CARGO_BIN_EXE_weft-bench"))
+        .args("p31 --busy-machine --fleet 3 --tasks-per-node 5 --clients 3".split(' '))
+        .args("--labels 50 --seconds 0.2 --out".split(' '))
+        .arg(out.path())
+        .output()?;
+    anyhow::ensure!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
+    let table = std::fs::read_to_string(out.path().join("results.md"))?;
+    assert!(table.contains("writes that a manager lacks | 0 |"), "{table}");
     Ok(())
 }
 
@@ -55,7 +68,7 @@ fn all_http_proxies_serve_the_load_in_each_protocol_and_pace() -> anyhow::Result
     let output = String::from_utf8_lossy(&ended.stderr);
     anyhow::ensure!(ended.status.success(), "{output}");
     let table = std::fs::read_to_string(out.path().join("results.md"))?;
-    for peer in ["haproxy", "nginx", "itself"] {
+    for peer in ["HAProxy", "nginx", "itself"] {
         let rows = table.lines().filter(|line| {
             let measured = line.contains(peer) && !line.contains("not measured");
             measured && line.starts_with("| P22 | CPU time")

@@ -21,6 +21,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
 use weft_proto::object::{Feature, NodeCondition, Task};
+use weft_proto::resume::Offer;
 use weft_proto::task_state::TaskState;
 use weft_proto::wire::agent_message::Kind as Up;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
@@ -92,6 +93,7 @@ impl Agent {
             is_disk_full: Arc::clone(&self.is_disk_full),
             instance: self.rng.between(1, u64::MAX - 1),
             sessions: AtomicU64::new(0),
+            assignments: Mutex::default(),
         };
         self.running = Some(tokio::spawn(work.run()));
     }
@@ -142,6 +144,8 @@ impl Drop for Agent {
 }
 
 struct AgentLoop {
+    /// What its next session resumes from.
+    assignments: Mutex<BTreeMap<AssignmentKey, Assignment>>,
     life: Incarnation,
     tasks: Arc<Mutex<BTreeMap<TaskId, LocalTask>>>,
     managers: Vec<SimAddr>,
@@ -182,7 +186,10 @@ impl AgentLoop {
     ) -> Result<Option<SimAddr>, Status> {
         let mut client = DispatcherClient::new(self.life.channel(manager));
         let (up, words) = mpsc::channel(64);
-        send(&up, Up::Hello(self.hello(is_handover))).await?;
+        let known = self.assignments.lock().clone().into_values();
+        let (mut offer, resume) = Offer::new(known, &Default::default());
+        send(&up, Up::Hello(wire::Hello { resume: Some(resume), ..self.hello(is_handover) }))
+            .await?;
         let mut down = timeout(TIMEOUT, client.session(ReceiverStream::new(words)))
             .await
             .map_err(|_| silent())??
@@ -231,7 +238,7 @@ impl AgentLoop {
                         if let Some(Down::Move(order)) = &message.kind {
                             moves = moves.or_else(|| self.plan_move(order));
                         } else if let Some(Down::Assignments(step)) = message.kind {
-                            let step = Assignments::try_from(step)
+                            let step = offer.complete(step, |key| self.assignments.lock().get(&key).cloned())
                                 .map_err(|error| Status::internal(error.to_string()))?;
                             applied = step.revision;
                             unreported.extend(self.take(step));
@@ -273,6 +280,9 @@ impl AgentLoop {
 
     /// Applies an assignment update; returns the tasks whose status must be reported.
     fn take(&self, step: Assignments) -> Vec<TaskId> {
+        let mut known = self.assignments.lock();
+        known.retain(|key, _| !step.snapshot && !step.removals.contains(key));
+        known.extend(step.upserts.iter().map(|one| (one.key(), one.clone())));
         let mut tasks = self.tasks.lock();
         let mut said = Vec::new();
         if step.snapshot {

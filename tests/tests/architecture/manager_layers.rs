@@ -95,6 +95,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "volumes::jobs",
             "http_routing",
             "network::attachments",
+            "network::node_addresses",
             "network::nat",
         ],
         NO_ENGINE,
@@ -215,6 +216,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer("membership::managers", &["store"], PURE),
     // External addresses of nodes, and what cannot cross NAT.
     layer("network::nat", &["store"], PURE),
+    layer("network::node_addresses", &["store"], PURE),
     // Tracks which versions of secrets and configs are in use.
     layer("secret_or_config", &["store", "images::registry_logins"], PURE),
     // Which secrets an image is pulled with.

@@ -77,6 +77,7 @@ impl<'a> Description<'a> {
             instance: hello.instance,
             volumes_listed,
             is_handover: None,
+            resume: None,
             removed_volumes: volumes.removed.iter().map(ToString::to_string).collect(),
         }
     }

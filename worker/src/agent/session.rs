@@ -19,9 +19,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 use tracing::{debug, info, warn};
 use weft_pki::renewal::Policy;
-use weft_proto::assignment::Assignments;
+use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
 use weft_proto::convert::ConvertError;
 use weft_proto::object::NodeCertificate;
+use weft_proto::resume::Offer;
 use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind as Up;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
@@ -109,6 +110,8 @@ pub(super) struct Session<'a> {
     control: SessionControl,
     /// Key epoch last reported to the manager as held by this node.
     held: u64,
+    /// What the hello offered to resume from, until the snapshot.
+    offer: Offer,
 }
 
 /// Lets the agent close a session, and a session request a handover.
@@ -159,6 +162,7 @@ impl<'a> Session<'a> {
             answers: false,
             sent: Outbox::new(),
             held: 0,
+            offer: Offer::default(),
         }
     }
 
@@ -173,8 +177,7 @@ impl<'a> Session<'a> {
     async fn try_run(&mut self, addr: SocketAddr) -> Result<std::convert::Infallible, SessionEnd> {
         let (up, queue) = mpsc::channel(QUEUE);
         let mut description = Description::new(self.agent);
-        let is_handover = Some(self.successor.is_some());
-        send(&up, Up::Hello(wire::Hello { is_handover, ..description.hello() })).await?;
+        send(&up, Up::Hello(self.first_hello(description.hello()))).await?;
         let mut node_certificate = self.agent.certificate.clone();
         send(&up, certificate(&mut node_certificate)).await?;
         let channel = (self.agent.dial)(addr);
@@ -261,6 +264,16 @@ impl<'a> Session<'a> {
         Err(SessionEnd::Left)
     }
 
+    fn first_hello(&mut self, hello: wire::Hello) -> wire::Hello {
+        let desired = Arc::clone(&self.agent.desired.borrow());
+        let keys = Arc::clone(&self.agent.keys.borrow());
+        let tunnels = keys.peers.values().cloned().map(Assignment::Tunnel);
+        let (offer, resume) =
+            Offer::new(desired.to_snapshot().upserts.into_iter().chain(tunnels), &keys.epochs);
+        self.offer = offer;
+        wire::Hello { is_handover: Some(self.successor.is_some()), resume: Some(resume), ..hello }
+    }
+
     fn handle(
         &mut self,
         message: wire::ManagerMessage,
@@ -268,7 +281,7 @@ impl<'a> Session<'a> {
         traces: &mut RunningTraces,
     ) -> Result<(), SessionEnd> {
         match message.kind {
-            Some(Down::Assignments(wire)) => self.handle_assignments(wire.try_into()?),
+            Some(Down::Assignments(wire)) => self.handle_assignments(wire),
             Some(Down::LogRequest(request)) => {
                 let desired = Arc::clone(&self.agent.desired.borrow());
                 logs.open(request, desired);
@@ -349,7 +362,15 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn handle_assignments(&mut self, step: Assignments) -> Result<(), SessionEnd> {
+    fn handle_assignments(&mut self, update: wire::Assignments) -> Result<(), SessionEnd> {
+        if self.control.leave.is_cancelled() {
+            return Ok(());
+        }
+        let present = Arc::clone(&self.agent.desired.borrow());
+        let own = self.successor.as_ref().and_then(|successor| successor.known.as_ref());
+        let step = self
+            .offer
+            .complete(update, |key| with_backends(own.unwrap_or(present.as_ref()), key))?;
         let Some(successor) = self.successor.take() else {
             return self.apply(step);
         };
@@ -357,7 +378,10 @@ impl<'a> Session<'a> {
         let known = match successor.known {
             None if !step.snapshot => return Err(SessionEnd::OutOfOrder),
             None => Desired::default().after(step),
-            Some(known) => known.after(step),
+            Some(known) => {
+                self.answers |= known.is_unchanged_by(&step);
+                known.after(step)
+            }
         };
         if known.revision < self.agent.desired.borrow().revision {
             self.successor = Some(Successor { known: Some(known), keys, ..successor });
@@ -456,6 +480,15 @@ impl<'a> Session<'a> {
         self.sent = now;
         Ok(())
     }
+}
+
+/// Looks up a published port or a service with HTTP routes.
+fn with_backends(desired: &Desired, key: AssignmentKey) -> Option<Assignment> {
+    if let AssignmentKey::Published(protocol, port) = key {
+        return desired.published.get(&(protocol, port)).cloned().map(Assignment::Published);
+    }
+    let AssignmentKey::HttpService(id) = key else { return None };
+    Some(Assignment::HttpService(desired.http_services.get(&id)?.as_ref().clone()))
 }
 
 async fn welcome(down: &mut Streaming<wire::ManagerMessage>) -> Result<wire::Welcome, SessionEnd> {

@@ -259,18 +259,20 @@ impl Agent {
             let successor = Successor::new(took_over);
             let mut next = Box::pin(self.run_session(to, control(&next_leave), Some(successor)));
             tokio::select! {
-                // The next session is already being opened; the known state stays.
-                _ = &mut present => {}
-                past = &mut next => {
-                    warn!(manager = %to, reason = %past.ended, "session handover failed");
-                    continue;
-                }
+                // The old session must apply nothing more: the new one's deltas follow its own state.
+                biased;
                 Ok(()) = took => {
                     leave.cancel();
                     tokio::select! {
                         _ = &mut present => {}
                         past = &mut next => return past,
                     }
+                }
+                // The next session is already being opened; the known state stays.
+                _ = &mut present => {}
+                past = &mut next => {
+                    warn!(manager = %to, reason = %past.ended, "session handover failed");
+                    continue;
                 }
             }
             if to == addr {

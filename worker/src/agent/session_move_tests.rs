@@ -127,3 +127,24 @@ async fn keys_received_during_a_handover_are_kept() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_kept_section_is_the_one_of_the_hello_whatever_the_old_session_delivered_since() {
+    let mut one = FakeManager::start().await;
+    let mut two = FakeManager::start().await;
+    let mut node = Node::start(Some(one.addr), vec![one.addr, two.addr]);
+    let mut old = one.session().await;
+    old.welcome().await;
+    old.snapshot(10, [task(1)]).await;
+    node.reaches(10).await;
+    old.send_down(move_to(&two)).await;
+    let mut new = two.session().await;
+    new.welcome().await;
+    old.delta(11, [task(2)]).await;
+    node.reaches(11).await;
+    let kept_sections = vec!["tasks".to_owned()];
+    let resumed =
+        wire::Assignments { revision: 12, snapshot: true, kept_sections, ..Default::default() };
+    new.send_down(Down::Assignments(resumed)).await;
+    assert_eq!(node.reaches(12).await.tasks, desired(12, [task(1)]).tasks);
+}

@@ -229,6 +229,7 @@ fn encode(mut step: Assignments) -> Vec<u8> {
         | Assignment::Service(_)
         | Assignment::Published(_)
         | Assignment::Peer(_)
+        | Assignment::NodeAddresses(_)
         | Assignment::HttpRouter(_)
         | Assignment::HttpService(_) => true,
         Assignment::Tunnel(_) | Assignment::Epochs(_) => false,

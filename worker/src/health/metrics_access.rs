@@ -16,7 +16,11 @@ pub(super) fn allows(desired: &Desired, client: IpAddr) -> bool {
         };
         networks.iter().any(|network| network.contains(&client)) || has_address(peer, client)
     };
-    client.is_loopback() || desired.peers.values().any(allowed_by) || is_open_task(desired, client)
+    let mut blocks = desired.node_addresses.values();
+    client.is_loopback()
+        || desired.peers.values().any(allowed_by)
+        || blocks.any(|it| it.data_addrs.contains(&client) || it.other_addrs.contains(&client))
+        || is_open_task(desired, client)
 }
 
 /// Checks whether the client is a task of this node with access to all nodes. To the other nodes,

@@ -38,6 +38,7 @@ impl KeyTable {
                 | AssignmentKey::Service(..)
                 | AssignmentKey::Published(..)
                 | AssignmentKey::SecretOrConfig(..)
+                | AssignmentKey::NodeAddresses(_)
                 | AssignmentKey::HttpRouter
                 | AssignmentKey::HttpService(_)
                 | AssignmentKey::Peer(_) => {}
@@ -53,6 +54,7 @@ impl KeyTable {
                 | Assignment::Service(_)
                 | Assignment::Published(_)
                 | Assignment::SecretOrConfig(_)
+                | Assignment::NodeAddresses(_)
                 | Assignment::HttpRouter(_)
                 | Assignment::HttpService(_)
                 | Assignment::Peer(_) => {}
@@ -80,8 +82,7 @@ fn update_keys(tunnel: &mut TunnelRecord, epochs: &EpochsRecord, renewed: bool) 
             tunnel.keys.extend(key.map(|key| (*epoch, key)));
         }
     }
-    let is_base = |epoch: &u64| epochs.derived.values().any(|derived| derived.base == *epoch);
-    tunnel.keys.retain(|epoch, _| *epoch >= epochs.oldest || is_base(epoch));
+    tunnel.keys.retain(|epoch, _| epochs.needs(*epoch));
 }
 
 fn concerned(step: &Assignments) -> bool {

@@ -129,7 +129,7 @@ impl AgentMetrics {
             "Whether a peer node is reachable; if not, it gets no new connections.",
         );
         // A series for every pair of nodes would be millions.
-        let all = desired.peers.len() <= SMALL_CLUSTER;
+        let all = desired.count_nodes() <= SMALL_CLUSTER;
         for (node, (hostname, up)) in known.into_iter().filter(|(_, (_, up))| all || !up) {
             peers.sample(&[("peer", hostname), ("peer_id", node.as_str())], up);
         }

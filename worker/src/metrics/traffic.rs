@@ -105,7 +105,7 @@ impl TrafficMetrics {
             "Time of the last handshake with another node, which traffic causes every two minutes.",
         );
         // In a large cluster, a series for every pair that ever had traffic would be millions.
-        let all = nodes.len() <= SMALL_CLUSTER;
+        let all = desired.count_nodes() <= SMALL_CLUSTER;
         for peer in peers {
             let at = peer.last_handshake(now).filter(|at| all || *at + SESSION_LIFETIME > now);
             if let (Some(node), Some(at)) = (nodes.get(&peer.address), at) {

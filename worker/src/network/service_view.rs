@@ -99,11 +99,23 @@ impl<'a> ServiceViews<'a> {
     /// - While it starts, and for good if its health check mentions the service, the virtual IP
     ///   leads to the task itself, and lists begin with it. A check must not pass because another
     ///   replica answers.
+    /// - Otherwise, the virtual IP of a large service comes with a subset of its backends.
     pub(super) fn of_task(&mut self, task: &Task, links: &[TaskLink]) -> ServiceView {
         let mut view = self.of(links.iter().map(|link| link.network).collect());
         let service = |link: &TaskLink| self.desired.services.get(&(link.network, task.service));
         let vips = links.iter().filter_map(|link| service(link)?.vip);
         let calls_itself = task.is_starting() || task.checks_own_service(vips);
+        for link in links {
+            let service = service(link).filter(|_| !calls_itself);
+            for addr in service.iter().flat_map(|one| virtual_addresses(self.networks, one)) {
+                if let Some(ip) = link.port.ips().find(|ip| ip.is_ipv6() == addr.is_ipv6())
+                    && let Some(subset) =
+                        view.vips.shared.get(&addr).and_then(|vip| vip.subset_for(ip))
+                {
+                    view.vips.subsets.insert(addr, subset);
+                }
+            }
+        }
         let names =
             || links.iter().filter_map(|link| Some(&self.known.networks.get(&link.network)?.names));
         if !calls_itself && !names().any(|names| names.of_members.contains_key(&task.service)) {
@@ -145,7 +157,10 @@ impl<'a> ServiceViews<'a> {
             reuse(&mut shared, &earlier.vips.shared);
             reuse(&mut names, &earlier.names);
         }
-        let view = ServiceView { vips: TaskVips { shared, own: Vips::new() }, names };
+        let view = ServiceView {
+            vips: TaskVips { shared, own: Vips::new(), subsets: Vips::new() },
+            names,
+        };
         self.known.views.insert(ids, view.clone());
         view
     }

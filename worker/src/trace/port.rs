@@ -15,7 +15,9 @@ use tracing::warn;
 use weft_kernel::netns::Netns;
 use weft_proto::addr::IngressSlice;
 use weft_proto::error_chain::error_chain;
+use weft_proto::object::PortSource;
 use weft_proto::spec::Protocol;
+use weft_proto::task_state::TaskState;
 use weft_proto::trace::{NetworkPath, PathElement, PortQuery, PortTrace, ProbeResult};
 use weft_proto::{NodeId, TaskId};
 
@@ -144,7 +146,18 @@ fn port_targets(desired: &Desired, me: NodeId, order: &PortQuery) -> Vec<PortTar
             .find(|port| (port.protocol, port.published) == (order.protocol, order.port));
         Some((task.id, SocketAddrV4::new(task.ingress_addr?, port?.target)))
     });
-    let all = meshed.chain(own).filter_map(|(task, to)| {
+    // Only ingress nodes know the port. On the others, its tasks name it.
+    let is_elsewhere = !order.called && desired.has_ingress_nodes() && desired.published.is_empty();
+    let wanted = (order.protocol, PortSource::Published(Some(order.port)));
+    let behind = desired
+        .tasks
+        .values()
+        .filter(|task| is_elsewhere && task.status.state == TaskState::Running)
+        .filter_map(|task| {
+            let port = task.ports.iter().find(|port| (port.protocol, port.source) == wanted)?;
+            Some((task.id, SocketAddrV4::new(task.ingress_addr?, port.target)))
+        });
+    let all = meshed.chain(own).chain(behind).filter_map(|(task, to)| {
         let location = location(desired, me, task, to)?;
         Some(PortTarget { to, location })
     });
@@ -172,6 +185,7 @@ mod tests {
     use crate::fixture;
     use crate::fixture::{node_id, task_id};
     use weft_proto::assignment::{Backend, PeerRecord, PublishedRecord};
+    use weft_proto::object::TaskPort;
     use weft_proto::spec::HostPort;
 
     /// Returns the state of node 1, which has one of the two tasks behind the port; the other is on
@@ -239,6 +253,20 @@ mod tests {
             assert_eq!(of(true), [here.clone(), there]);
             assert_eq!(of(false), std::slice::from_ref(&here));
         }
+    }
+
+    #[test]
+    fn a_node_that_is_no_ingress_node_checks_its_own_tasks() {
+        let mut desired = desired(true);
+        desired.published.clear();
+        desired.node_addresses.entry(0).or_default();
+        let task = desired.tasks.get_mut(&task_id(1)).unwrap();
+        let source = PortSource::Published(Some(8080));
+        task.ports =
+            vec![TaskPort { protocol: Protocol::Tcp, target: 80, source, required: false }];
+        task.status.state = TaskState::Running;
+        let here = ("10.255.1.10:80".to_owned(), Location::Local(task_id(1)));
+        assert_eq!(locations(&desired, Protocol::Tcp, 8080, false), [here]);
     }
 
     #[test]

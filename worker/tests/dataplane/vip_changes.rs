@@ -111,3 +111,29 @@ async fn datagrams_leave_their_backend_in_both_families_and_if_they_are_older_th
     only(&mut world, 0).await;
     reaches(&from, v4, &servers[0]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_gets_all_tasks_of_its_service_once_it_calls_it_and_keeps_them() {
+    let mut world = world().await;
+    world.check_every(Duration::ZERO).await;
+    for n in 11..=22 {
+        let address: &str = format!("10.5.1.{n}").leak();
+        world.tasks.push(placed(format!("ask.{n}").leak(), 2, &[(1, address)]));
+    }
+    let netns = world.netns("ask.1");
+    let (program, args, has_all_at_once): (_, &[&str], _) = match vip_backend() {
+        VipBackend::Nftables => ("nft", &["list ruleset"], false),
+        VipBackend::Ipvs => ("ipvsadm", &["-Ln"], true),
+    };
+    let has = |backend: &str| run_tool(&netns, program, args).contains(backend);
+    world.reconcile_on(1).await;
+    assert_eq!([has("10.5.1.21"), has("10.5.1.22")], [true, has_all_at_once]);
+    bind(&world, "ask.1", 0).send_to(b"?", "10.5.1.100:7000").unwrap();
+    world.reconcile_on(1).await;
+    assert!(has("10.5.1.22"));
+    // As after an upgrade, only the flow shows the call.
+    run_tool(&netns, "nft", &["flush set inet weft_task called"]);
+    world.check_every(CHECK_EVERY).await;
+    world.reconcile_on(1).await;
+    assert!(has("10.5.1.22"));
+}

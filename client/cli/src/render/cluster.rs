@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::defaults::{HTTP_PORT, HTTPS_PORT};
 use weft_proto::log_retention::LogRetention;
-use weft_proto::object::{DataPorts, RouteSettings};
+use weft_proto::object::{DataPorts, IngressNodes, RouteSettings};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
@@ -51,6 +51,9 @@ pub(crate) struct ClusterState {
     /// The ranges that continue the ingress pool.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) ingress_ranges: Vec<String>,
+    /// The nodes that serve published ports; absent if all do.
+    #[serde(skip_serializing_if = "IngressNodes::is_all")]
+    pub(crate) ingress_nodes: IngressNodes,
     /// UDP port of unencrypted networks.
     pub(crate) vxlan_port: u16,
     /// UDP port of encrypted networks.
@@ -232,6 +235,7 @@ pub(crate) fn info(
                 subnet_prefix: settings.subnet_prefix,
                 ingress_pool: settings.ingress_pool,
                 ingress_ranges: settings.ingress_ranges,
+                ingress_nodes: IngressNodes::labeled_if(settings.labeled_ingress),
                 vxlan_port: ports.vxlan,
                 wireguard_port: ports.wireguard,
                 https: settings.certificates.unwrap_or_default().into(),
@@ -306,6 +310,10 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         ));
         let ranges = [std::slice::from_ref(&cluster.ingress_pool), &cluster.ingress_ranges];
         rows.push(("Ingress pool", ranges.concat().join(", then ")));
+        if !cluster.ingress_nodes.is_all() {
+            let labeled = "labeled (weft node ls --filter node.label=weft.ingress=true)";
+            rows.push(("Ingress nodes", labeled.to_owned()));
+        }
         rows.push((
             "Data ports",
             format!(

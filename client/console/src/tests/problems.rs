@@ -60,6 +60,7 @@ fn a_service_whose_tasks_run_has_the_color_of_its_problem() {
             object: Some(wire::ObjectRef { id: "s1".to_owned(), ..Default::default() }),
             title: "Requests fail".to_owned(),
             evidence: vec!["exit code 1".to_owned(), "Twice.".to_owned()],
+            service_ids: vec!["s2".to_owned()],
             muted,
             ..wire::Problem::default()
         });
@@ -67,6 +68,7 @@ fn a_service_whose_tasks_run_has_the_color_of_its_problem() {
         let overview = Overview::new(&lists, NOW);
         assert_eq!((overview.services[0].health, overview.nodes[0].health), (health, Health::Good));
         assert_eq!(overview.problems[0].why, "exit code 1. Twice.");
+        assert_eq!(overview.problems[0].services, ["s2"]);
         assert!(overview.services[0].says.starts_with("Requests fail"));
     }
 }

@@ -11,7 +11,6 @@ use crate::network::keys::SMALL_CLUSTER;
 use crate::store::State;
 use crate::volumes::jobs;
 use std::collections::BTreeSet;
-use weft_proto::assignment::AssignmentKey;
 use weft_proto::object::{ObjectKey, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::{NetworkId, NodeId, ServiceId};
@@ -37,10 +36,9 @@ impl Audience {
                 && new.node(id).is_some()
                 && old.node(id).is_none_or(|node| node.tunnel_key.is_none())
         };
-        let is_new_peer =
-            |key: &AssignmentKey| matches!(key, AssignmentKey::Peer(id) if can_wait(*id));
-        if !delta.common.iter().all(|(key, _)| is_new_peer(key))
-            || !delta.routes.is_empty()
+        if !delta.peers.iter().copied().all(can_wait)
+            || (!delta.addresses.is_empty() && delta.peers.is_empty())
+            || !delta.rescoped.is_empty()
             || !delta.tunnels.changes_only(can_wait)
             || delta.managers
             || changed.contains(&ObjectKey::Cluster)
@@ -69,8 +67,17 @@ impl Audience {
                 networks.extend(task.addresses.keys());
             }
         }
-        if services.into_iter().any(|service| is_served_everywhere(new, service)) {
-            return Audience::All;
+        if !delta.ports.is_empty()
+            || !delta.routes.is_empty()
+            || services.into_iter().any(|service| has_ingress(new, service))
+        {
+            if !new.has_ingress_nodes() {
+                return Audience::All;
+            }
+            nodes.extend(new.ingress_nodes());
+        }
+        if new.has_ingress_nodes() {
+            networks.extend(delta.membership.keys());
         }
         let attached = networks.into_iter().flat_map(|id| new.tasks_of_network(id));
         nodes.extend(attached.filter_map(|task| task.node));
@@ -95,7 +102,7 @@ fn is_awaited(task: &Task) -> bool {
     !state.is_terminal() && !task.released && (state == TaskState::Running || !task.is_wanted())
 }
 
-fn is_served_everywhere(state: &State, service: ServiceId) -> bool {
+fn has_ingress(state: &State, service: ServiceId) -> bool {
     state.service(service).is_some_and(|service| !service.ports.is_empty())
         || !clusters_of(state, service).is_empty()
 }

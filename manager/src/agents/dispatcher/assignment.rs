@@ -1,17 +1,16 @@
 //! Computes the assignments of a node: the part of the state that it needs to know, and nothing
 //! else (least privilege). Pure.
 
-use crate::agents::dispatcher::encoded::upserts;
+use crate::agents::dispatcher::backends::Among;
 use crate::agents::dispatcher::http_routes;
-use crate::agents::dispatcher::http_routes::ClusterRoutes;
 use crate::agents::dispatcher::route_sync::RouteSync;
 use crate::agents::dispatcher::zones::preference;
-use crate::http_routing::{ServiceCluster, cluster_of_router};
+use crate::http_routing::cluster_of_router;
 use crate::images::registry_logins;
 use crate::network::keys::Tunnels;
+use crate::network::node_addresses;
 use crate::store::{Claim, State};
 use crate::volumes;
-use bytes::Bytes;
 use ipnet::Ipv4Net;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -31,8 +30,8 @@ use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId};
 /// - its own tasks, including terminated ones;
 /// - the secrets, configs and networks of its live tasks, with all endpoints and services on those
 ///   networks, and nothing about other networks;
-/// - all published ports and nodes, because every node serves every published port (the routing
-///   mesh);
+/// - all published ports, if it accepts them (the routing mesh);
+/// - the nodes that it [knows](State::known_to), and the addresses of all;
 /// - the keys of its own tunnels;
 /// - if it routes HTTP requests, the routes that it serves, with their secrets.
 pub fn assignments_for(view: &State, node: NodeId) -> BTreeMap<AssignmentKey, Assignment> {
@@ -45,10 +44,15 @@ pub fn assignments_for(view: &State, node: NodeId) -> BTreeMap<AssignmentKey, As
     let tunnels = Tunnels::of(view, node);
     let cluster = cluster_of_router(view, node);
     let routes = cluster.iter().flat_map(|cluster| http_routes::services(view, cluster));
+    let published = view.is_ingress_node(node).then(|| ports(view));
+    let knows = view.known_to(node);
+    let peers = view.nodes().filter(|it| knows(it.id)).filter_map(|it| peer(view, it.id));
     tasks(view, node)
         .chain(networks)
         .chain(secrets_and_configs)
-        .chain(common(view))
+        .chain(published.into_iter().flatten())
+        .chain(peers)
+        .chain(node_addresses::all(view))
         .chain(http_routes::router(view, node))
         .chain(routes)
         .chain(tunnels.iter().flat_map(Tunnels::all))
@@ -77,10 +81,7 @@ pub fn diff(
 
 /// Returns the networks that a node's tasks are attached to.
 pub(super) fn networks_of(view: &State, node: NodeId) -> BTreeSet<NetworkId> {
-    view.tasks_of_node(node)
-        .filter(|task| assigned_node(task).is_some() && !task.status.state.is_terminal())
-        .flat_map(|task| task.addresses.keys().copied())
-        .collect()
+    view.networks_of_node(node).iter().copied().collect()
 }
 
 /// A version of a secret or config.
@@ -182,27 +183,12 @@ pub(super) fn of_network(view: &State, id: NetworkId) -> impl Iterator<Item = As
     network(view, id).into_iter().chain(endpoints).chain(services).chain(containers)
 }
 
-/// Assignments that many nodes have, computed once for all of them.
-#[derive(Debug)]
-pub(super) struct CommonAssignments {
-    /// Sent to every node.
-    pub(super) all: Bytes,
-    /// Sent to the nodes that route HTTP requests, by service cluster.
-    pub(super) routes: BTreeMap<ServiceCluster, ClusterRoutes>,
-}
-
-impl CommonAssignments {
-    pub(super) fn of(view: &State) -> Self {
-        CommonAssignments { all: upserts(common(view)), routes: ClusterRoutes::all(view) }
-    }
-}
-
-/// Returns the assignments of every node: published ports and all nodes.
-fn common(view: &State) -> impl Iterator<Item = Assignment> {
-    view.services()
-        .flat_map(|service| &service.ports)
-        .filter_map(|port| published(view, port.protocol, port.published?))
-        .chain(view.nodes().filter_map(|node| peer(view, node.id)))
+/// Returns all published ports, each once, though it may be on several addresses.
+pub(super) fn ports(view: &State) -> impl Iterator<Item = Assignment> {
+    let all = view.services().flat_map(|service| &service.ports);
+    let all: BTreeSet<_> = all.filter_map(|port| Some((port.protocol, port.published?))).collect();
+    all.into_iter()
+        .filter_map(move |(protocol, number)| published(view, protocol, number, &Among::All))
 }
 
 pub(super) fn network(view: &State, id: NetworkId) -> Option<Assignment> {
@@ -283,7 +269,12 @@ pub(super) fn container_names(task: &Task, network: NetworkId) -> Option<Assignm
 }
 
 /// Returns a port of the routing mesh with its backends.
-pub(super) fn published(view: &State, protocol: Protocol, number: u16) -> Option<Assignment> {
+pub(super) fn published(
+    view: &State,
+    protocol: Protocol,
+    number: u16,
+    among: &Among,
+) -> Option<Assignment> {
     let holder = view.holder(&Claim::PublishedPort(protocol, number))?;
     let ObjectKey::Service(id) = holder else {
         return None;
@@ -309,7 +300,7 @@ pub(super) fn published(view: &State, protocol: Protocol, number: u16) -> Option
         target: Some(port.target),
         address: port.address,
         more_addresses: ports.filter_map(|port| port.address).collect(),
-        backends: view.tasks_of_service(id).filter_map(backend).collect(),
+        backends: among.tasks(view, id).into_iter().filter_map(backend).collect(),
         prefer: preference(view, service),
     }))
 }

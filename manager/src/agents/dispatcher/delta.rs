@@ -4,12 +4,16 @@ use crate::agents::dispatcher::assignment::{
     Version, assigned_node, backend, container_names, endpoint, managers, network, peer, published,
     service, takes_its_ports, versions_of,
 };
+use crate::agents::dispatcher::backends::{Among, BackendDelta};
+use crate::agents::dispatcher::encoded::Changes;
 use crate::agents::dispatcher::http_routes::RoutesDelta;
+use crate::agents::dispatcher::membership::MembershipDelta;
 use crate::agents::dispatcher::{assignment, http_routes, zones};
 use crate::http_routing::{
     ServiceCluster, called_by, challenges, cluster_of_router, users_of_certificate, users_of_secret,
 };
 use crate::network::keys::TunnelDelta;
+use crate::network::node_addresses;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +29,17 @@ pub(super) type AssignmentChange = (AssignmentKey, Option<Assignment>);
 #[derive(Debug, Default)]
 pub(super) struct AssignmentDelta {
     /// For all nodes.
-    pub(super) common: Vec<AssignmentChange>,
+    pub(super) addresses: Changes,
+    /// For nodes that accept published ports.
+    pub(super) ports: BackendDelta,
+    /// Nodes whose records changed, for those that know them.
+    pub(super) peers: BTreeSet<NodeId>,
+    /// Nodes whose public keys changed.
+    pub(super) rekeyed: BTreeSet<NodeId>,
+    /// Nodes that begin or cease to know all others, or to accept published ports.
+    pub(super) rescoped: BTreeSet<NodeId>,
+    /// Networks that nodes have joined or left.
+    pub(super) membership: BTreeMap<NetworkId, MembershipDelta>,
     /// For nodes with tasks on a network.
     pub(super) networks: BTreeMap<NetworkId, Vec<AssignmentChange>>,
     /// For single nodes: their own tasks.
@@ -63,6 +77,7 @@ impl AssignmentDelta {
             new,
             delta: AssignmentDelta::default(),
             services: BTreeSet::new(),
+            backends: BTreeMap::new(),
             tasks: BTreeSet::new(),
         };
         for key in changed {
@@ -102,6 +117,7 @@ impl AssignmentDelta {
         builder.node_access(changed);
         builder.endpoints();
         builder.services();
+        builder.delta.membership = MembershipDelta::all(old, new, &builder.delta.reattached);
         builder.delta.tunnels = TunnelDelta::of(old, new, changed);
         builder.delta.managers = managers(old) != managers(new);
         builder.delta
@@ -110,6 +126,7 @@ impl AssignmentDelta {
     /// Returns true if a node's session has to compute assignments of its own from the state.
     pub(super) fn rebuilds(&self, node: NodeId) -> bool {
         self.reattached.contains(&node)
+            || self.rescoped.contains(&node)
             || self.tunnels.may_change_all_of(node)
             || self.routers.contains(node)
     }
@@ -118,7 +135,8 @@ impl AssignmentDelta {
     pub(super) fn len(&self) -> usize {
         let networks = self.networks.values().map(Vec::len).sum::<usize>();
         let routes: usize = self.routes.values().map(|delta| delta.services.len()).sum();
-        self.common.len() + networks + self.nodes.values().map(Vec::len).sum::<usize>() + routes
+        let common = self.addresses.len() + self.ports.len() + self.peers.len();
+        common + networks + self.nodes.values().map(Vec::len).sum::<usize>() + routes
     }
 }
 
@@ -126,8 +144,10 @@ struct DeltaBuilder<'a> {
     old: &'a State,
     new: &'a State,
     delta: AssignmentDelta,
-    /// Services whose published ports or HTTP routes may have other backends than before.
+    /// Services whose published ports or HTTP routes may have changed in any way.
     services: BTreeSet<ServiceId>,
+    /// Tasks that may have changed as backends.
+    backends: BTreeMap<ServiceId, BTreeSet<TaskId>>,
     /// Tasks whose endpoints may have changed.
     tasks: BTreeSet<TaskId>,
 }
@@ -203,26 +223,40 @@ impl DeltaBuilder<'_> {
         }
     }
 
-    fn common_piece(&mut self, key: AssignmentKey, piece: impl Fn(&State) -> Option<Assignment>) {
-        let now = piece(self.new);
-        if piece(self.old) != now {
-            self.delta.common.push((key, now));
+    fn peer(&mut self, id: NodeId) {
+        if peer(self.old, id) != peer(self.new, id) {
+            self.delta.peers.insert(id);
         }
     }
 
     fn backend(&mut self, old: Option<&Arc<Task>>, new: Option<&Arc<Task>>) {
         let was = old.and_then(|task| backend(self.old, task));
         let is = new.and_then(|task| backend(self.new, task));
-        if was != is {
-            let tasks = old.into_iter().chain(new);
-            self.services.extend(tasks.map(|task| task.service));
+        if was.is_some() || is.is_some() {
+            for task in old.into_iter().chain(new) {
+                self.backends.entry(task.service).or_default().insert(task.id);
+            }
         }
     }
 
     fn node(&mut self, id: NodeId) {
-        self.common_piece(AssignmentKey::Peer(id), |state| peer(state, id));
-        let seen = |node: &Node| (node.data_addr, node.status.state == NodeState::Down);
+        self.peer(id);
+        self.delta.addresses.extend(node_addresses::changes(self.old, self.new, id));
+        let scope = |state: &State| (state.knows_all_nodes(id), state.is_ingress_node(id));
+        if scope(self.old) != scope(self.new) {
+            self.delta.rescoped.insert(id);
+        }
+        let seen = |node: &Node| {
+            (
+                node.data_addr,
+                node.status.state == NodeState::Down,
+                node.description.hostname.clone(),
+            )
+        };
         let (old, new) = (self.old.node(id), self.new.node(id));
+        if old.and_then(|node| node.tunnel_key) != new.and_then(|node| node.tunnel_key) {
+            self.delta.rekeyed.insert(id);
+        }
         if cluster_of_router(self.old, id) != cluster_of_router(self.new, id) {
             self.delta.routers.nodes.insert(id);
         }
@@ -232,7 +266,7 @@ impl DeltaBuilder<'_> {
         let on = |state: &State| -> Vec<Arc<Task>> { state.tasks_of_node(id).cloned().collect() };
         for task in [on(self.old), on(self.new)].concat() {
             self.tasks.insert(task.id);
-            self.services.insert(task.service);
+            self.backends.entry(task.service).or_default().insert(task.id);
         }
     }
 
@@ -274,10 +308,8 @@ impl DeltaBuilder<'_> {
             .flat_map(|state| state.nodes().map(|node| node.id))
             .collect();
         for id in all {
-            self.common_piece(AssignmentKey::Peer(id), |state| peer(state, id));
+            self.peer(id);
         }
-        self.delta.common.sort_by_key(|(key, _)| *key);
-        self.delta.common.dedup_by_key(|(key, _)| *key);
     }
 
     /// Adds the tasks whose stack changed, or their access to nodes.
@@ -340,18 +372,27 @@ impl DeltaBuilder<'_> {
 
     /// Adds the published ports and HTTP routes of services that changed, or whose tasks did.
     fn services(&mut self) {
-        let services = std::mem::take(&mut self.services);
-        self.delta.routes = http_routes::changes(self.old, self.new, &services);
-        let ports: BTreeSet<(Protocol, u16)> = [self.old, self.new]
-            .iter()
-            .flat_map(|state| services.iter().filter_map(|id| state.service(*id)))
-            .flat_map(|service| &service.ports)
-            .filter_map(|port| Some((port.protocol, port.published?)))
-            .collect();
-        for (protocol, number) in ports {
-            self.common_piece(AssignmentKey::Published(protocol, number), |state| {
-                published(state, protocol, number)
-            });
+        let (old, new) = (self.old, self.new);
+        let backends = std::mem::take(&mut self.backends).into_iter();
+        let mut services: BTreeMap<_, _> =
+            backends.map(|(id, tasks)| (id, Among::Only(tasks))).collect();
+        // A context also changes with other objects, and with it what a called service is sent for.
+        let rerouted = new
+            .changed_routes(old)
+            .flat_map(|id| called_by(old, id).chain(called_by(new, id)).chain([id]));
+        services.extend(rerouted.chain(self.services.iter().copied()).map(|id| (id, Among::All)));
+        self.delta.routes = http_routes::changes(old, new, &services);
+        // A port that moves has changed both of its services, so all their tasks are compared.
+        let mut ports: BTreeMap<(Protocol, u16), &Among> = BTreeMap::new();
+        for (id, among) in &services {
+            let versions = [old, new].into_iter().filter_map(|state| state.service(*id));
+            let own = versions.flat_map(|service| &service.ports);
+            ports.extend(own.filter_map(|port| Some(((port.protocol, port.published?), among))));
+        }
+        for ((protocol, number), among) in ports {
+            let versions = [old, new].map(|state| published(state, protocol, number, among));
+            let whole = || published(new, protocol, number, &Among::All);
+            self.delta.ports.add(AssignmentKey::Published(protocol, number), versions, whole);
         }
     }
 }

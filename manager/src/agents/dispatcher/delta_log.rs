@@ -1,13 +1,14 @@
 //! Keeps the latest deltas in a ring buffer that all sessions share.
 
 use crate::agents::dispatcher::affected_nodes::Audience;
+use crate::agents::dispatcher::assignment::peer;
 use crate::agents::dispatcher::delta::AssignmentDelta;
-use crate::agents::dispatcher::encoded::Changes;
+use crate::agents::dispatcher::encoded::{Changes, encode};
 use crate::agents::dispatcher::pacer::Pacer;
 use crate::agents::dispatcher::snapshot::SnapshotParts;
 use crate::agents::sessions::SessionRegistry;
-use crate::http_routing::ServiceCluster;
 use crate::store::{Store, View};
+use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
+use weft_proto::assignment::AssignmentKey;
 use weft_proto::object::ObjectKey;
 use weft_proto::{NetworkId, NodeId};
 
@@ -29,6 +31,8 @@ const COST_FACTOR: u32 = 10;
 /// Cost of waking a session: a few times that of a message and the agent's response to it. Changes
 /// that concern thousands of nodes thus come in fewer deltas.
 const COST_OF_WAKING: Duration = Duration::from_micros(500);
+/// The same for any session, which looks at each delta after its next heartbeat.
+const COST_OF_LOOKING: Duration = Duration::from_micros(100);
 /// Such cost that causes no pause after an idle period: a command's few deltas to all sessions.
 const WAKING_CREDIT: Duration = Duration::from_secs(2);
 /// Longest pause after a delta. With longer ones, the store would drop changes that are not in a
@@ -42,12 +46,11 @@ const OFFLOAD_ABOVE: usize = 200;
 pub(super) struct DeltaEntry {
     pub(super) old: View,
     pub(super) new: View,
-    /// `None` if the changed objects are unknown.
+    /// `None` if the changed objects are unknown, or most assignments of all nodes change.
     pub(super) delta: Option<AssignmentDelta>,
     /// Those of its changes that many nodes get, encoded.
-    pub(super) common: Changes,
     pub(super) networks: BTreeMap<NetworkId, Changes>,
-    pub(super) routes: BTreeMap<ServiceCluster, Changes>,
+    peers: Mutex<BTreeMap<NodeId, Bytes>>,
     audience: Audience,
     /// Number of changed objects, whose old versions it keeps in memory, and assignments.
     size: usize,
@@ -56,22 +59,27 @@ pub(super) struct DeltaEntry {
 impl DeltaEntry {
     /// `changed` has every object that differs between the states; `None` if they are unknown.
     pub(super) fn new(old: View, new: View, changed: Option<&BTreeSet<ObjectKey>>) -> DeltaEntry {
+        let changed = changed.filter(|_| old.has_ingress_nodes() == new.has_ingress_nodes());
         let delta = changed.map(|changed| AssignmentDelta::of(&old, &new, changed));
         let audience = changed
             .zip(delta.as_ref())
             .map_or(Audience::All, |(changed, delta)| Audience::of(&old, &new, changed, delta));
         let networks = delta.iter().flat_map(|delta| &delta.networks);
-        let routes = delta.iter().flat_map(|delta| &delta.routes);
         DeltaEntry {
-            common: delta.as_ref().map(|delta| Changes::of(&delta.common)).unwrap_or_default(),
             networks: networks.map(|(id, changes)| (*id, Changes::of(changes))).collect(),
-            routes: routes.map(|(of, its)| (of.clone(), Changes::of(&its.services))).collect(),
+            peers: Mutex::default(),
             size: changed.map_or(0, BTreeSet::len) + delta.as_ref().map_or(0, AssignmentDelta::len),
             audience,
             old,
             new,
             delta,
         }
+    }
+
+    /// Returns the upsert or removal that gives a node's record of the new state.
+    pub(super) fn peer(&self, id: NodeId) -> (AssignmentKey, Bytes) {
+        let (key, mut peers) = (AssignmentKey::Peer(id), self.peers.lock());
+        (key, peers.entry(id).or_insert_with(|| encode(&(key, peer(&self.new, id))).1).clone())
     }
 
     /// Returns true if the session of this node must be woken.
@@ -152,7 +160,9 @@ impl DeltaLog {
             let woken = step.map_or(0, |step| sessions.wake(|node| step.concerns(node)));
             self.trim(sessions.oldest_applied());
             let woken = u32::try_from(woken).unwrap_or(u32::MAX);
-            waking.record(started, COST_OF_WAKING.saturating_mul(woken).min(MAX_COST));
+            let all = u32::try_from(sessions.count()).unwrap_or(u32::MAX);
+            waking
+                .record(started, (COST_OF_WAKING * woken).max(COST_OF_LOOKING * all).min(MAX_COST));
             pacer.record(started, (started.elapsed() * COST_FACTOR).min(MAX_COST));
             sleep_until(pacer.next().max(waking.next())).await;
             if views.changed().await.is_err() {

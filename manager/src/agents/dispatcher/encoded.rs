@@ -10,6 +10,7 @@ use prost::Message;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use weft_proto::assignment::{Assignment, AssignmentKey};
+use weft_proto::resume::Digest;
 use weft_proto::wire;
 
 /// Protobuf key of `ManagerMessage.assignments`: field 2, length-delimited.
@@ -73,36 +74,78 @@ pub(super) fn upserts(assignments: impl IntoIterator<Item = Assignment>) -> Byte
     wire::Assignments { upserts, ..wire::Assignments::default() }.encode_to_vec().into()
 }
 
-/// Encoded changes of assignments: the last one of each.
+/// Encoded assignments with their digest.
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) bytes: Bytes,
+    pub(super) digest: Digest,
+}
+
+impl Part {
+    pub(super) fn of(assignments: impl IntoIterator<Item = Assignment>) -> Part {
+        let all: Vec<_> = assignments.into_iter().collect();
+        Part { digest: all.iter().map(Digest::of).sum(), bytes: upserts(all) }
+    }
+}
+
+/// Encoded changes of assignments.
 #[derive(Debug, Default)]
-pub(super) struct Changes(BTreeMap<AssignmentKey, Bytes>);
+pub(super) struct Changes {
+    /// The last upsert or removal of each.
+    records: BTreeMap<AssignmentKey, Bytes>,
+    /// The changes of its backends since, in order. Only a session's own changes have any.
+    backends: BTreeMap<AssignmentKey, Vec<Bytes>>,
+}
 
 impl Changes {
     pub(super) fn of(changes: &[AssignmentChange]) -> Changes {
-        Changes(changes.iter().map(encode).collect())
+        Changes { records: changes.iter().map(encode).collect(), backends: BTreeMap::new() }
     }
 
-    /// Adds later changes, without copying their encoding.
+    /// Adds later upserts and removals, without copying their encoding.
     pub(super) fn share(&mut self, later: &Changes) {
-        self.0.extend(later.0.iter().map(|(key, part)| (*key, part.clone())));
+        later.records.iter().for_each(|(key, part)| self.put((*key, part.clone())));
+    }
+
+    /// Adds an upsert or removal.
+    pub(super) fn put(&mut self, (key, part): (AssignmentKey, Bytes)) {
+        self.backends.remove(&key);
+        self.records.insert(key, part);
+    }
+
+    /// Adds a change of backends.
+    pub(super) fn amend(&mut self, key: AssignmentKey, part: Bytes) {
+        self.backends.entry(key).or_default().push(part);
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.records.len() + self.backends.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.len() == 0
     }
 
     pub(super) fn into_parts(self) -> Vec<Bytes> {
-        self.0.into_values().collect()
+        self.records.into_values().chain(self.backends.into_values().flatten()).collect()
     }
 }
 
 impl Extend<AssignmentChange> for Changes {
     fn extend<I: IntoIterator<Item = AssignmentChange>>(&mut self, changes: I) {
-        self.0.extend(changes.into_iter().map(|change| encode(&change)));
+        changes.into_iter().for_each(|change| self.put(encode(&change)));
     }
 }
 
-fn encode((key, assignment): &AssignmentChange) -> (AssignmentKey, Bytes) {
+impl FromIterator<AssignmentChange> for Changes {
+    fn from_iter<I: IntoIterator<Item = AssignmentChange>>(changes: I) -> Changes {
+        let mut all = Changes::default();
+        all.extend(changes);
+        all
+    }
+}
+
+pub(super) fn encode((key, assignment): &AssignmentChange) -> (AssignmentKey, Bytes) {
     let mut part = wire::Assignments::default();
     match assignment {
         Some(assignment) => part.upserts = vec![assignment.into()],
@@ -115,6 +158,10 @@ fn encode((key, assignment): &AssignmentChange) -> (AssignmentKey, Bytes) {
 impl Update {
     /// Reads the message as an agent does.
     pub(super) fn decode(self) -> weft_proto::assignment::Assignments {
+        self.into_wire().try_into().unwrap()
+    }
+
+    pub(super) fn into_wire(self) -> wire::Assignments {
         let bytes = Encoded::from(self).0.concat();
         let (prefix, message) = bytes.split_at(5);
         assert_eq!(prefix[1..], u32::try_from(message.len()).unwrap().to_be_bytes());
@@ -122,6 +169,6 @@ impl Update {
         let Some(wire::manager_message::Kind::Assignments(update)) = kind else {
             panic!("{kind:?}");
         };
-        update.try_into().unwrap()
+        update
     }
 }

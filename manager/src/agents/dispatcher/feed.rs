@@ -14,10 +14,12 @@ use crate::agents::dispatcher::volume_removals::SentRemovals;
 use crate::store::View;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
 use weft_proto::NodeId;
+use weft_proto::resume::Digests;
 
 /// The sending half of a session. It may wait long for its turn or for a slow agent, while the
 /// other half keeps answering heartbeats.
@@ -30,17 +32,21 @@ pub(super) struct Feed<'a> {
     pub(super) certificate: &'a certificates::ReportedCertificate,
     /// The last update without its changes; `None` before the snapshot.
     pub(super) sent: &'a watch::Sender<Option<Update>>,
+    /// Set while it waits to be woken. The other half clears it to have a heartbeat answered with
+    /// the new revision, which saves a message.
+    pub(super) idle: &'a AtomicBool,
 }
 
 impl Feed<'_> {
     /// Runs until the session must end.
-    pub(super) async fn run(self) -> Result<Infallible, Status> {
-        let mut sync_state = self.send_snapshot().await?;
+    pub(super) async fn run(self, offered: Option<Digests>) -> Result<Infallible, Status> {
+        let mut sync_state = self.send_snapshot(offered).await?;
         let mut said = Instant::now();
         let (mut standing, mut removals) = (SentRole::default(), SentRemovals::default());
         let mut data_requests = SentDataRequests::default();
         let mut log_retention = SentLogRetention::default();
         let mut policy = certificates::Policy::default();
+        let mut owes_answer = false;
         loop {
             // Backpressure: a slow agent gets fewer and larger deltas.
             let permit = self.outbound.reserve().await.map_err(|_| gone())?;
@@ -59,9 +65,10 @@ impl Feed<'_> {
             }
             let progress_at =
                 said + self.shared.timings.progress_among(self.shared.sessions.count());
+            let (looked_at, answers) = (view.revision(), std::mem::take(&mut owes_answer));
+            let progress = answers || Instant::now() >= progress_at;
             let delta;
-            (sync_state, delta) =
-                self.next_delta(sync_state, view, Instant::now() >= progress_at).await?;
+            (sync_state, delta) = self.next_delta(sync_state, view, progress, answers).await?;
             match delta {
                 Some(delta) => {
                     permit.send(Ok(delta.into()));
@@ -70,23 +77,30 @@ impl Feed<'_> {
                 }
                 None => drop(permit),
             }
+            // The news above must be of the same state: heartbeats wake it only for a later one.
+            if sync_state.seen() > looked_at {
+                continue;
+            }
+            self.idle.store(true, Ordering::Relaxed);
             // A revision that changes nothing is sent later, to report progress.
             if sync_state.sent() < sync_state.seen() {
                 drop(timeout_at(progress_at, self.wake.notified()).await);
             } else {
                 self.wake.notified().await;
             }
+            owes_answer = !self.idle.swap(false, Ordering::Relaxed);
         }
     }
 
     /// A limited number of sessions do this at a time, each until its snapshot is on the wire: a
     /// thousand agents that connect at once (thundering herd) are served in turn, in little memory.
-    async fn send_snapshot(&self) -> Result<AgentSyncState, Status> {
+    async fn send_snapshot(&self, offered: Option<Digests>) -> Result<AgentSyncState, Status> {
         let (shared, node) = (Arc::clone(self.shared), self.node);
         let view = shared.store.view();
         shared.delta_log.reached(view.revision()).await;
         let _turn = self.shared.snapshot_permits.acquire().await;
-        let compute = move || AgentSyncState::snapshot(node, &shared.delta_log.snapshot_parts());
+        let compute =
+            move || AgentSyncState::start(node, &shared.delta_log.snapshot_parts(), offered);
         let (sync_state, snapshot) = self.shared.offload.run(&view, compute).await?;
         self.outbound.send(Ok(snapshot.into())).await.map_err(|_| gone())?;
         self.sent.send_replace(Some(sync_state.empty_delta()));
@@ -100,6 +114,7 @@ impl Feed<'_> {
         mut sync_state: AgentSyncState,
         view: View,
         progress: bool,
+        answers: bool,
     ) -> Result<(AgentSyncState, Option<Update>), Status> {
         // Read after the view was taken: the deltas may go beyond it, and the state then advances
         // with them.
@@ -107,6 +122,10 @@ impl Feed<'_> {
         if steps.as_ref().is_some_and(|steps| !steps.iter().any(|step| step.rebuilds(self.node))) {
             let delta = sync_state.next_delta(&view, steps.as_deref(), progress);
             return Ok((sync_state, delta));
+        }
+        if answers {
+            // Its turn may come later than the agent would wait.
+            let _ = self.outbound.try_send(Ok(sync_state.empty_delta().into()));
         }
         let shared = Arc::clone(self.shared);
         let compute = move || {

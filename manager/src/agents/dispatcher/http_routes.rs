@@ -3,15 +3,14 @@
 //! Pure.
 
 use crate::agents::dispatcher::assignment::{Version, backend};
-use crate::agents::dispatcher::delta::AssignmentChange;
-use crate::agents::dispatcher::encoded::upserts;
+use crate::agents::dispatcher::backends::{Among, BackendDelta};
+use crate::agents::dispatcher::encoded::Part;
 use crate::agents::dispatcher::zones::preference;
 use crate::http_routing::{
     ServiceCluster, called_by, challenges, cluster_of_router, clusters_of, find_secret,
     named_secrets, offered,
 };
 use crate::store::{ServiceRoutes, State};
-use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::assignment::{
@@ -35,7 +34,12 @@ pub(super) fn router(view: &State, node: NodeId) -> Option<Assignment> {
 }
 
 /// Returns a service as the nodes of a service cluster get it; `None` if they send it no requests.
-fn service(view: &State, id: ServiceId, cluster: &ServiceCluster) -> Option<Assignment> {
+pub(super) fn service(
+    view: &State,
+    id: ServiceId,
+    cluster: &ServiceCluster,
+    among: &Among,
+) -> Option<Assignment> {
     let (service, routes) = (view.service(id)?, view.service_routes(id));
     clusters_of(view, id).get(cluster)?;
     let to_backend = |task: &Arc<Task>| {
@@ -53,7 +57,7 @@ fn service(view: &State, id: ServiceId, cluster: &ServiceCluster) -> Option<Assi
         ports: routes.map(|routes| routes.context().ports.clone()).unwrap_or_default(),
         called_ports: called_ports(view, id),
         context: routes.map(|routes| routes.context().encode()).unwrap_or_default(),
-        backends: view.tasks_of_service(id).filter_map(to_backend).collect(),
+        backends: among.tasks(view, id).into_iter().filter_map(to_backend).collect(),
         secrets: routes
             .map(|routes| secrets_of(view, service, routes, cluster))
             .unwrap_or_default(),
@@ -105,7 +109,7 @@ pub(super) fn services<'a>(
 ) -> impl Iterator<Item = Assignment> + 'a {
     let routed = view.routed_services().map(|(found, _)| found.id);
     let all: BTreeSet<_> = routed.flat_map(|id| called_by(view, id).chain([id])).collect();
-    all.into_iter().filter_map(move |id| service(view, id, cluster))
+    all.into_iter().filter_map(move |id| service(view, id, cluster, &Among::All))
 }
 
 /// Returns the secrets of those services.
@@ -120,14 +124,14 @@ pub(super) fn secrets(view: &State, cluster: &ServiceCluster) -> BTreeSet<Versio
 /// The assignments of the nodes of one service cluster.
 #[derive(Debug)]
 pub(super) struct ClusterRoutes {
-    pub(super) services: Bytes,
+    pub(super) services: Part,
     pub(super) secrets: Arc<BTreeSet<Version>>,
 }
 
 impl ClusterRoutes {
     fn of(view: &State, cluster: &ServiceCluster) -> Self {
         ClusterRoutes {
-            services: upserts(services(view, cluster)),
+            services: Part::of(services(view, cluster)),
             secrets: Arc::new(secrets(view, cluster)),
         }
     }
@@ -150,7 +154,7 @@ impl ClusterRoutes {
 /// Changes for the nodes of one service cluster.
 #[derive(Debug, Default)]
 pub(super) struct RoutesDelta {
-    pub(super) services: Vec<AssignmentChange>,
+    pub(super) services: BackendDelta,
     /// All secrets of its services, if they changed.
     pub(super) secrets: Option<Arc<BTreeSet<Version>>>,
 }
@@ -159,17 +163,13 @@ pub(super) struct RoutesDelta {
 pub(super) fn changes(
     old: &State,
     new: &State,
-    services: &BTreeSet<ServiceId>,
+    services: &BTreeMap<ServiceId, Among>,
 ) -> BTreeMap<ServiceCluster, RoutesDelta> {
     let mut changes: BTreeMap<ServiceCluster, RoutesDelta> = BTreeMap::new();
-    // A context also changes with other objects, and with it what a called service is sent for.
-    let rerouted = new
-        .changed_routes(old)
-        .flat_map(|id| called_by(old, id).chain(called_by(new, id)).chain([id]));
-    for id in &rerouted.chain(services.iter().copied()).collect::<BTreeSet<_>>() {
+    for (id, among) in services {
         let clusters = [old, new].map(|state| clusters_of(state, *id));
         for cluster in clusters.into_iter().flatten().collect::<BTreeSet<_>>() {
-            let (was, is) = (service(old, *id, &cluster), service(new, *id, &cluster));
+            let [was, is] = [old, new].map(|state| service(state, *id, &cluster, among));
             if was == is {
                 continue;
             }
@@ -177,8 +177,8 @@ pub(super) fn changes(
             if delta.secrets.is_none() && named(was.as_ref()) != named(is.as_ref()) {
                 delta.secrets = Some(Arc::new(secrets(new, &cluster)));
             }
-            let piece = (AssignmentKey::HttpService(*id), is);
-            delta.services.push(piece);
+            let whole = || service(new, *id, &cluster, &Among::All);
+            delta.services.add(AssignmentKey::HttpService(*id), [was, is], whole);
         }
     }
     changes

@@ -7,6 +7,7 @@
 mod affected_nodes;
 mod assignment;
 mod attachment_calls;
+mod backends;
 mod certificates;
 mod data_requests;
 mod delta;
@@ -16,6 +17,7 @@ mod encoded;
 mod feed;
 mod http_routes;
 mod log_retention;
+mod membership;
 mod needed_images;
 mod node_hello;
 mod node_role;

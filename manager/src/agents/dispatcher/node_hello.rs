@@ -14,6 +14,7 @@ use weft_proto::object::{
     ExternalAddrs, Feature, MAX_PEER_PATHS, Node, NodeDescription, NodeState, ObjectKey, PeerPath,
     PeerPaths,
 };
+use weft_proto::resume::Digests;
 use weft_proto::spec::{GenericResources, is_volume_name};
 use weft_proto::{Name, NodeId, VolumeId, wire};
 
@@ -48,6 +49,8 @@ pub(super) struct NodeHello {
     pub(super) instance: u64,
     /// Whether it has another session; `None` if its release does not say.
     pub(super) is_handover: Option<bool>,
+    /// What it can resume from; `None` if its release cannot.
+    pub(super) offered: Option<Digests>,
 }
 
 impl NodeHello {
@@ -112,6 +115,7 @@ impl NodeHello {
             volumes_listed: hello.volumes_listed,
             instance: hello.instance,
             is_handover: hello.is_handover,
+            offered: hello.resume.map(Digests::from),
         })
     }
 
@@ -418,6 +422,7 @@ mod tests {
         let moved = |addr: IpAddr| {
             let reported = NodeHello {
                 is_handover: None,
+                offered: None,
                 description: two.description.clone(),
                 data_addr: addr,
                 tunnel_key: None,

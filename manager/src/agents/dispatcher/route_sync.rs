@@ -1,18 +1,20 @@
 //! Tracks which HTTP routes have been sent to a node. Pure.
 
 use crate::agents::dispatcher::assignment::Version;
+use crate::agents::dispatcher::backends::{Among, BackendFormat};
 use crate::agents::dispatcher::delta::AssignmentDelta;
 use crate::agents::dispatcher::delta_log::DeltaEntry;
-use crate::agents::dispatcher::encoded::{Changes, upserts};
+use crate::agents::dispatcher::encoded::Changes;
 use crate::agents::dispatcher::http_routes;
 use crate::agents::dispatcher::http_routes::ClusterRoutes;
+use crate::agents::dispatcher::snapshot::Snapshot;
 use crate::http_routing::{ServiceCluster, cluster_of_router};
 use crate::store::State;
-use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::NodeId;
 use weft_proto::assignment::AssignmentKey;
+use weft_proto::resume::Section;
 
 /// The part of a session that is about HTTP routes.
 #[derive(Debug, Default)]
@@ -31,19 +33,21 @@ impl RouteSync {
         RouteSync { cluster, secrets: Arc::new(secrets.unwrap_or_default()) }
     }
 
-    /// Returns a node's first assignments about routes. `all`: those of each service cluster.
+    /// Adds a node's first assignments about routes. `all`: those of each service cluster.
     pub(super) fn snapshot(
         view: &State,
         node: NodeId,
         all: &BTreeMap<ServiceCluster, ClusterRoutes>,
-    ) -> (Self, Vec<Bytes>) {
+        out: &mut Snapshot,
+    ) -> Self {
         let cluster = cluster_of_router(view, node);
         let routes = cluster.as_ref().and_then(|cluster| all.get(cluster));
-        let services = routes.map(|routes| routes.services.clone());
-        let router = upserts(http_routes::router(view, node));
-        let assignments = [router].into_iter().chain(services).collect();
+        out.add(http_routes::router(view, node));
+        if let Some(routes) = routes {
+            out.share(Section::Routes, &routes.services);
+        }
         let secrets = routes.map(|routes| Arc::clone(&routes.secrets)).unwrap_or_default();
-        (RouteSync { cluster, secrets }, assignments)
+        RouteSync { cluster, secrets }
     }
 
     /// Adds what a step changes for the node. Returns true if its secrets may have changed.
@@ -52,6 +56,7 @@ impl RouteSync {
         node: NodeId,
         step: &DeltaEntry,
         delta: &AssignmentDelta,
+        format: BackendFormat,
         pending: &mut Changes,
     ) -> bool {
         if delta.routers.contains(node) {
@@ -74,13 +79,12 @@ impl RouteSync {
                 return true;
             }
         }
-        let Some(changes) = self.cluster.as_ref().and_then(|cluster| delta.routes.get(cluster))
-        else {
-            return false;
-        };
-        if let Some(encoded) = self.cluster.as_ref().and_then(|cluster| step.routes.get(cluster)) {
-            pending.share(encoded);
-        }
+        let Some(cluster) = &self.cluster else { return false };
+        let Some(changes) = delta.routes.get(cluster) else { return false };
+        changes.services.share(format, pending, |key| {
+            let AssignmentKey::HttpService(id) = key else { return None };
+            http_routes::service(&step.new, id, cluster, &Among::All)
+        });
         if let Some(secrets) = &changes.secrets {
             self.secrets = Arc::clone(secrets);
         }

@@ -13,11 +13,13 @@ use crate::store::State;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
 use weft_proto::object::NodeCondition;
+use weft_proto::resume::Digests;
 use weft_proto::time::Timestamp;
 use weft_proto::wire::agent_message::Kind as FromAgent;
 use weft_proto::wire::manager_message::Kind as ToAgent;
@@ -89,24 +91,27 @@ async fn run_session(
         return gone();
     }
     let (sent, certificate) = (watch::Sender::default(), watch::Sender::default());
+    let idle = AtomicBool::new(false);
     let mut session = Session {
         shared,
         node,
         source,
         sent: &sent,
+        idle: &idle,
         certificate: &certificate,
         answered: None,
         handle,
         outbound,
     };
     let mut hello = hello;
+    let offered = hello.offered.take();
     if on_probation {
         if let Err(refused) = session.probation(&mut inbound, &mut hello).await {
             return refused;
         }
         node_hello::withdraw_features(&hello, &*shared.proposer, node, &shared.timings).await;
     }
-    session.run(inbound, hello).await
+    session.run(inbound, hello, offered).await
 }
 
 async fn read_hello(
@@ -139,6 +144,8 @@ struct Session<'a> {
     source: Option<IpAddr>,
     /// The last update without its changes; `None` before the snapshot.
     sent: &'a watch::Sender<Option<Update>>,
+    /// See [`Feed::idle`].
+    idle: &'a AtomicBool,
     certificate: &'a certificates::ReportedCertificate,
     /// When a heartbeat was last answered.
     answered: Option<Instant>,
@@ -187,15 +194,21 @@ impl Session<'_> {
         Ok(())
     }
 
-    async fn run(mut self, mut inbound: Streaming<wire::AgentMessage>, hello: NodeHello) -> Status {
-        let Session { shared, node, sent, certificate, outbound, .. } = self;
+    async fn run(
+        mut self,
+        mut inbound: Streaming<wire::AgentMessage>,
+        hello: NodeHello,
+        offered: Option<Digests>,
+    ) -> Status {
+        let Session { shared, node, sent, idle, certificate, outbound, .. } = self;
         let period = shared.timings.heartbeat;
         let silence = period * MAX_MISSED_HEARTBEATS;
         let (introduced, itself) = watch::channel(hello);
         let recording = node_hello::record(itself, &*shared.proposer, node, &shared.timings);
         let mut recording = Box::pin(recording);
         let wake = Arc::clone(&self.handle.wake);
-        let mut feed = Box::pin(Feed { shared, node, outbound, wake, certificate, sent }.run());
+        let mut feed =
+            Box::pin(Feed { shared, node, outbound, wake, certificate, sent, idle }.run(offered));
         let (reported, retry) = (certificate.subscribe(), shared.timings.retry);
         let certificate = certificates::record(reported, &*shared.proposer, node, retry);
         let mut certificate = Box::pin(certificate);
@@ -258,10 +271,16 @@ impl Session<'_> {
             return;
         }
         let Some(empty) = self.sent.borrow().clone() else { return };
-        self.answered = Some(Instant::now());
-        // An agent too slow for this has other messages to read.
-        let _ = self.outbound.try_send(Ok(empty.into()));
-        self.handle.wake.notify_one();
+        // An agent watches for silence only once it has had a delta without a new revision.
+        let is_first = self.answered.replace(Instant::now()).is_none();
+        let newest = self.shared.delta_log.view().revision();
+        if newest != empty.revision {
+            self.handle.wake.notify_one();
+        }
+        if is_first || newest <= empty.revision || !self.idle.swap(false, Ordering::Relaxed) {
+            // An agent too slow for this has other messages to read.
+            let _ = self.outbound.try_send(Ok(empty.into()));
+        }
     }
 
     fn handle_message(&mut self, message: wire::AgentMessage) {

@@ -1,19 +1,22 @@
 //! Tracks which assignments an agent has received, and computes the next delta. Pure.
 
 use crate::agents::dispatcher::assignment::{
-    Version, assignments_for, diff, managers, networks_of, of_network, secret_or_config,
-    secrets_and_configs_of, tasks,
+    Version, assignments_for, diff, managers, networks_of, published, secret_or_config,
+    secrets_and_configs_of,
 };
+use crate::agents::dispatcher::backends::{Among, BackendFormat};
+use crate::agents::dispatcher::delta::AssignmentDelta;
 use crate::agents::dispatcher::delta_log::DeltaEntry;
-use crate::agents::dispatcher::encoded::{Changes, Update, upserts};
+use crate::agents::dispatcher::encoded::{Changes, Update};
 use crate::agents::dispatcher::route_sync::RouteSync;
-use crate::agents::dispatcher::snapshot::SnapshotParts;
+use crate::agents::dispatcher::snapshot::{Snapshot, SnapshotParts};
 use crate::network::keys::Tunnels;
 use crate::store::{State, View};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use weft_proto::assignment::AssignmentKey;
+use weft_proto::assignment::{Assignment, AssignmentKey};
+use weft_proto::resume::Digests;
 use weft_proto::{NetworkId, NodeId};
 
 /// Sync state of one session. Keeps no copy of the assignments: they follow from the state last
@@ -21,6 +24,7 @@ use weft_proto::{NetworkId, NodeId};
 #[derive(Debug)]
 pub(super) struct AgentSyncState {
     node: NodeId,
+    format: BackendFormat,
     /// State that was last compared.
     seen: View,
     /// The node's networks in that state.
@@ -35,29 +39,38 @@ pub(super) struct AgentSyncState {
 }
 
 impl AgentSyncState {
-    /// Returns the first, complete assignments.
+    /// Starts the session of an agent that cannot resume.
+    #[cfg(test)]
     pub(super) fn snapshot(node: NodeId, parts: &SnapshotParts) -> (AgentSyncState, Update) {
-        let (view, common) = (Arc::clone(&parts.view), parts.common());
+        AgentSyncState::start(node, parts, None)
+    }
+
+    /// Returns the first assignments: all but the sections that the agent has `offered` alike.
+    pub(super) fn start(
+        node: NodeId,
+        parts: &SnapshotParts,
+        offered: Option<Digests>,
+    ) -> (AgentSyncState, Update) {
+        let view = Arc::clone(&parts.view);
+        let format =
+            if offered.is_some() { BackendFormat::Changes } else { BackendFormat::WholeRecords };
+        let mut out = Snapshot::new(offered.unwrap_or_default());
         let networks = networks_of(&view, node);
         let managers = managers(&view);
-        let (routes, served) = RouteSync::snapshot(&view, node, &common.routes);
+        parts.add_to(&mut out, node, &networks);
+        let routes = RouteSync::snapshot(&view, node, parts.routes(), &mut out);
         let secrets_and_configs = used_secrets_and_configs(&view, node, &routes);
-        let used = secrets_and_configs.iter().filter_map(|of| secret_or_config(&view, *of));
-        let tunnels = Tunnels::of(&view, node);
-        let own = tasks(&view, node).chain(used).chain(tunnels.iter().flat_map(Tunnels::all));
+        out.add(secrets_and_configs.iter().filter_map(|of| secret_or_config(&view, *of)));
         let snapshot = Update {
             revision: view.revision(),
             snapshot: true,
             managers: managers.clone(),
-            parts: [upserts(own), common.all.clone()]
-                .into_iter()
-                .chain(networks.iter().map(|id| parts.network(*id)))
-                .chain(served)
-                .collect(),
+            parts: out.into_parts(),
         };
         let sent = view.revision();
         let state = AgentSyncState {
             node,
+            format,
             seen: view,
             networks,
             secrets_and_configs,
@@ -115,39 +128,98 @@ impl AgentSyncState {
     }
 
     fn take(&mut self, step: &DeltaEntry, pending: &mut Changes) {
-        let Some(delta) = &step.delta else {
+        let Some(delta) = step.delta.as_ref().filter(|it| !it.rescoped.contains(&self.node)) else {
             return self.compare(&step.new, pending);
         };
         let reattached = delta.reattached.contains(&self.node);
-        if reattached {
-            let networks = networks_of(&step.new, self.node);
-            for lost in self.networks.difference(&networks) {
-                let known = of_network(&step.old, *lost);
-                pending.extend(known.map(|piece| (piece.key(), None)));
-            }
-            for gained in networks.difference(&self.networks) {
-                let all = of_network(&step.new, *gained);
-                pending.extend(all.map(|piece| (piece.key(), Some(piece))));
-            }
-            // Changes on gained networks are in their snapshot already.
-            let kept = self.networks.intersection(&networks);
-            kept.filter_map(|id| step.networks.get(id)).for_each(|ours| pending.share(ours));
-            self.networks = networks;
-        } else if !step.networks.is_empty() {
-            let kept = self.networks.iter();
-            kept.filter_map(|id| step.networks.get(id)).for_each(|ours| pending.share(ours));
-        }
-        let rerouted = self.routes.take(self.node, step, delta, pending);
+        let neighbors = self.take_networks(step, delta, pending);
+        let rerouted = self.routes.take(self.node, step, delta, self.format, pending);
         if reattached || rerouted {
             self.take_secrets_and_configs(&step.new, pending);
         }
         pending.extend(delta.nodes.get(&self.node).into_iter().flatten().cloned());
-        pending.share(&step.common);
+        pending.share(&delta.addresses);
+        if !delta.ports.is_empty() && step.new.is_ingress_node(self.node) {
+            delta.ports.share(self.format, pending, |key| {
+                let AssignmentKey::Published(protocol, number) = key else { return None };
+                published(&step.new, protocol, number, &Among::All)
+            });
+        }
+        self.take_peers(step, delta, &neighbors, pending);
         pending.extend(delta.tunnels.for_node(&step.old, &step.new, self.node));
         if delta.managers {
             self.managers = managers(&step.new);
         }
         self.seen = Arc::clone(&step.new);
+    }
+
+    /// Adds the changes of the node's networks. Returns the nodes that it may begin or cease to
+    /// share one with.
+    fn take_networks(
+        &mut self,
+        step: &DeltaEntry,
+        delta: &AssignmentDelta,
+        pending: &mut Changes,
+    ) -> Vec<NodeId> {
+        let mut neighbors: Vec<NodeId> = Vec::new();
+        if step.networks.is_empty() && delta.membership.is_empty() {
+            return neighbors;
+        }
+        let changed =
+            delta.reattached.contains(&self.node).then(|| networks_of(&step.new, self.node));
+        let now = changed.as_ref().unwrap_or(&self.networks);
+        for id in self.networks.union(now) {
+            let membership = delta.membership.get(id);
+            neighbors.extend(membership.into_iter().flat_map(|it| &it.moved));
+            if let Some(own) = membership.filter(|_| self.networks.contains(id) != now.contains(id))
+            {
+                neighbors.extend(&own.members);
+                pending.share(if now.contains(id) {
+                    own.joined(&step.new, *id)
+                } else {
+                    own.left(&step.old, *id)
+                });
+            } else if let Some(changes) = step.networks.get(id) {
+                pending.share(changes);
+            }
+        }
+        if let Some(networks) = changed {
+            self.networks = networks;
+        }
+        neighbors
+    }
+
+    /// Adds the changed records of the nodes that it knows, and the records and tunnels of those that
+    /// it begins or ceases to know.
+    fn take_peers(
+        &self,
+        step: &DeltaEntry,
+        delta: &AssignmentDelta,
+        neighbors: &[NodeId],
+        pending: &mut Changes,
+    ) {
+        if delta.peers.is_empty() && delta.rescoped.is_empty() && neighbors.is_empty() {
+            return;
+        }
+        let (knew, knows) = (step.old.known_to(self.node), step.new.known_to(self.node));
+        delta.peers.iter().filter(|id| knows(**id)).for_each(|id| pending.put(step.peer(*id)));
+        if step.new.knows_all_nodes(self.node) {
+            return;
+        }
+        let tunnels = Tunnels::of(&step.new, self.node);
+        for id in neighbors.iter().chain(&delta.rescoped).copied() {
+            match (knew(id), knows(id)) {
+                (false, true) => {
+                    pending.put(step.peer(id));
+                    let tunnel =
+                        tunnels.as_ref().filter(|it| it.reaches()(id)).and_then(|it| it.to(id));
+                    pending.extend(tunnel.map(Assignment::Tunnel).map(|it| (it.key(), Some(it))));
+                }
+                (true, false) => pending
+                    .extend([(AssignmentKey::Peer(id), None), (AssignmentKey::Tunnel(id), None)]),
+                (true, true) | (false, false) => {}
+            }
+        }
     }
 
     /// Adds the secrets and configs that the node starts or stops using.

@@ -162,9 +162,11 @@ fn is_claim(line: &wire::LogLine) -> bool {
 impl Search {
     fn claimed(&self, id: &str) {
         let mut unclaimed = self.unclaimed.lock();
-        unclaimed.retain(|node, tasks| {
-            node.as_str() != id && tasks.iter().all(|task| task.id.as_str() != id)
-        });
+        // The ID is that of a task, or of a node.
+        let of_task = id.parse().ok().and_then(|task| self.view.task(task)?.node);
+        if let Some(node) = of_task.or_else(|| id.parse().ok()) {
+            unclaimed.remove(&node);
+        }
         if unclaimed.is_empty() {
             self.over.cancel();
         }

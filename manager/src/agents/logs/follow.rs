@@ -18,6 +18,8 @@ use weft_proto::{Name, ServiceId, TaskId, wire};
 
 /// Delay before a task's stream is resumed: an agent that lost its manager has another one by then.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Pause between two searches for new tasks, for each task of the cluster: 0.75 s with 150,000.
+const PAUSE_PER_TASK: Duration = Duration::from_micros(5);
 
 /// Tasks to follow.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +58,7 @@ pub fn follow(
     let mut following = Following {
         source,
         views: store.subscribe(),
+        next_search: Instant::now(),
         followed,
         open: SelectAll::new(),
         known: BTreeSet::new(),
@@ -101,6 +104,8 @@ type Part = (Arc<Vec<TaskId>>, Option<wire::LogLine>);
 struct Following {
     source: Arc<dyn LogSource>,
     views: watch::Receiver<View>,
+    /// Changes of the state wake nothing before this time.
+    next_search: Instant,
     followed: Followed,
     open: SelectAll<Pin<Box<dyn stream::Stream<Item = Part> + Send>>>,
     /// Tasks already requested.
@@ -144,8 +149,8 @@ impl Following {
                     // The last query ended: perhaps nothing is left to wait for.
                     None => {}
                 },
-                changed = self.views.changed(), if !self.in_past => {
-                    changed.ok()?;
+                changed = changed_after(&mut self.views, self.next_search), if !self.in_past => {
+                    changed?;
                     self.request_new_tasks();
                 }
                 () = due, if !self.in_past => self.resume_due(),
@@ -163,6 +168,8 @@ impl Following {
     /// Requests the tasks of the service that started since.
     fn request_new_tasks(&mut self) {
         let view = self.views.borrow_and_update().clone();
+        let count = u32::try_from(view.count_tasks()).unwrap_or(u32::MAX);
+        self.next_search = Instant::now() + PAUSE_PER_TASK * count;
         let tasks =
             self.followed.services(&view).into_iter().flat_map(|id| view.tasks_of_service(id));
         let started: Vec<TaskId> = tasks
@@ -248,6 +255,14 @@ impl Following {
             self.open(LogQuery { tasks: vec![task], since_ms, ..self.later.clone() });
         }
     }
+}
+
+/// Waits for a change of the state, but at least until `earliest`; `None` if the store is gone.
+async fn changed_after(views: &mut watch::Receiver<View>, earliest: Instant) -> Option<()> {
+    if Instant::now() < earliest {
+        sleep_until(earliest).await;
+    }
+    views.changed().await.ok()
 }
 
 /// Returns true if its node has created the task, so that there are logs to read.

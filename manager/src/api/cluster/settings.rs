@@ -11,7 +11,7 @@ use crate::store::State;
 use ipnet::IpNet;
 use std::time::Duration;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::{Cluster, ClusterSettings, Feature};
+use weft_proto::object::{Cluster, ClusterSettings, Feature, IngressNodes};
 use weft_proto::{defaults, wire};
 
 /// Maximum number of networks that may read metrics. Every node gets them with each of its peers.
@@ -45,6 +45,13 @@ pub(in crate::api) fn update(
             check_no_nat(state)?;
         }
         cluster.settings.ingress_encrypted = encrypted;
+    }
+    if let Some(labeled) = request.labeled_ingress {
+        if labeled && !state.has_ingress_nodes() {
+            feature_gate::check(state, Feature::IngressNodes)?;
+            state.ready_ingress_nodes().next().ok_or(ApiError::NoIngressNode)?;
+        }
+        cluster.settings.ingress_nodes = IngressNodes::labeled_if(labeled);
     }
     ingress_ranges::update(state, &mut cluster.settings, request)?;
     if let Some(strict) = request.strict_data {
@@ -199,6 +206,9 @@ pub(in crate::api) fn summary(request: &wire::UpdateClusterRequest) -> String {
         let how = if encrypted { "on" } else { "off" };
         format!("turned encryption of the routing mesh {how}")
     });
+    let ingress = request.labeled_ingress.map(|labeled| {
+        format!("set the ingress nodes to {}", if labeled { "labeled" } else { "all" })
+    });
     let routes = request.http.as_ref().map(|_| "changed the settings of HTTP routing".to_owned());
     let named = request.routes.as_ref().map(|_| "changed entry points or middlewares".to_owned());
     let data = request
@@ -236,6 +246,7 @@ pub(in crate::api) fn summary(request: &wire::UpdateClusterRequest) -> String {
         delay,
         releases,
         mesh,
+        ingress,
         pool,
         routes,
         named,

@@ -17,8 +17,10 @@ pub(super) fn check(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<Finding> {
     let (state, task, name) = (facts.state, facts.source, &facts.query.name);
     let node = node_at(facts, addrs)?;
     let at = format!("{name} is an address of node {}", node.description.hostname);
+    let reaches_published = !state.has_ingress_nodes()
+        || (task.node == Some(node.id) && state.is_ingress_node(node.id));
     if let Some(port) = facts.query.port {
-        if state.holder(&Claim::PublishedPort(Protocol::Tcp, port)).is_some() {
+        if reaches_published && state.holder(&Claim::PublishedPort(Protocol::Tcp, port)).is_some() {
             return None;
         }
         if is_control_port(state, port) {
@@ -29,7 +31,8 @@ pub(super) fn check(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<Finding> {
     let needed = if task.node == Some(node.id) { NodeAccess::Own } else { NodeAccess::All };
     Some(match missing_step(facts, needed) {
         Some(remedy) => {
-            let message = format!("{at}, where {} reaches published ports only", task.name());
+            let open = if reaches_published { "published ports only" } else { "no port" };
+            let message = format!("{at}, where {} reaches {open}", task.name());
             Finding::problem("name", message, remedy)
         }
         None => Finding::ok(
@@ -54,7 +57,8 @@ fn missing_step(facts: &Facts<'_>, needed: NodeAccess) -> Option<String> {
             "weft service update --host-add host.docker.internal:{HOST_GATEWAY} {service}, or for \
              all nodes: "
         );
-        return Some(format!("publish the port, or run: {}{all}", if is_own { &own } else { "" }));
+        let first = if state.has_ingress_nodes() { "share a network" } else { "publish the port" };
+        return Some(format!("{first}, or run: {}{all}", if is_own { &own } else { "" }));
     }
     if state.node_access(task) < needed {
         let stack = state.service(task.service).and_then(|one| stack_of(&one.spec.labels));

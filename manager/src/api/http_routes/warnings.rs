@@ -108,6 +108,13 @@ fn of_routes(
     for cluster in http_routing::clusters_of(state, service.id) {
         if http_routing::router_nodes(state, &cluster).next().is_none() {
             warnings.push(match cluster {
+                Some(name) if state.has_ingress_nodes() => format!(
+                    "no ingress node serves service cluster {name}: add one with \"weft node \
+                     update --label-add weft.ingress=true --label-add {NODE_LABEL}={name} NODE\""
+                ),
+                None if state.has_ingress_nodes() => "no node routes HTTP requests: none with the \
+                     label weft.ingress=true meets the constraints in \"weft cluster info\""
+                    .to_owned(),
                 Some(name) => format!(
                     "no node serves service cluster {name}: add nodes with \"weft node update \
                      --label-add {NODE_LABEL}={name} NODE\""

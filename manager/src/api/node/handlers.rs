@@ -1,5 +1,6 @@
 //! Handles the RPCs that list, update and remove nodes.
 
+use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
@@ -19,9 +20,11 @@ pub(in crate::api) async fn list(
     request: Request<wire::ListNodesRequest>,
 ) -> RpcResult<wire::ListNodesResponse> {
     let view = api.read(request.into_inner().read).await?;
-    let nodes = node::list(&view);
+    let nodes: Vec<wire::Node> = block_in_place_if_large(&view, || {
+        node::list(&view).iter().map(|node| (&**node).into()).collect()
+    });
     Ok(Response::new(wire::ListNodesResponse {
-        nodes: nodes.iter().map(|node| (&**node).into()).collect(),
+        nodes,
         leader_node_id: api.leader(),
         self_node_id: api.members.this_node().to_string(),
         members: api.members.members(),

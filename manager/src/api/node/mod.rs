@@ -13,6 +13,7 @@ use crate::volumes;
 use std::sync::Arc;
 use weft_proto::command::Change;
 use weft_proto::convert::{ConvertError, labels};
+use weft_proto::label::KnownLabel;
 use weft_proto::object::{Content, Node, NodeState, Task, is_private};
 use weft_proto::spec::{Availability, DataSource, Labels};
 use weft_proto::{NodeId, Role, wire};
@@ -38,10 +39,15 @@ impl NodeEdit {
     /// Reads the request.
     pub(super) fn read(request: &wire::UpdateNodeRequest) -> Result<Self, ApiError> {
         let availability = request.availability.map(read_availability).transpose()?;
+        let add_labels = labels(request.add_labels.clone()).map_err(|e| e.within("add"))?;
+        let ingress = KnownLabel::Ingress.key();
+        if add_labels.get(ingress).is_some_and(|value| value.parse::<bool>().is_err()) {
+            return Err(ConvertError::at(ingress, "expected true or false").into());
+        }
         Ok(Self {
             availability,
             role: request.role.map(read_role).transpose()?,
-            add_labels: labels(request.add_labels.clone()).map_err(|e| e.within("add"))?,
+            add_labels,
             remove_labels: request.remove_labels.clone(),
         })
     }

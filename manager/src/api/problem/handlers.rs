@@ -61,7 +61,7 @@ pub(in crate::api) async fn history(
     let stack = stack(&request.stack)?;
     let judge = api.judge()?;
     judge.refresh().await;
-    let records = judge.records(wire::HistoryPosition::default()).history;
+    let records = judge.history();
     let view = api.proposer.local_view();
     Ok(Response::new(problem::history(&view, records, stack.as_ref(), &request)))
 }

@@ -1,5 +1,6 @@
 //! Advances the open releases, and maintains the histories. Runs on the leader.
 
+use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::ControlService;
 use crate::api::release::advance::advance;
 use crate::api::release::history;
@@ -22,6 +23,8 @@ use weft_proto::{Name, ServiceId};
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 /// Time between rounds while it does not, and between the checks of histories and error rates.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// Time between those checks for each node, if that is longer: 10 s with 5,000, which may all be asked.
+const INTERVAL_PER_NODE: Duration = Duration::from_millis(2);
 /// Maximum number of transactions for one stack in a round, so that a large one delays no other.
 const MAX_TRANSACTIONS: usize = 16;
 
@@ -62,7 +65,8 @@ impl ControlService {
     /// Runs one round, and returns whether a release is open.
     pub(in crate::api) async fn release_round(&self, last: &mut LastChecks) -> bool {
         let (view, now) = (self.proposer.local_view(), self.now());
-        let is_due = now < last.at || now.since(last.at) >= INTERVAL;
+        let nodes = u32::try_from(view.count_nodes()).unwrap_or(u32::MAX);
+        let is_due = now < last.at || now.since(last.at) >= INTERVAL.max(INTERVAL_PER_NODE * nodes);
         let open = view.releases().filter(|release| !release.state.has_ended());
         let stacks: BTreeSet<&Name> = open.map(|release| &release.stack).collect();
         join_all(stacks.iter().map(|stack| self.advance_stack(stack, is_due))).await;
@@ -121,12 +125,21 @@ impl ControlService {
                 && (is_new || step.action == StepAction::Resume)
         };
         // Errors after a rollback are no reason to stop it halfway.
-        let steps = release.steps().iter().filter(|_| !release.goes_back()).filter(has_new_tasks);
-        let checks = steps.map(|step| async {
+        let steps: Vec<&ReleaseStep> = release
+            .steps()
+            .iter()
+            .filter(|step| !release.goes_back() && state.service_routes(step.id).is_some())
+            .filter(has_new_tasks)
+            .collect();
+        if steps.is_empty() {
+            return BTreeMap::new();
+        }
+        let traffic = error_rate::task_traffic(self, state).await;
+        let verdicts = steps.into_iter().filter_map(|step| {
             let service = state.service(step.id)?;
-            Some((service.id, error_rate::check(self, state, service, step.unproven_before).await?))
+            Some((service.id, error_rate::check(state, service, &traffic, step.unproven_before)?))
         });
-        join_all(checks).await.into_iter().flatten().collect()
+        verdicts.collect()
     }
 
     /// Returns the revision if the histories need nothing until the state changes.
@@ -135,7 +148,8 @@ impl ControlService {
         if view.manager_without(Feature::Releases).is_some() {
             return Some(view.revision());
         }
-        let (transactions, waits) = history::maintain(&view, self.now());
+        let (transactions, waits) =
+            block_in_place_if_large(&view, || history::maintain(&view, self.now()));
         let is_done = transactions.is_empty() && !waits;
         for changes in transactions {
             if let Err(error) = self.proposer.propose(changes).await {

@@ -4,6 +4,7 @@
 
 use crate::api::control_service::ControlService;
 use crate::api::stats::handlers::ask;
+use crate::http_routing::cluster_of_router;
 use crate::store::State;
 use futures::future::join_all;
 use std::collections::BTreeMap;
@@ -25,19 +26,17 @@ const MIN_Z: f64 = 4.0;
 /// The share of errors that is too much without old tasks to compare with.
 const BROKEN: f64 = 0.9;
 
-/// Returns a sentence with the counts if the tasks with the current spec are clearly worse. Old tasks
-/// that have failed themselves set no standard.
-pub(in crate::api) async fn check(
+/// Asks all routers for the latest requests of each task.
+pub(in crate::api) async fn task_traffic(
     api: &ControlService,
     state: &State,
-    service: &Service,
-    old_have_failed: bool,
-) -> Option<String> {
-    state.service_routes(service.id)?;
+) -> BTreeMap<TaskId, HttpTraffic> {
     let query = wire::NodeStatsRequest { task_traffic: true, ..Default::default() };
     let mut asked = Vec::new();
     for node in state.nodes() {
-        if node.description.features.contains(&Feature::Releases) {
+        if node.description.features.contains(&Feature::Releases)
+            && cluster_of_router(state, node.id).is_some()
+        {
             asked.push(timeout(NODE_TIMEOUT, ask(api, node, query.clone())));
         }
     }
@@ -49,7 +48,18 @@ pub(in crate::api) async fn check(
             *sum = sum.plus(task.latest.unwrap_or_default());
         }
     }
-    let (new, old) = new_and_old(state, service, &traffic);
+    traffic
+}
+
+/// Returns a sentence with the counts if the tasks with the current spec are clearly worse. Old tasks
+/// that have failed themselves set no standard.
+pub(in crate::api) fn check(
+    state: &State,
+    service: &Service,
+    traffic: &BTreeMap<TaskId, HttpTraffic>,
+    old_have_failed: bool,
+) -> Option<String> {
+    let (new, old) = new_and_old(state, service, traffic);
     verdict(new, if old_have_failed { HttpTraffic::default() } else { old })
 }
 

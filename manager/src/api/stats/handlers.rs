@@ -11,7 +11,7 @@ use weft_proto::object::{Feature, Node, NodeState};
 use weft_proto::stats::{Range, history_end};
 use weft_proto::{NodeId, wire};
 
-/// Bytes that the reports of all nodes share: half of the largest message that clients accept.
+/// Bytes that the reports of all nodes share: half of the largest message that older clients accept.
 const REPORTS_BYTES: u64 = 32 << 20;
 
 pub(in crate::api) async fn get(

@@ -1,6 +1,7 @@
 //! Selects the tasks whose logs are requested.
 
 use crate::agents::logs::{Followed, LogLines, LogQuery, LogSource};
+use crate::api::blocking::block_in_place_if_large;
 use crate::api::error::ApiError;
 use crate::api::lookup::TargetError;
 use crate::api::task::log_lines;
@@ -151,17 +152,18 @@ pub(in crate::api) fn find_task(
     scope: &Scope,
     target: &str,
 ) -> Result<TaskId, TargetError> {
-    let newest = task::list(state, None, None)
-        .into_iter()
-        .find(|task| task.name() == target && task::in_scope(state, scope, task));
-    if let Some(task) = newest {
-        return Ok(task.id);
-    }
-    let all = state
-        .tasks()
-        .filter(|task| task::in_scope(state, scope, task))
-        .map(|task| (task.id, task.name(), task.id));
-    lookup::find("task", target, all)
+    block_in_place_if_large(state, || {
+        let visible = || state.tasks().filter(|task| task::in_scope(state, scope, task));
+        let named = visible().filter(|task| {
+            target.starts_with(task.service_name.as_str())
+                && task.name() == target
+                && state.service(task.service).is_some()
+        });
+        match named.min_by(|a, b| task::order(a).cmp(&task::order(b))) {
+            Some(newest) => Ok(newest.id),
+            None => lookup::find("task", target, visible().map(|it| (it.id, it.name(), it.id))),
+        }
+    })
 }
 
 /// Chooses the more helpful of two errors: the task error only if the target is an ambiguous

@@ -1,13 +1,13 @@
 use crate::api::ManagerLocks;
 use crate::api::tests::{Harness, harness, refused};
 use crate::ca::{BootstrapParams, bootstrap};
-use crate::fixture::node;
+use crate::fixture::{ingress_node, node};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 use tonic::{Code, Request, Status};
 use weft_pki::JoinToken;
 use weft_proto::command::{Change, Precondition};
-use weft_proto::object::{ObjectKey, PeerPath};
+use weft_proto::object::{Feature, NodeState, ObjectKey, PeerPath};
 use weft_proto::wire::control_server::Control;
 use weft_proto::{NodeId, Role, defaults, wire};
 
@@ -107,6 +107,27 @@ async fn the_mesh_stays_encrypted_while_a_path_crosses_nat() {
             encrypt(false).await.unwrap();
         } else {
             refused(encrypt(false).await, Code::FailedPrecondition, &["n2 reaches n1 across NAT"]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn ingress_nodes_need_a_ready_one_and_no_older_node() {
+    let (mut down, mut older) = (ingress_node(2), ingress_node(2));
+    down.status.state = NodeState::Down;
+    older.description.features.remove(&Feature::IngressNodes);
+    let label = Some("weft.ingress=true");
+    for (second, refusal) in
+        [(node(2), label), (down, label), (older, Some("upgrade")), (ingress_node(2), None)]
+    {
+        let harness = harness(vec![node(1).into(), second.into()]);
+        let request =
+            wire::UpdateClusterRequest { labeled_ingress: Some(true), ..Default::default() };
+        let result = harness.control.update_cluster(Request::new(request)).await;
+        if let Some(part) = refusal {
+            refused(result, Code::FailedPrecondition, &[part]);
+        } else {
+            result.unwrap();
         }
     }
 }

@@ -2,12 +2,14 @@
 //! compile until it is listed here. The routes' own tests walk over the keys of their families.
 
 use crate::api::error::ApiError;
+use crate::api::node::NodeEdit;
 use crate::api::{service, volume};
 use crate::auth::request_context::Scope;
 use crate::fixture;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::{Object, Service};
 use weft_proto::spec::{Image, Labels, NodeAccess, TaskSpec};
+use weft_proto::wire;
 
 const UNREADABLE: &str = "ture";
 
@@ -18,6 +20,8 @@ enum Unreadable {
     OnContainer,
     /// It is refused as the label of a volume.
     OnVolume,
+    /// It is refused as the label of a node.
+    OnNode,
     /// It counts as the value that takes nothing over.
     Cautious(fn(&Service) -> bool),
     /// There is none: the value is a name or a command, or only the label's presence counts.
@@ -28,7 +32,7 @@ enum Unreadable {
 
 fn decide(label: KnownLabel) -> Unreadable {
     use KnownLabel as L;
-    use Unreadable::{AnyText, Cautious, Internal, OnContainer, OnService, OnVolume};
+    use Unreadable::{AnyText, Cautious, Internal, OnContainer, OnNode, OnService, OnVolume};
     match label {
         L::TakeHttpPorts
         | L::Schedule
@@ -48,6 +52,7 @@ fn decide(label: KnownLabel) -> Unreadable {
         L::NodeAccess | L::DockerSocket | L::IgnoreData => OnContainer,
         L::BackupTarget | L::BackupSchedule | L::BackupKeep => OnVolume,
         L::CopyMode | L::CopyMaxPause | L::VolumeStandby => OnVolume,
+        L::Ingress => OnNode,
         L::BackupDump | L::VolumeStandbyNode => AnyText,
         L::Stack | L::DockerStack | L::ContainerName | L::Run | L::Links => AnyText,
         L::RouterCluster | L::BindPath | L::BindFiles | L::Standalone => AnyText,
@@ -88,6 +93,12 @@ fn an_unreadable_value_of_any_label_is_refused_by_name_or_switches_nothing_off()
                 let labels = Labels::from([unreadable(label.key())]);
                 let state = fixture::state(vec![fixture::cluster().into()]);
                 (label.key(), volume::check_mounts(&state, &mounting(labels)))
+            }
+            Unreadable::OnNode => {
+                let (key, value) = unreadable(label.key());
+                let add_labels = vec![wire::Label { key, value }];
+                let request = wire::UpdateNodeRequest { add_labels, ..Default::default() };
+                (label.key(), NodeEdit::read(&request).map(drop))
             }
             Unreadable::Cautious(is_reported) => {
                 service.spec.labels.extend([unreadable(label.key())]);

@@ -128,6 +128,11 @@ fn current() -> Option<Arc<RequestContext>> {
     CURRENT.try_with(Clone::clone).ok().flatten()
 }
 
+/// Returns the identity of the caller; `None` outside of requests.
+pub fn identity() -> Option<String> {
+    current().map(|context| context.identity.lock().clone())
+}
+
 /// Returns the actor to stamp into a command with these changes, proposed at the manager `here`.
 pub fn current_actor(state: &State, here: NodeId, changes: &[Change]) -> Option<Actor> {
     current().map(|context| context.actor(state, here, changes))

@@ -197,3 +197,20 @@ fn task_without_networks_and_ports_waits_for_no_node() {
     world.leaving.addresses = BTreeMap::<NetworkId, _>::new();
     assert_eq!(world.plan([-1, -1, -1]).0, [world.leaving.id]);
 }
+
+#[test]
+fn a_published_port_waits_only_for_ingress_nodes() {
+    let World { service, leaving, .. } = World::new().published();
+    let state = state(vec![
+        cluster_with_ingress_nodes().into(),
+        node(1).into(),
+        node(2).into(),
+        ingress_node(3).into(),
+        service.into(),
+        leaving.clone().into(),
+    ]);
+    let applied = BTreeMap::from([(node_id(1), 9), (node_id(2), 1), (node_id(3), 5)]);
+    let mut sources = TrafficSources::new(&state, &applied);
+    assert_eq!(sources.slowest(&leaving), Some((5, node_id(3))));
+    assert_eq!(Vec::from_iter(sources.behind([(&leaving, 9)])), [node_id(3)]);
+}

@@ -54,7 +54,7 @@ impl<'a> TrafficSources<'a> {
             .into_iter()
             .flatten()
             .min();
-        let ports = self.answers_for(task.service).then(|| self.everywhere());
+        let ports = self.answers_for(task.service).then(|| self.on_ingress_nodes());
         let routes: Vec<Slowest> = http_routing::clusters_of(self.state, task.service)
             .into_iter()
             .map(|cluster| self.on_edges(cluster))
@@ -77,7 +77,7 @@ impl<'a> TrafficSources<'a> {
             senders.extend(nodes_on(self.state, network).into_iter().map(|id| (id, revision)));
         }
         for (service, revision) in services {
-            let all = self.answers_for(service).then(|| self.state.nodes().map(|node| node.id));
+            let all = self.answers_for(service).then(|| self.state.publishing_nodes());
             let clusters = http_routing::clusters_of(self.state, service);
             let routers = clusters.iter().flat_map(|of| http_routing::router_nodes(self.state, of));
             senders.extend(all.into_iter().flatten().chain(routers).map(|id| (id, revision)));
@@ -87,7 +87,7 @@ impl<'a> TrafficSources<'a> {
         senders.into_iter().filter(late).map(|(id, _)| id).collect()
     }
 
-    /// Returns true if the service has published ports, which every node serves.
+    /// Returns true if the service has published ports, which every ingress node serves.
     fn answers_for(&self, service: ServiceId) -> bool {
         let service = self.state.service(service);
         service.is_some_and(|service| !service.ports.is_empty())
@@ -112,11 +112,11 @@ impl<'a> TrafficSources<'a> {
         slowest
     }
 
-    fn everywhere(&mut self) -> Slowest {
+    fn on_ingress_nodes(&mut self) -> Slowest {
         if let Some(known) = self.of_ports {
             return known;
         }
-        let slowest = self.slowest_of(self.state.nodes().map(|node| node.id));
+        let slowest = self.slowest_of(self.state.publishing_nodes());
         self.of_ports = Some(slowest);
         slowest
     }

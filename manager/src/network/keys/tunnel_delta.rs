@@ -1,12 +1,12 @@
 //! Finds what a change of the state means for tunnels, once for all nodes.
 
 use crate::network::keys::tunnels::{
-    AssignmentChange, End, Tunnels, encrypts_mesh, is_encrypted, live_node, nodes_on,
+    AssignmentChange, End, Tunnels, encrypts_mesh, is_encrypted, nodes_on,
 };
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::NodeId;
 use weft_proto::object::ObjectKey;
-use weft_proto::{NetworkId, NodeId, TaskId};
 
 /// The part of a change that concerns tunnels.
 #[derive(Debug, Default)]
@@ -31,10 +31,10 @@ impl TunnelDelta {
             } else if mesh {
                 // All nodes are peers, wherever tasks are.
             } else if let ObjectKey::Task(id) = key {
-                let (was, is) = (placement(old, *id), placement(new, *id));
-                if was != is {
-                    nodes.extend(was.into_iter().chain(is).map(|(node, _)| node));
-                }
+                let hosts = [old, new].into_iter().filter_map(|state| state.task(*id)?.node);
+                nodes.extend(
+                    hosts.filter(|id| old.networks_of_node(*id) != new.networks_of_node(*id)),
+                );
             } else if let ObjectKey::Network(id) = key
                 && is_encrypted(old, *id) != is_encrypted(new, *id)
             {
@@ -72,10 +72,4 @@ impl TunnelDelta {
         let (old, new) = (Tunnels::of(old, node), Tunnels::of(new, node));
         Tunnels::changes(old.as_ref(), new.as_ref(), &self.ends)
     }
-}
-
-/// Returns the node and the networks of a task that runs.
-fn placement(state: &State, task: TaskId) -> Option<(NodeId, Vec<NetworkId>)> {
-    let task = state.task(task)?;
-    Some((live_node(task)?, task.addresses.keys().copied().collect()))
 }

@@ -6,8 +6,7 @@ use std::net::IpAddr;
 use weft_pki::tunnel::{derived_pair_key, epoch_secret, pair_key};
 use weft_proto::assignment::{Assignment, AssignmentKey, DerivedEpoch, EpochsRecord, TunnelRecord};
 use weft_proto::key::{SecretKey, TunnelKey};
-use weft_proto::object::{Feature, KeyBase, KeyEpoch, KeyRing, Task};
-use weft_proto::task_state::TaskState;
+use weft_proto::object::{Feature, KeyBase, KeyEpoch, KeyRing};
 use weft_proto::{ClusterId, NetworkId, NodeId};
 
 /// An assignment to upsert, or to remove if `None`.
@@ -29,7 +28,7 @@ pub(super) struct End {
 /// The nodes that a node has tunnels to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Reach {
-    /// All, since the routing mesh is encrypted.
+    /// All that it knows, since the routing mesh is encrypted.
     All,
     /// Those on these encrypted networks.
     Networks(BTreeSet<NetworkId>),
@@ -44,9 +43,9 @@ impl End {
             Reach::All
         } else {
             let networks: BTreeSet<NetworkId> = state
-                .tasks_of_node(node.id)
-                .filter(|task| live_node(task).is_some())
-                .flat_map(|task| task.addresses.keys().copied())
+                .networks_of_node(node.id)
+                .iter()
+                .copied()
                 .filter(|id| is_encrypted(state, *id))
                 .collect();
             (!networks.is_empty()).then_some(Reach::Networks(networks))?
@@ -87,8 +86,8 @@ pub struct Tunnels<'a> {
 
 impl<'a> Tunnels<'a> {
     /// Returns the tunnels of `node`: to every node that shares an encrypted network with it, and
-    /// to all nodes if the routing mesh is encrypted. `None` if it shares none, has reported no
-    /// public key, or there are no keys yet.
+    /// to all that it knows if the routing mesh is encrypted. `None` if it shares none, has reported
+    /// no public key, or there are no keys yet.
     pub fn of(state: &'a State, node: NodeId) -> Option<Tunnels<'a>> {
         let ring = &**state.key_ring()?;
         let end = End::of(state, node)?;
@@ -106,12 +105,32 @@ impl<'a> Tunnels<'a> {
     /// Returns all assignments for these tunnels.
     pub fn all(&self) -> impl Iterator<Item = Assignment> {
         let tunnels = self.peers().into_iter().map(|(peer, contact)| self.tunnel(peer, contact));
-        [Assignment::Epochs(self.epochs())].into_iter().chain(tunnels)
+        [Assignment::Epochs(self.epochs())].into_iter().chain(tunnels.map(Assignment::Tunnel))
+    }
+
+    /// Returns a test for which of the nodes that it knows it has a tunnel to, given a public key.
+    pub fn reaches(&self) -> impl Fn(NodeId) -> bool {
+        move |peer| {
+            peer != self.node
+                && match &self.end.reach {
+                    Reach::All => true,
+                    Reach::Networks(own) => {
+                        self.state.networks_of_node(peer).iter().any(|id| own.contains(id))
+                    }
+                }
+        }
+    }
+
+    /// Derives the tunnel to a node that it knows and [reaches](Tunnels::reaches).
+    pub fn to(&self, peer: NodeId) -> Option<TunnelRecord> {
+        let peer = self.state.node(peer)?;
+        Some(self.tunnel(peer.id, (peer.tunnel_key?, peer.data_addr)))
     }
 
     /// Returns the assignments that differ between `old` and `new`. `ends` has every node that
     /// differs as an end of tunnels, before and after: other peers are looked at only if the node's
-    /// own networks or keys have changed.
+    /// own encrypted networks or keys have changed. The caller adds the tunnels of the routing mesh
+    /// to nodes that merely become known or unknown.
     pub(super) fn changes(
         old: Option<&Tunnels<'_>>,
         new: Option<&Tunnels<'_>>,
@@ -128,12 +147,14 @@ impl<'a> Tunnels<'a> {
         let mut compare = |peer: NodeId, was: Option<Contact>, is: Option<Contact>| {
             if was != is || kept.is_none() {
                 let now = new.zip(is).map(|(new, contact)| new.tunnel(peer, contact));
-                pieces.push((AssignmentKey::Tunnel(peer), now));
+                pieces.push((AssignmentKey::Tunnel(peer), now.map(Assignment::Tunnel)));
             }
         };
         if let Some((old, new)) = kept.filter(|(old, new)| old.end.reach == new.end.reach) {
+            let (knew, knows) = (old.state.known_to(old.node), new.state.known_to(new.node));
             for (peer, [was, is]) in ends.iter().filter(|(peer, _)| **peer != new.node) {
-                compare(*peer, old.end.contact(was.as_ref()), new.end.contact(is.as_ref()));
+                let was = old.end.contact(was.as_ref()).filter(|_| knew(*peer));
+                compare(*peer, was, new.end.contact(is.as_ref()).filter(|_| knows(*peer)));
             }
         } else {
             let was = old.map(Tunnels::peers).unwrap_or_default();
@@ -147,7 +168,10 @@ impl<'a> Tunnels<'a> {
 
     fn peers(&self) -> BTreeMap<NodeId, Contact> {
         let nodes: Vec<_> = match &self.end.reach {
-            Reach::All => self.state.nodes().collect(),
+            Reach::All => {
+                let knows = self.state.known_to(self.node);
+                self.state.nodes().filter(|node| knows(node.id)).collect()
+            }
             Reach::Networks(own) => {
                 let ids: BTreeSet<_> =
                     own.iter().flat_map(|id| nodes_on(self.state, *id)).collect();
@@ -161,7 +185,8 @@ impl<'a> Tunnels<'a> {
             .collect()
     }
 
-    fn epochs(&self) -> EpochsRecord {
+    /// Returns the key epochs as the node gets them.
+    pub fn epochs(&self) -> EpochsRecord {
         let derived = |epoch: &KeyEpoch| {
             let base = epoch.derived_from().filter(|_| self.end.derives)?.epoch;
             Some((epoch.number, DerivedEpoch { base, secret: epoch_secret(&epoch.key)? }))
@@ -184,7 +209,7 @@ impl<'a> Tunnels<'a> {
             && (self.sources == old.sources || drops && old.sources.ends_with(&self.sources))
     }
 
-    fn tunnel(&self, peer: NodeId, (public_key, data_addr): Contact) -> Assignment {
+    fn tunnel(&self, peer: NodeId, (public_key, data_addr): Contact) -> TunnelRecord {
         let of_pair = |key: &SecretKey, epoch| {
             pair_key(key, epoch, self.cluster, (self.node, self.end.key), (peer, public_key))
         };
@@ -198,7 +223,7 @@ impl<'a> Tunnels<'a> {
             Some((source.epoch, key?))
         };
         let keys = self.sources.iter().filter_map(key).collect();
-        Assignment::Tunnel(TunnelRecord { node: peer, public_key, data_addr, keys })
+        TunnelRecord { node: peer, public_key, data_addr, keys }
     }
 }
 
@@ -207,8 +232,7 @@ pub(super) fn nodes_on(state: &State, network: NetworkId) -> BTreeSet<NodeId> {
     if !is_encrypted(state, network) {
         return BTreeSet::new();
     }
-    let tasks = state.tasks_of_network(network);
-    tasks.filter_map(|task| live_node(task)).collect()
+    state.nodes_of_network(network)
 }
 
 /// Returns true if traffic of the routing mesh is encrypted.
@@ -220,10 +244,4 @@ pub(super) fn encrypts_mesh(state: &State) -> bool {
 pub(super) fn is_encrypted(state: &State, network: NetworkId) -> bool {
     let network = state.network(network);
     network.is_some_and(|network| network.spec.encrypted)
-}
-
-/// Returns the node that a task runs on.
-pub(super) fn live_node(task: &Task) -> Option<NodeId> {
-    let state = task.status.state;
-    task.node.filter(|_| state >= TaskState::Assigned && !state.is_terminal())
 }

@@ -9,7 +9,10 @@ fn action() -> impl Strategy<Value = String> {
     let service = prop_oneof![Just("web"), Just("agent"), Just("sum"), Just("sweep")];
     let node = 1..4_u8;
     prop_oneof![
-        (1..6_u32).prop_map(|n| format!("update web replicas={n}")),
+        (1..9_u32).prop_map(|n| format!("update web replicas={n}")),
+        (0..3_u32).prop_map(|n| format!("update web update-parallelism={n}")),
+        Just("update web update-delay=10s".to_owned()),
+        Just("update agent constraint=disk:1".to_owned()),
         (1..6_u32).prop_map(|n| format!("update sum replicas={n}")),
         (service.clone(), 1..4_u32).prop_map(|(s, v)| format!("update {s} command=v{v}")),
         service.clone().prop_map(|s| format!("update {s} force")),
@@ -80,7 +83,7 @@ const BEGIN: [&str; 7] = [
     "node n1 disk=1",
     "node n2 disk=1",
     "node n3",
-    "service web replicas=3 update-parallelism=2",
+    "service web replicas=5 update-parallelism=2",
     "service agent mode=global",
     "service sum mode=replicated-job replicas=3 concurrent=2 schedule=*_*_*_*_*",
     "service sweep mode=global-job attempts=2",

@@ -2,6 +2,7 @@
 
 mod commands;
 mod incremental;
+mod large_services;
 mod script;
 mod services;
 mod stopped;

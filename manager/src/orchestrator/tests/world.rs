@@ -3,7 +3,7 @@
 
 use crate::fixture;
 use crate::orchestrator::tests::commands::told;
-use crate::orchestrator::{Orchestrator, plan};
+use crate::orchestrator::{Orchestrator, plan, plan_dirty};
 use crate::store::{State, apply};
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::command::{Change, Command};
@@ -44,6 +44,8 @@ pub(super) struct World {
     pub(super) stubborn: BTreeSet<TaskId>,
     tags: BTreeMap<TaskId, usize>,
     pub(super) log: Vec<String>,
+    /// The most tasks that one plan has read.
+    pub(super) most_read: usize,
 }
 
 impl World {
@@ -62,6 +64,7 @@ impl World {
             stubborn: BTreeSet::new(),
             tags: BTreeMap::new(),
             log: Vec::new(),
+            most_read: 0,
         }
     }
 
@@ -214,12 +217,20 @@ impl World {
         let changed = if self.everything { None } else { Some(self.changed.as_slice()) };
         self.orchestrator.sync(&self.state, changed);
         self.changed.clear();
+        let mut same_ids = self.ids;
         let ids = &mut self.ids;
         let now = Timestamp::from_millis(self.now);
         let planned = self.orchestrator.plan(now, &mut || {
             *ids += 1;
             fixture::task_id(*ids)
         });
+        let of_all_slots = plan_dirty(&self.state, self.orchestrator.planned(), now, &mut || {
+            same_ids += 1;
+            fixture::task_id(same_ids)
+        });
+        assert_eq!(planned.changes, of_all_slots.changes, "{}", self.log.join("\n"));
+        assert_eq!(planned.wakes, of_all_slots.wakes, "{}", self.log.join("\n"));
+        self.most_read = self.most_read.max(planned.tasks_read);
         self.wake = planned.wake_at;
         let changes = planned.changes;
         let busy = !changes.is_empty();

@@ -30,6 +30,12 @@ pub(super) fn problems(state: &State, now: Timestamp) -> Vec<Problem> {
                 .insert(target.id, (problem.remedy(REMEDY, "weft backup target ls"), Vec::new()));
         }
     }
+    let mut only_on_dead_nodes: BTreeMap<&str, bool> = BTreeMap::new();
+    for node in state.nodes() {
+        for name in &node.description.volumes {
+            *only_on_dead_nodes.entry(name.as_str()).or_insert(true) &= is_down(node);
+        }
+    }
     let mut found = Vec::new();
     for volume in state.volumes() {
         let name = &volume.spec.name;
@@ -39,8 +45,7 @@ pub(super) fn problems(state: &State, now: Timestamp) -> Vec<Problem> {
             ("standby", protection.standby_problem, protection.standby),
         ] {
             let Some(why) = why else { continue };
-            let holders = || state.nodes().filter(|node| node.description.volumes.contains(name));
-            let is_lost = holders().next().is_some() && holders().all(|node| is_down(node));
+            let is_lost = only_on_dead_nodes.get(name.as_str()) == Some(&true);
             let title = format!("The {cause} of volume {name} is failing or overdue");
             let problem = Problem::new(cause, object(ObjectKind::Volume, volume.id, name), &title)
                 .remedy(REMEDY, "weft volume jobs")

@@ -2,6 +2,7 @@
 
 mod backups;
 mod certificates;
+mod ingress;
 mod jobs;
 mod nodes;
 mod releases;
@@ -27,6 +28,8 @@ pub(super) const NO_MAJORITY: &str = "no-majority";
 /// Returns all problems: critical ones first, and causes before their effects.
 pub(crate) fn find(state: &State, observations: &Observations, now: Timestamp) -> Vec<Problem> {
     let (of_certificates, uncertified) = certificates::problems(state, now);
+    let served = routes::served_clusters(state);
+    let no_ingress = ingress::problem(state);
     let mut stranded = services::Stranded::new();
     let mut of_services = Vec::new();
     // Whoever has started a one-off task sees its outcome.
@@ -36,8 +39,9 @@ pub(crate) fn find(state: &State, observations: &Observations, now: Timestamp) -
             Vec::from_iter(jobs::problem(state, service, now))
         } else {
             let lacks_certificate = uncertified.contains(service.spec.name.as_str());
-            let unserved = routes::unserved(state, observations, service);
-            let unserved = unserved.map(|it| it.inhibited_if(lacks_certificate));
+            let unserved = routes::unserved(state, &served, observations, service);
+            let unserved =
+                unserved.map(|it| it.inhibited_if(lacks_certificate || no_ingress.is_some()));
             let failing = routes::failing_requests(state, observations, service);
             let failing = failing.map(|it| it.inhibited_if(unserved.is_some()));
             let of_tasks = services::problems(state, service, failing, now, &mut stranded);
@@ -52,6 +56,7 @@ pub(crate) fn find(state: &State, observations: &Observations, now: Timestamp) -
         of_services.extend(own);
     }
     let mut found = nodes::problems(state, &stranded, now);
+    found.extend(no_ingress);
     found.extend(routes::closed_ports(state, observations));
     found.extend(releases::problems(state, &mut of_services, now));
     found.extend(of_certificates);

@@ -18,6 +18,8 @@ use weft_proto::time::Timestamp;
 const RECOVERY: Duration = Duration::from_secs(5 * 60);
 /// How long a node that is new or back may take to connect, and to reach its peers.
 const CONNECTING: Duration = Duration::from_secs(60);
+/// Number of absent nodes whose problems name their volumes. Each volume takes a look at all nodes.
+const MAX_WITH_VOLUMES: usize = 20;
 
 pub(super) fn is_down(node: &Node) -> bool {
     node.status.state == NodeState::Down
@@ -28,10 +30,11 @@ pub(super) fn is_recovering(node: &Node, now: Timestamp) -> bool {
 }
 
 pub(super) fn problems(state: &State, stranded: &Stranded<'_>, now: Timestamp) -> Vec<Problem> {
-    let mut found = Vec::new();
+    let (mut found, mut absences) = (Vec::new(), 0);
     for node in state.nodes() {
         let waiting = stranded.get(&node.id).map_or(&[][..], Vec::as_slice);
-        let absent = absence(state, node, waiting, now);
+        let absent = absence(state, node, waiting, absences < MAX_WITH_VOLUMES, now);
+        absences += usize::from(absent.as_ref().is_some_and(|it| !it.inhibited));
         let is_absent = absent.is_some();
         found.extend(absent);
         let conditions = node.conditions().filter_map(|it| of_condition(node, it, waiting));
@@ -60,7 +63,13 @@ fn lacking(services: &[&Service]) -> String {
     }
 }
 
-fn absence(state: &State, node: &Node, waiting: &[&Service], now: Timestamp) -> Option<Problem> {
+fn absence(
+    state: &State,
+    node: &Node,
+    waiting: &[&Service],
+    names_volumes: bool,
+    now: Timestamp,
+) -> Option<Problem> {
     let host = &node.description.hostname;
     let what = match node.status.state {
         NodeState::Down => "is down",
@@ -74,7 +83,7 @@ fn absence(state: &State, node: &Node, waiting: &[&Service], now: Timestamp) -> 
         node.has(expired).then(|| format!("It {}: {}.", expired.summary(), expired.remedy(host)));
     let is_here = |name: &&str| current_copies(state, name).iter().any(|it| it.node == node.id);
     let volumes = node.description.volumes.iter().map(String::as_str);
-    let volumes: Vec<&str> = volumes.filter(is_here).collect();
+    let volumes: Vec<&str> = volumes.filter(|_| names_volumes).filter(is_here).collect();
     let data = (!volumes.is_empty())
         .then(|| format!("It has the current data of volumes: {}.", abbreviate_names(volumes)));
     // Managers are often drained for good, and count towards the majority all the same.
@@ -88,6 +97,7 @@ fn absence(state: &State, node: &Node, waiting: &[&Service], now: Timestamp) -> 
         .because((!status.is_empty()).then(|| format!("Status: {status}.")))
         .because(cause)
         .because([lacking(waiting)])
+        .explaining(waiting)
         .because(data)
         .because(
             node.manager.map(|_| "It is a manager, so the cluster tolerates one failure less."),
@@ -121,6 +131,7 @@ fn of_condition(node: &Node, condition: NodeCondition, waiting: &[&Service]) -> 
     let all: Vec<String> = node.conditions().map(|it| it.to_string()).collect();
     let problem = Problem::of_node(cause, node, &format!("Node {host} {}", condition.summary()))
         .critical_if(critical)
+        .explaining(waiting)
         .because([format!("Its conditions: {}.", all.join(", ")), lacking(waiting)])
         .remedy(&format!("To fix it: {}.", condition.remedy(host)), "");
     Some(problem.inhibited_if(has_bad_disk && may_be_effect))
@@ -143,6 +154,7 @@ fn for_stacks(node: &Node, waiting: &[&Service]) -> Vec<Problem> {
         let problem = Problem::new("node-down", object(ObjectKind::Stack, "", stack), &title)
             .because([lacking(&services)])
             .remedy("Tell an administrator of the cluster.", "")
+            .explaining(&services)
             .of_stacks([stack])
             .inhibited_if(what.is_none());
         Problem { key: format!("node-down/{}/{stack}", node.id), for_cluster: false, ..problem }

@@ -6,6 +6,7 @@ use crate::problems::rules::services::UPDATE_ROLLED_BACK;
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use weft_proto::ServiceId;
 use weft_proto::object::{ReleaseKind, ReleaseState, StackRelease, StepState};
 use weft_proto::problem::ObjectKind;
 use weft_proto::time::Timestamp;
@@ -33,7 +34,10 @@ pub(super) fn problems(state: &State, of_services: &mut [Problem], now: Timestam
                 own.inhibited = true;
                 problem.severity = problem.severity.min(own.severity);
                 problem.evidence.push(format!("{}.", own.title));
+            } else {
+                continue;
             }
+            problem.services.extend(own.object.id.parse::<ServiceId>().ok());
         }
         found.push(problem);
     }

@@ -1,8 +1,9 @@
 //! Finds the routes that are not served, and those whose requests fail.
 
-use crate::http_routing::{clusters_of, publisher, router_nodes};
+use crate::http_routing::{cluster_of_router, clusters_of, publisher};
 use crate::problems::{Observations, Problem};
 use crate::store::{ServiceRoutes, State};
+use std::collections::BTreeSet;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::Service;
 use weft_proto::stats::{STEP, last_step_end};
@@ -28,8 +29,14 @@ pub(super) fn has_own_proxy(state: &State, service: &Service) -> bool {
         && router_ports(state).any(|port| publisher(state, port).is_some())
 }
 
+/// Returns the service clusters that have a router.
+pub(super) fn served_clusters(state: &State) -> BTreeSet<Option<String>> {
+    state.nodes().filter_map(|node| cluster_of_router(state, node.id)).collect()
+}
+
 pub(super) fn unserved(
     state: &State,
+    served: &BTreeSet<Option<String>>,
     observations: &Observations,
     service: &Service,
 ) -> Option<Problem> {
@@ -39,7 +46,7 @@ pub(super) fn unserved(
         .filter(is_taken)
         .map(|port| format!("Another service publishes port {port}, and gets the connections."))
         .collect();
-    if clusters_of(state, service.id).iter().any(|it| router_nodes(state, it).next().is_none()) {
+    if !clusters_of(state, service.id).is_subset(served) {
         evidence.push("No node is chosen to serve it.".to_owned());
     }
     let mut errors = observations.route_errors.get(&service.id).cloned().unwrap_or_default();

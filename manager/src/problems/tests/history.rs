@@ -54,3 +54,61 @@ fn a_noisy_service_does_not_push_out_the_others() {
     assert_eq!(times.len(), MAX_ENTRIES);
     assert!(times.contains(&1) && times.contains(&4999) && !times.contains(&2));
 }
+
+fn down() -> Problem {
+    Problem::new("service", ObjectRef::default(), "Down")
+}
+
+/// Returns a timeline that has listed a problem from one second to another.
+fn listing(from: i64, to: i64) -> Timeline {
+    let mut timeline = Timeline::new(at(from));
+    for now in [from, to] {
+        timeline.observe(vec![down()], at(now));
+    }
+    timeline
+}
+
+fn beginning(mut timeline: Timeline, now: i64) -> Timestamp {
+    timeline.observe(vec![down()], at(now));
+    timeline.listed().next().unwrap().1
+}
+
+#[test]
+fn a_problem_goes_on_if_a_restarted_judge_misses_it_at_first() {
+    // The file is as old as the last change of the history.
+    let mut timeline = Timeline::from(listing(0, 15).to_wire());
+    for now in [3600, 3630] {
+        timeline.bridge(at(now));
+        timeline.observe(Vec::new(), at(now));
+    }
+    assert_eq!(timeline.last_seen()(&down().key), at(3600));
+    assert_eq!(beginning(timeline.clone(), 3635), at(0));
+    timeline.observe(Vec::new(), at(3660));
+    assert_eq!(beginning(timeline, 3665), at(3665));
+}
+
+#[test]
+fn a_reported_problem_goes_on_while_it_is_inhibited() {
+    for (listed_for, began) in [(60, 0), (30, 305)] {
+        let mut timeline = listing(0, listed_for);
+        timeline.observe(vec![down().inhibited_if(true)], at(300));
+        assert_eq!(beginning(timeline, 305), at(began));
+    }
+}
+
+#[test]
+fn a_problem_that_two_managers_have_dated_differently_is_one_entry() {
+    let times = |history: &History| -> Vec<(i64, i64)> {
+        let entries = history.joined().into_iter().filter_map(|record| record.entry);
+        entries.map(|it| (it.at_ms, it.ended_ms)).collect()
+    };
+    let (state, ms) = (State::default(), |second| at(second).as_millis());
+    let (mut follower, mut leader) = (History::default(), History::default());
+    follower.record(&state, &listing(0, 100));
+    leader.record(&state, &listing(50, 100));
+    follower.merge(leader.changed_after(0), &listing(50, 100));
+    assert_eq!(times(&follower), [(ms(0), 0)]);
+    follower.record(&state, &Timeline::new(at(200)));
+    follower.record(&state, &listing(300, 400));
+    assert_eq!(times(&follower), [(ms(0), ms(200)), (ms(300), 0)]);
+}

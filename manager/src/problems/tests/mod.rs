@@ -76,6 +76,9 @@ fn a_dead_node_and_its_services_are_one_problem() {
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0].title, "Node n1 is down");
     assert!(found[0].text().contains("30 services lack tasks"), "{found:?}");
+    for stack in [None, Some("shop")] {
+        assert_eq!(reported(objects.clone(), stack)[0].to_wire(at(0)).service_ids.len(), 30);
+    }
     let of_shop = titles(objects.clone(), Some("shop"));
     assert_eq!(of_shop, ["Stack shop lacks tasks because node n1 is down"]);
     assert!(titles(objects, Some("bank")).is_empty());

@@ -143,3 +143,9 @@ fn requests_fail_if_many_did_lately_and_todays_tasks_got_them() {
         assert_eq!(titles, expected, "{life:?} {steps:?}");
     }
 }
+
+#[test]
+fn a_large_cluster_is_judged_less_often() {
+    let pause = |tasks| crate::problems::judge::pause_after(Duration::from_millis(1), tasks);
+    assert_eq!([pause(10).as_millis(), pause(150_000).as_millis()], [20, 30_000]);
+}

@@ -39,6 +39,11 @@ impl NodeInfo {
         failures.iter().filter(counts).count() >= MAX_FAILURES
     }
 
+    /// Returns true if some image turned out not to support this node's architecture.
+    pub(in crate::scheduler) fn has_any_unsupported_arch(&self) -> bool {
+        self.failures.values().flatten().any(|failure| failure.wrong_architecture)
+    }
+
     /// Returns true if the image of this service and spec turned out not to support this node's
     /// architecture.
     pub(in crate::scheduler) fn has_unsupported_arch(

@@ -21,7 +21,7 @@ use weft_proto::reason::TaskMessage;
 use weft_proto::spec::MountSource;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_proto::{NetworkId, NodeId, ServiceId, TaskId, VolumeId};
+use weft_proto::{NodeId, ServiceId, TaskId, VolumeId};
 
 /// Schedules all pending tasks of a state. One-shot form of [`Scheduler`].
 pub fn plan(state: &State, now: Timestamp) -> Vec<Change> {
@@ -148,10 +148,9 @@ impl Scheduler {
                 .filter_map(|id| self.seen.task(*id))
                 .for_each(|task| volumes.record(task));
         }
-        let encrypted = self.seen.networks().filter(|net| net.spec.encrypted);
         let pending_removals = self
             .index
-            .iter()
+            .unusual()
             .filter(|_| needed)
             .flat_map(|info| info.node.volume_removals.values().cloned())
             .collect();
@@ -160,7 +159,6 @@ impl Scheduler {
             nat: NatFilter::of(&self.seen, networks),
             pending_removals,
             volumes,
-            encrypted: encrypted.map(|net| net.id).collect(),
             index: &mut self.index,
             state: &self.seen,
             leaving: BTreeMap::new(),
@@ -178,7 +176,7 @@ impl Scheduler {
         if had_room || !self.tentative.is_empty() {
             let short = |info: &&NodeInfo| info.lacks_ingress_addr() && !info.has_most_tasks();
             placement.short_of_addresses =
-                self.index.iter().filter(short).map(|info| info.node.id).collect();
+                self.index.unusual().filter(short).map(|info| info.node.id).collect();
         }
         placement.wake_at = [placement.wake_at, later].into_iter().flatten().min();
         self.recheck = placement.wake_at;
@@ -197,8 +195,6 @@ struct Round<'a> {
     volumes: Option<VolumeTable<'a>>,
     /// Names of volumes that some node still has to delete.
     pending_removals: BTreeSet<String>,
-    /// Encrypted networks.
-    encrypted: BTreeSet<NetworkId>,
     /// Where the tasks of unencrypted networks are, including those of this round.
     nat: NatFilter,
     waiting: usize,
@@ -258,7 +254,13 @@ impl Round<'_> {
     /// Places tasks of one service with the same spec.
     fn place_alike(&mut self, tasks: &[&Arc<Task>]) {
         let Some(first) = tasks.first() else { return };
-        let mut ranked = RankedNodes::new(self.index, self.group(first, None));
+        let group = self.group(first, None);
+        // With NAT, placing one task may rule out nodes for the next.
+        let mut ranked = if tasks.len() > 1 && self.state.nodes_with_nat().next().is_some() {
+            RankedNodes::new(self.index, group)
+        } else {
+            RankedNodes::for_tasks(self.index, group, tasks.len())
+        };
         let mut rest = tasks.iter();
         for task in rest.by_ref() {
             let now = self.now;
@@ -331,7 +333,8 @@ impl Round<'_> {
     }
 
     fn is_encrypted(&self, task: &Task) -> bool {
-        task.spec.networks.iter().any(|network| self.encrypted.contains(&network.id))
+        let mut networks = task.spec.networks.iter().filter_map(|net| self.state.network(net.id));
+        networks.any(|network| network.spec.encrypted)
     }
 
     fn wait(&mut self, task: &Task, why: impl Into<TaskMessage>) {

@@ -13,13 +13,9 @@ impl Round<'_> {
         let Some(old) = task.replaces.and_then(|id| self.state.task(id)) else {
             return self.place(&[task]);
         };
-        if let Some(info) = self.index.node_of(old) {
-            info.unreserve(old);
-        }
+        self.index.update(old.node, |info| info.unreserve(old));
         self.place(&[task]);
-        if let Some(info) = self.index.node_of(old) {
-            info.reserve(old);
-        }
+        self.index.update(old.node, |info| info.reserve(old));
         let placed = self.placement.tasks.last().filter(|placed| placed.id == task.id);
         if let Some(node) = placed.and_then(|placed| self.node_left_by(placed)) {
             *self.leaving.entry(node).or_default() += 1;
@@ -31,7 +27,7 @@ impl Round<'_> {
     pub(super) fn count_leaving(&self, pending: &[Arc<Task>]) -> BTreeMap<NodeId, usize> {
         let mut leaving = BTreeMap::new();
         if let Some(task) = pending.iter().find(|task| task.replaces.is_some()) {
-            let tasks = self.state.tasks_of_service(task.service);
+            let tasks = self.state.replacements_of(task.service);
             for node in tasks.filter_map(|task| self.node_left_by(task)) {
                 *leaving.entry(node).or_default() += 1;
             }

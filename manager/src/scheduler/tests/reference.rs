@@ -35,8 +35,8 @@ fn some_node() -> impl Strategy<Value = Node> {
 }
 
 fn some_service() -> impl Strategy<Value = Service> {
-    (1..12_u32, 0..3_u64, 0..3_u64, 0..3_u32, 0..4_u8, any::<bool>()).prop_map(
-        |(replicas, cpu, gpu, max, prefer, constrained)| {
+    (prop_oneof![1..4_u32, 1..12_u32], 0..3_u64, 0..3_u64, 0..3_u32, 0..4_u8, any::<bool>())
+        .prop_map(|(replicas, cpu, gpu, max, prefer, constrained)| {
             let mut some = service(1, replicas);
             let spec = &mut *some.spec.task;
             spec.reservations.nano_cpus = cpu * 500_000_000;
@@ -54,12 +54,11 @@ fn some_service() -> impl Strategy<Value = Service> {
                 spec.constraints.push("node.labels.rack!=1".parse().unwrap());
             }
             some
-        },
-    )
+        })
 }
 
 fn world() -> impl Strategy<Value = State> {
-    let nodes = prop::collection::vec(some_node(), 0..8);
+    let nodes = prop::collection::vec(some_node(), 0..16);
     let services = prop::collection::vec(some_service(), 1..5);
     (nodes, services).prop_map(|(nodes, services)| {
         let mut objects: Vec<Object> = vec![cluster().into()];

@@ -12,6 +12,7 @@ mod ingress_slices;
 mod lookups;
 mod node_access;
 mod node_index;
+mod peers;
 mod recent_commands;
 mod releases;
 mod required_features;
@@ -191,6 +192,11 @@ impl State {
     /// Returns all tasks, by ID.
     pub fn tasks(&self) -> impl Iterator<Item = &Arc<Task>> {
         self.tasks.values()
+    }
+
+    /// Returns the number of objects of those kinds that a large cluster has many of.
+    pub fn count_objects(&self) -> usize {
+        self.tasks.size() + self.services.size() + self.networks.size() + self.count_nodes()
     }
 
     /// Returns the number of tasks.

@@ -1,15 +1,20 @@
-//! Indexes the managers, the nodes of older releases, and those with NAT or conditions. Most writes
-//! ask for them, and they are usually few however large the cluster is.
+//! Indexes the managers, the ingress nodes, the nodes of older releases, and those with NAT or
+//! conditions. Most writes ask for them, and they are usually few however large the cluster is.
 
 use super::State;
+use super::lookups::set_member;
+use crate::store::unique_claims::Claim;
 use rpds::RedBlackTreeSetSync;
 use std::sync::Arc;
-use weft_proto::object::{Feature, Node, PeerPath};
+use weft_proto::addr::NodeNumber;
+use weft_proto::label::KnownLabel;
+use weft_proto::object::{Feature, Node, NodeState, ObjectKey, PeerPath};
 use weft_proto::{NodeId, Role};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeIndex {
     managers: RedBlackTreeSetSync<NodeId>,
+    ingress: RedBlackTreeSetSync<NodeId>,
     /// Nodes that lack some feature.
     older: RedBlackTreeSetSync<NodeId>,
     with_nat: RedBlackTreeSetSync<NodeId>,
@@ -26,15 +31,11 @@ impl NodeIndex {
                 is(|node| node.manager.is_some() || node.spec.role == Role::Manager),
             ),
             (&mut self.older, is(|node| Feature::ALL.into_iter().any(|it| lacks(node, it)))),
+            (&mut self.ingress, is(has_ingress_label)),
             (&mut self.with_nat, is(has_nat)),
             (&mut self.with_conditions, is(|node| !node.status.conditions.is_empty())),
         ] {
-            // Any change would copy a part of the tree.
-            match (set.contains(&id), is_member) {
-                (false, true) => set.insert_mut(id),
-                (true, false) => _ = set.remove_mut(&id),
-                (true, true) | (false, false) => {}
-            }
+            set_member(set, id, is_member);
         }
     }
 }
@@ -45,9 +46,47 @@ impl State {
         self.nodes.size()
     }
 
+    /// Returns the node whose first number this is.
+    pub fn node_numbered(&self, number: u32) -> Option<&Arc<Node>> {
+        let number = NodeNumber::try_from(u16::try_from(number).ok()?).ok()?;
+        let ObjectKey::Node(id) = self.holder(&Claim::NodeNumber(number))? else {
+            return None;
+        };
+        self.node(id).filter(|node| node.number == number)
+    }
+
     /// Returns the nodes that are managers, or are about to be, by ID.
     pub fn managers(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.node_index.managers.iter().filter_map(|id| self.node(*id))
+    }
+
+    /// Checks whether only the labeled nodes serve published ports and HTTP routes.
+    pub fn has_ingress_nodes(&self) -> bool {
+        self.cluster().is_some_and(|cluster| !cluster.settings.ingress_nodes.is_all())
+    }
+
+    /// Checks whether a node serves published ports, as all do by default.
+    pub fn is_ingress_node(&self, node: NodeId) -> bool {
+        !self.has_ingress_nodes() || self.node_index.ingress.contains(&node)
+    }
+
+    /// Returns the nodes with the label `weft.ingress=true`, whether or not it has an effect, by ID.
+    pub fn ingress_nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.node_index.ingress.iter().copied()
+    }
+
+    /// Returns those of them that are ready.
+    pub fn ready_ingress_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.ingress_nodes()
+            .filter_map(|id| self.node(id))
+            .filter(|node| node.status.state == NodeState::Ready)
+    }
+
+    /// Returns the nodes that serve published ports: all, or the labeled ones.
+    pub fn publishing_nodes(&self) -> impl Iterator<Item = NodeId> {
+        let labeled = self.has_ingress_nodes().then(|| self.ingress_nodes());
+        let all = labeled.is_none().then(|| self.nodes.keys().copied());
+        labeled.into_iter().flatten().chain(all.into_iter().flatten())
     }
 
     /// Returns a node whose release lacks a feature, if there is one.
@@ -85,6 +124,10 @@ impl State {
         self.node_index.set(id, None);
         self.nodes.remove_mut(&id);
     }
+}
+
+fn has_ingress_label(node: &Node) -> bool {
+    node.spec.labels.get(KnownLabel::Ingress.key()).is_some_and(|value| value == "true")
 }
 
 fn has_nat(node: &Node) -> bool {

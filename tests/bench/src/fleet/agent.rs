@@ -2,10 +2,12 @@
 //! timeouts of the worker's agent, and chooses managers with the same code.
 
 use crate::fleet::join::Node;
-use crate::fleet::stream::{Assignments, Stream, Task};
+use crate::fleet::share::Share;
+use crate::fleet::stream::{Assignment, Assignments, Stream, Task};
 use crate::fleet::workload::{PROBE_PORTS, probe_slot};
 use anyhow::{Context, bail, ensure};
 use parking_lot::Mutex;
+use prost::Message;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use std::collections::BTreeMap;
@@ -16,6 +18,8 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use weft_pki::Expect;
+use weft_proto::assignment::AssignmentKey;
+use weft_proto::resume::Section;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::{Clock, SystemClock};
 use weft_proto::wire;
@@ -56,8 +60,9 @@ pub(super) struct Agent {
     known: Mutex<Known>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Known {
+    share: Share,
     revision: u64,
     /// The newest key epoch.
     held: u64,
@@ -113,9 +118,11 @@ impl Agent {
             let synced = Arc::new(Notify::new());
             let mut next = Box::pin(session(to, delay, Arc::clone(&synced)));
             tokio::select! {
+                // The old session must apply nothing after the new one's snapshot.
+                biased;
+                () = synced.notified() => {}
                 error = &mut present => return error,
                 _ = &mut next => continue,
-                () = synced.notified() => {}
             }
             present = next;
         }
@@ -127,7 +134,9 @@ impl Agent {
         moves: &mpsc::Sender<wire::Move>,
         synced: &Notify,
     ) -> anyhow::Result<Infallible> {
-        let (mut stream, period) = timeout(WELCOME_TIMEOUT, self.open(addr)).await??;
+        let mut offered = self.known.lock().clone();
+        let resume = offered.share.resume();
+        let (mut stream, period) = timeout(WELCOME_TIMEOUT, self.open(addr, resume)).await??;
         let mut beat = interval(period);
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut heard, mut resent) = (Instant::now(), Instant::now());
@@ -163,7 +172,7 @@ impl Agent {
                 answers = true;
                 continue;
             }
-            self.apply(update, &stream);
+            self.apply(update, std::mem::take(&mut offered), &stream)?;
             stream.send(self.heartbeat());
             let epoch = self.known.lock().held;
             if std::mem::replace(&mut held, epoch) != epoch {
@@ -173,11 +182,18 @@ impl Agent {
     }
 
     /// Returns a session that was welcomed, and its heartbeat period.
-    async fn open(&self, addr: SocketAddr) -> anyhow::Result<(Stream, Duration)> {
+    async fn open(
+        &self,
+        addr: SocketAddr,
+        resume: wire::Resume,
+    ) -> anyhow::Result<(Stream, Duration)> {
         let credentials = &self.node.credentials;
         let channel = weft_pki::channel(addr, Arc::clone(credentials), Expect::any_manager());
         let certificate = Up::Certificate((&credentials.current().summary()).into());
-        let first = [Up::Hello(self.node.hello.clone()), certificate];
+        let first = [
+            Up::Hello(wire::Hello { resume: Some(resume), ..self.node.hello.clone() }),
+            certificate,
+        ];
         let mut stream = Stream::open(channel, first).await?;
         let welcome = stream.next().await?.0.welcome.context("no welcome")?;
         Ok((stream, Duration::from_millis(welcome.heartbeat_period_ms.max(1))))
@@ -190,11 +206,21 @@ impl Agent {
         })
     }
 
-    fn apply(&self, update: Assignments, stream: &Stream) {
+    /// `offered` is what it knew at its hello, of which a snapshot may keep sections.
+    fn apply(&self, update: Assignments, offered: Known, stream: &Stream) -> anyhow::Result<()> {
         let (mut known, mut observed) = (self.known.lock(), self.observed.lock());
         known.revision = update.revision;
         let mut tasks = BTreeMap::new();
-        for one in update.upserts {
+        if update.snapshot {
+            known.share = offered.share;
+            known.share.keep(&update.kept_sections);
+            if update.kept_sections.contains(&Section::Tasks.to_string()) {
+                tasks = offered.tasks;
+            }
+        }
+        for encoded in update.upserts {
+            let one = Assignment::decode(encoded.clone())?;
+            known.share.upsert(&encoded, one.tunnel.as_ref())?;
             tasks.extend(one.task.map(|task| (task.id.clone(), states(&task))));
             let slot = one.endpoint.filter(|it| it.ready).and_then(|it| probe_slot(&it.name));
             observed.probe_slot = observed.probe_slot.max(slot.unwrap_or(0));
@@ -210,12 +236,15 @@ impl Agent {
             known.tasks.clear();
         }
         for key in update.removals {
-            if let Some(wire::assignment_key::Kind::Task(id)) = key.kind {
-                known.tasks.remove(&id);
+            let key = AssignmentKey::try_from(key)?;
+            known.share.remove(key);
+            if let AssignmentKey::Task(id) = key {
+                known.tasks.remove(id.as_str());
             }
         }
         known.tasks.extend(tasks);
         observed.running = known.tasks.values().filter(|(is, _)| *is == TaskState::Running).count();
+        update.backends.iter().try_for_each(|changes| known.share.change_backends(changes))
     }
 
     fn report<'a>(

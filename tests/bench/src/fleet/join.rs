@@ -1,10 +1,12 @@
 //! Joins a simulated node, as `weft cluster join` does.
 
+use crate::fleet::retry::pushback;
+use crate::peers::TIMEOUT;
 use anyhow::Context;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use weft_pki::renewal::Policy;
 use weft_pki::tunnel::TunnelSecret;
 use weft_pki::{
@@ -16,7 +18,6 @@ use weft_proto::wire;
 use weft_proto::wire::ca_client::CaClient;
 
 /// A busy manager, or one that loses the race for a node number, asks for a retry.
-const ATTEMPTS: u32 = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// A node of the cluster.
@@ -48,13 +49,12 @@ pub(super) async fn join(
         data_addr: hello.data_addr.clone(),
         ..wire::IssueRequest::default()
     };
-    let mut attempts = 0;
+    let start = Instant::now();
     let issued = loop {
-        attempts += 1;
         match CaClient::new(enrol_channel(manager, root)).issue(request.clone()).await {
             Ok(issued) => break issued.into_inner(),
-            Err(status) if attempts == ATTEMPTS => return Err(status.into()),
-            Err(_) => sleep(RETRY_DELAY).await,
+            Err(status) if start.elapsed() >= TIMEOUT => return Err(status.into()),
+            Err(status) => sleep(pushback(&status).unwrap_or(RETRY_DELAY)).await,
         }
     };
     let trust = Policy::read(issued.certificates.context("no certificate policy")?)?.trust;

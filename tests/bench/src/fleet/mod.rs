@@ -7,11 +7,18 @@
 mod agent;
 mod join;
 mod machine;
+mod monitor;
+mod retry;
+mod share;
 mod stream;
+mod verdict;
 mod workload;
 
 pub(crate) use agent::Observed;
-pub(crate) use workload::{PROBE_PORTS, Workload};
+pub(crate) use monitor::{Counts, Monitor};
+pub(crate) use retry::{is_transient, pushback, request_id, retried};
+pub(crate) use verdict::Verdict;
+pub(crate) use workload::{PROBE_PORTS, Workload, create_service, idle_service, pause};
 
 use crate::fleet::agent::Agent;
 use crate::fleet::machine::Machine;
@@ -20,6 +27,7 @@ use futures::{StreamExt, TryStreamExt};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use parking_lot::Mutex;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::watch;
 use weft_proto::defaults::CONTROL_PORT;
@@ -61,22 +69,34 @@ impl Fleet {
         })
     }
 
-    /// Joins all agents, through all managers. Each opens its session as soon as it has joined.
-    pub(crate) async fn join(&self, token: &str) -> anyhow::Result<()> {
+    /// Joins these agents, through all managers. Each opens its session as soon as it has joined.
+    pub(crate) async fn join(&self, token: &str, numbers: Range<usize>) -> anyhow::Result<()> {
         let join = async |(number, observed): (usize, &Arc<Mutex<Observed>>)| {
             let machine = &self.machines[number % self.machines.len()];
             let addr = machine.address(number / self.machines.len())?;
             let manager = self.managers[number % self.managers.len()];
             let joining =
-                join::join(token.to_owned(), manager, format!("sim-{number}"), addr, machine.addr);
+                join::join(token.to_owned(), manager, Fleet::hostname(number), addr, machine.addr);
             let node = machine.runtime().spawn(joining).await?;
             let node = node.with_context(|| format!("agent {number} cannot join"))?;
             let agent = Agent::new(node, Arc::clone(observed));
             machine.runtime().spawn(agent.run(self.managers.clone(), self.disconnect.subscribe()));
             anyhow::Ok(())
         };
-        let agents = futures::stream::iter(self.agents.iter().enumerate());
+        let agents = futures::stream::iter(
+            self.agents.iter().enumerate().take(numbers.end).skip(numbers.start),
+        );
         agents.map(join).buffer_unordered(JOINS_AT_ONCE).try_collect().await
+    }
+
+    /// Returns the host name of an agent.
+    pub(crate) fn hostname(number: usize) -> String {
+        format!("sim-{number}")
+    }
+
+    /// Returns the addresses of the managers.
+    pub(crate) fn managers(&self) -> &[SocketAddr] {
+        &self.managers
     }
 
     /// Closes all connections at once. The agents reconnect as after any lost session.

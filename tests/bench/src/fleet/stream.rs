@@ -37,10 +37,32 @@ pub(super) struct Assignments {
     pub(super) revision: u64,
     #[prost(bool, tag = "2")]
     pub(super) snapshot: bool,
-    #[prost(message, repeated, tag = "3")]
-    pub(super) upserts: Vec<Assignment>,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub(super) upserts: Vec<Bytes>,
     #[prost(message, repeated, tag = "4")]
     pub(super) removals: Vec<wire::AssignmentKey>,
+    #[prost(string, repeated, tag = "480")]
+    pub(super) kept_sections: Vec<String>,
+    #[prost(bytes = "bytes", repeated, tag = "481")]
+    pub(super) backends: Vec<Bytes>,
+}
+
+/// Part of [`wire::BackendChanges`].
+#[derive(Message)]
+pub(super) struct BackendChanges {
+    #[prost(message, optional, tag = "1")]
+    pub(super) key: Option<wire::AssignmentKey>,
+}
+
+/// A [`wire::TunnelRecord`] without its keys.
+#[derive(Hash, Message)]
+pub(super) struct Tunnel {
+    #[prost(bytes = "bytes", tag = "1")]
+    node_id: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    public_key: Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    data_addr: Bytes,
 }
 
 /// Part of [`wire::Assignment`].
@@ -52,6 +74,8 @@ pub(super) struct Assignment {
     pub(super) endpoint: Option<Endpoint>,
     #[prost(message, optional, tag = "5")]
     pub(super) published: Option<Published>,
+    #[prost(message, optional, tag = "30")]
+    pub(super) tunnel: Option<Tunnel>,
     #[prost(message, optional, tag = "31")]
     pub(super) epochs: Option<wire::EpochsRecord>,
 }

@@ -1,14 +1,14 @@
 //! Defines and deploys the services of a simulated cluster: many small applications.
 
+use crate::fleet::retry::{request_id, retried};
 use anyhow::Context;
 use futures::{StreamExt, TryStreamExt};
 use std::fmt;
 use tonic::transport::Channel;
 use weft_proto::wire;
 use weft_proto::wire::control_client::ControlClient;
+use weft_rig::Host;
 
-/// Tasks on each node, one of them of the global service.
-const TASKS_PER_NODE: usize = 50;
 const REPLICAS: usize = 20;
 const SERVICES_PER_NETWORK: usize = 3;
 /// One in this many services publishes a port.
@@ -31,12 +31,14 @@ pub(super) fn probe_slot(name: &[u8]) -> Option<u32> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Workload {
     pub(crate) nodes: usize,
+    /// At least two: one is of the global service.
+    pub(crate) tasks_per_node: usize,
 }
 
 impl Workload {
     /// Number of all tasks.
     pub(crate) fn tasks(self) -> usize {
-        self.nodes * TASKS_PER_NODE
+        self.nodes * self.tasks_per_node
     }
 
     /// Replicas of each replicated service.
@@ -54,7 +56,7 @@ impl Workload {
             global: Some(wire::GlobalMode {}),
             ..service("monitor".to_owned(), Vec::new())
         };
-        create(control, global).await?;
+        create_service(control, global).await?;
         let replicas = self.replicas();
         let applications = replicas.chunks(SERVICES_PER_NETWORK).enumerate();
         let deployed =
@@ -109,7 +111,7 @@ async fn application(
             ports: publishes(number).then_some(port).into_iter().collect(),
             ..service(name, vec![network])
         };
-        create(control, spec.clone()).await?;
+        create_service(control, spec.clone()).await?;
         specs.push(spec);
     }
     Ok(specs)
@@ -126,26 +128,33 @@ fn service(name: String, networks: Vec<wire::NetworkAttachment>) -> wire::Servic
     wire::ServiceSpec { name, task: Some(task), ..wire::ServiceSpec::default() }
 }
 
-async fn create(control: &ControlClient<Channel>, spec: wire::ServiceSpec) -> anyhow::Result<()> {
+/// Returns a service without tasks.
+pub(crate) fn idle_service(name: String) -> wire::ServiceSpec {
+    let replicated = Some(wire::ReplicatedMode { replicas: 0 });
+    wire::ServiceSpec { replicated, ..service(name, Vec::new()) }
+}
+
+/// Creates a service, with retries.
+pub(crate) async fn create_service(
+    control: &ControlClient<Channel>,
+    spec: wire::ServiceSpec,
+) -> anyhow::Result<()> {
     let request = wire::CreateServiceRequest { spec: Some(spec), request_id: request_id() };
     retried(async || control.clone().create_service(request.clone()).await).await?;
     Ok(())
 }
 
-fn request_id() -> String {
-    weft_proto::CommandId::from_entropy(rand::random()).to_string()
-}
-
-/// Repeats a call that an election, or a race for a subnet, has made fail.
-async fn retried<T>(call: impl AsyncFn() -> Result<T, tonic::Status>) -> Result<T, tonic::Status> {
-    use tonic::Code::{Aborted, Cancelled, Unavailable};
-    for _ in 0..20 {
-        match call().await {
-            Err(status) if matches!(status.code(), Aborted | Cancelled | Unavailable) => {}
-            done => return done,
-        }
+/// Keeps tasks off real nodes. They are not drained, since agents would leave such a manager.
+pub(crate) async fn pause(control: &ControlClient<Channel>, hosts: &[&Host]) -> anyhow::Result<()> {
+    for host in hosts {
+        let request = wire::UpdateNodeRequest {
+            target: host.name().to_owned(),
+            availability: Some(wire::Availability::Pause.into()),
+            ..wire::UpdateNodeRequest::default()
+        };
+        retried(async || control.clone().update_node(request.clone()).await).await?;
     }
-    call().await
+    Ok(())
 }
 
 #[cfg(test)]
@@ -153,10 +162,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_services_have_fifty_tasks_for_each_node() {
-        for nodes in [1, 7, 2_000] {
-            let replicas = Workload { nodes }.replicas();
-            assert_eq!(replicas.iter().sum::<usize>() + nodes, nodes * 50);
+    fn the_services_have_the_requested_tasks_for_each_node() {
+        for (nodes, tasks_per_node) in [(1, 2), (7, 50), (5_000, 30)] {
+            let replicas = Workload { nodes, tasks_per_node }.replicas();
+            assert_eq!(replicas.iter().sum::<usize>() + nodes, nodes * tasks_per_node);
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::data_plane::{
     Clients, QueryCounts, RESOLVER, TempNetns, TestCluster, run as run_in, run_queries,
 };
 use crate::options::Options;
+use crate::peers::program::UNBOUND;
 use crate::report::{Better, Measurement, Report};
 use crate::stats::interleaved;
 use anyhow::Context;
@@ -62,7 +63,7 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
             let [ours, theirs] = [ours, theirs].map(|turns| turns.iter().map(rate).collect());
             let what = format!("DNS responses/s of a task's resolver, {kind}");
             let measurement = Measurement::new("P14", what, "/s", Better::More, ours);
-            report.add(measurement.compared_with("unbound", theirs).goal(1.0, 2.0));
+            report.add(measurement.compared_with(UNBOUND.label(), theirs).goal(1.0, 2.0));
             report.note(format!(
                 "P14, {kind}: {our_lost} queries to Weft timed out, and {their_lost} to unbound"
             ));

@@ -4,9 +4,10 @@
 //! The state consists of tasks that no node can run, so that nothing but the state grows. etcd has
 //! as many values, each as large as a task's record.
 
-use crate::comparison::{ETCD, rig};
+use crate::comparison::rig;
 use crate::load::{Client, Operation};
 use crate::options::{Metric, Options};
+use crate::peers::program::ETCD;
 use crate::peers::{Etcd, Group, TIMEOUT, Weft, memory};
 use crate::report::{Better, Measurement, Report};
 use crate::stats::{growth, interleaved, to_f64};
@@ -65,7 +66,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
             Better::Less,
             vec![empty.0],
         );
-        report.add(measurement.compared_with(ETCD, empty.1.into_iter().collect()));
+        report.add(measurement.compared_with(ETCD.label(), empty.1.into_iter().collect()));
         let used = mb(Weft::pid(&agent)?)?;
         let measurement =
             Measurement::new("P18", "memory of an agent, idle", "MB", Better::Less, vec![used]);
@@ -90,7 +91,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
             ours.push((to_f64(tasks), now.0 - empty.0));
             if let (Some(used), Some(empty)) = (now.1, empty.1) {
                 theirs.push((to_f64(tasks), used - empty));
-                measurement = measurement.compared_with(ETCD, vec![each(used, empty)]);
+                measurement = measurement.compared_with(ETCD.label(), vec![each(used, empty)]);
             } else {
                 measurement = measurement.goal(4.0, 1.0);
             }
@@ -100,7 +101,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
             testbed.restarts(tasks, options, report).await?;
         }
     }
-    for (name, points) in [("a manager", ours), (ETCD, theirs)] {
+    for (name, points) in [("a manager", ours), (ETCD.name, theirs)] {
         if let Some(slope) = growth(&points) {
             report.note(format!(
                 "P18: the memory of {name} above its empty baseline grows with the number of \
@@ -174,7 +175,7 @@ impl Testbed {
         }
         let what = format!("cold start with {tasks} tasks, to the first read");
         let measurement = Measurement::new("P19", what, "ms", Better::Less, ours);
-        report.add(measurement.compared_with(ETCD, theirs).goal(0.5, 0.25));
+        report.add(measurement.compared_with(ETCD.label(), theirs).goal(0.5, 0.25));
         Ok(())
     }
 }

@@ -5,10 +5,10 @@
 //! connection, and waits for each response. etcd's clients put a value of the size of the service's
 //! record.
 
-use crate::comparison::{Comparison, ETCD, LoadPattern, SWARM};
+use crate::comparison::{Comparison, LoadPattern};
 use crate::load::{LoadResult, Operation};
 use crate::options::Options;
-use crate::peers::memory;
+use crate::peers::program::{ETCD, SWARM};
 use crate::report::{Better, Measurement, Report};
 use crate::stats::{growth, median, to_f64};
 
@@ -33,17 +33,23 @@ pub(crate) async fn run(
     let (ours, theirs) = turns.each(LoadResult::rate);
     let what = format!("durable changes/s, 3 members, {clients} clients");
     let measurement = Measurement::new("P1", what, "/s", Better::More, ours.clone());
-    report.add(measurement.compared_with(ETCD, theirs.clone()).goal(2.0, 5.0));
+    report.add(measurement.compared_with(ETCD.label(), theirs.clone()).goal(2.0, 5.0));
     let (p50, etcd_p50) = turns.each(|seen| seen.latency(0.5));
     let what = format!("write latency p50, {clients} clients");
-    report.add(Measurement::new("P1", what, "ms", Better::Less, p50).compared_with(ETCD, etcd_p50));
+    report.add(
+        Measurement::new("P1", what, "ms", Better::Less, p50).compared_with(ETCD.label(), etcd_p50),
+    );
     let (p99, etcd_p99) = turns.each(|seen| seen.latency(0.99));
     let what = format!("write latency p99, {clients} clients");
-    report.add(Measurement::new("P1", what, "ms", Better::Less, p99).compared_with(ETCD, etcd_p99));
+    report.add(
+        Measurement::new("P1", what, "ms", Better::Less, p99).compared_with(ETCD.label(), etcd_p99),
+    );
     let (cost, etcd_cost) = turns.each(LoadResult::cost);
     let what = format!("CPU time of all members per write, {clients} clients");
-    report
-        .add(Measurement::new("P1", what, "us", Better::Less, cost).compared_with(ETCD, etcd_cost));
+    report.add(
+        Measurement::new("P1", what, "us", Better::Less, cost)
+            .compared_with(ETCD.label(), etcd_cost),
+    );
     let each = |of: fn(&crate::hardware_baseline::HardwareBaseline) -> f64| {
         turns.baselines.iter().map(of).collect()
     };
@@ -82,22 +88,16 @@ pub(crate) async fn run(
 async fn swarm(options: &Options, comparison: &Comparison, report: &mut Report) {
     let clients = options.clients;
     let measured = async {
-        let swarm = comparison.swarm().await?;
-        let memory = memory(swarm.pid()?)?;
+        let swarm = comparison.swarm()?;
         let rounds = options.rounds.div_ceil(2);
-        let turns = comparison.turns_with_swarm(&swarm, rounds, clients).await?;
-        anyhow::Ok((memory, turns))
+        comparison.turns_with_swarm(&swarm, rounds, clients).await
     };
     match measured.await {
-        Ok((memory, (ours, theirs))) => {
+        Ok((ours, theirs)) => {
             let rates = |seen: &[LoadResult]| seen.iter().map(LoadResult::rate).collect();
             let what = format!("durable changes/s, 3 members, {clients} clients");
             let measurement = Measurement::new("P1", what, "/s", Better::More, rates(&ours));
-            report.add(measurement.compared_with(SWARM, rates(&theirs)).goal(20.0, 100.0));
-            report.note(format!(
-                "dockerd with an empty swarm uses {} MB of memory",
-                memory.proportional >> 20
-            ));
+            report.add(measurement.compared_with(SWARM.label(), rates(&theirs)).goal(20.0, 100.0));
         }
         Err(error) => report.note(format!("P1: not compared with Swarm mode: {error:#}")),
     }
@@ -111,7 +111,7 @@ async fn curve(
 ) -> anyhow::Result<()> {
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for &clients in &options.curve {
-        let rounds = options.rounds.div_ceil(5);
+        let rounds = options.rounds.div_ceil(options.curve.len());
         let turns =
             comparison.turns(rounds, clients, LoadPattern::Closed(Operation::Write)).await?;
         let (cost, etcd_cost) = turns.each(LoadResult::cost);
@@ -120,14 +120,17 @@ async fn curve(
         ours.push((size, median(&weft)));
         theirs.push((size, median(&etcd)));
         let what = format!("durable changes/s, {clients} clients");
-        report
-            .add(Measurement::new("P1", what, "/s", Better::More, weft).compared_with(ETCD, etcd));
+        report.add(
+            Measurement::new("P1", what, "/s", Better::More, weft)
+                .compared_with(ETCD.label(), etcd),
+        );
         let what = format!("CPU time of all members per write, {clients} clients");
         report.add(
-            Measurement::new("P1", what, "us", Better::Less, cost).compared_with(ETCD, etcd_cost),
+            Measurement::new("P1", what, "us", Better::Less, cost)
+                .compared_with(ETCD.label(), etcd_cost),
         );
     }
-    for (name, points) in [("Weft", ours), (ETCD, theirs)] {
+    for (name, points) in [("Weft", ours), (ETCD.name, theirs)] {
         if let Some(slope) = growth(&points) {
             report.note(format!(
                 "P1: changes/s of {name} grow with the number of clients with a log-log slope of \

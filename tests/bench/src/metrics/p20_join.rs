@@ -4,10 +4,11 @@
 //! A global service already exists. The daemon on the new machine is running, and has the image if
 //! one is needed. The task counts as running when its process appears in `/proc`.
 
-use crate::comparison::{SWARM, rig};
+use crate::comparison::rig;
 use crate::data_plane::TestCluster;
 use crate::options::Options;
-use crate::peers::{Swarm, SwarmService};
+use crate::peers::program::SWARM;
+use crate::peers::{Machine, SwarmService};
 use crate::report::{Better, Measurement, Report};
 use anyhow::Context;
 use std::fs;
@@ -23,11 +24,11 @@ const SWARM_SLEEP: &str = SwarmService::SLEEP;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Measures a swarm first, then a cluster of as many managers.
-pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
+pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     let theirs = if options.no_peers {
         Vec::new()
     } else {
-        swarm(options).await.unwrap_or_else(|error| {
+        block_in_place(|| swarm(options)).unwrap_or_else(|error| {
             report.note(format!("P20: not compared with Swarm mode: {error:#}"));
             Vec::new()
         })
@@ -39,7 +40,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     report.add(if theirs.is_empty() {
         measurement.goal(1000.0, 300.0)
     } else {
-        measurement.compared_with(SWARM, theirs).goal(0.3, 0.3)
+        measurement.compared_with(SWARM.label(), theirs).goal(0.3, 0.3)
     });
     Ok(())
 }
@@ -61,18 +62,15 @@ fn joins(options: &Options, cluster: &TestCluster) -> anyhow::Result<Vec<f64>> {
     Ok(latencies)
 }
 
-async fn swarm(options: &Options) -> anyhow::Result<Vec<f64>> {
-    let rig = block_in_place(|| rig(options))?;
-    let dir = rig.layout().state;
-    let swarm = Swarm::start(&rig, 3, 0).await?;
-    let mut swarm_service = block_in_place(|| SwarmService::start(swarm, &dir))?;
-    let token = swarm_service.swarm().token("Worker").await?;
+fn swarm(options: &Options) -> anyhow::Result<Vec<f64>> {
+    let rig = rig(options)?;
+    let mut swarm = SwarmService::start(&rig)?.swarm;
+    let token = swarm.token("worker")?;
     let mut latencies = Vec::new();
     for round in 0..options.rounds {
-        let host = swarm_service.start_unjoined(&rig, &format!("late{round}"), &dir).await?;
-        let runtime = tokio::runtime::Handle::current();
-        let join = || runtime.block_on(swarm_service.swarm().join(&host, &token));
-        latencies.push(block_in_place(|| until_another_sleeps(SWARM_SLEEP, join))?);
+        let machine = Machine::start(&rig, &format!("late{round}"))?;
+        latencies.push(until_another_sleeps(SWARM_SLEEP, || swarm.join(&machine, &token))?);
+        swarm.machines.push(machine);
     }
     Ok(latencies)
 }
@@ -94,7 +92,7 @@ fn until_another_sleeps(
 }
 
 /// Counts the processes of this machine that execute `sleep SECONDS`, in any container.
-pub(crate) fn sleepers(seconds: &str) -> anyhow::Result<usize> {
+fn sleepers(seconds: &str) -> anyhow::Result<usize> {
     let wanted = format!("sleep\0{seconds}\0");
     let processes = fs::read_dir("/proc").context("list processes")?;
     Ok(processes

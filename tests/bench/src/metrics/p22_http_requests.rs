@@ -8,6 +8,7 @@
 use crate::comparison::weft_binary;
 use crate::http::{Load, Log, Pace, Protocol, Proxy, Site, Software, TURN, TurnResult};
 use crate::options::Options;
+use crate::peers::program::{HAPROXY, NGINX};
 use crate::peers::{cpu, memory};
 use crate::report::{Better, Measurement, Report};
 use crate::stats::{median, quantile_of, to_f64};
@@ -22,9 +23,6 @@ use tokio::task::block_in_place;
 const PACES: [Pace; 2] = [Pace::Full, Pace::Rate(12_800)];
 /// Warm-up, during which a new process connects to the server and faults in its memory.
 const WARM_UP: Duration = Duration::from_millis(100);
-
-const HAPROXY: &str = "haproxy 2.6";
-const NGINX: &str = "nginx 1.22";
 
 /// Measures all of them in alternating turns.
 pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
@@ -114,8 +112,8 @@ fn compare(case: &str, all: &[Software], rounds: &[Vec<Sample>], report: &mut Re
         for (proxy, software) in all.iter().enumerate().skip(1) {
             let compared_with = |name: &str| ours().compared_with(name, values(proxy));
             report.add(match software {
-                Software::Haproxy => compared_with(HAPROXY).goal(1.0, 0.8),
-                Software::Nginx => compared_with(NGINX).goal(1.0, 0.8),
+                Software::Haproxy => compared_with(&HAPROXY.label()).goal(1.0, 0.8),
+                Software::Nginx => compared_with(&NGINX.label()).goal(1.0, 0.8),
                 _ if all.first() == Some(software) => compared_with("itself"),
                 Software::Weft(build) => compared_with(&build.display().to_string()),
             });
@@ -184,7 +182,7 @@ fn sizes(options: &Options, site: &Site, report: &mut Report) -> anyhow::Result<
         measurement.goal(50.0, 40.0)
     } else {
         let theirs = resident(Software::Nginx, Log::Off)?;
-        measurement.compared_with(NGINX, theirs).goal(1.0, 0.8)
+        measurement.compared_with(NGINX.label(), theirs).goal(1.0, 0.8)
     });
     Ok(())
 }

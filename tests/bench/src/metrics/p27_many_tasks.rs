@@ -58,7 +58,9 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
         running = tasks;
     }
     // Long enough for exactly one periodic check.
-    let rest = if options.quick { options.time() } else { CHECK_EVERY };
+    let Some(rest) = options.rest_or(CHECK_EVERY) else {
+        return Ok(());
+    };
     at_rest(report, &sides, &format!("with {running} tasks"), rest, None)?;
     drop(sides);
     for side in start_sides(options, 1)? {

@@ -4,14 +4,15 @@
 //! nodes run no tasks, but are part of the routing mesh, which their CPU time includes.
 
 use crate::comparison::rig;
-use crate::fleet::{Fleet, Observed, PROBE_PORTS, Workload};
-use crate::load::{Client, Operation};
+use crate::fleet::{
+    Counts, Fleet, Monitor, Observed, PROBE_PORTS, Verdict, Workload, pause, request_id, retried,
+};
+use crate::load::{Client, LoadResult, Operation, paced};
 use crate::options::Options;
 use crate::peers::{Group, Weft, cpu, memory};
 use crate::report::{Report, number};
 use crate::stats::quantile_of;
 use anyhow::{Context, ensure};
-use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep, timeout};
@@ -19,6 +20,7 @@ use tonic::transport::Channel;
 use weft_proto::wire;
 use weft_proto::wire::control_client::ControlClient;
 use weft_rig::{Host, contract};
+use weft_tests::peak_megabytes;
 
 const MANAGERS: usize = 3;
 /// Maximum number of rounds of each change.
@@ -32,6 +34,11 @@ const POLL_EACH: Duration = Duration::from_micros(1);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Timeout of a write during an election, before it is repeated.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Writes per second whose latency is measured, and their clients on each manager.
+const WRITE_RATE: f64 = 50.0;
+const WRITERS: usize = 8;
+/// Time within which 99% of the writes at rest must succeed, in ms: Kubernetes' objective.
+const MAX_LATENCY: f64 = 1_000.0;
 
 /// The figures of one size, in the order of the table.
 type Figures = Vec<(String, String)>;
@@ -39,10 +46,10 @@ type Figures = Vec<(String, String)>;
 /// Measures each size on a new cluster. The table is written even if a size fails.
 pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     let mut columns = Vec::new();
-    let mut result = Ok(());
+    let (mut result, mut verdict) = (Ok(()), Verdict::new(options));
     for &nodes in &options.fleet {
         let mut figures = Figures::new();
-        result = measure(options, nodes.into(), &mut figures, report).await;
+        result = measure(options, nodes.into(), &mut figures, &mut verdict, report).await;
         columns.push((nodes, figures));
         if result.is_err() {
             break;
@@ -52,9 +59,9 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     report.note(
         "P28: CPU time is that of all managers together. After the measurement at rest, CPU time \
          and bytes are those beyond the cost at rest. Bytes are those of gRPC messages to agents. \
-         Changes are medians",
+         Changes are medians. The cost of the leader's death includes that of the timed writes",
     );
-    result
+    result.and(verdict.result())
 }
 
 fn table(columns: &[(u16, Figures)]) -> String {
@@ -75,13 +82,14 @@ async fn measure(
     options: &Options,
     nodes: usize,
     figures: &mut Figures,
+    verdict: &mut Verdict,
     report: &mut Report,
 ) -> anyhow::Result<()> {
     let rig = block_in_place(|| rig(options))?;
     let weft = block_in_place(|| Weft::start(&rig, MANAGERS))?;
     let hosts: Vec<&Host> = (0..MANAGERS).map(|n| weft.manager(n)).collect::<Result<_, _>>()?;
     let fleet = block_in_place(|| Fleet::new(&rig, &hosts, nodes))?;
-    let workload = Workload { nodes };
+    let workload = Workload { nodes, tasks_per_node: options.tasks_per_node.into() };
     let addresses = fleet.addresses();
     report.note(format!("P28: {nodes} agents (source addresses: {addresses}) with {workload}"));
     let mut trial = Trial {
@@ -94,18 +102,46 @@ async fn measure(
         hosts,
         fleet: &fleet,
         nodes,
+        ingress: options.ingress_nodes.map(usize::from),
+        counts: Counts::default(),
+        assigned: 0,
+        harm: Harm::default(),
+        peak_memory: 0,
         figures,
+        verdict,
     };
+    if let Some(count) = trial.ingress {
+        report.note(format!("P28: {count} ingress nodes, the managers first"));
+    }
+    let (mut monitor, time) = (Monitor::start(&weft).await?, options.time() * 2);
     let measured = async {
-        trial.join().await?;
+        trial.join(&mut monitor).await?;
+        trial.check_harm(&mut monitor, Expected::Nothing).await?;
         let probe = trial.deploy(workload).await?;
-        trial.rest(options.time() * 2).await?;
-        trial.changes(probe, options.rounds.min(MAX_ROUNDS)).await?;
+        trial.check_harm(&mut monitor, Expected::Tasks(workload.tasks())).await?;
+        trial.rest(time).await?;
+        trial.use_at_rest(time).await?;
+        let rounds = options.rounds.min(MAX_ROUNDS);
+        trial.changes(probe, rounds).await?;
+        trial.check_harm(&mut monitor, Expected::Updates).await?;
         trial.rotate_keys().await?;
+        trial.check_harm(&mut monitor, Expected::Nothing).await?;
         trial.reconnect().await?;
-        trial.kill_leader().await
+        let leader = weft.leader().await?;
+        monitor.ask((leader + 1) % MANAGERS);
+        trial.check_harm(&mut monitor, Expected::Nothing).await?;
+        monitor.ignore(weft.manager(leader)?);
+        trial.kill_leader(leader, time).await?;
+        trial.check_harm(&mut monitor, Expected::NewLeader).await
     };
-    measured.await.with_context(|| format!("with {nodes} nodes\n{}", rig.log_tails()))
+    let measured = measured.await;
+    if let Err(error) = &measured {
+        eprintln!("P28: {error:#}");
+        report.note(format!("P28: until the failure: {:?}", monitor.counts().await));
+    } else {
+        trial.conclude();
+    }
+    measured.with_context(|| format!("with {nodes} nodes\n{}", rig.log_tails()))
 }
 
 /// Resources used so far, between two times, or per second.
@@ -128,11 +164,21 @@ impl Usage {
 }
 
 /// Counts what must not happen.
+#[derive(Clone, Copy, Default)]
 struct Harm {
-    /// When each node got its present state.
-    since: BTreeMap<String, i64>,
-    assigned: usize,
+    down: usize,
+    moved: usize,
     elections: usize,
+}
+
+/// What a phase causes on purpose.
+#[derive(Clone, Copy)]
+enum Expected {
+    Nothing,
+    Tasks(usize),
+    /// Tasks may be added and replaced.
+    Updates,
+    NewLeader,
 }
 
 /// One cluster under test.
@@ -149,32 +195,60 @@ struct Trial<'a> {
     settle: Duration,
     /// Usage per second.
     at_rest: Usage,
+    /// Number of ingress nodes, unless all are.
+    ingress: Option<usize>,
+    /// The counts, and the tasks assigned, before this phase.
+    counts: Counts,
+    assigned: usize,
+    /// Of all phases so far.
+    harm: Harm,
+    /// Of the largest manager, in MB.
+    peak_memory: u64,
     figures: &'a mut Figures,
+    verdict: &'a mut Verdict,
 }
 
 impl Trial<'_> {
-    async fn join(&mut self) -> anyhow::Result<()> {
-        for host in &self.hosts {
-            // Not drained: agents would leave such a manager.
-            let request = wire::UpdateNodeRequest {
-                target: host.name().to_owned(),
-                availability: Some(wire::Availability::Pause.into()),
-                ..wire::UpdateNodeRequest::default()
-            };
-            self.control.update_node(request).await?;
-        }
+    async fn join(&mut self, monitor: &mut Monitor<'_>) -> anyhow::Result<()> {
+        pause(&self.control, &self.hosts).await?;
         let first = self.weft.manager(0)?;
         let token = block_in_place(|| first.weft_ok(&contract::join_token("worker")))?;
         let start = self.start()?;
-        let connected = self.until_all("joining", |agent| agent.session.is_some());
-        tokio::try_join!(self.fleet.join(token.trim()), connected)?;
-        let done = self.finish(start).await?;
-        self.event("All nodes join", &[done]);
-        // The scheduler would prefer those that are ready first.
-        while self.nodes().await?.iter().any(|node| state(node) != wire::NodeState::Ready) {
-            ensure!(start.0.elapsed() < self.limit, "some nodes are not ready");
-            sleep(self.settle).await;
+        let early = self.simulated_ingress().unwrap_or(0);
+        self.fleet.join(token.trim(), 0..early).await?;
+        if let Some(count) = self.ingress {
+            block_in_place(|| self.choose_ingress(count))?;
         }
+        let connected = async {
+            self.until_all("joining", |agent| agent.session.is_some()).await?;
+            self.finish(start).await
+        };
+        let joined = self.fleet.join(token.trim(), early..self.nodes);
+        // The scheduler would prefer those that are ready first.
+        let ready = monitor.until_ready(MANAGERS + self.nodes, self.limit);
+        let (done, (), ()) = tokio::try_join!(connected, joined, ready)?;
+        self.event("All nodes join", &[done]);
+        Ok(())
+    }
+
+    /// Returns how many of the first agents are labeled as ingress nodes, unless all nodes are such.
+    fn simulated_ingress(&self) -> Option<usize> {
+        self.ingress.map(|count| count.saturating_sub(MANAGERS).min(self.nodes))
+    }
+
+    fn choose_ingress(&self, count: usize) -> anyhow::Result<()> {
+        let first = self.weft.manager(0)?;
+        let managers = self.hosts.iter().map(|host| host.name().to_owned());
+        for name in managers.chain((0..self.nodes).map(Fleet::hostname)).take(count) {
+            first.weft_ok(&[
+                "node",
+                "update",
+                "--label-add",
+                "weft.ingress=true",
+                name.as_str(),
+            ])?;
+        }
+        first.weft_ok(&["cluster", "update", "--ingress-nodes", "labeled"])?;
         Ok(())
     }
 
@@ -199,6 +273,27 @@ impl Trial<'_> {
         self.memory()
     }
 
+    async fn use_at_rest(&mut self, time: Duration) -> anyhow::Result<()> {
+        let mut writers = self.weft.clients(WRITERS * MANAGERS).await?;
+        let writes = paced(&mut writers, Operation::Write, WRITE_RATE, time).await;
+        self.latency("Writes at rest", &writes);
+        let slow = writes.errors + writes.latencies.iter().filter(|ms| **ms > MAX_LATENCY).count();
+        let all = writes.errors + writes.latencies.len();
+        let failure = format!("{} nodes: {slow} of {all} writes were slow or failed", self.nodes);
+        self.verdict.require_if_quiet(slow * 100 <= all, failure);
+        let (first, start) = (self.weft.manager(0)?, Instant::now());
+        block_in_place(|| first.weft_ok(&["node", "ls"]))?;
+        self.figure("`weft node ls`", duration(start.elapsed().as_secs_f64()));
+        sleep(self.settle).await;
+        Ok(())
+    }
+
+    fn latency(&mut self, what: &str, writes: &LoadResult) {
+        let [p50, p99] = [0.5, 0.99].map(|q| number(writes.latency(q)));
+        let what = format!("{what}, {WRITE_RATE} per second: p50 / p99 / failed");
+        self.figure(&what, format!("{p50} ms / {p99} ms / {}", writes.errors));
+    }
+
     fn memory(&mut self) -> anyhow::Result<()> {
         let mut largest = 0;
         for pid in &self.pids {
@@ -221,16 +316,24 @@ impl Trial<'_> {
         }
         self.event("One more replica, until all nodes of its network have it as ready", &done);
         done.clear();
+        let ingress = self.simulated_ingress().unwrap_or(self.nodes);
         for published in (PROBE_PORTS..).take(rounds) {
             let protocol = wire::Protocol::Tcp.into();
             probe.ports =
                 vec![wire::Port { protocol, target: 80, published, ..Default::default() }];
             let start = self.start()?;
             self.update(&probe).await?;
-            self.until_all("new port", |agent| agent.probe_port == published).await?;
+            let has_port = |agent: &Observed| agent.probe_port == published;
+            let count = || self.fleet.observed().take(ingress).filter(has_port).count();
+            self.until("new port", || (count(), ingress)).await?;
             done.push(self.finish(start).await?);
         }
-        self.event("One port is published, until all nodes have it", &done);
+        let until = match self.simulated_ingress() {
+            None => "all nodes have it",
+            Some(0) => "the write is acknowledged",
+            Some(_) => "the simulated ingress nodes have it",
+        };
+        self.event(&format!("One port is published, until {until}"), &done);
         Ok(())
     }
 
@@ -238,41 +341,40 @@ impl Trial<'_> {
         let request = wire::UpdateServiceRequest {
             target: spec.name.clone(),
             spec: Some(spec.clone()),
+            request_id: request_id(),
             ..wire::UpdateServiceRequest::default()
         };
-        self.control.update_service(request).await?;
+        retried(async || self.control.clone().update_service(request.clone()).await).await?;
         Ok(())
     }
 
     async fn rotate_keys(&mut self) -> anyhow::Result<()> {
-        let (harm, start) = (self.harm().await?, self.start()?);
+        let start = self.start()?;
         let request = wire::UpdateKeysRequest { rotate: true, ..Default::default() };
         let epoch = self.control.update_keys(request).await?.into_inner().epoch;
         self.until_all("new key", |agent| agent.epoch >= epoch).await?;
         let done = self.finish(start).await?;
         self.event("Key rotation, until the key is active on all nodes", &[done]);
-        self.harm_since(harm).await
+        Ok(())
     }
 
     async fn reconnect(&mut self) -> anyhow::Result<()> {
-        let (harm, failures) = (self.harm().await?, self.sum(|agent| agent.failures));
+        let failures = self.sum(|agent| agent.failures);
         let start = self.start()?;
         self.fleet.disconnect();
         let is_back = |agent: &Observed| agent.session.is_some_and(|(_, at)| at > start.0);
         self.until_all("new sessions", is_back).await?;
         let done = self.finish(start).await?;
-        self.event("All agents return at once, until each has its snapshot", &[done]);
+        self.event("All agents return at once, until each has its assignments", &[done]);
         let failures = self.sum(|agent| agent.failures) - failures;
         self.figure("Attempts that failed", failures.to_string());
-        self.memory()?;
-        self.harm_since(harm).await
+        self.memory()
     }
 
-    async fn kill_leader(&mut self) -> anyhow::Result<()> {
-        let leader = self.weft.leader().await?;
-        let mut writer = self.weft.survivors(leader, 1).await?.pop().context("no survivor")?;
-        self.control = self.weft.control((leader + 1) % MANAGERS).await?;
-        let (dead, harm) = (self.weft.manager(leader)?, self.harm().await?);
+    async fn kill_leader(&mut self, leader: usize, time: Duration) -> anyhow::Result<()> {
+        let mut writers = self.weft.survivors(leader, WRITERS).await?;
+        let mut writer = writers.pop().context("no survivor")?;
+        let dead = self.weft.manager(leader)?;
         self.pids.remove(leader);
         // The others take over its agents.
         let start = self.start()?;
@@ -290,36 +392,56 @@ impl Trial<'_> {
             self.until_all("new sessions", moved).await?;
             Ok(start.0.elapsed())
         };
-        let (written, connected) = tokio::try_join!(written, connected)?;
+        let writes =
+            async { anyhow::Ok(paced(&mut writers, Operation::Write, WRITE_RATE, time).await) };
+        let (written, connected, writes) = tokio::try_join!(written, connected, writes)?;
         let (_, usage) = self.finish(start).await?;
         self.event("The leader is killed, until all agents have sessions", &[(connected, usage)]);
         self.figure("Until the next write", duration(written.as_secs_f64()));
-        self.harm_since(harm).await
-    }
-
-    async fn nodes(&mut self) -> anyhow::Result<Vec<wire::Node>> {
-        Ok(self.control.list_nodes(wire::ListNodesRequest::default()).await?.into_inner().nodes)
-    }
-
-    async fn harm(&mut self) -> anyhow::Result<Harm> {
-        let workers = self.nodes().await?.into_iter().filter(|node| node.manager.is_none());
-        let elected = |host: &&Host| host.log().matches("this manager is now the leader").count();
-        Ok(Harm {
-            since: workers
-                .map(|node| (node.id, node.status.unwrap_or_default().since_ms))
-                .collect(),
-            assigned: self.sum(|agent| agent.assigned),
-            elections: self.hosts.iter().map(elected).sum(),
-        })
-    }
-
-    async fn harm_since(&mut self, before: Harm) -> anyhow::Result<()> {
-        let now = self.harm().await?;
-        let down = now.since.iter().filter(|(id, at)| before.since.get(*id) != Some(at)).count();
-        let (moved, elections) = (now.assigned - before.assigned, now.elections - before.elections);
-        let what = "Nodes declared down / tasks rescheduled / leaders elected";
-        self.figure(what, format!("{down} / {moved} / {elections}"));
+        self.latency(&format!("Writes in the {time:?} from the kill"), &writes);
         Ok(())
+    }
+
+    /// Accounts for all that has happened since the last call.
+    async fn check_harm(
+        &mut self,
+        monitor: &mut Monitor<'_>,
+        expected: Expected,
+    ) -> anyhow::Result<()> {
+        let (now, assigned) = (monitor.counts().await?, self.sum(|agent| agent.assigned));
+        let (down, added) = (now.down - self.counts.down, assigned - self.assigned);
+        let terms = now.terms.saturating_sub(self.counts.terms);
+        let (moved, elections) = match expected {
+            Expected::Nothing => (added, terms),
+            Expected::Tasks(tasks) => (added.saturating_sub(tasks), terms),
+            Expected::Updates => (0, terms),
+            // Split votes may take several terms to elect the one successor.
+            Expected::NewLeader => (added, now.leaders.saturating_sub(self.counts.leaders + 1)),
+        };
+        (self.counts, self.assigned) = (now, assigned);
+        self.harm.down += down;
+        self.harm.moved += moved;
+        self.harm.elections += elections;
+        for pid in &self.pids {
+            self.peak_memory = self.peak_memory.max(peak_megabytes(*pid)?);
+        }
+        let what = "Nodes declared down / tasks rescheduled / Raft terms";
+        self.figure(what, format!("{down} / {moved} / {terms}"));
+        Ok(())
+    }
+
+    fn conclude(&mut self) {
+        let (Harm { down, moved, elections }, nodes) = (self.harm, self.nodes);
+        self.figure(
+            "**In all phases:** peak memory of a manager",
+            format!("{} MB", self.peak_memory),
+        );
+        let what = "Nodes declared down / tasks rescheduled / needless elections";
+        self.figure(what, format!("{down} / {moved} / {elections}"));
+        let failure = format!("{nodes} nodes: {down} declared down, {moved} tasks rescheduled");
+        self.verdict.require(down + moved == 0, failure);
+        let failure = format!("{nodes} nodes: {elections} needless elections");
+        self.verdict.require_if_quiet(elections == 0, failure);
     }
 
     fn sum(&self, of: impl Fn(&Observed) -> usize) -> usize {
@@ -389,10 +511,6 @@ impl Trial<'_> {
         eprintln!("P28: {} nodes: {}: {value}", self.nodes, what.replace("**", ""));
         self.figures.push((what.to_owned(), value));
     }
-}
-
-fn state(node: &wire::Node) -> wire::NodeState {
-    node.status.as_ref().map(wire::NodeStatus::state).unwrap_or_default()
 }
 
 fn duration(seconds: f64) -> String {

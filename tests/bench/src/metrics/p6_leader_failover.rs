@@ -4,10 +4,11 @@
 //! after a second without a response, since etcd's members drop requests while there is no leader.
 //! The first response ends the round.
 
-use crate::comparison::{Comparison, ETCD};
+use crate::comparison::Comparison;
 use crate::load::{Client, Operation};
 use crate::options::Options;
 use crate::peers::Group;
+use crate::peers::program::ETCD;
 use crate::report::{Better, Measurement, Report};
 use crate::stats::{interleaved, quantile_of};
 use anyhow::Context;
@@ -40,7 +41,7 @@ pub(crate) async fn run(
     }
     let measurement =
         Measurement::new("P6", "leader killed, to next commit", "ms", Better::Less, ours.clone());
-    report.add(measurement.compared_with(ETCD, theirs.clone()));
+    report.add(measurement.compared_with(ETCD.label(), theirs.clone()));
     for (name, q, first, moonshot) in
         [("p50", 0.5, 1000.0, 300.0), ("p99", 0.99, 1000.0, 600.0), ("max", 1.0, 1000.0, 600.0)]
     {

@@ -7,10 +7,11 @@
 //!
 //! Compared with Docker's Swarm mode, by DNS only.
 
-use crate::comparison::{SWARM, rig};
+use crate::comparison::rig;
 use crate::data_plane::{ProbeTarget, Prober, Task, TestCluster, is_reachable};
 use crate::options::Options;
-use crate::peers::{SERVICE_NAME, Swarm, SwarmService, SwarmTask};
+use crate::peers::program::SWARM;
+use crate::peers::{SERVICE_NAME, SwarmService, SwarmTask};
 use crate::report::{Better, Measurement, Report};
 use crate::stats::quantile_of;
 use anyhow::Context;
@@ -39,21 +40,16 @@ const SWARM_MEASURE_TIME: Duration = Duration::from_secs(15);
 
 /// Measures a swarm: milliseconds from the failure to the last DNS response that contained the
 /// failed task; empty without a swarm.
-pub(crate) async fn swarm(options: &Options, report: &mut Report) -> Vec<f64> {
+pub(crate) fn swarm(options: &Options, report: &mut Report) -> Vec<f64> {
     if options.no_peers {
         return Vec::new();
     }
-    let measured = async {
-        let rig = block_in_place(|| rig(options))?;
-        let swarm = Swarm::start(&rig, 3, 0).await?;
-        block_in_place(|| {
-            let swarm_service = SwarmService::start(swarm, &rig.layout().state)?;
-            (0..options.kills())
-                .map(|_| measure_swarm_failure(&swarm_service))
-                .collect::<anyhow::Result<_>>()
-        })
-    };
-    measured.await.unwrap_or_else(|error| {
+    let measured = block_in_place(|| -> anyhow::Result<Vec<f64>> {
+        let rig = rig(options)?;
+        let swarm_service = SwarmService::start(&rig)?;
+        (0..options.kills()).map(|_| measure_swarm_failure(&swarm_service)).collect()
+    });
+    measured.unwrap_or_else(|error| {
         report.note(format!("P7: not compared with Swarm mode: {error:#}"));
         Vec::new()
     })
@@ -61,18 +57,15 @@ pub(crate) async fn swarm(options: &Options, report: &mut Report) -> Vec<f64> {
 
 /// Measures a swarm once.
 fn measure_swarm_failure(swarm_service: &SwarmService) -> anyhow::Result<f64> {
-    let (gone, left) = swarm_service.hosts().split_last().context("no member")?;
+    let (gone, left) = swarm_service.swarm.machines.split_last().context("no member")?;
     // A node that returns still has its old task for a while.
     let known = || {
-        let left: Vec<SwarmTask> = left
-            .iter()
-            .map(|host| swarm_service.task_on(host))
-            .collect::<anyhow::Result<_>>()
-            .ok()?;
+        let left: Vec<SwarmTask> =
+            left.iter().map(SwarmTask::on).collect::<anyhow::Result<_>>().ok()?;
         let target = ProbeTarget {
             service: SERVICE_NAME.to_owned(),
             at: None,
-            silent: swarm_service.task_on(gone).ok()?.addr,
+            silent: SwarmTask::on(gone).ok()?.addr,
         };
         let known = left
             .iter()
@@ -82,7 +75,7 @@ fn measure_swarm_failure(swarm_service: &SwarmService) -> anyhow::Result<f64> {
     };
     let (left, target) = poll::until(TIMEOUT, known).context("not all tasks resolve each other")?;
     let left: Vec<&Netns> = left.iter().map(|task_on| &task_on.netns).collect();
-    let [_, named] = measure_from(gone, &left, &target, SWARM_MEASURE_TIME)?;
+    let [_, named] = measure_from(&gone.host, &left, &target, SWARM_MEASURE_TIME)?;
     Ok(named)
 }
 
@@ -191,7 +184,7 @@ fn report_results(when: &str, delays: &[[f64; 2]], peer: Vec<f64>, report: &mut 
         report.add(if peer.is_empty() {
             measurement
         } else {
-            measurement.compared_with(SWARM, peer)
+            measurement.compared_with(SWARM.label(), peer)
         });
         let what = format!("node failure, maximum of {}", delays.len());
         let measurement = Measurement::new("P7", what, "ms", Better::Less, most);

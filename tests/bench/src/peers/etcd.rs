@@ -1,4 +1,4 @@
-//! Runs a cluster of Debian's etcd 3.4.
+//! Runs a cluster of the etcd in `PATH`.
 //!
 //! Clients use a socket without TLS, and members use TLS between each other, both as with Weft.
 //! Everything else is etcd's default.
@@ -136,7 +136,7 @@ impl Etcd {
             .stderr(log);
         let child = host
             .spawn(&mut command)?
-            .context("start etcd: is it installed (deploy/install-deps.sh bench)?")?;
+            .context("start etcd: is it in PATH? make bench fetches it")?;
         let process = &self.member(member)?.process;
         *process.lock().unwrap_or_else(PoisonError::into_inner) = Some(child);
         Ok(())

@@ -1,15 +1,17 @@
-//! Runs the systems under comparison, each as a cluster of three members: Weft, and Debian's etcd
-//! and Docker.
+//! Runs the systems under comparison: Weft, etcd and Docker.
 
 mod etcd;
 mod http;
+mod machine;
 mod process;
+pub(crate) mod program;
 mod socket;
 mod swarm;
 mod swarm_service;
 mod weft;
 
 pub(crate) use etcd::Etcd;
+pub(crate) use machine::{IMAGE, Machine};
 pub(crate) use process::{cpu, cpu_with_children, memory};
 pub(crate) use socket::connect;
 pub(crate) use swarm::Swarm;

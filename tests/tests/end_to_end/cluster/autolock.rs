@@ -36,6 +36,27 @@ fn has_plaintext_key(host: &Host) -> anyhow::Result<bool> {
     Ok(!found.stdout.is_empty())
 }
 
+fn has_crash_in_history(host: &Host) -> Option<()> {
+    let entries = host.weft_json(&["problem", "history", "--format", "json"]).ok()?;
+    entries.as_array()?.iter().find(|entry| entry["object"]["name"] == "crash").map(drop)
+}
+
+fn has_output_of_crash(host: &Host) -> Option<()> {
+    host.weft(&["service", "logs", "crash"]).ok()?.stdout.contains("last words").then_some(())
+}
+
+/// Leaves nothing of a service but its output and an entry in the history.
+fn crash_and_remove(cluster: &Cluster, host: &Host) -> anyhow::Result<()> {
+    let place = format!("node.hostname=={}", host.name());
+    let mut create: Vec<&str> = LINE.to_vec();
+    create.extend(["crash", "--detach", "--constraint", place.as_str()]);
+    create.extend(["--", "sh", "-c", "echo last words; exit 1"]);
+    host.weft_ok(&create)?;
+    cluster.wait("the crash in the history", || has_crash_in_history(host))?;
+    host.weft_ok(&["service", "rm", "crash"])?;
+    cluster.wait("its output", || has_output_of_crash(host))
+}
+
 fn waits_sealed(cluster: &Cluster, host: &Host) -> anyhow::Result<()> {
     let what = format!("sealed keys on {}", host.name());
     cluster.wait(&what, || has_plaintext_key(host).ok().filter(|shown| !shown).map(drop))
@@ -133,6 +154,7 @@ fn a_cluster_with_autolock_from_the_start_never_stores_a_plaintext_key() -> anyh
     let first_manager = cluster.first_manager().clone();
     assert!(!has_plaintext_key(&first_manager)?);
     let key = unlock_key(&first_manager)?;
+    crash_and_remove(&cluster, &first_manager)?;
     let joined = cluster.join("n3", "manager", &first_manager)?;
     assert!(!has_plaintext_key(&joined)?, "it received the key when it joined");
     cluster.wait_for_voters(2)?;
@@ -142,8 +164,13 @@ fn a_cluster_with_autolock_from_the_start_never_stores_a_plaintext_key() -> anyh
     cluster.wait_for_voters(3)?;
     waits_sealed(&cluster, &promoted)?;
 
-    // Kill all of them together, then start and unlock them one at a time.
-    for host in [&first_manager, &joined, &promoted] {
+    // Kill all of them together, then start and unlock them one at a time. The first one reboots,
+    // so it lacks the key of its logs and its history until it is unlocked.
+    let history = first_manager.state_dir().join("raft/problems");
+    cluster.wait("a saved history", || history.exists().then_some(()))?;
+    cluster.rig.cut_power(&first_manager)?;
+    first_manager.heal()?;
+    for host in [&joined, &promoted] {
         host.kill_daemon()?;
     }
     for host in [&first_manager, &joined, &promoted] {
@@ -154,9 +181,14 @@ fn a_cluster_with_autolock_from_the_start_never_stores_a_plaintext_key() -> anyh
     for host in [&first_manager, &joined, &promoted] {
         let opened = unlock(host, &key)?;
         assert!(opened.success(), "{}", opened.stderr);
+        if host.name() == first_manager.name() {
+            // No other manager runs, from which it could copy.
+            cluster.wait("the history from its disk", || has_crash_in_history(host))?;
+        }
     }
     cluster.wait_for_voters(3)?;
     cluster.wait_for_nodes(3)?;
+    cluster.wait("the kept output", || has_output_of_crash(&first_manager))?;
 
     // A demoted manager has no cluster state, and needs no key.
     first_manager.weft_ok(&["node", "demote", "n2"])?;

@@ -7,6 +7,7 @@ pub(crate) mod encryption;
 pub(crate) mod explain;
 pub(crate) mod firewalls;
 pub(crate) mod guests;
+pub(crate) mod ingress_nodes;
 pub(crate) mod ingress_pool;
 pub(crate) mod keys;
 pub(crate) mod nat;

@@ -27,7 +27,7 @@ fn addresses(node: &Host, port: u16) -> [String; 2] {
 }
 
 /// Checks whether a task's connection is accepted. Anything but that and a refusal is an error.
-fn connects(cluster: &Cluster, task: &str, to: &str) -> anyhow::Result<bool> {
+pub(super) fn connects(cluster: &Cluster, task: &str, to: &str) -> anyhow::Result<bool> {
     let (host, port) = to.rsplit_once(':').unwrap_or_default();
     let open = format!(": < /dev/tcp/{}/{port}", host.trim_matches(['[', ']']));
     let output = cluster.in_task(task, &["bash", "-c", &open])?;

@@ -10,19 +10,14 @@ use hickory_proto::op::{Message, ResponseCode};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::answer::{Decision, Transport};
 use super::forward::Forwarding;
+use super::quota::{FORWARDS, Permit, Quota};
 use super::sockets::Sockets;
 use super::table::DnsTable;
 use super::{address_query, answer, forward, tcp, udp};
-
-/// Concurrent forwarded queries of one task, as in Docker. Each holds a socket per resolver for up
-/// to 9.5 s, so the limit keeps one task from using up the agent's descriptors. Beyond it the answer
-/// is SERVFAIL immediately.
-const MAX_CONCURRENT_FORWARDS: usize = 1_024;
 
 /// Error while starting a server.
 #[derive(Debug, thiserror::Error)]
@@ -84,7 +79,7 @@ impl DnsServer {
         let responder = Arc::new(Responder {
             view: Arc::clone(&view),
             queries: AtomicUsize::new(0),
-            forwards: Semaphore::new(MAX_CONCURRENT_FORWARDS),
+            forwards: Quota::of(&FORWARDS),
             warned: AtomicBool::new(false),
         });
         let mut loops = JoinSet::new();
@@ -113,7 +108,7 @@ pub(super) struct Responder {
     view: Arc<ArcSwap<View>>,
     /// Counter that rotates the order of addresses from one query to the next.
     queries: AtomicUsize,
-    forwards: Semaphore,
+    forwards: Arc<Quota>,
     /// Whether the log says that the task has exceeded its forwards.
     warned: AtomicBool,
 }
@@ -133,6 +128,7 @@ pub(super) enum Next {
 pub(super) struct Pending {
     request: Message,
     forwarding: Forwarding,
+    permit: Permit,
 }
 
 impl Responder {
@@ -148,9 +144,28 @@ impl Responder {
             Decision::Ignore => Next::Nothing,
             Decision::Reply(mut reply) => encoded(&mut reply, transport, out),
             Decision::Forward(request) => {
+                let Some(permit) = self.forwards.try_acquire() else {
+                    self.warn_once(&request);
+                    let mut reply = answer::failure(&request, ResponseCode::ServFail);
+                    let limit = answer::size_limit(&request, transport);
+                    let written = answer::encode(&mut reply, limit, out);
+                    return if written.is_ok() { Next::Send } else { Next::Nothing };
+                };
                 let forwarding = view.forwarding.clone();
-                Next::Forward(Pending { request, forwarding })
+                Next::Forward(Pending { request, forwarding, permit })
             }
+        }
+    }
+
+    fn warn_once(&self, refused: &Message) {
+        if let Some(question) = refused.queries.first()
+            && !self.warned.swap(true, Ordering::Relaxed)
+        {
+            tracing::warn!(
+                name = %question.name(),
+                "a task has too many unanswered DNS queries for external names, and further ones \
+                 fail: check the node's resolvers"
+            );
         }
     }
 
@@ -163,23 +178,16 @@ impl Responder {
         transport: Transport,
         out: &mut Vec<u8>,
     ) -> bool {
-        let Pending { request, forwarding } = pending;
-        let answer = match (&forwarding, request.queries.first(), self.forwards.try_acquire()) {
-            (Forwarding::To(upstreams), Some(question), Ok(_permit)) => upstreams
+        let Pending { request, forwarding, permit } = pending;
+        let answer = match (&forwarding, request.queries.first()) {
+            (Forwarding::To(upstreams), Some(question)) => upstreams
                 .ask(packet, question)
                 .await
                 .inspect_err(|error| tracing::debug!(%error, "dns query failed"))
                 .ok(),
-            (_, Some(question), Err(_)) if !self.warned.swap(true, Ordering::Relaxed) => {
-                tracing::warn!(
-                    name = %question.name(),
-                    "a task has {MAX_CONCURRENT_FORWARDS} unanswered DNS queries for external \
-                     names, and further ones fail: check the node's resolvers"
-                );
-                None
-            }
             _ => None,
         };
+        drop(permit);
         let limit = answer::size_limit(&request, transport);
         let mut reply = match answer {
             Some(mut bytes) => {

@@ -11,33 +11,32 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::answer::Transport;
+use super::quota::{CONNECTIONS, Quota};
 use super::server::{Next, Responder};
 
 /// Idle timeout of a connection that neither sends a complete query nor reads a complete response.
 /// RFC 7766 s.6.2.3 recommends a few seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Concurrent connections of one task; TCP is only for answers too large for UDP. Connections
-/// beyond it are closed immediately, so that a task cannot use up the agent's descriptors.
-const MAX_CONNECTIONS: usize = 64;
-
 /// Delay after a failed accept (usually out of descriptors), to avoid a busy loop.
 const ERROR_DELAY: Duration = Duration::from_millis(50);
 
-/// Serves until dropped.
+/// Serves until dropped. Connections beyond the task's quota are closed immediately.
 pub(super) async fn serve(listener: TcpListener, responder: Arc<Responder>) {
     let mut connections = JoinSet::new();
+    let quota = Quota::of(&CONNECTIONS);
     loop {
         let accepted = listener.accept().await;
         while connections.try_join_next().is_some() {}
         match accepted {
-            Ok(_) if connections.len() >= MAX_CONNECTIONS => {}
             Ok((stream, _)) => {
+                let Some(permit) = quota.try_acquire() else { continue };
                 let responder = Arc::clone(&responder);
                 connections.spawn(async move {
                     if let Err(error) = serve_connection(stream, &responder).await {
                         tracing::debug!(%error, "dns connection ended");
                     }
+                    drop(permit);
                 });
             }
             Err(error) => {

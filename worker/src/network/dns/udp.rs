@@ -20,8 +20,7 @@ const ERROR_DELAY: Duration = Duration::from_millis(50);
 
 /// Serves until dropped, or until the runtime shuts down.
 pub(super) async fn serve(socket: Arc<AsyncFd<UdpSocket>>, responder: Arc<Responder>) {
-    // Dropping the loop drops its forwards with this set. The responder limits their number and
-    // fails excess ones without waiting.
+    // Dropping the loop drops its forwards with this set. The responder limits their number.
     let mut forwards = JoinSet::new();
     while let Ok(mut readable) = socket.readable().await {
         while forwards.try_join_next().is_some() {}

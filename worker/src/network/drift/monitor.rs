@@ -21,6 +21,8 @@ pub struct DriftMonitor {
     tracker: RepairTracker,
     /// Namespaces that the current round rechecks.
     checking: BTreeSet<ManagedNetns>,
+    /// What other programs have added, changed or deleted since the last periodic check.
+    touched: BTreeMap<ManagedNetns, BTreeSet<KernelObject>>,
     repairs: watch::Sender<u64>,
 }
 
@@ -32,6 +34,7 @@ impl DriftMonitor {
             monitors: Monitors::default(),
             tracker: RepairTracker::default(),
             checking: BTreeSet::new(),
+            touched: BTreeMap::new(),
             repairs,
         }
     }
@@ -104,6 +107,13 @@ impl DriftMonitor {
         self.monitored = managed;
     }
 
+    /// Returns what was touched between rounds since the last call, for each monitored namespace.
+    /// Only links and forwarding entries are named, and neighbours are left out: traffic changes them.
+    pub fn take_touched(&mut self) -> BTreeMap<ManagedNetns, BTreeSet<KernelObject>> {
+        let mut touched = std::mem::take(&mut self.touched);
+        self.monitored.keys().map(|key| (*key, touched.remove(key).unwrap_or_default())).collect()
+    }
+
     /// Returns true if objects were deleted that no round has checked yet.
     pub fn is_pending(&self) -> bool {
         self.tracker.next_check().is_some()
@@ -128,9 +138,18 @@ impl DriftMonitor {
     fn collect_events(&mut self) {
         let now = Instant::now();
         for (netns, events) in self.monitors.take() {
+            self.touched.entry(netns).or_default().extend(events.iter().filter_map(touched_by));
             self.tracker.record_foreign(netns, events, now);
         }
     }
+}
+
+fn touched_by(event: &KernelEvent) -> Option<KernelObject> {
+    let (KernelEvent::Added(object) | KernelEvent::Removed(object)) = event;
+    if matches!(object, KernelObject::Link(_) | KernelObject::Forwarding(_)) {
+        return Some(object.clone());
+    }
+    (!matches!(object, KernelObject::Neighbour(_))).then_some(KernelObject::Unknown)
 }
 
 /// Returns the nftables table that an object belongs to.

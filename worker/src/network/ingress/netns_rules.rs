@@ -173,7 +173,14 @@ fn egress(rules: &mut Ruleset, mesh: &Mesh) {
     // First, since a port that is published at some addresses only is not taken over at the others.
     let control = |to| vec![to, node_access::to_control_port(), refuse()];
     let mut eg: Vec<_> = to_nodes.clone().map(control).into();
-    eg.extend(to_nodes.clone().map(published));
+    if mesh.published_everywhere {
+        eg.extend(to_nodes.clone().map(published));
+    } else {
+        // On another node, the port may belong to a program of the machine.
+        for (to, own) in to_nodes.iter().zip(node_access::to_own_node()) {
+            eg.push([vec![to.clone()], published(own)].concat());
+        }
+    }
     // Masquerading would make the task look like a member node, so its VXLAN packets would enter
     // every unencrypted network. Nodes may have more addresses than we know, so the port is blocked
     // towards all hosts.

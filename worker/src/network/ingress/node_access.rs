@@ -38,6 +38,11 @@ pub(super) fn to_control_port() -> Expr {
     Expr::in_set(SERVICE, CONTROL)
 }
 
+/// Matches packets to this node, by IPv4 and by IPv6. [`admit`] adds the sets.
+pub(super) fn to_own_node() -> [Expr; 2] {
+    HOST.map(|(name, destination, _)| Expr::in_set([destination], name))
+}
+
 fn add_control_ports(rules: &mut Ruleset, mesh: &Mesh) {
     let ports = mesh.control_ports().map(|port| (service_key(port), Vec::new()));
     rules.set(Set::new(CONTROL, SERVICE), ports);

@@ -188,7 +188,7 @@ fn a_checked_peer_is_probed_until_it_replies_or_is_no_backend() {
 
 #[test]
 fn only_a_large_cluster_has_groups() {
-    let of = |nodes: u16, encrypted| {
+    let of = |nodes: u16, encrypted, ingress_nodes: bool| {
         let (mut desired, mut addresses) = (Desired::default(), BTreeMap::new());
         for n in 1..=nodes {
             let node = NodeId::from_entropy(n.into());
@@ -196,9 +196,11 @@ fn only_a_large_cluster_has_groups() {
             desired.peers.insert(node, PeerRecord { encrypted, ..peer });
             addresses.insert(node, address(n.into()));
         }
+        desired.node_addresses.extend(ingress_nodes.then(|| (0_u16, Arc::default())));
         groups(&desired, NodeId::from_entropy(1), &addresses)
     };
-    assert_eq!(of(255, true), None);
-    assert_eq!(of(256, true), Some(vec![group(256)]));
-    assert_eq!(of(256, false), Some(Vec::new()), "it shares no encrypted network");
+    assert_eq!(of(255, true, false), None);
+    assert_eq!(of(256, true, false), Some(vec![group(256)]));
+    assert_eq!(of(256, false, false), Some(Vec::new()), "it shares no encrypted network");
+    assert_eq!(of(256, true, true), None, "it has few backends");
 }

@@ -5,6 +5,7 @@
 //! many nodes as it probes, a node that joins changes few pairs, and news reaches everyone in a few
 //! hops.
 
+use super::ejection::backend_nodes;
 use crate::desired::Desired;
 use crate::network::rules::lb_table::splitmix64;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +23,8 @@ pub(super) const RINGS: u32 = 10;
 pub type Group = BTreeSet<Ipv4Addr>;
 
 /// Lists the groups of the node `me`: all nodes if the routing mesh is encrypted, and otherwise
-/// those of each encrypted network. `None` in a small cluster.
+/// those of each encrypted network. With ingress nodes, only its backends take the place of all
+/// nodes. `None` if they are few.
 pub fn groups(
     desired: &Desired,
     me: NodeId,
@@ -30,6 +32,12 @@ pub fn groups(
 ) -> Option<Vec<Group>> {
     if desired.peers.len() <= SMALL_CLUSTER {
         return None;
+    }
+    if desired.has_ingress_nodes() && desired.peers.get(&me)?.encrypted {
+        // Managers and ingress nodes are peers of all, and would be in the rings of too many.
+        let backends: Group =
+            backend_nodes(desired).iter().filter_map(|node| addresses.get(node)).copied().collect();
+        return (backends.len() > SMALL_CLUSTER).then(|| vec![backends]);
     }
     if desired.peers.get(&me)?.encrypted {
         return Some(vec![addresses.values().copied().collect()]);

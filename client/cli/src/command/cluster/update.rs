@@ -9,7 +9,7 @@ use crate::command::cluster::route_settings::RouteSettingsArgs;
 use crate::conflict_retry::retry_on_conflict;
 use crate::output;
 use anyhow::ensure;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use ipnet::IpNet;
 use std::net::IpAddr;
 use weft_client::{Client, Control, RequestError};
@@ -47,6 +47,9 @@ pub(crate) struct UpdateArgs {
     /// the mesh
     #[arg(long, value_name = "true|false")]
     ingress_encrypted: Option<bool>,
+    /// Nodes that serve published ports and HTTP routes (all in a new cluster)
+    #[arg(long, value_enum, value_name = "NODES")]
+    ingress_nodes: Option<IngressNodesArg>,
     /// Add a range to the ingress pool, for more nodes and for nodes with over 241 tasks, e.g.
     /// 10.192.0.0/10; it may contain the present ranges (repeatable)
     #[arg(long, value_name = "CIDR")]
@@ -103,6 +106,14 @@ pub(crate) struct UpdateArgs {
     routes: RouteSettingsArgs,
     #[command(flatten)]
     autolock: AutolockArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum IngressNodesArg {
+    /// Every node
+    All,
+    /// Nodes with the label weft.ingress=true
+    Labeled,
 }
 
 /// HTTP routing options.
@@ -183,6 +194,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         || args.name.is_some()
         || args.console_url.is_some()
         || args.ingress_encrypted.is_some()
+        || args.ingress_nodes.is_some()
         || args.ingress_addr_pool_add.len() + args.ingress_addr_pool_rm.len() > 0
         || args.strict_data.is_some()
         || args.strict_access.is_some()
@@ -204,6 +216,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         certificate_ttl_ms: args.cert_ttl,
         development: args.development,
         ingress_encrypted: args.ingress_encrypted,
+        labeled_ingress: args.ingress_nodes.map(|nodes| nodes == IngressNodesArg::Labeled),
         ingress_ranges_add: texts(&args.ingress_addr_pool_add),
         ingress_ranges_rm: texts(&args.ingress_addr_pool_rm),
         strict_data: args.strict_data,
@@ -308,6 +321,9 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         }
         if args.console_url.as_ref().is_some_and(|url| !url.is_empty()) {
             confirm(&client, "--console-url", |it| it.console_url.is_some()).await?;
+        }
+        if args.ingress_nodes == Some(IngressNodesArg::Labeled) {
+            confirm(&client, "--ingress-nodes", |it| it.labeled_ingress).await?;
         }
         if args.strict_data == Some(true) {
             confirm(&client, "--strict-data", |settings| settings.strict_data).await?;

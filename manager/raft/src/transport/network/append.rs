@@ -3,6 +3,7 @@
 
 use super::{Client, append_request, broken, heartbeat, rpc_error, unreachable};
 use crate::convert::{log_id_from_wire, vote_from_wire};
+use crate::transport::network::piggyback::piggyback;
 use crate::transport::peers::{Peers, Purpose};
 use crate::types::{RpcError, TypeConfig, Vote};
 use futures::{Stream, StreamExt, stream};
@@ -120,7 +121,8 @@ fn outbound(
     let peers: Arc<Peers> = Arc::clone(&client.peers);
     let target = client.target;
     let mut header = Some(peers.header(target));
-    input
+    let waiting = Arc::clone(&peers);
+    piggyback(input, move || waiting.follower_waits(Instant::now()))
         .take_while({
             let peers = Arc::clone(&peers);
             move |_| std::future::ready(peers.check_quorum.may_send(Instant::now()))

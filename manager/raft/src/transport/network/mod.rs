@@ -33,6 +33,7 @@ use wire::raft_transfer_reply::Refusal;
 mod append;
 mod heartbeat;
 mod install;
+mod piggyback;
 
 /// Timeout of a vote. The reply is sent once the vote is on the voter's disk, which may take a
 /// second, or twice that if a write is in progress. Replies to an earlier candidacy are ignored.

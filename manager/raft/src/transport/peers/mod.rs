@@ -29,6 +29,9 @@ const WRITES: u32 = 3;
 /// minutes for TCP to time out. Longer than the pauses of a busy machine.
 const REDIAL_AFTER: Duration = Duration::from_secs(2);
 
+/// How long after its call a follower is taken to wait for commits: longer than most writes.
+const WAITS_FOR: Duration = Duration::from_millis(100);
+
 /// Connects to other members.
 pub trait Dialer: Send + Sync + 'static {
     /// Returns a channel to `member`, connected when first used, with mutual authentication; it
@@ -69,6 +72,8 @@ pub(crate) struct Peers {
     pub(crate) match_indexes: MatchIndexes,
     /// Their durable watermarks, as recorded in the log.
     pub(crate) marks: Arc<WatermarkTracker>,
+    /// When a follower last forwarded a proposal or a read.
+    pub(crate) forwarded: Mutex<Option<Instant>>,
     reply_timeout: Duration,
     latency: DiskLatency,
 }
@@ -105,6 +110,7 @@ impl Peers {
             addresses: RwLock::new(BTreeMap::new()),
             pool: Mutex::new(BTreeMap::new()),
             outages: Mutex::default(),
+            forwarded: Mutex::default(),
             check_quorum,
             heartbeat_acks: HeartbeatAcks::default(),
             match_indexes: MatchIndexes::default(),
@@ -118,6 +124,10 @@ impl Peers {
     /// they are on the peer's disk; resending them would make a slow disk slower.
     pub(crate) fn reply_timeout(&self) -> Duration {
         self.reply_timeout.max(self.latency.slowest_write() * WRITES)
+    }
+
+    pub(crate) fn follower_waits(&self, now: Instant) -> bool {
+        self.forwarded.lock().is_some_and(|at| now < at + WAITS_FOR)
     }
 
     /// Returns the header of a call to `to`.

@@ -149,3 +149,17 @@ async fn an_agent_that_waits_for_its_snapshot_is_heard_and_is_sent_no_delta() {
     drop(others);
     assert!(agent.assignments().await.snapshot);
 }
+
+#[tokio::test]
+async fn a_heartbeat_is_answered_with_one_message_that_has_the_new_revision() {
+    let heartbeat = std::time::Duration::from_secs(1);
+    let bed = TestBed::with_heartbeat(vec![cluster().into(), node(1).into()], heartbeat).await;
+    let (mut agent, _, snapshot) = bed.session(&node(1)).await;
+    agent.say(FromAgent::Heartbeat(wire::Heartbeat::default())).await;
+    assert_eq!(agent.assignments().await.revision, snapshot.revision);
+    bed.fake.store.advance(9);
+    bed.dispatcher.shared.delta_log.reached(9).await;
+    tokio::time::sleep(heartbeat / 2).await;
+    agent.say(FromAgent::Heartbeat(wire::Heartbeat::default())).await;
+    assert_eq!(agent.assignments().await.revision, 9);
+}

@@ -14,6 +14,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
 use weft_proto::command::{Change, Command};
+use weft_proto::label::KnownLabel;
 use weft_proto::object::{WITHHOLD_PORTS_LABEL, *};
 use weft_proto::spec::{
     CONTAINER_NAME_LABEL, Image, Labels, NetworkRef, Port, Prefer, Protocol, STACK_LABEL,
@@ -23,15 +24,15 @@ use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, NodeId};
 
 /// A changing state, and the assignments of the agents that follow it.
-struct World {
-    store: Store,
-    seen: View,
-    parts: SnapshotParts,
-    steps: Vec<Arc<DeltaEntry>>,
+pub(super) struct World {
+    pub(super) store: Store,
+    pub(super) seen: View,
+    pub(super) parts: SnapshotParts,
+    pub(super) steps: Vec<Arc<DeltaEntry>>,
 }
 
 impl World {
-    fn new(objects: Vec<Object>) -> World {
+    pub(super) fn new(objects: Vec<Object>) -> World {
         let store = Store::default();
         write(&store, objects.into_iter().map(Change::create).collect());
         let seen = store.view();
@@ -39,7 +40,7 @@ impl World {
     }
 
     /// One step over everything that was written since the last one.
-    fn step(&mut self) {
+    pub(super) fn step(&mut self) {
         let new = self.store.view();
         let sets = self.store.changes_since(self.seen.revision()).unwrap();
         let keys = sets.iter().flat_map(|set| set.changed.iter().copied()).collect();
@@ -55,13 +56,17 @@ impl World {
     }
 
     fn look(&self, agent: &mut AgentSyncState, progress: bool) -> Option<Assignments> {
+        self.update(agent, progress).map(Update::decode)
+    }
+
+    pub(super) fn update(&self, agent: &mut AgentSyncState, progress: bool) -> Option<Update> {
         let after = |step: &&Arc<DeltaEntry>| step.old.revision() >= agent.seen();
         let steps: Vec<_> = self.steps.iter().filter(after).cloned().collect();
-        agent.next_delta(&self.seen, Some(&steps), progress).map(Update::decode)
+        agent.next_delta(&self.seen, Some(&steps), progress)
     }
 }
 
-fn write(store: &Store, changes: Vec<Change>) {
+pub(super) fn write(store: &Store, changes: Vec<Change>) {
     let index = store.view().revision() + 1;
     let command = Command {
         id: CommandId::from_entropy(u128::from(index)),
@@ -73,7 +78,7 @@ fn write(store: &Store, changes: Vec<Change>) {
 }
 
 /// Applies assignments as an agent does.
-fn apply(known: &mut BTreeMap<AssignmentKey, Assignment>, received: Assignments) {
+pub(super) fn apply(known: &mut BTreeMap<AssignmentKey, Assignment>, received: Assignments) {
     if received.snapshot {
         known.clear();
     }
@@ -134,6 +139,7 @@ fn secrets(received: &Assignments) -> Vec<String> {
         | Assignment::Published(_)
         | Assignment::Peer(_)
         | Assignment::Tunnel(_)
+        | Assignment::NodeAddresses(_)
         | Assignment::HttpRouter(_)
         | Assignment::HttpService(_)
         | Assignment::Epochs(_) => None,
@@ -216,7 +222,7 @@ fn next_version(view: &View, n: u8) -> Option<Change> {
 
 /// Labels for a route of service `n`: with a certificate of its own, one that tasks use too, or none,
 /// and in a service cluster or in none.
-fn route_labels(n: u8, what: u8) -> Labels {
+pub(super) fn route_labels(n: u8, what: u8) -> Labels {
     if what.is_multiple_of(8) {
         return Labels::new();
     }
@@ -240,7 +246,7 @@ fn route_labels(n: u8, what: u8) -> Labels {
 }
 
 #[derive(Clone, Debug)]
-enum Event {
+pub(super) enum Event {
     Create(u8, u8, u8),
     Move(u8, TaskState),
     Leave(u8),
@@ -248,13 +254,14 @@ enum Event {
     Node(u8, u8),
     Service(u8, u8),
     Keys(u8),
+    Ingress(u8),
     Routes(u8, u8),
     References(u8, u8),
     Step,
     Look(u8),
 }
 
-fn event() -> impl Strategy<Value = Event> {
+pub(super) fn event() -> impl Strategy<Value = Event> {
     let states =
         vec![TaskState::Assigned, TaskState::Running, TaskState::Running, TaskState::Failed];
     prop_oneof![
@@ -265,6 +272,7 @@ fn event() -> impl Strategy<Value = Event> {
         2 => any::<(u8, u8)>().prop_map(|(n, what)| Event::Node(n, what)),
         2 => any::<(u8, u8)>().prop_map(|(n, what)| Event::Service(n, what)),
         2 => any::<u8>().prop_map(Event::Keys),
+        3 => any::<u8>().prop_map(Event::Ingress),
         4 => any::<(u8, u8)>().prop_map(|(n, what)| Event::Routes(n, what)),
         8 => any::<(u8, u8)>().prop_map(|(n, what)| Event::References(n, what)),
         4 => Just(Event::Step),
@@ -384,8 +392,29 @@ fn change_of_references(view: &View, n: u8, what: u8) -> Option<Change> {
     Some(Change::update(service))
 }
 
+pub(super) fn label_as_ingress(node: &mut Node, is: bool) {
+    node.spec.labels.insert(KnownLabel::Ingress.key().to_owned(), is.to_string());
+}
+
+/// Changes which nodes know all others.
+fn change_of_ingress(view: &View, what: u8) -> Option<Change> {
+    if what < 128 {
+        let mut cluster = Cluster::clone(view.cluster()?);
+        cluster.settings.ingress_nodes =
+            if what < 32 { IngressNodes::All } else { IngressNodes::Labeled };
+        cluster.settings.ingress_encrypted = what & 3 != 0;
+        return Some(Change::update(cluster));
+    }
+    let n = what % 4 + 1;
+    let mut node = Node::clone(view.node(node_id(n.into()))?);
+    label_as_ingress(&mut node, what & 4 != 0);
+    let manager = ManagerStatus { raft_id: n.into(), addr: ([192, 0, 2, n], 2377).into() };
+    node.manager = (what & 24 == 0).then_some(manager);
+    Some(Change::update(node))
+}
+
 /// Returns the changes for an event; empty if it does not apply.
-fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
+pub(super) fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
     let a_task = |n: u8| {
         let tasks: Vec<_> = view.tasks().collect();
         let at = usize::from(n).checked_rem(tasks.len())?;
@@ -452,6 +481,7 @@ fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
         Event::Service(n, what) => change_of_service(view, *n, *what),
         Event::Routes(n, what) => change_of_routes(view, *n, *what),
         Event::References(n, what) => change_of_references(view, *n, *what),
+        Event::Ingress(what) => change_of_ingress(view, *what),
         Event::Keys(what) => Some(match view.key_ring() {
             _ if what % 4 == 0 => {
                 let network = view.network(network_id(1)).unwrap();
@@ -480,26 +510,30 @@ fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
     change.into_iter().collect()
 }
 
+pub(super) fn four_nodes() -> Vec<Object> {
+    let mut objects = base();
+    objects.extend((2..=4).map(|n| {
+        let mut node = node(n);
+        node.tunnel_key = Some(tunnel_key(n));
+        Object::from(node)
+    }));
+    objects.extend((1..=2).map(|n| {
+        let mut network = network(n);
+        network.spec.encrypted = true;
+        Object::from(network)
+    }));
+    objects.push(secret(1, 2).into());
+    objects.extend((1..=3).map(|n| Object::from(service(n, 1))));
+    objects
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
     #[test]
     fn agents_that_follow_the_steps_know_what_is_theirs(
         events in prop::collection::vec(event(), 1..120),
     ) {
-        let mut objects = base();
-        objects.extend((2..=4).map(|n| {
-            let mut node = node(n);
-            node.tunnel_key = Some(tunnel_key(n));
-            Object::from(node)
-        }));
-        objects.extend((1..=2).map(|n| {
-            let mut network = network(n);
-            network.spec.encrypted = true;
-            Object::from(network)
-        }));
-        objects.push(secret(1, 2).into());
-        objects.extend((1..=3).map(|n| Object::from(service(n, 1))));
-        let mut world = World::new(objects);
+        let mut world = World::new(four_nodes());
         let mut agents: Vec<_> = (1..=4_u128)
             .map(|n| {
                 let (agent, snapshot) = world.agent(node_id(n));
@@ -548,6 +582,7 @@ proptest! {
                 | Event::Service(..)
                 | Event::Routes(..)
                 | Event::References(..)
+                | Event::Ingress(_)
                 | Event::Keys(_) => {
                     let changes = changes(&world.store.view(), &event, &mut next);
                     if !changes.is_empty() {

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use weft_proto::finding::Finding;
-use weft_proto::object::{Node, NodeState};
+use weft_proto::object::{Node, NodeState, abbreviate_names};
 use weft_proto::spec::{Availability, Protocol};
 use weft_proto::trace::{NetworkPath, PortQuery, PortTrace};
 use weft_proto::wire::explain_response::Backend as Row;
@@ -89,7 +89,11 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
         return Some(Finding::problem(
             "node",
             format!("{host} is down"),
-            "connect to another node: each of them serves every published port",
+            if facts.state.has_ingress_nodes() {
+                "connect to another node that has the label weft.ingress=true"
+            } else {
+                "connect to another node: each of them serves every published port"
+            },
         ));
     }
     let front = match facts.seen.get(&facts.node.id)? {
@@ -132,6 +136,22 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
     Some(Finding::ok("node", message))
 }
 
+/// Returns a problem if the node is not among those that serve published ports and routes.
+pub(super) fn check_ingress_node(facts: &Facts<'_>) -> Option<Finding> {
+    if facts.state.is_ingress_node(facts.node.id) {
+        return None;
+    }
+    let (host, port) = (facts.host(), facts.port());
+    let ready: Vec<&str> =
+        facts.state.ready_ingress_nodes().map(|node| node.description.hostname.as_str()).collect();
+    let mut remedy = format!("weft node update --label-add weft.ingress=true {host}");
+    if !ready.is_empty() {
+        remedy = format!("connect to one ({}), or run: {remedy}", abbreviate_names(ready));
+    }
+    let message = format!("only ingress nodes serve {port}, and {host} is not one");
+    Some(Finding::problem("published", message, remedy))
+}
+
 /// Checks that a service publishes the port, at this address.
 fn check_published(facts: &Facts<'_>) -> Option<Finding> {
     let (port, number) = (facts.port(), facts.query.port);
@@ -157,10 +177,14 @@ fn check_published(facts: &Facts<'_>) -> Option<Finding> {
         return Some(Finding::problem("published", message, remedy));
     };
     let name = &service.spec.name;
+    if !*host_mode && let Some(problem) = check_ingress_node(facts) {
+        return Some(problem);
+    }
     let message = if *host_mode {
         format!("{port} leads to port {target} of the task of {name} on the same node")
     } else {
-        format!("{port} leads to port {target} of the tasks of {name}, on every node")
+        let node = if facts.state.has_ingress_nodes() { "ingress node" } else { "node" };
+        format!("{port} leads to port {target} of the tasks of {name}, on every {node}")
     };
     let Some(address) = address else {
         return Some(Finding::ok("published", message));

@@ -1,6 +1,6 @@
 //! Diagnoses a connection from outside to a port of the HTTP router.
 
-use super::diagnose::Facts;
+use super::diagnose::{Facts, check_ingress_node};
 use crate::http_routing::{cluster_of_router, clusters_of};
 use weft_proto::finding::Finding;
 use weft_proto::spec::Protocol;
@@ -13,6 +13,9 @@ pub(super) fn diagnose(facts: &Facts<'_>) -> Option<Vec<Finding>> {
         && [settings.port, settings.tls_port].contains(&facts.query.port);
     if !of_routes || facts.published.is_some() || state.routed_services().next().is_none() {
         return None;
+    }
+    if let Some(problem) = check_ingress_node(facts) {
+        return Some(vec![problem]);
     }
     let serves = cluster_of_router(state, facts.node.id).is_some_and(|cluster| {
         let mut services = state.routed_services();

@@ -47,6 +47,7 @@ fn told(state: &State, node: u128) -> Vec<TunnelRecord> {
         | Assignment::Service(_)
         | Assignment::Published(_)
         | Assignment::Peer(_)
+        | Assignment::NodeAddresses(_)
         | Assignment::HttpRouter(_)
         | Assignment::HttpService(_)
         | Assignment::SecretOrConfig(_) => panic!("no key: {piece:?}"),

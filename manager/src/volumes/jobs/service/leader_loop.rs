@@ -9,6 +9,7 @@ use crate::volumes::jobs::service::VolumeJobService;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use weft_proto::command::Change;
@@ -16,6 +17,9 @@ use weft_proto::object::{JobPhase, Object, VolumeJob};
 
 /// Interval at which schedules and timeouts are checked.
 const TICK: Duration = Duration::from_secs(1);
+/// Finding the copies of a volume takes a look at all nodes. For so many of them, the interval grows
+/// by one tick, and rounds run on a blocking thread.
+const MANY_NODES: usize = 500;
 /// Shortest pause between two rounds, so that a busy cluster is not searched for every change.
 const MIN_PAUSE: Duration = Duration::from_millis(20);
 
@@ -34,7 +38,8 @@ impl VolumeJobService {
                 let view = views.borrow_and_update().clone();
                 let (leads, is_tick) = (is_leader(), tick <= Instant::now());
                 if is_tick {
-                    tick = Instant::now() + TICK;
+                    let ticks = u32::try_from(1 + view.count_nodes() / MANY_NODES).unwrap_or(1);
+                    tick = Instant::now() + TICK * ticks;
                 }
                 // Tasks wait for these phases to end.
                 let is_urgent = leads
@@ -54,9 +59,17 @@ impl VolumeJobService {
         stop.run_until_cancelled(rounds).await;
     }
 
-    async fn round(&self, state: &State, schedules: bool) {
+    async fn round(&self, state: &View, schedules: bool) {
         let now = self.clock.timestamp();
-        for changes in jobs::round(state, now, schedules, &mut || self.entropy.bits()) {
+        let (view, entropy) = (Arc::clone(state), Arc::clone(&self.entropy));
+        let plan = move || jobs::round(&view, now, schedules, &mut || entropy.bits());
+        let transactions = if state.count_nodes() < MANY_NODES {
+            plan()
+        } else {
+            // It fails only when the daemon stops.
+            spawn_blocking(plan).await.unwrap_or_default()
+        };
+        for changes in transactions {
             let mut context = None;
             for change in &changes {
                 if let Change::Put { object: Object::VolumeJob(job), .. } = change {

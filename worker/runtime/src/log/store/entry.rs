@@ -115,7 +115,11 @@ impl Entry {
 
     /// Loads a directory. One without a record is deleted, since nobody may read it.
     pub(super) fn load(dir: PathBuf, key: &Arc<dyn RecordKey>) -> Option<Self> {
-        let sealed = fs::read(dir.join(RECORD_FILE)).unwrap_or_default();
+        let sealed = match fs::read(dir.join(RECORD_FILE)) {
+            // It may be readable at the next start.
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return None,
+            read => read.unwrap_or_default(),
+        };
         let plain = key.open(&sealed).unwrap_or_default();
         let Ok(mut record) = serde_json::from_slice::<Record>(&plain) else {
             _ = fs::remove_dir_all(dir);

@@ -150,6 +150,22 @@ async fn limits_outlast_a_restart_and_leave_whole_lines_of_the_end() {
     assert_eq!(node.restart().store.owner(task), None);
 }
 
+#[tokio::test]
+async fn nothing_is_deleted_while_the_key_is_locked_or_a_record_cannot_be_read() {
+    let node = Node::new();
+    let task = node.start(1, &[(1, "a")]).await;
+    node.remove(task).await;
+    let unreadable = node.dir.path().join("other/task");
+    fs::create_dir_all(&unreadable).unwrap();
+    let locked =
+        LogStore::open(node.dir.path().to_owned(), node.runtime.clone(), Arc::new(Second100), None);
+    assert_eq!(locked.owner(task), None);
+    tokio::task::spawn_blocking(move || locked.sweep().unwrap()).await.unwrap();
+    let node = node.restart();
+    assert_eq!(node.read(task, LogRead::default()).await, ["a"]);
+    assert!(unreadable.exists());
+}
+
 #[derive(Debug)]
 struct Plain;
 

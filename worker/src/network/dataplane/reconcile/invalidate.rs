@@ -12,12 +12,33 @@ use weft_kernel::netlink::{PROTOCOL_OURS, TABLE_LOCAL};
 use weft_kernel::netns::Netns;
 use weft_proto::{NetworkId, TaskId};
 
+/// A task that nothing has touched is read at one in this many periodic checks, since a change by
+/// another program during a round is taken for the daemon's own.
+const CHECKS_PER_READ: usize = 10;
+
 impl<I: IngressPlane> DataPlane<I> {
-    /// Marks everything as stale.
-    pub(super) fn invalidate_all(&mut self) {
+    /// Marks everything as stale, except for the tasks that no other program has touched: reading
+    /// them would be most of the work of an idle node.
+    pub(super) fn begin_periodic_check(&mut self) {
         self.settled = None;
         self.overlays.values_mut().for_each(|overlay| overlay.applied = None);
-        self.tasks.values_mut().for_each(|task| task.applied = None);
+        self.checks += 1;
+        let mut touched = self.drift.take_touched();
+        // The kernel does not report that a namespace was unmounted.
+        touched.retain(|netns, _| match netns {
+            ManagedNetns::Network(id) => Netns::exists(self.paths.network(*id)),
+            ManagedNetns::Task(id) => Netns::exists(self.paths.task(*id)),
+            ManagedNetns::Host | ManagedNetns::Ingress | ManagedNetns::Encryption => false,
+        });
+        for (id, task) in &mut self.tasks {
+            let turn = self.checks + id.as_str().bytes().map(usize::from).sum::<usize>();
+            let is_quiet = task.applied.as_ref().is_some_and(|net| is_untouched(net, &touched));
+            if is_quiet && !turn.is_multiple_of(CHECKS_PER_READ) {
+                task.balancer.request_check();
+            } else {
+                task.applied = None;
+            }
+        }
         self.ingress.invalidate();
         self.encryption.invalidate();
     }
@@ -96,6 +117,25 @@ impl<I: IngressPlane> DataPlane<I> {
     }
 }
 
+/// Returns true if a task's namespace and its ports on the networks are known to be untouched.
+fn is_untouched(net: &TaskNet, touched: &BTreeMap<ManagedNetns, BTreeSet<KernelObject>>) -> bool {
+    let Ok(port) = overlay::port_name(net.id) else {
+        return false;
+    };
+    touched.get(&ManagedNetns::Task(net.id)).is_some_and(BTreeSet::is_empty)
+        && net.links.iter().all(|link| {
+            let used = BTreeSet::from([
+                KernelObject::Link(overlay::BRIDGE.to_owned()),
+                KernelObject::Link(port.as_str().to_owned()),
+                KernelObject::Forwarding(link.port.mac),
+                KernelObject::Unknown,
+            ]);
+            touched
+                .get(&ManagedNetns::Network(link.network))
+                .is_some_and(|it| it.is_disjoint(&used))
+        })
+}
+
 /// Returns false if an object is certainly not part of the configuration applied last.
 fn needs(
     overlays: &BTreeMap<NetworkId, OverlayHandle>,
@@ -116,5 +156,35 @@ fn needs(
         }
         (ManagedNetns::Host | ManagedNetns::Ingress, _) => ingress.needs(netns, object),
         (ManagedNetns::Task(_) | ManagedNetns::Encryption, _) => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::fixture::{Cluster, data_addr, network, node};
+    use crate::network::node_networks::{LocalNode, ViewCache, node_networks};
+
+    #[test]
+    fn a_task_is_read_only_if_it_or_its_port_was_touched_or_is_not_monitored() {
+        let cluster = Cluster::of(&[("web.1", 1, &[(1, "10.5.1.3")])]);
+        let (desired, id) = (&cluster.desired, cluster.task("web.1"));
+        let tunnel = Err(String::new());
+        let here = LocalNode { node: node(1), data_addr: data_addr(1), mtu: 1450, port: 1, tunnel };
+        let cache = &mut ViewCache::default();
+        let wanted = node_networks(&here, &desired.tasks, &desired.networks, desired, cache);
+        let net = wanted.tasks[&id].as_ref().unwrap();
+        let is_read = |inside: Option<&str>, outside: &str| {
+            let link = |name: &str| KernelObject::Link(name.to_owned());
+            let touched = BTreeMap::from([
+                (ManagedNetns::Network(network(1)), BTreeSet::from([link(outside)])),
+                (ManagedNetns::Task(id), inside.into_iter().map(link).collect()),
+            ]);
+            !is_untouched(net, &touched)
+        };
+        assert!(!is_read(None, "other"));
+        assert!(is_read(Some("eth0"), "other") && is_read(None, overlay::BRIDGE));
+        assert!(is_read(None, overlay::port_name(id).unwrap().as_str()));
+        assert!(!is_untouched(net, &BTreeMap::new()));
     }
 }

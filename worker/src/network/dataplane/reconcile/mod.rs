@@ -74,6 +74,8 @@ pub struct DataPlane<I> {
     check_every: Duration,
     /// Time of the next resync; `None` before the first round, which compares everything anyway.
     check_at: Option<Instant>,
+    /// Number of resyncs so far.
+    checks: usize,
     /// The arguments of the last round.
     last_request: Request,
     /// The nodes that were unresponsive in the last round.
@@ -124,6 +126,7 @@ impl<I: IngressPlane> DataPlane<I> {
             tasks: BTreeMap::new(),
             check_every: config.check_every,
             check_at: None,
+            checks: 0,
             last_request: Request::default(),
             unresponsive: Arc::default(),
             settled: None,
@@ -162,7 +165,7 @@ impl<I: IngressPlane> DataPlane<I> {
         let mut problems = Vec::new();
         let now = Instant::now();
         if self.check_at.is_none_or(|at| at <= now) {
-            self.invalidate_all();
+            self.begin_periodic_check();
             self.check_at = Some(now + self.check_every);
         }
         let nodes = peers::backend_nodes(desired);

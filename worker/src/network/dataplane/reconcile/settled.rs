@@ -51,6 +51,7 @@ impl Request {
         }
         let last = &mut self.desired;
         let mesh = copy(&mut last.published, &desired.published)
+            | copy(&mut last.node_addresses, &desired.node_addresses)
             | copy(&mut last.http_router, &desired.http_router)
             | copy(&mut last.http_services, &desired.http_services)
             | copy(&mut last.managers, &desired.managers);

@@ -54,7 +54,7 @@ impl Targets {
         shared: &SharedNetworks,
         topology: &Topology,
     ) -> Self {
-        let is_large = desired.peers.len() > SMALL_CLUSTER;
+        let is_large = desired.count_nodes() > SMALL_CLUSTER;
         let target = |node: &NodeId| {
             let peer = desired.peers.get(node).filter(|peer| peer.encrypts)?;
             let nat = topology.peers.get(node).cloned();

@@ -29,8 +29,8 @@ impl Mesh {
 
     /// Returns the part of the mesh that the devices of this node depend on.
     pub(in crate::network::ingress) fn for_devices(&self) -> Mesh {
-        let (http, own, control) = Default::default();
-        Mesh { http, own, control, ..self.without_members() }
+        let (http, own, control, published_everywhere) = Default::default();
+        Mesh { http, own, control, published_everywhere, ..self.without_members() }
     }
 
     /// Returns this mesh and the `next` one without the members that they have in common. Their rules

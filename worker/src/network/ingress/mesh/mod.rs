@@ -38,6 +38,8 @@ pub(super) struct Mesh {
     pub(super) ports: BTreeMap<(Protocol, u16), Vec<SocketAddrV4>>,
     /// Published ports that are restricted to the addresses in some networks.
     pub(super) restricted: BTreeMap<(Protocol, u16), Vec<IpNet>>,
+    /// True if all nodes take over the published ports.
+    pub(super) published_everywhere: bool,
     /// Ports of HTTP routes, if this node serves any.
     http: BTreeSet<u16>,
     /// This node's own addresses, without loopback.
@@ -104,15 +106,7 @@ impl Mesh {
             let data_addr = peer.data_addr;
             Some((peer.number, Peer { data_addr, slice }))
         });
-        let ambiguous = ambiguous_addresses(desired);
-        let addresses = desired.peers.values().flat_map(|peer| {
-            let ipv4 = peer.ipv4_addrs.iter().filter(|ip| !ambiguous.contains(ip));
-            let ipv6 = peer.ipv6_addrs.iter();
-            [peer.data_addr]
-                .into_iter()
-                .chain(ipv6.copied().map(IpAddr::V6))
-                .chain(ipv4.copied().map(IpAddr::V4))
-        });
+        let addresses = node_addresses(desired).into_iter();
         let slices: BTreeSet<_> =
             desired.peers.values().flat_map(PeerRecord::slices).map(IngressSlice::net).collect();
         // Ports are never published on mesh addresses, including this node's own.
@@ -149,7 +143,10 @@ impl Mesh {
             let backends = port.backends.iter().map(backend).collect();
             ((port.protocol, port.port), backends)
         });
-        let docker = desired.peers.values().filter_map(|peer| peer.docker_port);
+        let docker =
+            desired.peers.values().filter_map(|peer| peer.docker_port).chain(
+                desired.node_addresses.values().flat_map(|block| &block.docker_ports).copied(),
+            );
         let control = reserved.iter().copied().chain(docker.map(|port| (Protocol::Tcp, port)));
         let mut mesh = Mesh {
             number,
@@ -159,6 +156,7 @@ impl Mesh {
             peers: peers.collect(),
             ports: ports.collect(),
             restricted: restricted.collect(),
+            published_everywhere: !desired.has_ingress_nodes(),
             http: desired.http_ports().into_iter().flatten().collect(),
             own: own.iter().copied().collect(),
             tasks: BTreeMap::new(),
@@ -322,17 +320,24 @@ pub(super) fn addresses_in<'own>(
     own.into_iter().copied().chain(loopback).filter(move |addr| net.contains(addr))
 }
 
-/// Returns addresses that several nodes report, each for itself, like virtual machines behind a
-/// hypervisor's NAT. From here they do not lead to any of the other nodes.
-fn ambiguous_addresses(desired: &Desired) -> BTreeSet<Ipv4Addr> {
+/// Returns the addresses of all nodes, including those that are no peers.
+fn node_addresses(desired: &Desired) -> Vec<IpAddr> {
+    let (peers, blocks) = (desired.peers.values(), desired.node_addresses.values());
+    let mut all: Vec<IpAddr> = peers.clone().map(|peer| peer.data_addr).collect();
+    all.extend(blocks.clone().flat_map(|block| &block.data_addrs).copied());
+    let reported: Vec<IpAddr> = if desired.has_ingress_nodes() {
+        blocks.flat_map(|block| &block.other_addrs).copied().collect()
+    } else {
+        let ipv4 = peers.clone().flat_map(|peer| &peer.ipv4_addrs).copied().map(IpAddr::V4);
+        ipv4.chain(peers.flat_map(|peer| &peer.ipv6_addrs).copied().map(IpAddr::V6)).collect()
+    };
+    // Several nodes may report one address, each for itself, like virtual machines behind a
+    // hypervisor's NAT. From here it does not lead to any of the other nodes.
     let mut seen = BTreeSet::new();
-    desired
-        .peers
-        .values()
-        .flat_map(|peer| &peer.ipv4_addrs)
-        .copied()
-        .filter(|ip| !seen.insert(*ip))
-        .collect()
+    let ambiguous: BTreeSet<IpAddr> =
+        reported.iter().copied().filter(|ip| ip.is_ipv4() && !seen.insert(*ip)).collect();
+    all.extend(reported.into_iter().filter(|ip| !ambiguous.contains(ip)));
+    all
 }
 
 /// Returns true if a task may open connections to the outside: it has no network at all, or one
@@ -348,7 +353,7 @@ fn may_egress(task: &Task, desired: &Desired) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_proto::assignment::PublishedRecord;
+    use weft_proto::assignment::{NodeAddressesRecord, PublishedRecord};
 
     fn node(n: u16) -> NodeId {
         NodeId::from_entropy(n.into())
@@ -390,6 +395,26 @@ mod tests {
         assert_eq!(peers, [2], "300 is beyond the pool");
         let nodes: Vec<_> = mesh.nodes.iter().map(ToString::to_string).collect();
         assert_eq!(nodes, ["192.0.2.1", "192.0.2.2", "192.0.3.44", "198.51.100.7", "fd00::1"]);
+    }
+
+    #[test]
+    fn nodes_that_are_no_peers_are_protected_too() {
+        let mut desired = desired(&[1]);
+        let block = NodeAddressesRecord {
+            block: 0,
+            data_addrs: vec![IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 9])],
+            other_addrs: ["10.0.2.15", "10.0.2.15", "fd00::9"]
+                .iter()
+                .map(|ip| ip.parse().unwrap())
+                .collect(),
+            docker_ports: [2390].into(),
+        };
+        desired.node_addresses.insert(0, block.into());
+        let mesh = mesh(&desired, &[]).unwrap();
+        let nodes: Vec<_> = mesh.nodes.iter().map(ToString::to_string).collect();
+        assert_eq!(nodes, ["192.0.2.1", "192.0.2.9", "fd00::9"]);
+        assert!(mesh.control_ports().any(|port| port == (Protocol::Tcp, 2390)));
+        assert_eq!((mesh.peers.len(), desired.count_nodes()), (0, 2));
     }
 
     #[test]

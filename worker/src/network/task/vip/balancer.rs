@@ -50,6 +50,14 @@ impl Balancer {
         self.programmed.as_ref().is_some_and(|programmed| !programmed.is_draining())
     }
 
+    /// Makes the next [`update_balancers`] look for what causes no notification: changes of IPVS,
+    /// and the task's first call to its own service.
+    pub fn request_check(&mut self) {
+        if let Some(programmed) = &mut self.programmed {
+            programmed.check_due = true;
+        }
+    }
+
     /// Compares the namespace's rules, services and flows with `net`, and changes what differs. The
     /// local routes of IPVS follow once the task has its addresses.
     ///

@@ -31,7 +31,7 @@ fn vip(backends: &[u8]) -> Vip {
 }
 
 fn shared(vips: impl IntoIterator<Item = (IpAddr, Vip)>) -> TaskVips {
-    TaskVips { shared: Arc::new(vips.into_iter().collect()), own: Vips::new() }
+    TaskVips { shared: Arc::new(vips.into_iter().collect()), ..TaskVips::default() }
 }
 
 /// Some of four addresses, with enough backends to need each of the maps.
@@ -51,7 +51,9 @@ fn any_vips() -> impl Strategy<Value = TaskVips> {
             let itself = Vip { scheduler, backends: vec![ip(1), ip6(1)] };
             own.extend(calls_itself.then_some((addr, itself)));
         }
-        TaskVips { shared: Arc::new(vips), own }
+        let subsets = vips.get(&ip(100)).and_then(|vip| vip.subset_for(ip(30)));
+        let subsets = subsets.into_iter().map(|subset| (ip(100), subset)).collect();
+        TaskVips { shared: Arc::new(vips), own, subsets }
     })
 }
 
@@ -187,6 +189,21 @@ fn a_change_touches_as_few_elements_among_many_services_as_among_few() {
 fn one_more_among_many_backends_moves_only_its_own_slots() {
     let with = |count: u8| shared([(ip(250), vip(&(0..count).collect::<Vec<_>>()))]);
     assert_eq!(elements_touched(&with(209), &with(210)), 2 * 840 / 210);
+}
+
+#[test]
+fn a_replica_that_stops_concerns_twelve_replicas_however_many_there_are() {
+    let of_replica = |replica: u8, backends: &[u8]| {
+        let subset = vip(backends).subset_for(ip(replica)).unwrap();
+        TaskVips { subsets: [(ip(250), subset)].into(), ..shared([(ip(250), vip(backends))]) }
+    };
+    for (count, stops) in [(25_u8, 0_u8), (25, 24), (200, 5), (200, 100)] {
+        let all: Vec<_> = (0..count).collect();
+        let rest: Vec<_> = (0..count).filter(|n| *n != stops).collect();
+        let touched = |n| elements_touched(&of_replica(n, &all), &of_replica(n, &rest));
+        let work: Vec<_> = (0..count).map(touched).filter(|elements| *elements > 0).collect();
+        assert!(work.len() == 12 && work.iter().all(|elements| *elements <= 24), "{work:?}");
+    }
 }
 
 #[test]

@@ -18,6 +18,7 @@ mod marks;
 mod nftables;
 mod plan;
 mod programmed;
+mod subset;
 mod task_vips;
 
 pub use backend::{NoBackend, VipChoice};

@@ -16,17 +16,30 @@ pub struct TaskVips {
     pub shared: Arc<Vips>,
     /// Those of the shared addresses that have other backends for this task.
     pub own: Vips,
+    /// Fewer backends for the addresses of its own service, which do while it does not call them.
+    /// They change only together with the other fields.
+    pub subsets: Vips,
 }
 
 impl TaskVips {
     /// Returns one virtual IP.
     pub fn get(&self, addr: &IpAddr) -> Option<&Vip> {
-        self.own.get(addr).or_else(|| self.shared.get(addr))
+        self.own.get(addr).or_else(|| self.subsets.get(addr)).or_else(|| self.shared.get(addr))
     }
 
     /// Returns a copy of all of them.
     pub(super) fn all(&self) -> Vips {
-        self.shared.iter().chain(&self.own).map(|(addr, vip)| (*addr, vip.clone())).collect()
+        self.shared
+            .iter()
+            .chain(&self.subsets)
+            .chain(&self.own)
+            .map(|(addr, vip)| (*addr, vip.clone()))
+            .collect()
+    }
+
+    /// Returns the addresses that have a subset of their backends.
+    pub(super) fn partial(&self) -> Vec<IpAddr> {
+        self.subsets.keys().copied().collect()
     }
 
     /// Returns true if both are known to be equal without comparing the shared part.
@@ -75,7 +88,8 @@ impl SharedDiff {
         before: &'a TaskVips,
         now: &'a TaskVips,
     ) -> Vec<VipChange<'a>> {
-        let own = before.own.keys().chain(now.own.keys());
+        let own =
+            [&before.own, &before.subsets, &now.own, &now.subsets].into_iter().flat_map(Vips::keys);
         let mut addresses: Vec<_> = self.changed.iter().chain(own).copied().collect();
         addresses.sort_unstable();
         addresses.dedup();

@@ -1,8 +1,6 @@
 //! P21: measures the delays that users see: the first response of a new service with a published
 //! port, on a node without a task, and the duration of `service create` and `service scale`. The
-//! tasks are processes. [`containers`] has the comparison with Swarm mode.
-
-mod containers;
+//! tasks are processes.
 
 use crate::data_plane::TestCluster;
 use crate::options::Options;
@@ -31,19 +29,8 @@ struct Returned {
     scale: Vec<f64>,
 }
 
-/// Measures processes, then containers.
-pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
-    measure_processes(options, report)?;
-    if !options.no_peers
-        && let Err(error) = containers::compare(options, report).await
-    {
-        report.note(format!("P21: not compared with Swarm mode: {error:#}"));
-    }
-    Ok(())
-}
-
 /// Measures a cluster of three managers and two workers.
-fn measure_processes(options: &Options, report: &mut Report) -> anyhow::Result<()> {
+pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     let cluster = TestCluster::start(options, 3, 2)?;
     let (mut responses, mut ours) = (Vec::new(), Returned::default());
     block_in_place(|| {

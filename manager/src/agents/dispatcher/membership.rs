@@ -1,0 +1,50 @@
+//! Finds the nodes that join or leave networks in a step, and shares what their sessions and those
+//! of the other members need. Pure.
+
+use crate::agents::dispatcher::assignment::{networks_of, of_network};
+use crate::agents::dispatcher::encoded::Changes;
+use crate::store::State;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+use weft_proto::{NetworkId, NodeId};
+
+/// The change of the nodes on one network.
+#[derive(Debug, Default)]
+pub(super) struct MembershipDelta {
+    /// Nodes that have joined or left.
+    pub(super) moved: Vec<NodeId>,
+    /// Nodes that are on it afterwards.
+    pub(super) members: BTreeSet<NodeId>,
+    upserts: OnceLock<Changes>,
+    removals: OnceLock<Changes>,
+}
+
+impl MembershipDelta {
+    /// Returns the changes by network. `nodes` has all whose networks differ.
+    pub(super) fn all(
+        old: &State,
+        new: &State,
+        nodes: &BTreeSet<NodeId>,
+    ) -> BTreeMap<NetworkId, MembershipDelta> {
+        let mut all: BTreeMap<NetworkId, MembershipDelta> = BTreeMap::new();
+        for node in nodes {
+            for id in networks_of(old, *node).symmetric_difference(&networks_of(new, *node)) {
+                all.entry(*id).or_default().moved.push(*node);
+            }
+        }
+        for (id, delta) in &mut all {
+            delta.members = new.nodes_of_network(*id);
+        }
+        all
+    }
+
+    /// Returns the changes for a node that has joined.
+    pub(super) fn joined(&self, new: &State, id: NetworkId) -> &Changes {
+        self.upserts.get_or_init(|| of_network(new, id).map(|one| (one.key(), Some(one))).collect())
+    }
+
+    /// Returns the changes for a node that has left.
+    pub(super) fn left(&self, old: &State, id: NetworkId) -> &Changes {
+        self.removals.get_or_init(|| of_network(old, id).map(|one| (one.key(), None)).collect())
+    }
+}
