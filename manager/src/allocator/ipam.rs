@@ -174,10 +174,8 @@ pub fn choose_subnet(state: &State, requested: Option<IpNet>) -> Result<IpNet, A
             .map(IpNet::V4)
             .filter(|subnet| is_free(*subnet))
     };
-    let around = state.nodes().flat_map(|node| &node.description.ipv4_nets);
-    let around: SubnetSet = around.copied().map(IpNet::V4).collect();
     free()
-        .find(|subnet| !around.overlaps(*subnet))
+        .find(|subnet| !state.host_networks().overlaps(*subnet))
         .or_else(|| free().next())
         .ok_or(AllocateError::Subnets { prefix: settings.subnet_prefix })
 }
@@ -252,11 +250,12 @@ fn free_check(
     is_of_family: fn(&IpAddr) -> bool,
 ) -> impl Fn(IpNet) -> bool {
     let networks = state.networks().flat_map(|network| network.subnets().all());
-    let taken: SubnetSet = networks
-        .chain(state.nodes().map(|node| IpNet::from(node.data_addr)))
-        .filter(|net| is_of_family(&net.addr()))
-        .collect();
-    move |subnet| !taken.overlaps(subnet) && ingress_overlap(state, settings, subnet).is_none()
+    let taken: SubnetSet = networks.filter(|net| is_of_family(&net.addr())).collect();
+    move |subnet| {
+        !taken.overlaps(subnet)
+            && !state.data_addrs().overlaps(subnet)
+            && ingress_overlap(state, settings, subnet).is_none()
+    }
 }
 
 /// Checks that `subnet6` has an address for every address of `subnet`.

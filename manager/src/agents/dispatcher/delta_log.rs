@@ -25,6 +25,9 @@ use weft_proto::{NetworkId, NodeId};
 const MAX_ENTRIES: usize = 512;
 /// Maximum number of changed objects and assignments kept in total.
 const MAX_CHANGES: usize = 65_536;
+/// The same for each task, if that is more. Sessions of a large cluster wait longer for their turn,
+/// and comparing states would put them further behind.
+const MAX_CHANGES_PER_TASK: usize = 8;
 /// Cost of a delta, as a multiple of its computation time: under load, 90% of the time is left for
 /// other work.
 const COST_FACTOR: u32 = 10;
@@ -199,6 +202,7 @@ impl DeltaLog {
     /// Drops the deltas that every agent has `applied`, and those beyond the limits. Each holds a
     /// state, and so an old version of every object that has changed since.
     fn trim(&self, applied: Option<u64>) {
+        let max_size = MAX_CHANGES.max(self.view().count_tasks() * MAX_CHANGES_PER_TASK);
         let mut steps = self.steps.lock();
         let mut size: usize = steps.iter().map(|step| step.size).sum();
         // The newest one stays: without it, every session would compare the whole states.
@@ -206,7 +210,7 @@ impl DeltaLog {
             && let Some(oldest) = steps.front()
             && (applied.is_none_or(|applied| applied >= oldest.new.revision())
                 || steps.len() > MAX_ENTRIES
-                || size > MAX_CHANGES)
+                || size > max_size)
         {
             size -= oldest.size;
             steps.pop_front();

@@ -7,18 +7,19 @@ mod window;
 #[cfg(test)]
 mod tests;
 
+use crate::api::blocking::block_in_place_if_large;
 use crate::api::flow_control::queue::{Flow, Flows, Limit, Running};
 use crate::auth::request_context::{self, LogLimiter};
 use crate::store::Store;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
-use http_body::Frame;
+use http_body::{Body as _, Frame};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::future::pending;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -34,7 +35,7 @@ const MAX_WAIT: Duration = Duration::from_secs(5);
 /// When a refused call should be repeated, in the header that gRPC libraries obey.
 const RETRY_AFTER_MS: u32 = 1_000;
 /// Tasks that the responses to one caller may hold together, if each lists all.
-const MAX_LISTED: usize = 32_000;
+const MAX_LISTED: usize = 8_000;
 
 /// Wraps the control service. Clones share their queues.
 #[derive(Clone, Debug)]
@@ -104,12 +105,24 @@ where
             };
             let response = inner.call(request).await?;
             // A list takes memory until its client has read it. Streams may last forever.
-            Ok(if is_list { response.map(|body| holding(body, running)) } else { response })
+            Ok(if is_list && !response.body().is_end_stream() {
+                response.map(|body| holding(shared.encoding(body), running))
+            } else {
+                response
+            })
         })
     }
 }
 
 impl Shared {
+    /// A response is encoded when its body is polled. For a large list that takes as long as making
+    /// it, and would hold up every connection of the thread.
+    fn encoding(self: Arc<Self>, mut body: Body) -> Body {
+        Body::new(StreamBody::new(stream::poll_fn(move |context| {
+            block_in_place_if_large(&self.store.view(), || Pin::new(&mut body).poll_frame(context))
+        })))
+    }
+
     fn refuse(&self, rpc: &str) -> Status {
         if let Some(skipped) = self.refusals.allow(Instant::now()) {
             let caller = request_context::identity();

@@ -119,7 +119,7 @@ fn next_epoch(state: &State, key: SecretKey, now: Timestamp) -> KeyEpoch {
 /// Returns the root CA that a base must belong to; `None` if keys are not to be derived. A new root
 /// is the remedy for a stolen manager or backup, so it replaces the base as well.
 fn base_root(state: &State) -> Option<Fingerprint> {
-    let large = state.nodes().nth(SMALL_CLUSTER).is_some();
+    let large = state.count_nodes() > SMALL_CLUSTER;
     let derives = large && state.manager_without(Feature::DerivedKeys).is_none();
     let root = state.cluster().filter(|_| derives)?.root_certificate.as_slice();
     Some(RootDigest::of(&root.into()).into())

@@ -11,6 +11,7 @@ mod images;
 mod ingress_slices;
 mod lookups;
 mod node_access;
+mod node_cache;
 mod node_index;
 mod peers;
 mod recent_commands;
@@ -59,6 +60,7 @@ pub struct State {
     cluster: Option<Arc<Cluster>>,
     nodes: Table<NodeId, Node>,
     node_index: node_index::NodeIndex,
+    node_cache: Arc<node_cache::NodeCache>,
     networks: Table<NetworkId, Network>,
     services: Table<ServiceId, Service>,
     service_routes: Table<ServiceId, ServiceRoutes>,
@@ -118,11 +120,6 @@ impl State {
     /// Returns the data-plane keys; `None` until something needs them.
     pub fn key_ring(&self) -> Option<&Arc<KeyRing>> {
         self.key_ring.as_ref()
-    }
-
-    /// Returns all nodes, by ID.
-    pub fn nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
-        self.nodes.values()
     }
 
     /// Returns a node.

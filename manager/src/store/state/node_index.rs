@@ -118,11 +118,13 @@ impl State {
     pub(super) fn put_node(&mut self, node: Arc<Node>) {
         self.node_index.set(node.id, Some(&node));
         self.nodes.insert_mut(node.id, node);
+        self.node_cache = Arc::default();
     }
 
     pub(super) fn remove_node(&mut self, id: NodeId) {
         self.node_index.set(id, None);
         self.nodes.remove_mut(&id);
+        self.node_cache = Arc::default();
     }
 }
 
