@@ -2,6 +2,7 @@
 
 use crate::contexts::Bundle;
 use crate::error::{REQUEST_TIMEOUT, RequestError, Unreachable, root_cause};
+use crate::pushback::RetryingChannel;
 use crate::ssh::{self, Login};
 use crate::stale_reads::{STALE, StaleReads};
 use hyper_util::rt::TokioIo;
@@ -25,14 +26,15 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
 const MESSAGE_MAX: usize = 512 << 20;
 
 /// Client of the `Control` service.
-pub type Control = ControlClient<Channel>;
+pub type Control = ControlClient<RetryingChannel>;
 
 /// Returns the default path of the daemon's socket.
 pub fn default_socket() -> PathBuf {
     PathBuf::from(defaults::RUN_DIR).join(defaults::SOCKET_NAME)
 }
 
-/// Connection to a daemon or manager. It retries only within [`Client::retry`].
+/// Connection to a daemon or manager. Calls that may have started are repeated only within
+/// [`Client::retry`].
 #[derive(Clone, Debug)]
 pub struct Client {
     channel: Channel,
@@ -156,7 +158,7 @@ impl Client {
 
     /// Returns a client for calls about the cluster.
     pub fn control(&self) -> Control {
-        ControlClient::new(self.channel.clone()).max_decoding_message_size(MESSAGE_MAX)
+        ControlClient::new(RetryingChannel(self.channel())).max_decoding_message_size(MESSAGE_MAX)
     }
 
     /// Returns a client for calls about this node.

@@ -11,6 +11,7 @@ mod error;
 #[cfg(feature = "test-util")]
 pub mod fake;
 pub mod logs;
+mod pushback;
 pub mod registry_login;
 pub mod release;
 mod retry;
@@ -25,4 +26,5 @@ pub mod volume_job;
 
 pub use connection::{Client, Control, default_socket};
 pub use error::{RequestError, Unreachable, is_denied};
+pub use pushback::RetryingChannel;
 pub use stale_reads::{STALE, stale_read};

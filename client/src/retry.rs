@@ -2,13 +2,14 @@
 
 use crate::connection::{Client, Control};
 use crate::error::RequestError;
+use crate::pushback::pushback;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tonic::{Response, Status};
 
 /// How long requests are retried: longer than an election or a daemon restart takes, shorter than
 /// managers remember request IDs.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 impl Client {
@@ -19,17 +20,20 @@ impl Client {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         let deadline = Instant::now() + RETRY_TIMEOUT;
-        let mut reported = false;
+        let (mut reported, mut may_be_applied) = (false, false);
         loop {
             let error = match call(self.control()).await {
                 Ok(response) => return Ok(response.into_inner()),
-                Err(status) => RequestError::from(status),
+                Err(status) => {
+                    may_be_applied |= pushback(&status).is_none();
+                    RequestError::from(status)
+                }
             };
             if !error.is_retryable() {
                 return Err(error);
             }
             if Instant::now() >= deadline {
-                return Err(error.maybe_applied());
+                return Err(if may_be_applied { error.maybe_applied() } else { error });
             }
             if !reported {
                 let reason = crate::terminal_text::one_line(&error.to_string());
