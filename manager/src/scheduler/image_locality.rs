@@ -10,30 +10,40 @@ use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, ServiceId};
 
-/// The nodes that have run each image which tasks of one service recently failed to pull.
-#[derive(Debug, Default)]
-pub(super) struct ImageLocality(BTreeMap<String, BTreeSet<NodeId>>);
+/// The images that tasks recently failed to pull, and where they are.
+#[derive(Debug)]
+pub(super) struct ImageLocality {
+    /// By service, since another one may have the right credentials.
+    failed: BTreeSet<(ServiceId, String)>,
+    /// The nodes that have run each of these images.
+    nodes: BTreeMap<String, BTreeSet<NodeId>>,
+}
 
 impl ImageLocality {
-    pub(super) fn of(state: &State, service: ServiceId, now: Timestamp) -> ImageLocality {
-        let mut images: BTreeMap<String, BTreeSet<NodeId>> = state
-            .failed_starts_of(service)
+    /// Reads all tasks at most once, for however many services.
+    pub(super) fn of(state: &State, services: BTreeSet<ServiceId>, now: Timestamp) -> Self {
+        let failed: BTreeSet<(ServiceId, String)> = services
+            .into_iter()
+            .flat_map(|service| state.failed_starts_of(service))
             .filter(|task| now.since(task.status.at) < FAILURE_WINDOW)
-            .filter_map(|task| Some((image(task)?, BTreeSet::new())))
+            .filter_map(|task| Some((task.service, image(task)?)))
             .collect();
-        if !images.is_empty() {
+        let mut nodes: BTreeMap<String, BTreeSet<NodeId>> =
+            failed.iter().map(|(_, image)| (image.clone(), BTreeSet::new())).collect();
+        if !nodes.is_empty() {
             for task in state.tasks().filter(|task| has_run(task)) {
-                if let Some(nodes) = image(task).and_then(|image| images.get_mut(&image)) {
+                if let Some(nodes) = image(task).and_then(|image| nodes.get_mut(&image)) {
                     nodes.extend(task.node);
                 }
             }
         }
-        ImageLocality(images)
+        ImageLocality { failed, nodes }
     }
 
     /// Returns the nodes to prefer for a task; `None` if any node can pull its image.
     pub(super) fn nodes(&self, task: &Task) -> Option<BTreeSet<NodeId>> {
-        self.0.get(&image(task)?).cloned()
+        let (_, image) = self.failed.get(&(task.service, image(task)?))?;
+        self.nodes.get(image).cloned()
     }
 }
 

@@ -28,8 +28,6 @@ pub struct VolumeTable<'a> {
     disabled: bool,
     /// Nodes that have a volume, by its name, whether or not the cluster knows it.
     reported: OnceCell<BTreeMap<&'a str, BTreeSet<NodeId>>>,
-    /// Names of the volumes that exist, or that replicas have used.
-    names: OnceCell<BTreeSet<&'a str>>,
     /// The highest epoch of each replica, and the nodes on which it has that.
     epochs: OnceCell<BTreeMap<&'a Replica, (DataEpoch, BTreeSet<NodeId>)>>,
     stopping: OnceCell<Vec<&'a Task>>,
@@ -49,7 +47,6 @@ impl<'a> VolumeTable<'a> {
             trusted,
             disabled: state.manager_without(Feature::Volumes).is_some(),
             reported: OnceCell::new(),
-            names: OnceCell::new(),
             epochs: OnceCell::new(),
             stopping: OnceCell::new(),
             drafts: BTreeMap::new(),
@@ -66,25 +63,19 @@ impl<'a> VolumeTable<'a> {
         if task.spec.image.is_none() {
             return Vec::new();
         }
-        let names = self.names.get_or_init(|| {
-            let of_node = |node: &'a Node| {
-                let used = node.description.data.copies.keys().chain(node.data_choices.keys());
-                node.description
-                    .volumes
-                    .iter()
-                    .map(String::as_str)
-                    .chain(used.map(DataSource::as_str))
-            };
-            let lost = self.state.lost_copies().iter().map(|lost| lost.source.as_str());
-            self.state.nodes().flat_map(|node| of_node(node)).chain(lost).collect()
-        });
         let prefix = task.volume_prefix();
-        names
+        let on_nodes = self
+            .state
+            .data_names()
             .range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded))
-            .take_while(|name| name.starts_with(&prefix))
+            .map(String::as_str)
+            .take_while(|name| name.starts_with(&prefix));
+        let lost = self.state.lost_copies().iter().map(|lost| lost.source.as_str());
+        let names: BTreeSet<&str> = on_nodes
+            .chain(lost.filter(|name| name.starts_with(&prefix)))
             .filter(|name| task.keeps_image_volume(name))
-            .map(|name| DataSource::Volume((*name).to_owned()))
-            .collect()
+            .collect();
+        names.into_iter().map(|name| DataSource::Volume(name.to_owned())).collect()
     }
 
     /// Lists the tasks of removed and stopped services that may still run on a node that responds.

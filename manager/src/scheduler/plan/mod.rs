@@ -155,6 +155,7 @@ impl Scheduler {
             .flat_map(|info| info.node.volume_removals.values().cloned())
             .collect();
         let networks = tasks.iter().flat_map(|task| task.spec.networks.iter().map(|net| net.id));
+        let pulling = tasks.iter().filter(|it| it.spec.image.is_some()).map(|task| task.service);
         let mut round = Round {
             nat: NatFilter::of(&self.seen, networks),
             pending_removals,
@@ -162,7 +163,7 @@ impl Scheduler {
             index: &mut self.index,
             state: &self.seen,
             leaving: BTreeMap::new(),
-            images: ImageLocality::default(),
+            images: ImageLocality::of(&self.seen, pulling.collect(), now),
             waiting: self.waiting.len(),
             now,
             placement: Placement::default(),
@@ -187,9 +188,8 @@ impl Scheduler {
 struct Round<'a> {
     index: &'a mut NodeIndex,
     state: &'a State,
-    /// Of the service that is being placed: see [`TaskGroup::leaving`],
+    /// Of the service that is being placed: see [`TaskGroup::leaving`].
     leaving: BTreeMap<NodeId, usize>,
-    /// and the nodes that have its images.
     images: ImageLocality,
     /// `None` if no task can have any.
     volumes: Option<VolumeTable<'a>>,
@@ -206,10 +206,6 @@ impl Round<'_> {
     fn place_all(&mut self, tasks: &[Arc<Task>]) {
         for service in tasks.chunk_by(|a, b| a.service == b.service) {
             self.leaving = self.count_leaving(service);
-            let pulls = service.iter().find(|task| task.spec.image.is_some());
-            self.images = pulls
-                .map(|task| ImageLocality::of(self.state, task.service, self.now))
-                .unwrap_or_default();
             let (replacements, others): (Vec<_>, Vec<_>) =
                 service.iter().partition(|task| task.replaces.is_some());
             self.place(&others);

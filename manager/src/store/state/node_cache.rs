@@ -3,6 +3,7 @@
 use super::State;
 use crate::store::SubnetSet;
 use ipnet::IpNet;
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use weft_proto::object::Node;
 
@@ -12,6 +13,7 @@ pub(super) struct NodeCache {
     list: OnceLock<Vec<Arc<Node>>>,
     data_addrs: OnceLock<SubnetSet>,
     ipv4_nets: OnceLock<SubnetSet>,
+    data_names: OnceLock<BTreeSet<String>>,
 }
 
 impl State {
@@ -30,5 +32,17 @@ impl State {
     pub fn host_networks(&self) -> &SubnetSet {
         let nets = || self.nodes().flat_map(|node| &node.description.ipv4_nets);
         self.node_cache.ipv4_nets.get_or_init(|| nets().copied().map(IpNet::V4).collect())
+    }
+
+    /// Returns the names of the volumes that nodes have, and of the data that replicas have used.
+    pub fn data_names(&self) -> &BTreeSet<String> {
+        self.node_cache.data_names.get_or_init(|| {
+            let names = self.nodes().flat_map(|node| {
+                let used = node.description.data.copies.keys().chain(node.data_choices.keys());
+                let volumes = node.description.volumes.iter().cloned();
+                volumes.chain(used.map(|source| source.as_str().to_owned()))
+            });
+            names.collect()
+        })
     }
 }
