@@ -129,6 +129,9 @@ impl Feed<'_> {
         }
         let shared = Arc::clone(self.shared);
         let compute = move || {
+            if let Some(snapshot) = sync_state.restart(&shared.delta_log.snapshot_parts()) {
+                return (sync_state, Some(snapshot));
+            }
             // Includes what has changed while this waited for its turn.
             let view = shared.delta_log.view();
             let steps = shared.delta_log.since(sync_state.seen());

@@ -55,7 +55,7 @@ pub(super) fn service(
         name: service.spec.name.clone(),
         labels: routes.map(|routes| routes.labels().clone()).unwrap_or_default(),
         ports: routes.map(|routes| routes.context().ports.clone()).unwrap_or_default(),
-        called_ports: called_ports(view, id),
+        called_ports: view.called_ports(id).into_iter().collect(),
         context: routes.map(|routes| routes.context().encode()).unwrap_or_default(),
         backends: among.tasks(view, id).into_iter().filter_map(to_backend).collect(),
         secrets: routes
@@ -73,13 +73,6 @@ fn is_needed(view: &State, id: ServiceId, cluster: &ServiceCluster) -> bool {
         .filter(|id| view.service(*id).is_some_and(|service| !service.stopped))
         .filter_map(|id| view.service_routes(id))
         .any(|routes| routes.read().routes.iter().any(|route| route.service_cluster == *cluster))
-}
-
-/// Returns the ports of a service that forward authentication calls.
-fn called_ports(view: &State, id: ServiceId) -> Vec<u16> {
-    let callers = view.callers_of(id).filter_map(|caller| view.service_routes(caller));
-    let calls = callers.flat_map(|routes| routes.calls()).filter(|(called, _)| *called == id);
-    calls.map(|(_, port)| port).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Returns the secrets of a service's routes in a service cluster, at their current versions: a renewed

@@ -119,12 +119,17 @@ impl NodeHello {
         })
     }
 
-    /// Rejects a downgraded agent that would send connections to slices which it does not route.
+    /// Rejects a downgraded agent that would send connections to slices which it does not route, or
+    /// could not read its assignments.
     pub(super) fn check_release(&self, view: &State) -> Result<(), Status> {
-        let feature = Feature::IngressGrowth;
-        if self.description.features.contains(&feature) || !view.uses_extra_slices() {
+        let lacks = |feature| !self.description.features.contains(&feature);
+        let feature = if lacks(Feature::IngressGrowth) && view.uses_extra_slices() {
+            Feature::IngressGrowth
+        } else if lacks(Feature::IngressNodes) && view.has_ingress_nodes() {
+            Feature::IngressNodes
+        } else {
             return Ok(());
-        }
+        };
         Err(Status::failed_precondition(format!(
             "the cluster uses {}, which this node's release does not support: upgrade it",
             feature.description()
@@ -448,6 +453,16 @@ mod tests {
             ..wire::Hello::default()
         };
         NodeHello::read(hello, Some(source)).unwrap()
+    }
+
+    #[test]
+    fn a_downgraded_agent_is_told_to_upgrade_if_the_cluster_has_ingress_nodes() {
+        let mut node = fixture::node(1);
+        node.description.features.remove(&Feature::IngressNodes);
+        let hello = hello_from(&node, node.data_addr);
+        hello.check_release(&fixture::state(vec![fixture::cluster().into()])).unwrap();
+        let labeled = fixture::state(vec![fixture::cluster_with_ingress_nodes().into()]);
+        assert!(hello.check_release(&labeled).unwrap_err().message().contains("upgrade it"));
     }
 
     #[test]

@@ -81,6 +81,18 @@ impl AgentSyncState {
         (state, snapshot)
     }
 
+    /// Starts over once ingress nodes are turned on or off, which changes most assignments of all
+    /// nodes. Snapshots share their parts, whereas each comparison would derive the keys of all peers.
+    pub(super) fn restart(&mut self, parts: &SnapshotParts) -> Option<Update> {
+        if self.seen.has_ingress_nodes() == parts.view.has_ingress_nodes() {
+            return None;
+        }
+        let offered = (self.format == BackendFormat::Changes).then(Digests::default);
+        let snapshot;
+        (*self, snapshot) = AgentSyncState::start(self.node, parts, offered);
+        Some(snapshot)
+    }
+
     /// Returns the revision last compared.
     pub(super) fn seen(&self) -> u64 {
         self.seen.revision()

@@ -161,6 +161,20 @@ async fn a_called_service_reaches_the_routers_without_labels_of_its_own() {
 }
 
 #[tokio::test]
+async fn a_called_task_is_told_its_port_if_its_node_may_not_know_the_routes() {
+    let harness = harness(vec![node(1).into()]);
+    let address = ("traefik.http.middlewares.sso.forwardauth.address", "http://svc2:9091/verify");
+    let (caller, _) = create(&harness, 1, &[RULE, PORT, address, (USES, "sso")]).await;
+    let (called, _) = create(&harness, 2, &[]).await;
+    let view = harness.fake.view();
+    let [caller, called] = [caller, called].map(|id| (**view.service(id).unwrap()).clone());
+    let cluster = crate::fixture::cluster_with_ingress_nodes();
+    let state = crate::fixture::state(vec![cluster.into(), caller.into(), called.clone().into()]);
+    let ports = state.task_ports(&called, &called.spec);
+    assert_eq!(ports.iter().map(|port| port.target).collect::<Vec<_>>(), [9091]);
+}
+
+#[tokio::test]
 async fn a_route_without_a_port_gets_that_of_the_image_from_a_task() {
     let mut web = service(1, 1);
     web.spec.task = TaskSpec::of_image(Image::of("web:1".parse().unwrap())).into();

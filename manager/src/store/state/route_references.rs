@@ -57,6 +57,13 @@ impl State {
         self.route_references.callers.get(service)
     }
 
+    /// Returns the ports of a service that forward authentication calls.
+    pub fn called_ports(&self, service: ServiceId) -> BTreeSet<u16> {
+        let callers = self.callers_of(service).filter_map(|caller| self.service_routes(caller));
+        let calls = callers.flat_map(|routes| routes.calls());
+        calls.filter(|(called, _)| *called == service).map(|(_, port)| port).collect()
+    }
+
     /// Resolves what the labels of a spec refer to.
     pub(super) fn references_of(&self, spec: &ServiceSpec) -> References {
         resolve(&self.peer("", spec), self)

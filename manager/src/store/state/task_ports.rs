@@ -21,9 +21,15 @@ impl State {
             spec.task.host_ports.iter().map(|port| {
                 (port.protocol, port.target, PortSource::Published(Some(port.published)))
             });
+        // Nodes learn these from the routes, which then only ingress nodes have.
+        let mut called = self.called_ports(service.id);
+        called.retain(|port| {
+            self.has_ingress_nodes() && !routed.iter().flatten().any(|own| own == port)
+        });
         routed
             .into_iter()
             .flatten()
+            .chain(called)
             .map(|port| (Protocol::Tcp, port, PortSource::Route))
             .chain(mesh)
             .chain(host)

@@ -12,7 +12,9 @@ use std::collections::BTreeMap;
 use weft_proto::assignment::{Assignment, AssignmentKey, EpochsRecord};
 use weft_proto::command::Change;
 use weft_proto::key::SecretKey;
-use weft_proto::object::{Fingerprint, IngressNodes, KeyBase, KeyPhase, KeyRing, Object, Task};
+use weft_proto::object::{
+    Cluster, Fingerprint, IngressNodes, KeyBase, KeyPhase, KeyRing, Object, Task,
+};
 use weft_proto::resume::Offer;
 use weft_proto::spec::{Port, Protocol};
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -183,4 +185,17 @@ fn with_ingress_nodes_the_others_know_only_their_neighbors_and_no_ports() {
     stop(&mut world, 9);
     let woken: Vec<u128> = (1..=40).filter(|n| world.steps[0].concerns(node_id(*n))).collect();
     assert_eq!(woken, [1, 9, 10]);
+}
+
+#[test]
+fn turning_on_ingress_nodes_sends_one_snapshot() {
+    let (mut world, mut known) = (forty_nodes(IngressNodes::All), Known::new());
+    let (mut session, _) = resume(&world, node_id(5), &mut known);
+    let mut cluster = Cluster::clone(world.seen.cluster().unwrap());
+    cluster.settings.ingress_nodes = IngressNodes::Labeled;
+    write(&world.store, vec![Change::update(cluster)]);
+    world.step();
+    apply(&mut known, session.restart(&world.parts).unwrap().decode());
+    assert_eq!(known, assignments_for(&world.seen, node_id(5)));
+    assert!(session.restart(&world.parts).is_none());
 }
