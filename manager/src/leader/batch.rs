@@ -34,7 +34,13 @@ impl AtomicUnit {
                 return AtomicUnit::of_volume(state, volume);
             }
             // A node's further slices are committed with the ranges that they come from.
-            Change::Put { object: Object::Node(_), .. } => ObjectKey::Cluster,
+            Change::Put { object: Object::Node(node), .. }
+                if state
+                    .node(node.id)
+                    .is_none_or(|old| old.extra_numbers != node.extra_numbers) =>
+            {
+                ObjectKey::Cluster
+            }
             Change::Put { object, .. } => object.key(),
             Change::Delete { key, .. } | Change::Guard { key, .. } => *key,
         };
@@ -271,6 +277,18 @@ mod tests {
                 let bytes = batch.command(CommandId::from_entropy(1), Timestamp::default());
                 assert!(bytes.len() <= BYTES + 100, "{}", bytes.len());
             }
+        }
+    }
+
+    #[test]
+    fn thousands_of_nodes_can_change_their_status_at_once() {
+        let state = state((1..=3_000).map(|n| node(n).into()).collect());
+        let changes = state.nodes().map(|node| Change::update((**node).clone())).collect();
+        let batches = all(&state, changes);
+        assert_eq!(batches.iter().map(Batch::changes).sum::<usize>(), 3_000);
+        for batch in batches {
+            let bytes = batch.command(CommandId::from_entropy(1), Timestamp::default());
+            assert!(bytes.len() <= BYTES + 100, "{}", bytes.len());
         }
     }
 
