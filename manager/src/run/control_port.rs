@@ -20,6 +20,8 @@ use weft_proto::Role;
 
 /// Maximum number of connections that wait for busy threads. Further ones are closed.
 const MAX_WAITING: usize = 512;
+/// The same for nodes. At the end of a longer queue, each would have given up and joined it again.
+const MAX_WAITING_NODES: usize = 64;
 
 pub(super) struct ControlPort {
     pub(super) services: Routes,
@@ -38,8 +40,9 @@ impl ControlPort {
         threads: &Threads,
         tasks: &mut JoinSet<()>,
     ) -> io::Result<()> {
-        let [consensus, nodes, users] = [&threads.consensus, &Handle::current(), &threads.users]
-            .map(|runtime| self.server(runtime, tasks));
+        let consensus = self.server(&threads.consensus, MAX_WAITING, tasks);
+        let nodes = self.server(&threads.sessions, MAX_WAITING_NODES, tasks);
+        let users = self.server(&threads.users, MAX_WAITING, tasks);
         let _runtime = threads.handshakes.enter();
         let listener = TcpListener::from_std(listener.into_std()?)?;
         let mut incoming =
@@ -63,8 +66,13 @@ impl ControlPort {
     }
 
     /// Starts a server, and returns the queue of its connections.
-    fn server(&self, runtime: &Handle, tasks: &mut JoinSet<()>) -> mpsc::Sender<ServerStream> {
-        let (queue, waiting) = mpsc::channel(MAX_WAITING);
+    fn server(
+        &self,
+        runtime: &Handle,
+        max_waiting: usize,
+        tasks: &mut JoinSet<()>,
+    ) -> mpsc::Sender<ServerStream> {
+        let (queue, waiting) = mpsc::channel(max_waiting);
         let incoming = ReceiverStream::new(waiting).filter_map(|stream: ServerStream| {
             let stream = stream
                 .rebind()

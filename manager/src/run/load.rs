@@ -22,18 +22,39 @@ pub(super) enum Load {
     Hung,
 }
 
-/// Watches the runtime that serves the agents, from another thread.
+/// Measures how long a task waits in a runtime.
 #[derive(Debug)]
-pub(super) struct LoadMonitor {
+struct Probe {
     runtime: Handle,
     /// An empty task, and when it was queued.
-    probe: Mutex<Option<(JoinHandle<()>, Instant)>>,
+    queued: Option<(JoinHandle<()>, Instant)>,
+}
+
+impl Probe {
+    fn waited(&mut self, now: Instant) -> Duration {
+        self.queued.take_if(|(task, _)| task.is_finished());
+        let (_, at) = self.queued.get_or_insert_with(|| (self.runtime.spawn(async {}), now));
+        now - *at
+    }
+}
+
+/// Watches the runtimes of the control loops and the sessions, from another thread.
+#[derive(Debug)]
+pub(super) struct LoadMonitor {
+    probes: Mutex<Vec<Probe>>,
     congested: Mutex<Option<Instant>>,
 }
 
 impl LoadMonitor {
     pub(super) fn of(runtime: Handle) -> LoadMonitor {
-        LoadMonitor { runtime, probe: Mutex::default(), congested: Mutex::default() }
+        let monitor = LoadMonitor { probes: Mutex::default(), congested: Mutex::default() };
+        monitor.watch(runtime);
+        monitor
+    }
+
+    /// Watches another runtime as well.
+    pub(super) fn watch(&self, runtime: Handle) {
+        self.probes.lock().push(Probe { runtime, queued: None });
     }
 
     /// Records that agents may not have got through.
@@ -43,11 +64,9 @@ impl LoadMonitor {
 
     /// To be called several times a second.
     pub(super) fn check(&self, now: Instant) -> Load {
-        let mut probe = self.probe.lock();
-        probe.take_if(|(task, _)| task.is_finished());
-        let (_, queued) = probe.get_or_insert_with(|| (self.runtime.spawn(async {}), now));
+        let longest = self.probes.lock().iter_mut().map(|probe| probe.waited(now)).max();
         let is_congested = self.congested.lock().is_some_and(|at| now < at + RETRIED);
-        match now - *queued {
+        match longest.unwrap_or_default() {
             waited if waited >= HUNG => Load::Hung,
             waited if waited >= LATE || is_congested => Load::Overloaded,
             _ => Load::Normal,
@@ -66,6 +85,17 @@ mod tests {
         assert_eq!(loads, [Load::Normal, Load::Overloaded, Load::Hung]);
         tokio::task::yield_now().await;
         assert_eq!(monitor.check(start + HUNG), Load::Normal);
+    }
+
+    #[test]
+    fn the_slowest_runtime_decides() {
+        let runtime = || tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let (runs, stalls) = (runtime(), runtime());
+        let (monitor, start) = (LoadMonitor::of(runs.handle().clone()), Instant::now());
+        monitor.watch(stalls.handle().clone());
+        assert_eq!(monitor.check(start), Load::Normal);
+        runs.block_on(tokio::task::yield_now());
+        assert_eq!(monitor.check(start + LATE), Load::Overloaded);
     }
 
     #[tokio::test]

@@ -321,6 +321,7 @@ impl Manager {
             .add_service(control.clone());
         let reporter =
             PresenceReporter::new(&raft, &store, &proposer, &presence, &liveness, &balance);
+        reporter.load.watch(threads.sessions.clone());
         let port = ControlPort {
             services,
             calls: calls.clone(),
@@ -352,7 +353,7 @@ impl Manager {
         tasks.spawn(notifier.run(stop.clone()));
         tasks.spawn(volume_jobs.lead(store.subscribe(), is_leader, stop.clone()));
         tasks.spawn(publish(metrics, config.metrics, stop.clone()));
-        tasks.spawn(async move { dispatcher.run().await });
+        tasks.spawn_on(async move { dispatcher.run().await }, &threads.sessions);
 
         let record = move |response| peers.record_report(response, Instant::now());
         tasks.spawn_on(reporter.run(record, stop.clone()), &threads.reports);

@@ -61,7 +61,7 @@ pub struct PresenceReporter {
 }
 
 impl PresenceReporter {
-    /// Creates a reporter from these parts, in the runtime that serves the agents.
+    /// Creates a reporter from these parts, in the runtime of the control loops.
     pub fn new(
         raft: &RaftNode,
         store: &Arc<Store>,

@@ -1,5 +1,5 @@
-//! Gives consensus, handshakes and remote users threads of their own. A runtime serves its tasks in
-//! turn, so on a shared one a heartbeat would wait behind everything else that is ready.
+//! Gives consensus, sessions, handshakes and remote users threads of their own. A runtime serves its
+//! tasks in turn, so on a shared one a heartbeat would wait behind everything else that is ready.
 
 use rustix::process::{getpriority_process, setpriority_process};
 use std::io;
@@ -9,13 +9,18 @@ use tokio_util::sync::CancellationToken;
 /// How far the nice value of consensus is below the daemon's: nine times the CPU share of another
 /// thread.
 const CONSENSUS_PRIORITY: i32 = 10;
+/// The same for sessions: three times the share. Work that is under way thus goes before new
+/// connections and new plans, which only add to it.
+const SESSION_PRIORITY: i32 = 5;
 
-/// The runtimes of a manager besides the daemon's own, which serves agents and the control loops.
-/// Dropping this stops them.
+/// The runtimes of a manager besides the daemon's own, which runs the control loops and the node's
+/// agent. Dropping this stops them.
 #[derive(Debug)]
 pub(super) struct Threads {
     /// Raft, and the calls of managers to their leader.
     pub(super) consensus: Handle,
+    /// The connections of nodes, with their heartbeats and assignments.
+    pub(super) sessions: Handle,
     /// The reports of heartbeats to the leader, which wait for locks of the sessions.
     pub(super) reports: Handle,
     pub(super) handshakes: Handle,
@@ -28,13 +33,22 @@ impl Threads {
     pub(super) fn start() -> io::Result<Threads> {
         let stop = CancellationToken::new();
         let on_error = stop.clone().drop_guard();
-        let mut users = Builder::new_multi_thread();
-        users.worker_threads(Handle::current().metrics().num_workers().div_ceil(2));
+        let (cpus, normal) =
+            (Handle::current().metrics().num_workers(), getpriority_process(None)?);
+        let single = |name, own| {
+            spawn(name, Builder::new_current_thread(), Nice { own, workers: normal }, &stop)
+        };
+        let pool = |name, threads, workers| {
+            let mut builder = Builder::new_multi_thread();
+            builder.worker_threads(threads);
+            spawn(name, builder, Nice { own: normal, workers }, &stop)
+        };
         Ok(Threads {
-            consensus: spawn("raft", Builder::new_current_thread(), CONSENSUS_PRIORITY, &stop)?,
-            reports: spawn("reports", Builder::new_current_thread(), 0, &stop)?,
-            handshakes: spawn("handshakes", Builder::new_current_thread(), 0, &stop)?,
-            users: spawn("users", users, 0, &stop)?,
+            consensus: single("raft", normal - CONSENSUS_PRIORITY)?,
+            sessions: pool("sessions", cpus, normal - SESSION_PRIORITY)?,
+            reports: single("reports", normal)?,
+            handshakes: single("handshakes", normal)?,
+            users: pool("users", cpus.div_ceil(2), normal)?,
             stop: on_error.disarm(),
         })
     }
@@ -51,19 +65,25 @@ impl Drop for Threads {
     }
 }
 
+/// Nice values of a runtime's own thread, and of those that it starts. These would inherit the
+/// former, which suits the writer of Raft's log, but not a snapshot.
+#[derive(Clone, Copy)]
+struct Nice {
+    own: i32,
+    workers: i32,
+}
+
 fn spawn(
     name: &str,
     mut builder: Builder,
-    priority: i32,
+    nice: Nice,
     stop: &CancellationToken,
 ) -> io::Result<Handle> {
-    let normal = getpriority_process(None)?;
-    // Threads inherit the priority, which suits the log's writer, but not a snapshot.
-    builder.on_thread_start(move || _ = setpriority_process(None, normal));
+    builder.on_thread_start(move || _ = setpriority_process(None, nice.workers));
     let runtime = builder.enable_all().thread_name(format!("{name}-worker")).build()?;
     let (handle, stop) = (runtime.handle().clone(), stop.clone());
     std::thread::Builder::new().name(name.to_owned()).spawn(move || {
-        if let Err(error) = setpriority_process(None, normal - priority) {
+        if let Err(error) = setpriority_process(None, nice.own) {
             tracing::warn!(%error, "cannot give Raft priority over other work: grant CAP_SYS_NICE");
         }
         runtime.block_on(stop.cancelled());

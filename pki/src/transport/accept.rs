@@ -199,8 +199,7 @@ async fn handshake(
     stream.set_nodelay(true)?;
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
     let purpose = Purpose::of(start.client_hello().alpn().into_iter().flatten());
-    callers.queue.turn(purpose).await?;
-    let congested = flood || callers.queue.is_congested(purpose);
+    let congested = callers.queue.turn(purpose).await? || flood;
     let tls = start.into_stream(settings).await?;
     let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let holder = leaf.map(Holder::from_certificate).transpose().map_err(io::Error::other)?;
