@@ -63,6 +63,8 @@ pub(super) struct Agent {
 #[derive(Clone, Default)]
 struct Known {
     share: Share,
+    /// Its digests. Failed attempts to connect would otherwise take the managers' CPU time.
+    resume: Option<wire::Resume>,
     revision: u64,
     /// The newest key epoch.
     held: u64,
@@ -134,8 +136,10 @@ impl Agent {
         moves: &mpsc::Sender<wire::Move>,
         synced: &Notify,
     ) -> anyhow::Result<Infallible> {
-        let mut offered = self.known.lock().clone();
-        let resume = offered.share.resume();
+        let (resume, mut offered) = {
+            let known = &mut *self.known.lock();
+            (known.resume.get_or_insert_with(|| known.share.resume()).clone(), known.clone())
+        };
         let (mut stream, period) = timeout(WELCOME_TIMEOUT, self.open(addr, resume)).await??;
         let mut beat = interval(period);
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -209,7 +213,7 @@ impl Agent {
     /// `offered` is what it knew at its hello, of which a snapshot may keep sections.
     fn apply(&self, update: Assignments, offered: Known, stream: &Stream) -> anyhow::Result<()> {
         let (mut known, mut observed) = (self.known.lock(), self.observed.lock());
-        known.revision = update.revision;
+        (known.revision, known.resume) = (update.revision, None);
         let mut tasks = BTreeMap::new();
         if update.snapshot {
             known.share = offered.share;

@@ -1,6 +1,7 @@
 //! Runs agents on a host of the rig, with a thread in its network namespace.
 
 use anyhow::{Context, ensure};
+use rustix::process::setpriority_process;
 use std::net::Ipv4Addr;
 use std::thread::{self, JoinHandle};
 use tokio::runtime::{Builder, Handle};
@@ -11,6 +12,8 @@ use weft_rig::{Host, Rig};
 /// the managers' addresses, so that they do not suspect NAT.
 const RANGE: Ipv4Addr = Ipv4Addr::new(100, 64, 0, 0);
 const BLOCK_BITS: u32 = 13;
+/// That of the managers' sessions. Real agents have their own CPUs, and never wait for a manager's.
+const NICE: i32 = -5;
 
 /// A host whose kernel answers for the data path addresses of its agents, as their machines would.
 /// The managers reach them by one route, so they take no entries in the neighbor table.
@@ -36,7 +39,13 @@ impl Machine {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (handle, stopped) = (runtime.handle().clone(), stop.clone().cancelled_owned());
         let thread = thread::spawn(move || {
-            if let Err(error) = netns.run_in(move || runtime.block_on(stopped)) {
+            let run = move || {
+                if let Err(error) = setpriority_process(None, NICE) {
+                    eprintln!("simulated agents may be late: {error}");
+                }
+                runtime.block_on(stopped);
+            };
+            if let Err(error) = netns.run_in(run) {
                 eprintln!("cannot run simulated agents: {error}");
             }
         });

@@ -106,8 +106,8 @@ impl Generator {
     ) -> anyhow::Result<Tally> {
         // By default, more than fit into the memory limit if the managers work on all at once.
         let unanswered = match call {
-            Call::Write => self.clients * 64,
-            Call::List => self.clients * 4,
+            Call::Write => self.clients * 96,
+            Call::List => self.clients * 8,
         };
         self.user.run(|| async {
             let (channels, before) = (self.channels(), self.calls.sent());

@@ -32,8 +32,9 @@ use weft_rig::{Host, Rig, contract};
 use weft_tests::peak_megabytes;
 
 const MANAGERS: usize = 3;
-/// Calls that are due, as a multiple of those that the managers can serve.
-const OVERLOAD: f64 = 10.0;
+/// Calls that are due, as a multiple of those that the managers can serve. Not all get a stream, and
+/// ten times should arrive.
+const OVERLOAD: f64 = 12.0;
 /// Writes to each service at full load. By default they fill the store's history of 4,096
 /// transactions, which would otherwise count as growth.
 const WARM_UP: usize = 20;
