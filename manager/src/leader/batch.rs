@@ -281,11 +281,13 @@ mod tests {
     }
 
     #[test]
-    fn thousands_of_nodes_can_change_their_status_at_once() {
-        let state = state((1..=3_000).map(|n| node(n).into()).collect());
+    fn more_nodes_than_fit_into_an_entry_can_change_their_status_at_once() {
+        let mut nodes: Vec<_> = (1..=250).map(node).collect();
+        nodes.iter_mut().for_each(|node| node.status.message = "x".repeat(5_000));
+        let state = state(nodes.into_iter().map(Object::from).collect());
         let changes = state.nodes().map(|node| Change::update((**node).clone())).collect();
         let batches = all(&state, changes);
-        assert_eq!(batches.iter().map(Batch::changes).sum::<usize>(), 3_000);
+        assert_eq!(batches.iter().map(Batch::changes).sum::<usize>(), 250);
         for batch in batches {
             let bytes = batch.command(CommandId::from_entropy(1), Timestamp::default());
             assert!(bytes.len() <= BYTES + 100, "{}", bytes.len());
