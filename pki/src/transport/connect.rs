@@ -27,6 +27,7 @@ use crate::transport::error::LATE_REFUSAL;
 use crate::transport::handshake_queue::Purpose;
 use crate::transport::lifetime::time_left;
 use crate::transport::race::first_success;
+use crate::transport::server::MAX_STREAMS;
 use crate::{
     Alternative, IdentityError, LiveCredentials, NodeIdentity, PeerCertError, RootDigest,
     UserCredentials, timestamp, tls,
@@ -44,6 +45,10 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(100);
 /// [`KEEPALIVE_TIMEOUT`]: a dead peer is detected within 4 s.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Unread bytes of one response. A connection has room for those of all its calls, so that readers
+/// that have stalled block no others.
+const STREAM_WINDOW: u32 = 1 << 20;
 
 /// Buffer size for a server's first bytes, and the timeout for them: more than a round trip between
 /// continents. If the server sends nothing, the call proceeds anyway.
@@ -264,6 +269,8 @@ fn endpoint(addr: SocketAddr) -> Endpoint {
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .keep_alive_while_idle(true)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(STREAM_WINDOW * MAX_STREAMS)
 }
 
 async fn dial(

@@ -10,7 +10,7 @@ const KEEPALIVE: Duration = Duration::from_secs(5);
 
 /// Maximum number of concurrent calls on a connection. An agent has a handful, a manager's Raft a
 /// few dozen; one peer must not be able to open thousands.
-const MAX_STREAMS: u32 = 512;
+pub(super) const MAX_STREAMS: u32 = 512;
 
 /// Maximum connection age, after which clients are asked to reconnect: a connection is closed when
 /// the certificate it was opened with expires, and no call should be on it then. Shorter than the

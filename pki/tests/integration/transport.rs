@@ -3,8 +3,14 @@
 use std::time::Duration;
 
 use crate::fixture::{
-    DAY, Node, Wire, call, credentials, credentials_at, identity, live, now, reason, root,
+    DAY, LARGE, LARGE_CALL, Node, Wire, call, credentials, credentials_at, identity, live, now,
+    reason, root,
 };
+use std::future::poll_fn;
+use std::pin::Pin;
+use tonic::body::Body;
+use tonic::codegen::Body as _;
+use tower::ServiceExt;
 use weft_pki::{
     ConnectError, Expect, PeerCertError, RootDigest, channel, connect_error, enrol_channel,
 };
@@ -20,6 +26,24 @@ async fn both_sides_prove_who_they_are() {
         let channel = channel(manager.addr, worker.clone(), expect);
         let caller = call(&channel).await.unwrap();
         assert_eq!(caller, identity(&root, Role::Worker, 20).uri());
+    }
+}
+
+#[tokio::test]
+async fn responses_that_nobody_reads_block_no_other_call_of_their_connection() {
+    let root = root(1);
+    let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
+    let other = live(credentials(&root, Role::Manager, 20));
+    let (channel, mut bodies) = (channel(manager.addr, other, Expect::any_manager()), Vec::new());
+    for _ in 0..10 {
+        let request = http::Request::post(LARGE_CALL).body(Body::empty()).unwrap();
+        bodies.push(channel.clone().oneshot(request).await.unwrap().into_body());
+    }
+    let (mut last, mut read) = (bodies.pop().unwrap(), 0);
+    while read < LARGE {
+        let frame = poll_fn(|context| Pin::new(&mut last).poll_frame(context));
+        let frame = tokio::time::timeout(Duration::from_secs(30), frame).await.expect("data");
+        read += frame.unwrap().unwrap().into_data().unwrap().len();
     }
 }
 
