@@ -26,6 +26,7 @@ mod system;
 mod tests;
 mod time;
 mod tls_info;
+mod unread;
 
 pub use cluster::Cluster;
 pub use engine::{Attacher, Engine, TaskContainer, TaskContainers, follow_containers};

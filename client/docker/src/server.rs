@@ -3,6 +3,7 @@
 use crate::api_version::ApiVersion;
 use crate::cluster::Cluster;
 use crate::error::ApiError;
+use crate::unread::UNREAD;
 use crate::{api_version, engine, events, logs, node, objects, swarm, system};
 use axum::Router;
 use axum::body::{Body, to_bytes};
@@ -114,7 +115,7 @@ async fn respond(api: Router, mut request: Request) -> Response {
         }
     };
     add_headers(response.headers_mut());
-    response
+    UNREAD.limit(response).await
 }
 
 fn add_headers(headers: &mut HeaderMap) {
