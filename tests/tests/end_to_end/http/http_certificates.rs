@@ -235,7 +235,9 @@ fn a_dns_provider_gets_wildcards_and_private_names_and_leaves_no_records() -> an
     fs::write(&program, "#!/bin/sh\necho \"$*\" >>\"$0.calls\"\n[ $1 = cleanup ] || sleep 600\n")?;
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755))?;
     update(&["--acme-dns", &format!("exec:{}", program.display())])?;
-    node.weft_ok(&["route", "renew", "--detach", "c.lan.example.com"])?;
+    // A new name, since Pebble reuses one authorization in a hundred even if told not to.
+    let rule = "traefik.http.routers.d.rule=Host(`d.lan.example.com`)";
+    node.weft_ok(&["service", "update", "--detach", "--label-add", rule, "web"])?;
     let calls = || fs::read_to_string(&calls).ok();
     let present = cluster.wait("a record", || calls().filter(|text| text.ends_with('\n')))?;
     cluster.restart(node)?;
