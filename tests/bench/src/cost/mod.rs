@@ -13,7 +13,7 @@ use std::process::Command;
 /// Counted repetitions of each change. As many run before, to fill caches and buffers.
 const REPEATS: u32 = 20;
 
-/// A kind of change, and the instructions that it may take in a release build for x86-64: a tenth
+/// A kind of change, and the instructions that it may take in a release build for x86-64: 3%
 /// more than it took when the budget was set.
 struct Budget {
     change: Change,
@@ -29,9 +29,9 @@ enum Change {
 }
 
 const BUDGETS: [Budget; 3] = [
-    Budget { change: Change::Write, what: "one write", instructions: 4_100_000 },
-    Budget { change: Change::Placement, what: "one placement", instructions: 23_500_000 },
-    Budget { change: Change::Endpoint, what: "one endpoint change", instructions: 25_400_000 },
+    Budget { change: Change::Write, what: "one write", instructions: 4_080_000 },
+    Budget { change: Change::Placement, what: "one placement", instructions: 22_600_000 },
+    Budget { change: Change::Endpoint, what: "one endpoint change", instructions: 24_500_000 },
 ];
 
 /// Callgrind writes its counters to a new file whenever this function of the C library is called.
