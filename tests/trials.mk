@@ -227,8 +227,8 @@ cost: ## count the instructions of one write, one placement and one endpoint cha
 	$(CARGO) build --release --locked --bin weft --bin weft-bench --bin weft-rig-init
 	@$(TARGET_DIR)/release/weft-bench --cost
 
-scale: ## measure three managers with [NODES=200,5000] simulated agents, [TASKS=30] each [INGRESS=number of ingress nodes]
-	@$(MAKE) bench ONLY=p28 ARGS="--fleet $(or $(NODES),200$(comma)5000) $(if $(TASKS),--tasks-per-node $(TASKS)) $(if $(INGRESS),--ingress-nodes $(INGRESS)) $(ARGS)"
+scale: ## measure three managers with [NODES=200,2000] simulated agents, [TASKS=30] each [INGRESS=number of ingress nodes]
+	@$(MAKE) bench ONLY=p28 ARGS="--fleet $(or $(NODES),200$(comma)2000) $(if $(TASKS),--tasks-per-node $(TASKS)) $(if $(INGRESS),--ingress-nodes $(INGRESS)) $(ARGS)"
 
 overload: ## flood three managers while [NODES=200] simulated agents return, and check that they only slow down
 	@$(MAKE) bench ONLY=p31 ARGS="$(if $(NODES),--fleet $(NODES)) $(ARGS)"
