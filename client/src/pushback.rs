@@ -7,7 +7,6 @@ use futures::{FutureExt, StreamExt, stream};
 use http_body::Frame;
 use http_body_util::{BodyExt, BodyStream, Full, StreamBody};
 use std::task::{Context, Poll};
-use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 use tonic::body::Body;
@@ -15,18 +14,10 @@ use tonic::codegen::Bytes;
 use tonic::codegen::http::{Request, Response};
 use tonic::transport::{Channel, Error};
 use tower::{Service, ServiceExt};
+use weft_proto::reason::pushback;
 
 /// Size up to which a request is kept for another attempt: the largest message that managers accept.
 const MAX_KEPT: usize = 4 << 20;
-
-/// gRPC's key for the pause after which a refused call should be repeated.
-const PUSHBACK: &str = "grpc-retry-pushback-ms";
-
-/// Returns that pause, if a manager has refused the call.
-pub(crate) fn pushback(status: &Status) -> Option<Duration> {
-    let millis: u32 = status.metadata().get(PUSHBACK)?.to_str().ok()?.parse().ok()?;
-    Some(Duration::from_millis(millis.into()))
-}
 
 /// A channel that repeats refused calls.
 #[derive(Clone, Debug)]
@@ -86,12 +77,12 @@ mod tests {
     use super::*;
     use crate::fake::FakeCluster;
     use crate::{Client, Control};
+    use std::time::Duration;
+    use weft_proto::reason::overloaded;
     use weft_proto::wire;
 
     fn refusal() -> Status {
-        let mut status = Status::unavailable("too many requests");
-        status.metadata_mut().insert(PUSHBACK, 1_000.into());
-        status
+        overloaded("too many requests", Duration::from_secs(1))
     }
 
     #[tokio::test(start_paused = true)]

@@ -2,10 +2,10 @@
 
 use crate::connection::{Client, Control};
 use crate::error::RequestError;
-use crate::pushback::pushback;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tonic::{Response, Status};
+use weft_proto::reason::pushback;
 
 /// How long requests are retried: longer than an election or a daemon restart takes, shorter than
 /// managers remember request IDs.

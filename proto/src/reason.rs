@@ -1,8 +1,9 @@
-//! Defines why a task is in its state, or an object in use. Decisions read these values, and users
-//! read the sentences beside them.
+//! Defines why a task is in its state, an object in use, or a call refused. Decisions read these
+//! values, and users read the sentences beside them.
 
 use crate::convert::older_records;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
 
@@ -94,6 +95,23 @@ impl UsedBy {
             .into_iter()
             .find(|known| code == known.code())
     }
+}
+
+/// gRPC's key for the pause after which a refused call should be repeated. Its libraries obey it.
+const PUSHBACK: &str = "grpc-retry-pushback-ms";
+
+/// Returns the status of a call that was not started, and should be repeated after `pause`.
+pub fn overloaded(text: &str, pause: Duration) -> Status {
+    let mut status = Status::unavailable(text);
+    let millis = u32::try_from(pause.as_millis()).unwrap_or(u32::MAX);
+    status.metadata_mut().insert(PUSHBACK, millis.into());
+    status
+}
+
+/// Returns that pause, if a manager has refused the call as [`overloaded`].
+pub fn pushback(status: &Status) -> Option<Duration> {
+    let millis: u32 = status.metadata().get(PUSHBACK)?.to_str().ok()?.parse().ok()?;
+    Some(Duration::from_millis(millis.into()))
 }
 
 /// Separates Weft's own words from the output of restic in the error of a volume job. Only admins

@@ -28,12 +28,13 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tower::Service;
+use weft_proto::reason::overloaded;
 
 /// How long a call waits before it is refused. None is refused sooner, since a flood of refusals is
 /// work too, whereas waiting calls use up their client's streams.
 const MAX_WAIT: Duration = Duration::from_secs(5);
-/// When a refused call should be repeated, in the header that gRPC libraries obey.
-const RETRY_AFTER_MS: u32 = 1_000;
+/// When a refused call should be repeated.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Tasks that the responses to one caller may hold together, if each lists all.
 const MAX_LISTED: usize = 8_000;
 
@@ -128,12 +129,11 @@ impl Shared {
             let caller = request_context::identity();
             tracing::warn!(caller, rpc, skipped, "too many requests; refused one");
         }
-        let mut status = Status::unavailable(
+        overloaded(
             "too many requests: this manager is still busy with your earlier ones, and has not \
              started this one; try again, or send fewer at once",
-        );
-        status.metadata_mut().insert("grpc-retry-pushback-ms", RETRY_AFTER_MS.into());
-        status
+            RETRY_AFTER,
+        )
     }
 }
 

@@ -1,6 +1,5 @@
 //! Joins a simulated node, as `weft cluster join` does.
 
-use crate::fleet::retry::pushback;
 use crate::peers::TIMEOUT;
 use anyhow::Context;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,6 +13,7 @@ use weft_pki::{
     enrol_channel,
 };
 use weft_proto::object::Feature;
+use weft_proto::reason::pushback;
 use weft_proto::wire;
 use weft_proto::wire::ca_client::CaClient;
 

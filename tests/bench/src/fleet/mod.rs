@@ -16,7 +16,7 @@ mod workload;
 
 pub(crate) use agent::Observed;
 pub(crate) use monitor::{Counts, Monitor};
-pub(crate) use retry::{is_transient, pushback, request_id, retried};
+pub(crate) use retry::{is_transient, request_id, retried};
 pub(crate) use verdict::Verdict;
 pub(crate) use workload::{PROBE_PORTS, Workload, create_service, idle_service, pause};
 

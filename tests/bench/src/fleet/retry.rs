@@ -5,15 +5,10 @@ use std::error::Error;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
+use weft_proto::reason::pushback;
 
 /// Delay if the manager names none.
 const DELAY: Duration = Duration::from_millis(100);
-
-/// Returns the delay after which an overloaded manager wants the call to be repeated.
-pub(crate) fn pushback(status: &Status) -> Option<Duration> {
-    let millis = status.metadata().get("grpc-retry-pushback-ms")?.to_str().ok()?.parse().ok()?;
-    (status.code() == Code::Unavailable).then_some(Duration::from_millis(millis))
-}
 
 /// Checks for overload, an election, a race with another write, or a lost connection.
 pub(crate) fn is_transient(status: &Status) -> bool {

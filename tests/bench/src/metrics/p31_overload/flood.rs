@@ -1,6 +1,6 @@
 //! Generates the load: as much as the managers serve, or a fixed rate whatever they serve.
 
-use crate::fleet::{is_transient, pushback, retried};
+use crate::fleet::{is_transient, retried};
 use crate::metrics::p31_overload::calls::{Call, Calls};
 use crate::metrics::p31_overload::users::Operator;
 use crate::peers::TIMEOUT;
@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
+use weft_proto::reason::pushback;
 
 /// Connections to all managers together. Each allows a user 64, including those just closed.
 const MAX_CONNECTIONS: usize = 48;
