@@ -319,7 +319,16 @@ impl ClientStream {
                 0 => Err(io::ErrorKind::UnexpectedEof.into()),
                 count => Ok(count),
             })
-            .map_err(|error| ConnectError::of_tls(self.addr, error))?;
+            .map_err(|error| {
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset
+                ) {
+                    ConnectError::Closed { addr: self.addr }
+                } else {
+                    ConnectError::of_tls(self.addr, error)
+                }
+            })?;
         first.truncate(count);
         self.early = first;
         Ok(())

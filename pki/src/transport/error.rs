@@ -54,6 +54,15 @@ pub enum ConnectError {
         #[source]
         source: io::Error,
     },
+    /// The node closed the connection right after a good handshake, as it does at its limits.
+    #[error(
+        "the manager at {addr} closed the connection: it is busy or stopping, or has too many \
+         connections from this user or node; try again, or run fewer commands at once"
+    )]
+    Closed {
+        /// Address of the node.
+        addr: SocketAddr,
+    },
     /// This node's own certificate has expired, so that no peer would accept it.
     #[error(
         "this node's certificate expired at {}, and it is {} here, {} later: correct the clock, \

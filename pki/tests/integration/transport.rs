@@ -8,11 +8,13 @@ use crate::fixture::{
 };
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::Arc;
 use tonic::body::Body;
 use tonic::codegen::Body as _;
 use tower::ServiceExt;
 use weft_pki::{
-    ConnectError, Expect, PeerCertError, RootDigest, channel, connect_error, enrol_channel,
+    ConnectError, Expect, PeerCertError, PrivateKey, RootDigest, UserCredentials, UserIdentity,
+    channel, connect_error, enrol_channel, user_channel,
 };
 use weft_proto::{NodeId, Role};
 
@@ -327,4 +329,21 @@ async fn a_timeout_names_the_address() {
     let caller = live(credentials(&root(1), Role::Worker, 20));
     let status = call(&channel(addr, caller, Expect::any_manager())).await.unwrap_err();
     assert!(reason(&status).contains(&format!("no response from {addr}")));
+}
+
+#[tokio::test]
+async fn a_user_with_too_many_connections_is_told_so() {
+    let root = root(1);
+    let manager = Node::start(credentials(&root, Role::Manager, 10)).await;
+    let alice = UserIdentity { cluster: root.cert().cluster(), name: "alice".parse().unwrap() };
+    let key = PrivateKey::generate().unwrap();
+    let request = weft_pki::certificate_request(&key).unwrap();
+    let chain = weft_pki::issue_user(&root, &request, &alice, now(), DAY).unwrap();
+    let own = Arc::new(UserCredentials::new(key, chain, vec![root.cert().clone()]).unwrap());
+    let open: Vec<_> = (0..64).map(|_| user_channel(manager.addr, own.clone())).collect();
+    for channel in &open {
+        call(channel).await.unwrap();
+    }
+    let why = reason(&call(&user_channel(manager.addr, own)).await.unwrap_err());
+    assert!(why.contains("too many connections"), "{why}");
 }
