@@ -13,10 +13,11 @@ use weft_proto::assignment::{
 use weft_proto::login::{Login, LoginOwner, logins_for};
 use weft_proto::object::Task;
 use weft_proto::spec::{FileRef, Image, Protocol, SecretOrConfigKind};
-use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
+use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, Shared, TaskId};
 
 /// The desired state of this node: the part of the cluster's state that its tasks need, at one
-/// revision.
+/// revision. Every update clones it, and several loops compare it with the last one, so the parts that
+/// grow with the cluster are shared.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Desired {
     /// The revision of the cluster's state.
@@ -28,22 +29,20 @@ pub struct Desired {
     /// Networks of these tasks.
     pub networks: BTreeMap<NetworkId, NetworkRecord>,
     /// All tasks on these networks, on any node.
-    pub endpoints: BTreeMap<(NetworkId, TaskId), EndpointRecord>,
+    pub endpoints: Shared<BTreeMap<(NetworkId, TaskId), EndpointRecord>>,
     /// Services on these networks.
-    pub services: BTreeMap<(NetworkId, ServiceId), ServiceRecord>,
+    pub services: Shared<BTreeMap<(NetworkId, ServiceId), ServiceRecord>>,
     /// Published ports of the routing mesh.
-    pub published: BTreeMap<(Protocol, u16), PublishedRecord>,
+    pub published: Shared<BTreeMap<(Protocol, u16), PublishedRecord>>,
     /// Nodes of the routing mesh, including this one.
-    pub peers: BTreeMap<NodeId, PeerRecord>,
-    /// The addresses of all nodes, by block, if only some are ingress nodes. Shared, since every
-    /// update clones the state.
+    pub peers: Shared<BTreeMap<NodeId, PeerRecord>>,
+    /// The addresses of all nodes, by block, if only some are ingress nodes.
     pub node_addresses: BTreeMap<u16, Arc<NodeAddressesRecord>>,
     /// Secrets and configs of these tasks, by version.
     pub secrets_and_configs: BTreeMap<(SecretOrConfigId, u64), SecretOrConfigRecord>,
     /// Settings of this node's HTTP router; `None`: it has none.
     pub http_router: Option<HttpRouterRecord>,
-    /// Services with HTTP routes, if this node routes requests. Shared, since there may be
-    /// thousands, and every update clones the state.
+    /// Services with HTTP routes, if this node routes requests.
     pub http_services: BTreeMap<ServiceId, Arc<HttpServiceRecord>>,
     /// Addresses of the managers.
     pub managers: Vec<SocketAddr>,
@@ -135,7 +134,12 @@ impl Desired {
             *one == other
         };
         self.tasks.keys().eq(other.tasks.keys())
-            && self.tasks.values().zip(other.tasks.values()).all(same)
+            && self
+                .tasks
+                .values()
+                .zip(other.tasks.values())
+                .filter(|(one, other)| one != other)
+                .all(same)
             && self.attachments == other.attachments
             && self.networks == other.networks
             && self.endpoints == other.endpoints

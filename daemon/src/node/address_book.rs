@@ -92,7 +92,7 @@ mod tests {
         let mut peer = PeerRecord::at(node_id(1), "n1".to_owned(), node(1).number, own);
         peer.control_addr = Some(advertised);
         peer.external.public = Some(advertised.ip()).filter(|public| *public != own);
-        Desired { peers: [(peer.node, peer)].into(), ..Desired::default() }
+        Desired { peers: [(peer.node, peer)].into_iter().collect(), ..Desired::default() }
     }
 
     #[test]

@@ -123,7 +123,7 @@ mod tests {
             change(&mut peer);
             (id, peer)
         });
-        let desired = Desired { peers: peers.into(), ..Desired::default() };
+        let desired = Desired { peers: peers.into_iter().collect(), ..Desired::default() };
         let paths: PeerPaths = path.map(|path| (node_id(1), path)).into_iter().collect();
         check(node_id(2), &file(), Some(&desired), &paths, lacks_leader)
     }
