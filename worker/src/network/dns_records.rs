@@ -54,7 +54,9 @@ pub(in crate::network) fn network_names(
     }
     aliases.otherwise(unready_aliases);
     let mut hostnames = DnsTable::builder();
-    for (name, (hostname, addresses)) in task_names(desired, network) {
+    let tasks = task_names(desired, network);
+    names.reserve(tasks.len());
+    for (name, (hostname, addresses)) in tasks {
         kept(names.task(name, &addresses));
         if let Some(hostname) = hostname {
             kept(hostnames.name(hostname, &addresses));

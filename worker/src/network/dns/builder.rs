@@ -56,9 +56,15 @@ impl DnsTableBuilder {
         self
     }
 
+    /// Makes room for this many more tasks: a map that grows hashes all its names again.
+    pub fn reserve(&mut self, tasks: usize) {
+        self.table.names.reserve(tasks);
+        self.table.reverse.reserve(2 * tasks);
+    }
+
     /// Adds a service with virtual IPs: its name, and PTR records for the addresses.
     pub fn service(&mut self, service: &str, vips: &[IpAddr]) -> Result<&mut Self, InvalidName> {
-        self.name(service, vips)?.reverse(vips, service)
+        self.task(service, vips)
     }
 
     /// Adds a service without a virtual IP (`dnsrr`): the name resolves to all healthy tasks.
@@ -82,28 +88,36 @@ impl DnsTableBuilder {
 
     /// Adds one task (`web.1`), also for the task's own host name: the name and PTR records.
     pub fn task(&mut self, name: &str, addresses: &[IpAddr]) -> Result<&mut Self, InvalidName> {
-        self.name(name, addresses)?.reverse(addresses, name)
+        let name = parse(name)?;
+        Ok(self.add_addresses(&name, addresses).add_reverse(addresses, &name))
     }
 
     /// Adds another name for these addresses, such as a network alias, without PTR records.
     pub fn name(&mut self, name: &str, addresses: &[IpAddr]) -> Result<&mut Self, InvalidName> {
-        let entry = self.entry(name)?;
+        Ok(self.add_addresses(&parse(name)?, addresses))
+    }
+
+    fn add_addresses(&mut self, name: &Name, addresses: &[IpAddr]) -> &mut Self {
+        let entry = self.entry(name);
         for address in addresses {
             match address {
                 IpAddr::V4(v4) => push_new(&mut entry.v4, *v4),
                 IpAddr::V6(v6) => push_new(&mut entry.v6, *v6),
             }
         }
-        Ok(self)
+        self
     }
 
     /// Adds a PTR record with this name for each address, after any added earlier.
     pub fn reverse(&mut self, addresses: &[IpAddr], name: &str) -> Result<&mut Self, InvalidName> {
-        let target = parse(name)?;
+        Ok(self.add_reverse(addresses, &parse(name)?))
+    }
+
+    fn add_reverse(&mut self, addresses: &[IpAddr], target: &Name) -> &mut Self {
         for &address in addresses {
             push_new(self.table.reverse.entry(address).or_default(), target.clone());
         }
-        Ok(self)
+        self
     }
 
     /// Adds SRV records, equal in priority and weight, under a name such as `_http._tcp.web`.
@@ -112,7 +126,7 @@ impl DnsTableBuilder {
             .iter()
             .map(|to| Ok(SRV::new(0, 0, to.port, parse(&to.target)?)))
             .collect::<Result<Vec<_>, InvalidName>>()?;
-        let entry = self.entry(name)?;
+        let entry = self.entry(&parse(name)?);
         for record in records {
             push_new(&mut entry.srv, record);
         }
@@ -152,12 +166,12 @@ impl DnsTableBuilder {
         DnsTable::in_order(vec![Arc::new(self.table.clone())])
     }
 
-    fn entry(&mut self, name: &str) -> Result<&mut Entry, InvalidName> {
-        let key = LowerName::new(&parse(name)?);
+    fn entry(&mut self, name: &Name) -> &mut Entry {
+        let key = LowerName::new(name);
         let ttl = self.table.ttl;
         let entry = self.table.names.entry(key).or_default();
         entry.ttl = ttl;
-        Ok(entry)
+        entry
     }
 }
 
