@@ -62,7 +62,7 @@ pub(crate) const WORKER: &[Layer] = &[
         &["desired", "network::dns", "network::host_network", "network::rules", "network::diff"],
         NO_CLUSTER_OR_RUNTIME,
     ),
-    layer("network::rules", &[], NO_CLUSTER_OR_RUNTIME),
+    layer("network::rules", &["network::diff"], NO_CLUSTER_OR_RUNTIME),
     layer("network::diff", &[], NO_LINUX),
     layer("network::dns", &[], NO_CLUSTER_OR_RUNTIME),
     layer("network::dns_standby", &["network", "network::dns"], NO_CLUSTER),

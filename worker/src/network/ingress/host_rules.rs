@@ -10,7 +10,7 @@ use weft_kernel::nft::{
 use weft_proto::spec::Protocol;
 
 use crate::network::rules::Ruleset;
-use crate::network::rules::lb_table::{TABLE_SIZES, assign_slots, table_size};
+use crate::network::rules::lb_table::{PORT_TABLE_SIZES, assign_slots, table_size};
 
 use super::mesh::Mesh;
 use super::names::{TABLE, WEFT0};
@@ -118,7 +118,7 @@ fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
     let by_ipv6 = ports.iter().map(|(port, to)| (*port, mesh.ipv6_backends(to)));
     let families: [(bool, Vec<_>); 2] = [(false, by_ipv4.collect()), (true, by_ipv6.collect())];
     for (v6, services) in &families {
-        for slots in TABLE_SIZES {
+        for slots in PORT_TABLE_SIZES {
             let [protocol, port] = SERVICE;
             let key = [protocol, port, Field::Increment(slots)];
             let (name, address, of_family) = if *v6 {
@@ -130,9 +130,9 @@ fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
             let map = Set::map(format!("{name}_{slots}"), key, value);
             let elements = services
                 .iter()
-                .filter(|(_, backends)| table_size(backends.len()) == slots)
+                .filter(|(_, backends)| table_size(&PORT_TABLE_SIZES, backends.len()) == slots)
                 .flat_map(|(service, backends)| {
-                    let slots = assign_slots(backends, turn, service_number(*service));
+                    let slots = assign_slots(backends, slots, turn, service_number(*service));
                     slots.into_iter().map(|(slot, to)| {
                         let mut key = service_key(*service);
                         key.push(Value::Number(slot));

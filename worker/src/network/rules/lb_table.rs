@@ -13,19 +13,24 @@ use std::hash::Hash;
 /// to 4, 6 and 12 for the first size, 5 and 10 for the second, 7 and 8 for the last.
 pub const TABLE_SIZES: [u32; 3] = [12, 60, 840];
 
+/// The same for published ports, with one more for 7 to 33 backends. Every ingress node rewrites a
+/// table when a backend comes or goes, and the kernel allocates a page to announce each element.
+/// Virtual IPs do without it, since each size costs every task two maps.
+pub const PORT_TABLE_SIZES: [u32; 4] = [12, 60, 168, 840];
+
 /// Minimum number of slots per backend when there are more than eight. Shares need not be exactly
 /// equal then, and with five slots the busiest backend has at most a fifth more than the idlest.
 const FAIR_SHARE: usize = 5;
 
-/// Returns the smallest table size that balances this many backends fairly.
-pub fn table_size(backends: usize) -> u32 {
+/// Returns the smallest of `sizes` that balances this many backends fairly.
+pub fn table_size(sizes: &[u32], backends: usize) -> u32 {
     let fair = |size: &u32| {
         usize::try_from(*size).is_ok_and(|slots| {
             slots % backends.max(1) == 0 || backends > 8 && slots / backends >= FAIR_SHARE
         })
     };
     let [.., largest] = TABLE_SIZES;
-    TABLE_SIZES.into_iter().find(fair).unwrap_or(largest)
+    sizes.iter().copied().find(fair).unwrap_or(largest)
 }
 
 /// Number of strides that stay balanced: a caller that cycles through 2, 3 or 6 services sees every
@@ -42,12 +47,17 @@ const CANDIDATES: usize = 16;
 /// Assigns every slot to a backend; empty without backends. `turn` selects the backends that get
 /// the slots left over by an uneven division. Together with `of`, the address or port as a number,
 /// it also seeds the order, so that a restarted daemon computes the same table.
-pub fn assign_slots<B: Copy + Hash>(backends: &[B], turn: usize, of: u128) -> Vec<(u32, B)> {
+pub fn assign_slots<B: Copy + Hash>(
+    backends: &[B],
+    size: u32,
+    turn: usize,
+    of: u128,
+) -> Vec<(u32, B)> {
     let seed = seed(turn, of);
     match backends.len() {
         0 => Vec::new(),
-        few @ 1..=FEW => in_turn(backends, table_size(few), turn, generator(seed)).collect(),
-        many => maglev::assign_slots(backends, table_size(many), seed),
+        1..=FEW => in_turn(backends, size, turn, generator(seed)).collect(),
+        _ => maglev::assign_slots(backends, size, seed),
     }
 }
 
@@ -143,7 +153,7 @@ mod tests {
     fn shares(count: usize, turn: usize) -> BTreeMap<usize, u32> {
         let backends: Vec<_> = (0..count).collect();
         let mut shares = BTreeMap::new();
-        for (_, to) in assign_slots(&backends, turn, 1) {
+        for (_, to) in assign_slots(&backends, table_size(&TABLE_SIZES, count), turn, 1) {
             *shares.entry(to).or_default() += 1;
         }
         shares
@@ -158,7 +168,7 @@ mod tests {
             let (least, spread) = (*least.unwrap(), most.unwrap() - least.unwrap());
             assert!(spread == 0 || count > 8 && least >= 5 && spread == 1);
         }
-        let sizes = [4, 5, 7, 12, 2000].map(table_size);
+        let sizes = [4, 5, 7, 12, 2000].map(|count| table_size(&TABLE_SIZES, count));
         assert_eq!(sizes, [12, 60, 840, 12, 840]);
     }
 
@@ -180,7 +190,7 @@ mod tests {
     /// The backends in the order in which connections reach them.
     fn round(count: usize, turn: usize, of: u128) -> Vec<usize> {
         let backends: Vec<_> = (0..count).collect();
-        assign_slots(&backends, turn, of)
+        assign_slots(&backends, table_size(&TABLE_SIZES, count), turn, of)
             .into_iter()
             .collect::<BTreeMap<_, _>>()
             .into_values()
@@ -229,5 +239,18 @@ mod tests {
     #[test]
     fn without_backends_there_are_no_slots() {
         assert_eq!(shares(0, 1).len(), 0);
+    }
+
+    #[test]
+    fn ports_with_a_few_dozen_backends_are_as_fair_with_a_fifth_of_the_slots() {
+        for count in 1..=33 {
+            let backends: Vec<_> = (0..count).collect();
+            let slots = assign_slots(&backends, table_size(&PORT_TABLE_SIZES, count), 3, 80);
+            assert!(slots.len() <= 840 / 5, "{count} backends");
+            let share = |backend| slots.iter().filter(|(_, to)| *to == backend).count();
+            let shares: BTreeSet<_> = (0..count).map(share).collect();
+            let (least, most) = (*shares.first().unwrap(), *shares.last().unwrap());
+            assert!(least == most || count > 8 && least >= 5 && most == least + 1, "{count}");
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Maglev hashing: shares slots equally, and moves few of them when a backend is added or removed
 //! (Eisenbud et al., "Maglev: A Fast and Reliable Software Network Load Balancer", NSDI 2016).
 
-use super::lb_table::TABLE_SIZES;
+use super::lb_table::{PORT_TABLE_SIZES, TABLE_SIZES};
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::LazyLock;
@@ -9,7 +9,11 @@ use std::sync::LazyLock;
 /// The strides for each table size. One that is coprime to the size visits every slot.
 static STRIDES: LazyLock<BTreeMap<usize, Vec<usize>>> = LazyLock::new(|| {
     let strides = |size| (1..size).filter(|stride| is_coprime(*stride, size)).collect();
-    TABLE_SIZES.into_iter().map(|size| (size as usize, strides(size as usize))).collect()
+    TABLE_SIZES
+        .into_iter()
+        .chain(PORT_TABLE_SIZES)
+        .map(|size| (size as usize, strides(size as usize)))
+        .collect()
 });
 
 /// A backend and its preference list of slots.

@@ -8,6 +8,7 @@ mod table_sync;
 
 pub use table_sync::{TableChange, TableSync, installed, invalidate, remove, sync_table};
 
+use crate::network::diff::unlike;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -134,14 +135,12 @@ impl Ruleset {
             let found = found.get(set).unwrap_or(&none);
             let retained =
                 |key: &[Value]| key.first().is_some_and(|first| self.retained.contains(first));
-            let stale: Vec<_> = found
-                .iter()
-                .filter(|(key, data)| wanted.get(*key) != Some(data) && !retained(key))
+            let stale: Vec<_> = unlike(found, wanted)
+                .filter(|(key, _)| !retained(key))
                 .map(|(key, _)| Element::key(key.clone()))
                 .collect();
             batch.delete_elements(&self.table, set, stale);
-            let missing = wanted.iter().filter(|(key, data)| found.get(*key) != Some(data));
-            batch.add_elements(&self.table, set, pairs(missing));
+            batch.add_elements(&self.table, set, pairs(unlike(wanted, found)));
         }
         batch
     }

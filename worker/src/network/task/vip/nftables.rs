@@ -146,10 +146,10 @@ impl Slots {
     fn of(addr: IpAddr, vip: &Vip, caller: Caller) -> Self {
         match backends(addr, vip, caller).as_slice() {
             [only] => Self { size: ONE_SLOT, backends: vec![(0, *only)] },
-            all => Self {
-                size: table_size(all.len()),
-                backends: assign_slots(all, caller.0, number(addr)),
-            },
+            all => {
+                let size = table_size(&TABLE_SIZES, all.len());
+                Self { size, backends: assign_slots(all, size, caller.0, number(addr)) }
+            }
         }
     }
 
