@@ -29,6 +29,8 @@ pub(super) struct SnapshotParts {
     addresses: Cell<Part>,
     routes: Cell<BTreeMap<ServiceCluster, ClusterRoutes>>,
     buckets: [Cell<Bucket>; BUCKETS],
+    /// These outlast their bucket, which changes with every node that joins it.
+    peers: RedBlackTreeMapSync<NodeId, Cell<Arc<Peer>>>,
     networks: RedBlackTreeMapSync<NetworkId, Cell<NetworkPart>>,
 }
 
@@ -41,7 +43,7 @@ struct NetworkPart {
 #[derive(Debug)]
 struct Bucket {
     /// By ID.
-    peers: Vec<Peer>,
+    peers: Vec<Arc<Peer>>,
     all: Part,
 }
 
@@ -53,24 +55,27 @@ struct Peer {
     tunnel: Option<Digest>,
 }
 
+impl Peer {
+    fn of(view: &State, id: NodeId) -> Peer {
+        let tunnel = view.node(id).and_then(|node| {
+            let (public_key, data_addr) = (node.tunnel_key?, node.data_addr);
+            let record = TunnelRecord { node: id, public_key, data_addr, keys: BTreeMap::new() };
+            Some(Digest::of(&Assignment::Tunnel(record)))
+        });
+        Peer { id, record: Part::of(peer(view, id)), tunnel }
+    }
+}
+
 impl Bucket {
-    fn of(view: &State, number: usize) -> Bucket {
+    fn of(parts: &SnapshotParts, number: usize) -> Bucket {
+        let view = &parts.view;
         let mut peers = Vec::new();
         for node in view.nodes().filter(|node| bucket(node.id) == number) {
-            let (id, data_addr) = (node.id, node.data_addr);
-            let tunnel = node.tunnel_key.map(|public_key| {
-                let keys = BTreeMap::new();
-                Digest::of(&Assignment::Tunnel(TunnelRecord {
-                    node: id,
-                    public_key,
-                    data_addr,
-                    keys,
-                }))
-            });
-            peers.push(Peer { id, record: Part::of(peer(view, id)), tunnel });
+            let cell = parts.peers.get(&node.id).cloned().unwrap_or_default();
+            peers.push(Arc::clone(cell.get_or_init(|| Arc::new(Peer::of(view, node.id)))));
         }
         let digest = peers.iter().map(|peer| peer.record.digest).sum();
-        Bucket { all: Part { digest, bytes: records(&peers) }, peers }
+        Bucket { all: Part { digest, bytes: records(peers.iter().map(Arc::as_ref)) }, peers }
     }
 
     /// Returns those with these IDs, by ID.
@@ -78,7 +83,7 @@ impl Bucket {
         let mut selected = vec![None; self.peers.len()];
         for id in ids {
             if let Ok(at) = self.peers.binary_search_by(|peer| peer.id.cmp(id)) {
-                selected[at] = self.peers.get(at);
+                selected[at] = self.peers.get(at).map(Arc::as_ref);
             }
         }
         selected.into_iter().flatten().collect()
@@ -93,8 +98,10 @@ fn records<'a>(peers: impl IntoIterator<Item = &'a Peer>) -> Bytes {
 impl SnapshotParts {
     pub(super) fn of(view: View) -> SnapshotParts {
         let networks = view.networks().map(|network| (network.id, Arc::default())).collect();
+        let peers = view.nodes().map(|node| (node.id, Arc::default())).collect();
         SnapshotParts {
             view,
+            peers,
             ports: Arc::default(),
             addresses: Arc::default(),
             routes: Arc::default(),
@@ -117,6 +124,10 @@ impl SnapshotParts {
         }
         for id in delta.peers.iter().chain(&delta.rekeyed) {
             next.buckets[bucket(*id)] = Arc::default();
+            match next.view.node(*id) {
+                Some(_) => next.peers.insert_mut(*id, Arc::default()),
+                None => _ = next.peers.remove_mut(id),
+            }
         }
         for id in delta.networks.keys().chain(delta.membership.keys()) {
             match next.view.network(*id) {
@@ -160,10 +171,10 @@ impl SnapshotParts {
         let keys = tunnels.as_ref().map(|it| (it, it.epochs(), it.reaches()));
         out.add(keys.as_ref().map(|(_, epochs, _)| Assignment::Epochs(epochs.clone())));
         for (number, (cell, known)) in self.buckets.iter().zip(&known).enumerate() {
-            let group = cell.get_or_init(|| Bucket::of(view, number));
+            let group = cell.get_or_init(|| Bucket::of(self, number));
             let mut peers: Vec<&Peer>;
             if view.knows_all_nodes(node) {
-                peers = group.peers.iter().collect();
+                peers = group.peers.iter().map(Arc::as_ref).collect();
                 out.share(Section::Peers(number), &group.all);
             } else {
                 peers = group.select(known);
