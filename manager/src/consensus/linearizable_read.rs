@@ -9,18 +9,15 @@ use crate::store::View;
 impl ClusterProposer {
     /// Returns a state that contains everything that was acknowledged before this call.
     pub(super) async fn linearizable_read(&self) -> Result<View, ProposeError> {
-        let index = self.until_done(|| self.try_read_index()).await?;
+        let index = self.until_done(|| self.reads.next_round()).await?;
         self.applied(index).await.ok_or(ProposeError::Behind)
     }
 
-    async fn try_read_index(&self) -> Attempt<u64> {
+    /// Asks the current leader.
+    pub(super) async fn read_index(&self) -> Attempt<u64> {
         match self.leader() {
             Leader::Me => self.log.read_index().await,
-            Leader::Other(leader) => {
-                let leader_client = self.leader_client.clone();
-                let ask = move || async move { leader_client.read_index(leader).await };
-                self.reads.read(ask).await
-            }
+            Leader::Other(leader) => self.leader_client.read_index(leader).await,
             Leader::Unknown => no_leader(),
         }
     }

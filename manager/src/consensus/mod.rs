@@ -5,7 +5,7 @@
 //!
 //! Concurrent commands are batched: a follower sends them to the leader in one message, and the
 //! leader writes them as one log entry, which is synced, replicated and published once for all of
-//! them. A command is sent immediately if nothing is in flight.
+//! them. A batch crosses to Raft's thread and back once.
 //!
 //! Each command of an entry is applied or rejected individually, in order, and has its own
 //! revision: the next number, or the entry's index if that is greater. So object versions are as
@@ -29,6 +29,7 @@
 //! lease would return stale data. With shared confirmations there is little left to save. A leader
 //! without a quorum fails each read within one lease.
 
+mod batch_timing;
 mod batcher;
 mod dialer;
 mod forwarded;
@@ -41,7 +42,6 @@ pub mod propose;
 mod proposer;
 mod quorum_probe;
 mod raft_config;
-mod read_index_batcher;
 mod retry;
 mod state_machine;
 pub mod vault;

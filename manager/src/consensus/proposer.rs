@@ -1,24 +1,26 @@
 //! Proposes changes from any manager: through its own Raft node on the leader, else by forwarding.
 
 use crate::auth::request_context;
-use crate::consensus::batcher::{BatchSender, ProposalBatcher, batcher};
+use crate::consensus::batcher::{BatchSender, Batcher, batcher};
 use crate::consensus::leader_client::LeaderClient;
 use crate::consensus::local::{LocalLog, LocalWork};
 use crate::consensus::propose::{BoxFuture, ProposeError, Proposer};
 use crate::consensus::quorum_probe;
 use crate::consensus::quorum_probe::Voters;
-use crate::consensus::read_index_batcher::ReadIndexBatcher;
 use crate::consensus::retry::{Attempt, Logged};
 use crate::entropy::Entropy;
 use crate::store::{Store, View};
+use futures::TryFutureExt;
 use futures::future::Either;
 use std::future::ready;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
 use weft_proto::command::{Change, Command, CommandResult};
 use weft_proto::convert::decode_result;
@@ -33,6 +35,9 @@ use weft_raft::{Dialer, Member, RaftNode, RaftStatus};
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Retry interval without a leader: an election takes some hundreds of milliseconds.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// Longest wait of a batch for further callers: time for some dozens of them to get a response and
+/// send their next request.
+const MAX_LINGER: Duration = Duration::from_millis(5);
 
 /// Implements [`Proposer`] on a cluster: finds the leader, and retries after elections.
 pub struct ClusterProposer {
@@ -42,8 +47,8 @@ pub struct ClusterProposer {
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
     pub(super) log: LocalLog,
-    to_leader: ProposalBatcher,
-    pub(super) reads: ReadIndexBatcher<Attempt<u64>>,
+    to_leader: Batcher<Logged>,
+    pub(super) reads: Batcher<u64>,
 }
 
 impl std::fmt::Debug for ClusterProposer {
@@ -56,7 +61,8 @@ impl std::fmt::Debug for ClusterProposer {
 pub struct ProposerWork {
     proposer: Arc<ClusterProposer>,
     log: LocalWork,
-    to_leader: BatchSender,
+    to_leader: BatchSender<Logged>,
+    reads: BatchSender<u64>,
 }
 
 impl std::fmt::Debug for ProposerWork {
@@ -67,14 +73,23 @@ impl std::fmt::Debug for ProposerWork {
 
 impl ProposerWork {
     /// Runs until `stop`. Pending callers then get [`ProposeError::Stopping`].
-    pub async fn run(self, stop: CancellationToken) {
-        let proposer = self.proposer;
-        let forward = self.to_leader.run(|commands| {
+    ///
+    /// Batches are collected here, and sent on `consensus`, the runtime of Raft and its connections.
+    pub async fn run(self, consensus: Handle, stop: CancellationToken) {
+        let ProposerWork { proposer, log, to_leader, reads } = self;
+        let _log = AbortOnDropHandle::new(consensus.spawn(log.run()));
+        let proposals = to_leader.run(|commands| {
             let proposer = proposer.clone();
-            async move { proposer.forward(commands).await }
+            let sent = consensus.spawn(async move { proposer.forward(commands).await });
+            // A caller without an outcome learns that this manager is stopping.
+            AbortOnDropHandle::new(sent).unwrap_or_else(|_| Vec::new())
         });
-        let both = async { tokio::join!(self.log.run(), forward) };
-        stop.run_until_cancelled(both).await;
+        let reads = reads.run_rounds(|| {
+            let proposer = proposer.clone();
+            let sent = consensus.spawn(async move { proposer.read_index().await });
+            AbortOnDropHandle::new(sent).unwrap_or_else(|_| Attempt::Fail(ProposeError::Stopping))
+        });
+        stop.run_until_cancelled(async { tokio::join!(proposals, reads) }).await;
     }
 }
 
@@ -89,7 +104,8 @@ impl ClusterProposer {
     ) -> (Arc<Self>, ProposerWork) {
         let (log, local) = LocalLog::new(raft.clone());
         let leader_client = Arc::new(LeaderClient::new(raft.clone(), dialer));
-        let (to_leader, batches) = batcher();
+        let (to_leader, batches) = batcher(MAX_LINGER);
+        let (reads, rounds) = batcher(MAX_LINGER);
         let proposer = Arc::new(ClusterProposer {
             status: raft.status(),
             store,
@@ -98,9 +114,14 @@ impl ClusterProposer {
             entropy,
             log,
             to_leader,
-            reads: ReadIndexBatcher::default(),
+            reads,
         });
-        let work = ProposerWork { proposer: proposer.clone(), log: local, to_leader: batches };
+        let work = ProposerWork {
+            proposer: proposer.clone(),
+            log: local,
+            to_leader: batches,
+            reads: rounds,
+        };
         (proposer, work)
     }
 
@@ -134,7 +155,7 @@ impl ClusterProposer {
             changes,
         }
         .encode();
-        let logged = self.until_done(|| self.try_propose(&command)).await?;
+        let logged = self.until_done(|| self.to_leader.send(command.clone())).await?;
         let result = decode_result(&logged.result)
             .map_err(|problem| ProposeError::NoLeader(format!("invalid response: {problem}")))?;
         outcome(result, self.applied(logged.index).await.is_some())
@@ -149,19 +170,21 @@ impl ClusterProposer {
         timeout(LEADER_TIMEOUT, self.store.wait_applied(index)).await.ok()
     }
 
-    async fn try_propose(&self, command: &[u8]) -> Attempt<Logged> {
-        match self.leader() {
-            Leader::Me => self.log.propose(command.to_vec()).await,
-            Leader::Other(_) => self.to_leader.send(command.to_vec()).await,
-            Leader::Unknown => no_leader(),
-        }
-    }
-
     /// Forwards commands to the current leader.
     async fn forward(&self, commands: Vec<Vec<u8>>) -> Vec<Attempt<Logged>> {
         let count = commands.len();
         let leader = match self.leader() {
-            Leader::Me => return self.log.propose_all(commands).await,
+            Leader::Me => {
+                // Later batches wait for this one, and must not once there is a new leader.
+                let mut status = self.status.clone();
+                let succeeded =
+                    |now: &RaftStatus| now.leader.is_some_and(|it| it.raft_id != now.me.raft_id);
+                return tokio::select! {
+                    biased;
+                    outcomes = self.log.propose_all(commands) => outcomes,
+                    _ = status.wait_for(succeeded) => vec![no_leader(); count],
+                };
+            }
             Leader::Other(leader) => leader,
             Leader::Unknown => return vec![no_leader(); count],
         };

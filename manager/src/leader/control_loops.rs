@@ -45,6 +45,8 @@ const LIVENESS_EACH: Duration = Duration::from_micros(200);
 const STALLED: Duration = Duration::from_secs(1);
 /// Period at which the progress of learners is polled.
 const PROGRESS: Duration = Duration::from_millis(500);
+/// Pause after changes that do not concern the membership, so that not every entry wakes its loop.
+const UNRELATED_PAUSE: Duration = Duration::from_millis(20);
 /// Period at which the leader checks its own leadership.
 const LEADERSHIP_CHECK: Duration = Duration::from_millis(200);
 /// How long a leader may go without a majority's confirmation before its loops stop. On a busy
@@ -293,6 +295,7 @@ impl LeaderTerm {
                 let sets = self.loops.store.changes_since(seen);
                 if sets.is_ok_and(|sets| !may_change_members(&sets)) {
                     seen = now;
+                    sleep(UNRELATED_PAUSE).await;
                 } else {
                     break;
                 }

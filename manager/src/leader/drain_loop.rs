@@ -18,6 +18,8 @@ impl LeaderTerm {
         loop {
             let view = views.borrow_and_update().clone();
             if view.leaving().next().is_none() {
+                // Waking for every entry would slow down a series of writes.
+                sleep(POLL).await;
                 if views.changed().await.is_err() {
                     return;
                 }

@@ -18,6 +18,7 @@ mod rekey;
 mod removed_nodes;
 mod start_error;
 mod threads;
+mod user_directory;
 
 pub use control_endpoint::ControlEndpoint;
 pub use presence_report::PresenceReporter;
@@ -35,8 +36,7 @@ use crate::agents::logs::{ClusterLogs, LogBroker};
 use crate::agents::sessions::SessionRegistry;
 use crate::agents::trace::{ClusterTraces, TraceBroker};
 use crate::api::{ControlService, FlowControl, ImageRegistries, Replica};
-use crate::auth::authz::{Authorize, AuthorizeLayer, Directory};
-use crate::auth::request_context::Grant;
+use crate::auth::authz::{Authorize, AuthorizeLayer};
 use crate::auth::users::UserService;
 use crate::ca::{CaService, CertifyError, certify, certify_host};
 use crate::consensus::peer::PeerService;
@@ -61,10 +61,9 @@ use crate::run::control_port::ControlPort;
 use crate::run::host_names::host_names;
 use crate::run::manager_peers::ManagerPeers;
 use crate::run::threads::Threads;
-use crate::store::{Claim, State, Store};
+use crate::store::Store;
 use crate::volumes::jobs::service::VolumeJobService;
 use async_recursion::async_recursion as boxed;
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -81,11 +80,11 @@ use tonic::service::Routes;
 use tonic::transport::Channel;
 use tower::Layer;
 use weft_pki::host_certificate::HostCertificate;
-use weft_pki::{Credentials, LiveCredentials, PeerIdentity, UserProof};
+use weft_pki::{Credentials, LiveCredentials, PeerIdentity};
 use weft_proto::command::Change;
 use weft_proto::defaults::CONTROL_PORT;
 use weft_proto::metrics::{Counter, Registry};
-use weft_proto::object::{Node, ObjectKey};
+use weft_proto::object::Node;
 use weft_proto::time::Clock;
 use weft_proto::wire::blobs_server::BlobsServer;
 use weft_proto::wire::ca_server::CaServer;
@@ -332,7 +331,7 @@ impl Manager {
         };
         let mut tasks = JoinSet::new();
         port.serve(config.listener, &threads, &mut tasks).map_err(StartError::Threads)?;
-        tasks.spawn(proposals.run(stop.clone()));
+        tasks.spawn(proposals.run(threads.consensus.clone(), stop.clone()));
         tasks.spawn(blobs.run());
         tasks.spawn(follow_tags);
         tasks.spawn(releases);
@@ -378,8 +377,9 @@ impl Manager {
             config.credentials.clone(),
             stop.clone(),
         ));
-        let live = config.credentials;
-        tasks.spawn(previous_root::follow(store.clone(), live, stop.clone()));
+        // It looks at every entry, which would otherwise wake a second thread on each follower.
+        let previous_root = previous_root::follow(store.clone(), config.credentials, stop.clone());
+        tasks.spawn_on(previous_root, &threads.consensus);
         let loops = ControlLoops {
             raft: raft.clone(),
             store: store.clone(),
@@ -558,42 +558,6 @@ impl Manager {
         self.raft.shutdown().await;
         self.threads.stop();
     }
-}
-
-impl Directory for Store {
-    fn is_manager(&self, node: NodeId) -> bool {
-        let view = self.view();
-        view.node(node).is_none_or(|node| node.manager.is_some())
-    }
-
-    fn grant(&self, user: &UserProof) -> Option<Grant> {
-        current_grant(&self.view(), user)
-    }
-
-    fn grant_changed(&self, user: Arc<UserProof>, grant: Grant) -> BoxFuture<'static, ()> {
-        let mut views = self.subscribe();
-        Box::pin(async move {
-            let same = |view: &State| {
-                current_grant(view, &user).is_some_and(|now| now.same_permissions(&grant))
-            };
-            if views.wait_for(|view| !same(view)).await.is_err() {
-                // This manager is shutting down, which ends all streams anyway.
-                std::future::pending().await
-            }
-        })
-    }
-}
-
-/// Returns a user's current permissions, if the user still exists with the authenticated key.
-fn current_grant(state: &State, user: &UserProof) -> Option<Grant> {
-    if state.cluster()?.id != user.identity.cluster {
-        return None;
-    }
-    let ObjectKey::User(id) = state.holder(&Claim::UserName(user.identity.name.clone()))? else {
-        return None;
-    };
-    let known = state.user(id).filter(|known| known.key == user.key)?;
-    Some(Grant::of(known))
 }
 
 /// Publishes the metrics until `stop`.

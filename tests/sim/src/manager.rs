@@ -298,7 +298,7 @@ impl ManagerHost {
             .serve_with_incoming(UnboundedReceiverStream::new(life.listen()));
         let mut tasks = JoinSet::new();
         tasks.spawn(async move { drop(serving.await) });
-        tasks.spawn(proposals.run(dead.clone()));
+        tasks.spawn(proposals.run(tokio::runtime::Handle::current(), dead.clone()));
         tasks.spawn(async move { dispatcher.run().await });
         let reporting =
             PresenceReporter::new(&raft, &store, &cluster, &presence, &liveness, &balance);
