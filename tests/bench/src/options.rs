@@ -163,7 +163,7 @@ pub(crate) struct Options {
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) ingress_nodes: Option<u16>,
     /// P31: labels in each write. More make it costlier, and so the overload easier to reach.
-    #[arg(long, default_value_t = 500)]
+    #[arg(long, default_value_t = 800)]
     pub(crate) labels: usize,
     /// P28, P31: other programs may stall the managers, so elections and delays are no failures.
     #[arg(long)]
