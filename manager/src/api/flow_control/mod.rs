@@ -23,6 +23,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 use tonic::body::Body;
@@ -101,10 +102,16 @@ where
                 Some(running) => Ok(running),
                 None => Box::pin(timeout(MAX_WAIT, wait(&flow, limit, request.body_mut()))).await,
             };
-            let Ok(running) = running else {
+            let Ok(mut running) = running else {
                 return Ok(shared.refuse(request.uri().path()).into_http());
             };
+            if running.follows_cancelled {
+                // The server drops a cancelled call only once it is pending. All that a client has
+                // left behind would otherwise be started, each making room for the next.
+                yield_now().await;
+            }
             let response = inner.call(request).await?;
+            running.is_answered = true;
             // A list takes memory until its client has read it. Streams may last forever.
             Ok(if is_list && !response.body().is_end_stream() {
                 response.map(|body| holding(shared.encoding(body), running))

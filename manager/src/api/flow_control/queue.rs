@@ -38,7 +38,12 @@ impl Flows {
         let memory = flows.values().next().map(|other| Arc::clone(&other.memory));
         let flow = Arc::new(Flow {
             memory: memory.unwrap_or_else(|| Arc::new(Semaphore::new(MAX_WAITING_BYTES))),
-            state: Mutex::new(FlowState { window: Window::default(), running: 0, used: now }),
+            state: Mutex::new(FlowState {
+                window: Window::default(),
+                running: 0,
+                used: now,
+                was_cancelled: false,
+            }),
             head: tokio::sync::Mutex::default(),
             finished: Notify::new(),
         });
@@ -62,6 +67,8 @@ struct FlowState {
     window: Window,
     running: u32,
     used: Instant,
+    /// True if the last call that ended had no response.
+    was_cancelled: bool,
 }
 
 /// How many calls of a flow may run at once.
@@ -87,7 +94,12 @@ impl Flow {
                 };
                 if has_room {
                     state.running += 1;
-                    return Running { flow: Arc::clone(self), since: Instant::now() };
+                    return Running {
+                        flow: Arc::clone(self),
+                        since: Instant::now(),
+                        follows_cancelled: state.was_cancelled,
+                        is_answered: false,
+                    };
                 }
             }
             self.finished.notified().await;
@@ -100,6 +112,8 @@ impl Flow {
 pub(super) struct Running {
     flow: Arc<Flow>,
     since: Instant,
+    pub(super) follows_cancelled: bool,
+    pub(super) is_answered: bool,
 }
 
 impl Drop for Running {
@@ -109,6 +123,7 @@ impl Drop for Running {
         state.window.record(now - self.since, others_wait);
         state.running -= 1;
         state.used = now;
+        state.was_cancelled = !self.is_answered;
         self.flow.finished.notify_one();
     }
 }

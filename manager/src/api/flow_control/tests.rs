@@ -112,3 +112,26 @@ async fn unread_lists_block_only_the_same_list_of_their_caller() {
     drop(unread);
     call("a", LIST).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn waiting_and_unread_calls_of_a_client_that_has_left_are_not_started() {
+    let started = Arc::new(Mutex::new(0));
+    let count = Arc::clone(&started);
+    let slow = tower::service_fn(move |_: http::Request<Body>| {
+        *count.lock() += 1;
+        pending::<Result<http::Response<Body>, Infallible>>()
+    });
+    let mut service = FlowControl::new(slow, Arc::default());
+    let request = || http::Request::post(WRITE).body(Body::empty()).unwrap();
+    let mut calls: Vec<_> = (0..50).map(|_| service.call(request())).collect();
+    for call in &mut calls[..25] {
+        assert!(call.now_or_never().is_none());
+        yield_now().await;
+    }
+    // Like hyper, which polls a call before it looks for the reset of its stream.
+    for call in calls {
+        assert!(call.now_or_never().is_none());
+        yield_now().await;
+    }
+    assert_eq!(*started.lock(), window::MIN);
+}
