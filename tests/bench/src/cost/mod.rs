@@ -29,9 +29,9 @@ enum Change {
 }
 
 const BUDGETS: [Budget; 3] = [
-    Budget { change: Change::Write, what: "one write", instructions: 4_080_000 },
-    Budget { change: Change::Placement, what: "one placement", instructions: 22_600_000 },
-    Budget { change: Change::Endpoint, what: "one endpoint change", instructions: 24_500_000 },
+    Budget { change: Change::Write, what: "one write", instructions: 902_000 },
+    Budget { change: Change::Placement, what: "one placement", instructions: 19_340_000 },
+    Budget { change: Change::Endpoint, what: "one endpoint change", instructions: 21_050_000 },
 ];
 
 /// Callgrind writes its counters to a new file whenever this function of the C library is called.
