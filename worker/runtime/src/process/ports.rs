@@ -32,8 +32,9 @@ pub(super) fn tcp_listeners(pid: u32) -> ProcResult<Vec<SocketAddr>> {
 /// sending their last data.
 pub(super) fn connections(pid: u32, own_network: bool) -> ProcResult<usize> {
     let dir = Path::new("/proc").join(pid.to_string());
-    // Listing all connections scans a machine-wide table, which takes milliseconds.
-    if sockets(&dir) == Some(listeners(&dir)?.len()) {
+    // Listing all connections scans a machine-wide table, which takes milliseconds. The shortcut
+    // needs two readings, and in a shared namespace, others open listeners between them.
+    if own_network && sockets(&dir) == Some(listeners(&dir)?.len()) {
         return Ok(0);
     }
     let open = tcp(&dir)?.filter(|socket| {
@@ -202,6 +203,22 @@ mod tests {
         assert_eq!(connections(own, false).unwrap(), before + 2);
         drop((open, accepted));
         assert_eq!(connections(own, false).unwrap(), before);
+    }
+
+    #[test]
+    fn listeners_that_come_and_go_hide_no_connection() {
+        let listen = || TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = listen();
+        let _open = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let _accepted = listener.accept().unwrap();
+        std::thread::scope(|scope| {
+            let counting = scope
+                .spawn(|| (0..50).all(|_| connections(std::process::id(), false).unwrap() >= 2));
+            while !counting.is_finished() {
+                drop([listen(), listen()]);
+            }
+            assert!(counting.join().unwrap());
+        });
     }
 
     #[test]
