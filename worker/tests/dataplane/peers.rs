@@ -2,19 +2,25 @@
 
 use crate::traffic::{TIMEOUT, ask, connect, connect_within, dig, run_tool, serve};
 use crate::world::{World, ip, placed};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::UdpSocket;
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
+use tokio::sync::watch;
 use weft_kernel::echo::{Echo, EchoSocket};
 use weft_kernel::netlink::IfName;
+use weft_kernel::netns::Netns;
 use weft_kernel::wireguard::Wireguard;
-use weft_proto::NodeId;
-use weft_proto::assignment::PeerRecord;
+use weft_proto::assignment::{Backend, PeerRecord, PublishedRecord};
 use weft_proto::object::WireguardKind;
+use weft_proto::spec::Protocol;
+use weft_proto::{NodeId, TaskId};
 use weft_wireguard::key::Secret;
 use weft_wireguard::spec::DeviceSpec;
-use weft_worker::network::dataplane::Network;
+use weft_worker::desired::Desired;
+use weft_worker::network::dataplane::{DataPlane, IngressPlane, MeshUnderlay, Network};
+use weft_worker::network::encryption::tunnel_address;
 
 /// A caller and a backend on node 1, a backend and the only task of another service on node 2.
 async fn unreconciled() -> World {
@@ -175,5 +181,80 @@ async fn in_a_large_cluster_a_node_that_is_no_neighbor_is_ejected_when_traffic_g
             drop(tokio::time::timeout(Duration::from_millis(200), changed).await);
             world.planes[0].reconcile(&desired, &active).await;
         }
+    }
+}
+
+/// A routing mesh that only tells how many backends it was last given.
+struct CountBackends(watch::Sender<usize>);
+
+impl IngressPlane for CountBackends {
+    async fn reconcile(
+        &mut self,
+        desired: &Desired,
+        _: &BTreeMap<TaskId, Netns>,
+        _: &MeshUnderlay,
+    ) -> BTreeMap<TaskId, String> {
+        self.0.send_replace(desired.published.values().map(|port| port.backends.len()).sum());
+        BTreeMap::new()
+    }
+
+    async fn clear(&mut self) {}
+}
+
+/// Returns the assignments of node 1 as an ingress node, whose port has a backend on each of `nodes`.
+fn ingress_node(world: &World, nodes: u16) -> Desired {
+    let mut desired = Desired::default();
+    desired.node_addresses.insert(0, Arc::default());
+    let mut backends = Vec::new();
+    for n in 1..=nodes {
+        let (node, addr) = (NodeId::from_entropy(n.into()), world.data_addr(n.min(2).into()));
+        let peer = PeerRecord {
+            encrypted: true,
+            ingress_pool: "10.128.0.0/9".parse().unwrap(),
+            ..PeerRecord::at(node, format!("n{n}"), n.try_into().unwrap(), addr)
+        };
+        let addr = peer.slices().next().unwrap().at(10);
+        backends.push(Backend { task: TaskId::from_entropy(n.into()), addr, port: 80 });
+        desired.peers.insert(node, peer);
+    }
+    let port = PublishedRecord {
+        protocol: Protocol::Tcp,
+        port: 8080,
+        service_name: "web".parse().unwrap(),
+        target: Some(80),
+        address: None,
+        more_addresses: Vec::new(),
+        backends,
+        prefer: None,
+    };
+    desired.published.insert((port.protocol, port.port), port);
+    desired
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_ingress_node_of_a_large_cluster_does_not_take_a_dead_backend_back() {
+    // Node 2 never starts. Nothing is sent to the others, since they have no keys.
+    let world = World::new(Vec::new(), Vec::new()).await.encrypting();
+    let desired = ingress_node(&world, 300);
+    let (counts, backends) = watch::channel(0);
+    let mut plane = DataPlane::open(world.config(1), CountBackends(counts)).await.unwrap();
+    let mut round = async || {
+        plane.reconcile(&desired, &BTreeSet::new()).await;
+        drop(tokio::time::timeout(Duration::from_millis(200), plane.changed()).await);
+        *backends.borrow()
+    };
+    assert_eq!(round().await, 300);
+
+    let client = EchoSocket::open(&world.tunnel_netns(1), 0).unwrap();
+    let started = Instant::now();
+    let remaining = loop {
+        client.send_request(tunnel_address(2.try_into().unwrap()), 0, &[]).unwrap();
+        match round().await {
+            300 => assert!(started.elapsed() < 6 * TIMEOUT, "node 2 is not ejected"),
+            remaining => break remaining,
+        }
+    };
+    for _ in 0..10 {
+        assert!(round().await <= remaining, "a node that never answered is a backend again");
     }
 }

@@ -197,7 +197,7 @@ fn only_a_large_cluster_has_groups() {
             addresses.insert(node, address(n.into()));
         }
         desired.node_addresses.extend(ingress_nodes.then(|| (0_u16, Arc::default())));
-        groups(&desired, NodeId::from_entropy(1), &addresses)
+        groups(&desired, NodeId::from_entropy(1), &BTreeSet::new(), &addresses)
     };
     assert_eq!(of(255, true, false), None);
     assert_eq!(of(256, true, false), Some(vec![group(256)]));

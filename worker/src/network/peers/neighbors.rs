@@ -5,7 +5,6 @@
 //! many nodes as it probes, a node that joins changes few pairs, and news reaches everyone in a few
 //! hops.
 
-use super::ejection::backend_nodes;
 use crate::desired::Desired;
 use crate::network::rules::lb_table::splitmix64;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,11 +22,15 @@ pub(super) const RINGS: u32 = 10;
 pub type Group = BTreeSet<Ipv4Addr>;
 
 /// Lists the groups of the node `me`: all nodes if the routing mesh is encrypted, and otherwise
-/// those of each encrypted network. With ingress nodes, only its backends take the place of all
+/// those of each encrypted network. With ingress nodes, only its `backends` take the place of all
 /// nodes. `None` if they are few.
+///
+/// `backends` includes the ejected ones, which `desired` may lack: a node that is in no group is not
+/// probed, and would get connections again.
 pub fn groups(
     desired: &Desired,
     me: NodeId,
+    backends: &BTreeSet<NodeId>,
     addresses: &BTreeMap<NodeId, Ipv4Addr>,
 ) -> Option<Vec<Group>> {
     if desired.peers.len() <= SMALL_CLUSTER {
@@ -36,7 +39,7 @@ pub fn groups(
     if desired.has_ingress_nodes() && desired.peers.get(&me)?.encrypted {
         // Managers and ingress nodes are peers of all, and would be in the rings of too many.
         let backends: Group =
-            backend_nodes(desired).iter().filter_map(|node| addresses.get(node)).copied().collect();
+            backends.iter().filter_map(|node| addresses.get(node)).copied().collect();
         return (backends.len() > SMALL_CLUSTER).then(|| vec![backends]);
     }
     if desired.peers.get(&me)?.encrypted {

@@ -64,6 +64,7 @@ impl<I: IngressPlane> DataPlane<I> {
         tunnels: &Tunnels,
         inside: &Netlink,
     ) {
+        let groups = groups(desired, self.me, &nodes, &tunnels.nodes);
         let others: BTreeMap<_, Peer> = nodes
             .into_iter()
             .filter(|node| *node != self.me)
@@ -80,7 +81,6 @@ impl<I: IngressPlane> DataPlane<I> {
             (peer.node, state)
         });
         self.peers.send_replace(states.collect());
-        let groups = groups(desired, self.me, &tunnels.nodes);
         let targets = Targets { me: tunnels.local, backends: others, groups };
         self.prober.set_peers(inside.netns(), targets, self.encryption.traffic_reader());
     }
