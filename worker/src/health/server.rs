@@ -8,18 +8,21 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
-/// Maximum number of concurrent connections.
-const CONNECTIONS_MAX: usize = 64;
+/// Maximum number of concurrent connections. A further one replaces the oldest: if it were refused,
+/// idle connections would make load balancers take a healthy node out of service.
+pub(super) const CONNECTIONS_MAX: usize = 64;
 /// Timeout for a request's headers, and for an idle connection.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum lifetime of a connection.
@@ -83,23 +86,20 @@ async fn bind(addr: SocketAddr) -> TcpListener {
 }
 
 /// Accepts connections for as long as it is polled. Dropping it closes open ones.
-async fn accept(listener: &TcpListener, pages: &Pages) {
-    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let mut open = tokio::task::JoinSet::new();
+pub(super) async fn accept(listener: &TcpListener, pages: &Pages) {
+    let mut open = VecDeque::<AbortOnDropHandle<_>>::new();
     loop {
-        while open.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, client)) => {
-                // Over the limit the connection is closed immediately: a load balancer retries.
-                let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else {
-                    continue;
-                };
-                let pages = pages.clone();
-                open.spawn(async move {
-                    let served = serve_connection(stream, client.ip(), pages);
-                    let _ = tokio::time::timeout(CONNECTION_MAX_AGE, served).await;
-                    drop(permit);
-                });
+                open.retain(|connection| !connection.is_finished());
+                if open.len() >= CONNECTIONS_MAX {
+                    open.pop_front();
+                }
+                let served = serve_connection(stream, client.ip(), pages.clone());
+                let task = tokio::spawn(tokio::time::timeout(CONNECTION_MAX_AGE, served));
+                open.push_back(AbortOnDropHandle::new(task));
+                // Or a burst could replace a connection before its request is read.
+                tokio::task::yield_now().await;
             }
             Err(error) => {
                 warn!(%error, "cannot accept a /healthz connection");

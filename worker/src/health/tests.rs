@@ -1,4 +1,4 @@
-use super::server::Pages;
+use super::server::{CONNECTIONS_MAX, Pages};
 use super::*;
 use crate::agent::NodeAssignment;
 use futures::future::BoxFuture;
@@ -158,6 +158,20 @@ async fn ask(addr: SocketAddr, request: &[u8]) -> String {
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.unwrap();
     answer
+}
+
+#[tokio::test]
+async fn idle_connections_do_not_lock_out_a_health_check() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap();
+    tokio::spawn(async move { server::accept(&listener, &pages(false)).await });
+    let mut idle = Vec::new();
+    for _ in 0..CONNECTIONS_MAX {
+        idle.push(TcpStream::connect(addr).await.unwrap());
+    }
+    let page = ask(addr, b"GET /readyz HTTP/1.1\r\nHost: n1\r\nConnection: close\r\n\r\n").await;
+    assert!(page.ends_with("ready\n"), "{page}");
+    assert_eq!(idle[0].read(&mut [0]).await.unwrap(), 0, "the oldest is closed");
 }
 
 #[tokio::test]
