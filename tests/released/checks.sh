@@ -59,9 +59,26 @@ eventually curl -sS --fail --max-time 5 --connect-to ::$NODE: --cacert "$RELEASE
     -d "{\"user\": \"alice\", \"password\": \"$(cat "$RELEASE/alice.password")\"}" \
     https://ops.example.com/api/sign-in/password
 
-# The receiver has its URL: the server knows no other path.
-mkdir -p hook/cgi-bin && printf '#!/bin/sh\ncat >/dev/null; printf "Content-Type: text/plain\\r\\n\\r\\n"\n' \
+# The receiver has its URL and its header. The server knows no other path.
+mkdir -p hook/cgi-bin && printf '#!/bin/sh\ncat >/dev/null; echo "$HTTP_COOKIE" >>../cookie; \
+    printf "Content-Type: text/plain\\r\\n\\r\\n"\n' \
     >hook/cgi-bin/released-token && chmod +x hook/cgi-bin/released-token
 eventually busybox httpd -f -p 127.0.0.1:9099 -h hook >/dev/null 2>&1 & \
     weft notify test ops; sent=$?; kill $!; exit $sent
+grep -x released-header hook/cookie
 ! weft secret ls | grep notify
+
+# Mail goes to the stored server and addresses, with the name of the cluster.
+eventually python3 "$RELEASE/receive-mail.py" weft notify test mail >mail
+grep '^MAIL FROM:<weft@example.com>' mail && grep '^Subject: .*released' mail
+grep '^RCPT TO:<ops@example.com>' mail && grep '^RCPT TO:<oncall@example.com>' mail
+
+# The paused release has not gone on, and the recovery has paused the canary.
+eventually test "$(curl -sS --max-time 5 http://$NODE:8081/page)" = 'second edition'
+eventually weft stack history beta --format json | grep '"state": "paused"'
+
+# One mute lasts until its stored end, and the one by a label has none.
+eventually python3 "$RELEASE/problem.py" mute
+eventually weft status --stack attic --format json >attic && grep '"muted": true' attic
+
+weft backup target ls --format json | grep '"append_only": true'

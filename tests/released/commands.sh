@@ -9,10 +9,13 @@ weft cluster keys --format json
 weft cluster backup --format json all.backup
 weft cluster backup all.backup
 weft cluster update --cert-ttl 1s
+weft cluster update --ingress-nodes nothing
+weft cluster update --reschedule-delay 25h
 weft cluster leave
 
 weft node ls --format json
 weft node ls -q
+weft node ls -q --filter node.label=weft.ingress=true
 weft node update --label-add disk=ssd n1
 weft node inspect n1
 weft node inspect nobody
@@ -63,6 +66,7 @@ weft exec api -- nothing
 weft exec nothing -- true
 weft exec site -- sh -c 'exit 7'
 weft run --like api -- sh -c 'exit 7'
+echo piped | weft run -i --like api -- grep -x piped
 weft run --like nothing -- true
 echo copied >sent && weft cp sent api.1:/tmp/file
 weft cp api.1:/tmp/file received && cmp sent received
@@ -115,8 +119,46 @@ weft stack ls --format json
 weft stack services shop --format json
 weft stack ps shop --format json
 weft stack ps nothing
+echo 'services: {app: {image: "127.0.0.1:5000/team/site:1", environment: [A=1], deploy: {replicas: 0}}}' >blog.yaml
+weft stack deploy -c blog.yaml --service app --canary 1 -m 'a canary' blog
+weft stack deploy -c blog.yaml --service nothing blog
+weft stack promote blog
+weft stack promote blog
+sed s/A=1/A=2/ blog.yaml | weft stack deploy -c - --canary 1 blog
+weft stack cancel blog
+weft stack cancel blog
+# The history and the list of problems follow a change with some delay.
+until weft problem history --stack blog --format json | grep -q '"state": "cancelled"'; do sleep 0.2; done
+weft problem history --stack blog --since 1h --format json
+weft problem history --since never
 weft stack rm blog
 weft stack rm blog
+
+# The stored mute may have ended, so these begin with a new one.
+weft problem mute news --for 1h
+until weft status --stack news >/dev/null; do sleep 0.2; done
+weft status --stack news --format json
+weft problem mute news --for 31d
+weft problem mute nothing
+weft problem unmute attic_stuck
+weft problem unmute news
+while weft status --stack news >/dev/null; do sleep 0.2; done
+weft status --stack news
+weft status --stack nothing
+
+weft stack diff news 1 2 --format json
+weft stack diff news 99
+weft stack rollback news 3
+weft stack rollback --dry-run news 1
+weft stack rollback -m 'back to the first' news 1
+test "$(weft exec news_web -- cat /www/page)" = 'first edition'
+weft stack history news --format json
+weft stack history nothing
+weft stack forget news 2
+weft stack rollback news 2
+weft stack logs news --since 1h -i --grep EDITION
+weft stack logs news --grep '('
+weft stack logs nothing
 
 weft image ls --format json
 weft image push --input nothing.tar app:1
@@ -125,6 +167,7 @@ weft backup target ls --format json
 weft backup target key nothing
 weft backup target add other nowhere
 weft backup ls --format json
+weft backup rm ledger nothing
 weft volume update ledger --label-add weft.copy=live
 weft volume update ledger --label-add weft.copy=nothing
 weft volume jobs --format json
@@ -134,17 +177,21 @@ weft volume promote nothing
 weft volume move nothing n1
 weft notify add pager http://127.0.0.1:9/
 weft notify add other 'not a URL'
+weft notify add other 'smtp://127.0.0.1:2525?tls=off'
+weft notify add alive http://127.0.0.1:9/ --heartbeat 1h --method GET
 weft notify ls --format json
 weft notify rm pager
 weft notify test nothing
 weft user sessions --format json
 weft user sign-out alice
 weft user password nobody
-weft stats --nodes --format json
+until weft stats --nodes --format json >stats && grep -q disk_bytes stats; do sleep 0.2; done; cat stats
 
 weft user create bob --role viewer --out bob.weft
 weft user ls --format json
 weft user inspect bob
+env -u WEFT_SOCKET WEFT_BUNDLE="$(cat bob.weft)" weft service ls -q
+env -u WEFT_SOCKET WEFT_BUNDLE="$(cat bob.weft)" weft network create denied
 weft context import bob.weft
 weft context ls --format json
 weft --context bob service ls --format json

@@ -6,6 +6,12 @@ test "$(weft exec site -- cat /uploads/note)" = 'data of a container'
 test "$(weft exec site -- cat /state/note)" = 'data of a replica'
 test "$(weft exec shop_db -- cat /data/note)" = 'data of a stack'
 
+# The logs of removed services and of a replaced task. Their containers are gone.
+eventually test "$(weft service logs --raw gone 2>errors)" = 'output of a process' && \
+    grep -x 'error of a process' errors
+eventually test "$(weft service logs --raw --grep 'out.ut' gone-container)" = 'output of a container'
+eventually weft stack logs news | grep 'news_web.*serving the first edition'
+
 # Docker starts without the image that the managers store.
 eventually test "$(weft exec tool -- cat /www/index.html)" = 'stored image'
 

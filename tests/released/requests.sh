@@ -83,5 +83,15 @@ request DELETE /v1.44/services/api
 request DELETE /v1.44/services/api
 request DELETE /v1.44/networks/front
 
+# A service of a release has no stated order of updates, and a client can send that back.
+request GET /v1.44/services/news_web
+request GET /v1.44/services/news_web | grep -q '"Order":""'
+request POST /v1.44/services/create '{"Name": "quiet", "Labels": {"weft.problems.mute": "true"}, \
+    "TaskTemplate": {"ContainerSpec": {"Image": "weft.local/process", "Args": ["true"]}}, \
+    "Mode": {"Replicated": {"Replicas": 0}}, "UpdateConfig": {"Order": ""}}'
+request POST /v1.44/services/create '{"Name": "unsure", "Labels": {"weft.problems.mute": "maybe"}, \
+    "TaskTemplate": {"ContainerSpec": {"Image": "weft.local/process", "Args": ["true"]}}}'
+request GET '/v1.44/nodes?filters=%7B%22node.label%22:%5B%22weft.ingress=true%22%5D%7D'
+
 request GET "/v1.44/events?since=1&until=$(($(date +%s) + 1))&filters=%7B%22type%22:%5B%22config%22%5D%7D"
 request GET '/v1.44/events?since=yesterday'

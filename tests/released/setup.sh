@@ -4,6 +4,13 @@
 weft node rm --force n4
 weft node update --label-add disk=ssd n3
 weft node update --label-add disk=hdd n1
+weft node update --label-add weft.ingress=true n1
+weft node update --label-add weft.ingress=true n3
+weft cluster update --name released --console-url https://console.example.com --ingress-nodes labeled \
+    --log-max-age 10950d --log-max-service-size 64M --log-max-node-size 1G --release-history 20 \
+    --release-monitor 1s --reschedule-delay 1s --cert-grace-period 30d
+weft notify add mail 'smtp://127.0.0.1:2525?tls=off' --from weft@example.com --to ops@example.com \
+    --to oncall@example.com --stack news --remind 4h --logs
 weft network create --label team=blue --subnet 10.9.0.0/24 backend
 weft network create --opt encrypted=false plain
 echo released secret | weft secret create password -
@@ -43,6 +50,30 @@ weft service create --name site --image 127.0.0.1:5000/team/site:1 --network bac
     --mount type=bind,source=/bin/busybox,target=/bin/busybox,readonly
 weft exec site -- sh -c 'echo data of a container >/uploads/note && echo data of a replica >/state/note'
 
+# Two good releases and a paused one, whose problem is muted. Another stack holds as a canary.
+sh "$RELEASE/news.sh"
+PORT=8081 EDITION=first weft stack deploy -c news.yaml -m 'first edition' news
+PORT=8081 EDITION=second weft stack deploy -c news.yaml -m 'second edition' news
+! PORT=8081 EDITION=third weft stack deploy -c news.yaml -c broken.yaml -m 'third edition' news
+eventually weft problem mute news --for 30d
+PORT=8082 REPLICAS=2 EDITION=stable weft stack deploy -c news.yaml beta
+PORT=8082 REPLICAS=2 EDITION=canary weft stack deploy -c news.yaml --canary 1 beta
+
+# A problem that is muted for good.
+weft service create --detach --name attic_stuck --label weft.stack=attic --label weft.problems.mute=true \
+    --constraint node.labels.disk==tape -- weft whoami
+
+# The logs of a removed process task, and of a removed container.
+weft service create --name gone --mode replicated-job --constraint node.labels.disk==hdd \
+    -- sh -c 'echo output of a process; echo error of a process >&2'
+weft service create --name gone-container --mode replicated-job --image 127.0.0.1:5000/team/site:1 \
+    --mount type=bind,source=/bin/busybox,target=/bin/busybox,readonly --mount type=tmpfs,target=/state \
+    -- sh -c 'echo output of a container; echo another line'
+weft service rm gone gone-container
+
+eventually weft status --stack news --format json >"$RELEASE/status.json"
+eventually python3 "$RELEASE/problem.py" history
+
 # One route with a certificate from a secret, valid for 30 years, and one with a certificate from ACME.
 openssl req -x509 -newkey rsa:3072 -nodes -days 10950 -subj /CN=example.com \
     -addext subjectAltName=DNS:site.example.com,DNS:shop.example.com,DNS:ops.example.com \
@@ -68,7 +99,7 @@ weft service create --name tool --image tool:1 --init --restart-delay 100ms --up
 
 weft user password alice >"$RELEASE/alice.password"
 weft console enable ops.example.com --tls site-tls
-weft notify add ops http://127.0.0.1:9099/cgi-bin/released-token
+weft notify add ops http://127.0.0.1:9099/cgi-bin/released-token --header 'Cookie: released-header'
 
 # Two standbys on n1: of a volume on the worker, and of one on the manager that the tests lose.
 weft service create --name journal --constraint node.hostname==n3 --restart-delay 100ms --update-monitor 1s \
@@ -92,3 +123,4 @@ weft volume update ledger --label-add weft.backup.to=vault --label-add weft.back
 weft volume backup ledger
 weft exec ledger -- sh -c 'echo data after the backup >/data/later'
 weft cluster backup --to vault
+weft backup target update vault --append-only

@@ -24,7 +24,7 @@ pub(crate) fn store(release: &Release, weft: &Path) -> anyhow::Result<()> {
     let rig = Rig::new("release", weft)?;
     // Hosts get their addresses in the order of creation.
     let manager = rig.host("n1")?;
-    rig.host("n2")?;
+    let second_manager = rig.host("n2")?;
     let worker = rig.host("n3")?;
     // While the VXLAN port is taken, the worker cannot create unencrypted networks.
     let vxlan_port = worker.netns().run(|| UdpSocket::bind("0.0.0.0:4789"))??;
@@ -51,12 +51,15 @@ pub(crate) fn store(release: &Release, weft: &Path) -> anyhow::Result<()> {
     worker.kill_all()?;
     release.pack_state("worker", &worker)?;
     drop(vxlan_port);
+    // Otherwise each test's first release would wait until the managers have given up on it.
+    shell.run_all(r#"eventually weft node ls --format json | grep '"status": "down"'"#)?;
 
     manager.weft_ok(&["cluster", "update", "--cert-ttl", "24h"])?;
     for host in &cluster.managers {
         host.kill_all()?;
     }
     release.pack_state("manager", &manager)?;
+    release.pack_state("second-manager", &second_manager)?;
     cluster.down()
 }
 

@@ -1,5 +1,6 @@
 //! Records a release for the compatibility tests. Run it as root, on the release's commit:
-//! `cargo run -p weft-tests --example release -- WEFT tests/released/v4`.
+//! `cargo run -p weft-tests --example release -- WEFT tests/released/v5`.
+//! With `--keep-cluster` after them, it keeps the directory's stored cluster and records the rest again.
 //!
 //! `tests/released/README.md` describes the files.
 #![forbid(unsafe_code)]
@@ -13,12 +14,18 @@ use prost::Message;
 use std::fs;
 use std::path::Path;
 use weft_rig::Rig;
-use weft_tests::released::{Containers, Release, Script, Shell, releases_dir};
+use weft_tests::released::{
+    Containers, Release, Script, Shell, releases_dir, wait_for_empty_volumes,
+};
 
 /// Inputs that are copied into the release, so that later edits do not affect it.
-const COPIED_INPUTS: [&str; 6] = [
+const COPIED_INPUTS: [&str; 10] = [
     "compose.yaml",
     "wiki.sh",
+    "news.sh",
+    "problem.py",
+    "receive-mail.py",
+    "quorum-checks.sh",
     "target-checks.sh",
     "checks.sh",
     "manager-checks.sh",
@@ -27,10 +34,14 @@ const COPIED_INPUTS: [&str; 6] = [
 
 fn main() -> anyhow::Result<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let [program, dir] = args.as_slice() else {
-        bail!("usage: release WEFT DIRECTORY");
+    let (program, dir, keeps_cluster) = match args.as_slice() {
+        [program, dir] => (program, dir, false),
+        [program, dir, option] if option == "--keep-cluster" => (program, dir, true),
+        _ => bail!("usage: release WEFT DIRECTORY [--keep-cluster]"),
     };
-    fs::create_dir(dir).with_context(|| format!("cannot create {dir}"))?;
+    if !keeps_cluster {
+        fs::create_dir(dir).with_context(|| format!("cannot create {dir}"))?;
+    }
     let release = Release::at(&fs::canonicalize(dir)?);
     // `weft doctor` recognizes the daemon by its name. A copy also keeps the user's own paths out of
     // the state directories.
@@ -41,7 +52,9 @@ fn main() -> anyhow::Result<()> {
     for name in COPIED_INPUTS {
         fs::write(release.file(name), read_input(name)?)?;
     }
-    cluster::store(&release, &weft)?;
+    if !keeps_cluster {
+        cluster::store(&release, &weft)?;
+    }
     store_commands(&release, &weft)?;
     store_requests(&release, &weft)?;
     store_protocol(&release)
@@ -71,6 +84,7 @@ fn store_requests(release: &Release, weft: &Path) -> anyhow::Result<()> {
     let rig = Rig::new("requests", weft)?;
     let host = rig.host("n1")?;
     release.restore_backup(&host)?;
+    wait_for_empty_volumes(&host)?;
     let shell = Shell::new(&host, weft, release)?;
     let script = Script::record(&shell, &read_input("requests.sh")?)?;
     fs::write(release.file("engine-api.txt"), script.to_string())?;

@@ -38,8 +38,16 @@ const QUERIES: &[(&str, &[&str])] = &[
     ("image ls --format json", &["copies", "managers"]),
     ("backup ls ledger --format json", &[]),
     ("notify ls --format json", &["error", "failing_since", "problems", "waiting"]),
-    ("volume inspect notes uploads shop_data nfs", &["meta", "nodes", "copies", "job", "problems"]),
+    (
+        "volume inspect notes uploads shop_data nfs",
+        &["meta", "nodes", "copies", "job", "problems", "no_backup"],
+    ),
     ("stack ls --format json", &["ready"]),
+    ("stack history news --format json", &["reason", "cannot_return"]),
+    // A recovery pauses the canary.
+    ("stack history beta --format json", &["state", "reason", "cannot_return"]),
+    ("stack diff news 1 2 --format json", &[]),
+    ("service inspect news_web attic_stuck", &["meta", "running"]),
     ("route ls --format json", &["ready", "status"]),
     ("registry ls", &[]),
     ("GET /v1.44/swarm", &["Version", "UpdatedAt"]),
@@ -55,6 +63,8 @@ const QUERIES: &[(&str, &[&str])] = &[
     ("GET /v1.44/services/site", SERVICE_VOLATILE),
     ("GET /v1.44/services/shop_front", SERVICE_VOLATILE),
     ("GET /v1.44/services/shop_db", SERVICE_VOLATILE),
+    ("GET /v1.44/services/news_web", SERVICE_VOLATILE),
+    ("GET /v1.44/services/beta_web", SERVICE_VOLATILE),
 ];
 
 /// The Engine API hides a completed update while tasks are being replaced.

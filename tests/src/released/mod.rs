@@ -1,12 +1,14 @@
 //! Compatibility with released versions: the stored files of each release, and the comparison of
 //! today's responses with those of the released program.
 
+mod cluster_record;
 mod containers;
 mod objects;
 mod script;
 mod shape;
 mod shell;
 
+pub use cluster_record::{cluster_matches, wait_for_empty_volumes};
 pub use containers::Containers;
 pub use objects::Objects;
 pub use script::Script;
@@ -34,12 +36,16 @@ impl Release {
         Release(dir.to_owned())
     }
 
-    /// Returns all stored releases, oldest first.
+    /// Returns all stored releases, oldest first, or only the directory that `WEFT_RELEASED` names.
     ///
     /// # Errors
     /// There are none.
     pub fn all() -> anyhow::Result<Vec<Release>> {
         let dir = releases_dir();
+        if let Some(only) = std::env::var_os("WEFT_RELEASED").filter(|name| !name.is_empty()) {
+            let path = fs::canonicalize(dir.join(only)).context("cannot find WEFT_RELEASED")?;
+            return Ok(vec![Release(path)]);
+        }
         let mut paths = Vec::new();
         for entry in fs::read_dir(&dir)? {
             let path = entry?.path();

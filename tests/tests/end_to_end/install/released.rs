@@ -4,23 +4,23 @@ use anyhow::{Context, ensure};
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
-use tonic::transport::Endpoint;
-use weft_proto::wire;
-use weft_proto::wire::control_client::ControlClient;
-use weft_rig::poll::until;
 use weft_rig::{Host, Rig};
-use weft_tests::released::{Containers, Objects, Release, Script, Shell};
+use weft_tests::released::{
+    Containers, Objects, Release, Script, Shell, cluster_matches, wait_for_empty_volumes,
+};
 use weft_tests::{TIMEOUT, weft_binary};
 
 /// Content of the secret that the service `web` has in every release.
 const SECRET: &str = "released secret\n";
 
 /// Files that are only checked if a release has them.
-const OPTIONAL_FILES: [&str; 6] = [
+const OPTIONAL_FILES: [&str; 8] = [
     "checks.sh",
     "manager-checks.sh",
     "worker-checks.sh",
     "target-checks.sh",
+    "quorum-checks.sh",
+    "status.json",
     "engine-api.txt",
     "registry.tar.gz",
 ];
@@ -86,6 +86,21 @@ fn check_secret(rig: &Rig, manager: &Host, stored: &BTreeSet<String>) -> anyhow:
     Ok(())
 }
 
+/// Checks that the cluster has the stored mute. No command shows one that has ended, but its record
+/// stays until the next problem is muted.
+fn check_mute(manager: &Host, release: &Release) -> anyhow::Result<()> {
+    if release.has("status.json") {
+        let status: serde_json::Value = serde_json::from_str(&release.read("status.json")?)?;
+        let problem = status.pointer("/problems/0").context("no stored problem")?;
+        let is_kept = cluster_matches(manager, |cluster| {
+            let mut mutes = cluster.mutes.iter();
+            mutes.any(|mute| problem["key"] == mute.key && problem["muted_until"] == mute.until_ms)
+        })?;
+        ensure!(is_kept, "the cluster has lost the mute of {problem}");
+    }
+    Ok(())
+}
+
 /// Checks that the recorded calls in a file still have compatible results.
 fn replay(shell: &Shell<'_>, release: &Release, name: &str) -> anyhow::Result<()> {
     let changes = Script::parse(&release.read(name)?)?.replay(shell)?;
@@ -101,6 +116,7 @@ fn a_released_backup_is_restored_and_its_services_users_and_commands_work() -> a
         release.restore_backup(&manager)?;
         let shell = Shell::new(&manager, &weft_binary()?, release)?;
         check_objects(&shell, release)?;
+        check_mute(&manager, release)?;
         check_secret(rig, &manager, &BTreeSet::new())?;
         shell.run_checks("checks.sh")?;
 
@@ -113,32 +129,6 @@ fn a_released_backup_is_restored_and_its_services_users_and_commands_work() -> a
 
         replay(&shell, release, "answers.txt")
     })
-}
-
-/// Waits until a restored cluster has decided on the volumes that were empty in its backup. That
-/// changes the cluster's version, which the recorded calls read and send back.
-fn wait_for_empty_volumes(manager: &Host) -> anyhow::Result<()> {
-    let socket = format!("unix://{}", manager.socket().display());
-    let is_settled = async || {
-        let mut control =
-            ControlClient::new(Endpoint::from_shared(socket.clone())?.connect().await?);
-        let kinds = vec![wire::ObjectKind::Cluster.into()];
-        let request = wire::WatchRequest { kinds, ..wire::WatchRequest::default() };
-        let event = control.watch(request).await?.into_inner().message().await?;
-        let Some(wire::watch_event::Kind::Snapshot(snapshot)) = event.and_then(|it| it.kind) else {
-            anyhow::bail!("the watch starts without a snapshot");
-        };
-        Ok(snapshot.objects.iter().any(|object| {
-            matches!(&object.kind, Some(wire::object::Kind::Cluster(cluster))
-                if cluster.lost_copies.iter().all(|lost| !lost.was_empty))
-        }))
-    };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let settled = until(TIMEOUT, || match runtime.block_on(is_settled()) {
-        Ok(false) => None,
-        result => Some(result.map(drop)),
-    });
-    settled.context("the restored cluster still waits for empty volumes")?
 }
 
 #[test]
@@ -172,10 +162,30 @@ fn a_released_manager_starts_alone_at_another_address_and_keeps_its_data() -> an
 
         let shell = Shell::new(&manager, &weft_binary()?, release)?;
         check_objects(&shell, release)?;
+        check_mute(&manager, release)?;
         check_secret(rig, &manager, &stored)?;
         shell.run_checks("checks.sh")?;
         shell.run_checks("manager-checks.sh")
     })
+}
+
+#[test]
+fn released_managers_start_together_and_continue_the_releases_of_stacks() -> anyhow::Result<()> {
+    for release in Release::all()?.iter().filter(|release| release.has("quorum-checks.sh")) {
+        let rig = Rig::new("quorum", &weft_binary()?)?;
+        let (first, second) = (rig.host("n1")?, rig.host("n2")?);
+        let containers = Containers::start_for(release, &rig, &first)?.context("no image")?;
+        containers.restore_volumes(release)?;
+        for (name, manager) in [("manager", &first), ("second-manager", &second)] {
+            release.unpack_state(name, manager)?;
+            start(manager, &[])?;
+        }
+        let shell = Shell::new(&first, &weft_binary()?, release)?;
+        shell.run_checks("quorum-checks.sh").with_context(|| release.to_string())?;
+        drop(containers);
+        rig.down()?;
+    }
+    Ok(())
 }
 
 #[test]
