@@ -340,12 +340,15 @@ impl UpdateMonitor<'_> {
     /// Returns the delay between replacements. Until the first new task has passed its monitor
     /// period, others wait for that, so that a broken spec costs one batch of tasks, not all (a
     /// canary).
-    fn min_ready(&self, builder: &PlanBuilder<'_>, tasks: &[SlotTasks]) -> Duration {
+    fn min_ready(&self, builder: &mut PlanBuilder<'_>, tasks: &[SlotTasks]) -> Duration {
         let UpdateConfig { delay, monitor, .. } = self.config;
-        let stood = |task: &Task| {
-            task.status.state == TaskState::Running && task.status.at.after(monitor) <= builder.now
-        };
-        let proven = tasks.iter().flat_map(|s| &s.current).any(|task| stood(task));
+        let proven = tasks
+            .iter()
+            .flat_map(|tasks| &tasks.current)
+            .filter(|task| task.status.state == TaskState::Running)
+            .map(|task| task.status.at)
+            .min()
+            .is_some_and(|first| builder.is_due(first.after(monitor)));
         if proven || self.config.failure_action == FailureAction::Continue {
             delay
         } else {

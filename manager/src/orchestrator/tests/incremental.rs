@@ -89,6 +89,17 @@ const BEGIN: [&str; 7] = [
     "service sweep mode=global-job attempts=2",
 ];
 
+#[test]
+fn an_update_continues_when_a_task_that_it_keeps_has_passed_the_monitor_period() {
+    let mut world = World::new(false);
+    let actions = ["label n1 disk=0", "tick 1s", "update web constraint=disk:1", "tick 4s"];
+    for line in BEGIN.into_iter().chain(actions) {
+        world.act(line);
+    }
+    let log = world.log.join("\n");
+    assert!(log.contains("5.0s  web.4#4 told to stop"), "{log}");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
     #[test]
