@@ -63,9 +63,52 @@ PROGRAMS
         fail "the machines need $needed MB, and $free MB are free: try \"make up MANAGERS=1 WORKERS=1\""
 }
 
+address() {
+    echo "192.168.56.$((10 + $1))"
+}
+
 on_first() {
     ssh -F "$state/ssh_config" n1 "$@"
 }
+
+# retry WHAT COMMAND...: every step continues where it has stopped, so a machine that was too slow gets another chance.
+retry() {
+    what=$1
+    shift
+    for attempt in 2 3; do
+        ! "$@" || return 0
+        say "could not $what: attempt $attempt of 3 begins in 10 seconds"
+        sleep 10
+    done
+    "$@" || fail "cannot $what: see above"
+}
+
+# Vagrant gives a machine its name and address only at its first start. If that was cut short, the machine has nothing
+# on it yet, and is replaced.
+start_machines() {
+    vagrant up --no-provision && vagrant ssh-config >"$state/ssh_config" || return
+    unfinished=''
+    for number in $(seq "$count"); do
+        found=$(ssh -n -F "$state/ssh_config" "n$number" "[ -e /var/lib/weft ] ||
+            { [ \$(hostname -s) = n$number ] && hostname -I | grep -qwF $(address "$number"); } || echo unfinished") || return
+        [ "$found" != unfinished ] || unfinished="$unfinished n$number"
+    done
+    [ -n "$unfinished" ] || return 0
+    say "replacing the machines whose first start was cut short:$unfinished"
+    # shellcheck disable=SC2086 # one word per machine
+    vagrant destroy --force $unfinished && vagrant up --no-provision && vagrant ssh-config >"$state/ssh_config"
+}
+
+deploy_example() {
+    on_first sudo sh <example.sh
+}
+
+fetch_bundle() (
+    umask 077
+    on_first "sudo sh -euc 'cd \$(mktemp -d); weft user rm $context >/dev/null 2>&1 || true
+        weft user create $context --role admin --out bundle >/dev/null 2>&1; cat bundle; rm -r \$PWD'" \
+        </dev/null >"$state/bundle"
+)
 
 make_context() {
     ! "$weft" --context $context node ls >/dev/null 2>&1 || return 0
@@ -73,12 +116,7 @@ make_context() {
         [ -e "$state/has-context" ] || fail "you have another context named $context: weft context rm $context"
         "$weft" context rm $context >/dev/null
     fi
-    (
-        umask 077
-        on_first "sudo sh -euc 'cd \$(mktemp -d); weft user rm $context >/dev/null 2>&1 || true
-            weft user create $context --role admin --out bundle >/dev/null 2>&1; cat bundle; rm -r \$PWD'" \
-            </dev/null >"$state/bundle"
-    ) || fail "cannot create the user $context on n1"
+    retry "create the user $context on n1" fetch_bundle
     touch "$state/has-context"
     "$weft" context import "$state/bundle" >/dev/null
     rm "$state/bundle"
@@ -96,20 +134,22 @@ up() {
     mv "$weft.new" "$weft"
 
     cd "$here"
-    vagrant up --no-provision
-    vagrant provision
-    vagrant ssh-config >"$state/ssh_config"
-    on_first sudo sh <example.sh
+    trap 'say "the cluster is not up yet: the same \"make up\" continues from here, and \"make down\" removes it"' EXIT
+    trap 'exit 1' INT TERM HUP
+    retry 'start the machines' start_machines
+    retry 'install Weft and form the cluster' vagrant provision
+    retry 'deploy the stack hello' deploy_example
     make_context
     for number in $(seq "$count"); do
-        url=http://192.168.56.$((10 + number)):8080/
+        url=http://$(address "$number"):8080/
         curl -fsS --noproxy '*' --max-time 10 --retry 20 --retry-delay 3 --retry-all-errors -o /dev/null "$url" ||
             fail "the stack hello does not answer at $url: see \"$weft --context $context stack ps hello\""
     done
-    "$weft" --context $context node ls
+    retry 'list the nodes' "$weft" --context $context node ls
+    trap - EXIT
     cat <<END
 
-The cluster is up. Its stack "hello" answers on each of 192.168.56.11 to 192.168.56.$((10 + count)). Next:
+The cluster is up. Its stack "hello" answers on each of 192.168.56.11 to $(address "$count"). Next:
 
   curl http://192.168.56.11:8080/
   alias weft='$weft --context $context'

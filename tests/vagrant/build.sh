@@ -84,9 +84,7 @@ build_box() {
     # The box has all that emulation needs, so the Vagrantfile of `make up` is tried as it is.
     cat >"$box/Vagrantfile" <<'END'
 Vagrant.configure("2") do |config|
-  config.vm.boot_timeout = 1200
   config.ssh.private_key_path = "#{__dir__}/key"
-  config.ssh.connect_timeout = 120
   config.vm.provider "libvirt" do |machine|
     machine.driver = "qemu"
     machine.cpu_mode = "custom"

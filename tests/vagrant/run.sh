@@ -36,7 +36,7 @@ boot() {
     cd /weft
     # shellcheck disable=SC2086 # one word per step
     exec env -i PATH=/usr/sbin:/usr/bin HOME=/root USER=root LANG=C.UTF-8 VAGRANT_CHECKPOINT_DISABLE=1 \
-        ANSIBLE_TIMEOUT=120 BOX="debian/${suite}64" WORKERS="${WORKERS:-1}" CUTS="${CUTS:-10}" \
+        BOX="debian/${suite}64" WORKERS="${WORKERS:-1}" CUTS="${CUTS:-10}" \
         tini -- sh -c 'libvirtd --daemon && exec tests/vagrant/steps.sh "$@"' sh ${STEPS:-}
 }
 

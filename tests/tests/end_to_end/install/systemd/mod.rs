@@ -3,6 +3,7 @@
 
 mod install_script;
 mod limits;
+mod priority;
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
