@@ -7,12 +7,13 @@ export CARGO_TARGET_DIR ?= $(or $(XDG_CACHE_HOME),/var/cache)/weft/target-$(shel
 endif
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 WEFT := $(TARGET_DIR)/debug/weft
-# Builds $(WEFT) exactly as `make test` does, so that neither compiles anything again after the other. With an
+# Builds $(WEFT) exactly as `make test-all` does, so that neither compiles anything again after the other. With an
 # example among the targets, Cargo enables the same features as for tests.
 BUILD_WEFT := $(CARGO) build --locked --profile test --workspace --bin weft --example leftovers
+# The same for `make test`, which leaves out jemalloc.
+BUILD_DEMO := $(BUILD_WEFT) --no-default-features
 # Incremental compilation slows down the first build.
 export CARGO_INCREMENTAL ?= 0
-PROFILE := $(if $(CI),ci,default)
 # Where `make bench` and `make package` find the binaries that they build.
 RELEASE := $(TARGET_DIR)/$(if $(PGO),pgo/)release
 NEWEST_PACKAGE := "$$(ls -t target/package/weft_*.deb | head -n 1)"
@@ -22,11 +23,11 @@ export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/sbin:/sbin
 LIST := sh -c 'sed -n -e "s/^\#\# \(.*\)/\n\1:/p" -e "s/^\([a-z0-9-]*\):.*\#\# /\1\t/p" "$$0" | expand -t 20'
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-status demo-down up down package dist check test verify fix reference book deps trials
+.PHONY: help demo demo-status demo-down up down package dist check test test-all test-slice verify fix reference book deps trials
 
 demo: ## install, build, and start a five-node cluster on this machine
 	@deploy/install-deps.sh demo
-	$(BUILD_WEFT)
+	$(BUILD_DEMO)
 	@$(WEFT) demo up
 
 # Shows the status of the demo.
@@ -34,7 +35,7 @@ demo-status:
 	@$(WEFT) demo status
 
 demo-down: ## remove every trace of the demo
-	@[ -x $(WEFT) ] || $(BUILD_WEFT)
+	@[ -x $(WEFT) ] || $(BUILD_DEMO)
 	@$(WEFT) demo down
 
 up: ## start a cluster of virtual machines with Vagrant [MANAGERS=3] [WORKERS=2] [MEMORY=1024] [BOX=debian/bookworm64] [PACKAGE=an existing .deb]
@@ -54,12 +55,18 @@ dist: ## build a release for amd64 and arm64, in target/dist [RELEASE_URL=its fu
 	@deploy/install-deps.sh package
 	@CARGO="$(CARGO)" deploy/release/dist.sh target/dist amd64 arm64
 
-check: ## run the unit tests and the architecture rules, which need no root [ONLY=part of a name]
+check: ## run the unit tests and the architecture rules, which need no root [ONLY=a path, or part of a name]
 	@deploy/install-deps.sh check
-	$(CARGO) nextest run --workspace --locked --lib --test architecture --test reference --profile check $(ONLY)
+	@CARGO="$(CARGO)" tests/scripts/check.sh "$(ONLY)"
 
-test: deps ## install, build and run the tests; counts per ring at the end
-	@PROFILE=$(PROFILE) CARGO="$(CARGO)" tests/scripts/test.sh
+test: ## install, build and run the unit tests, and one test on real daemons for each main feature
+	@CARGO="$(CARGO)" tests/scripts/test.sh quick
+
+test-all: ## run all tests [SUBJECT=cluster|data|docker|guests|http|install|monitoring|network|tasks] [ONLY=part of a name]
+	@CARGO="$(CARGO)" tests/scripts/test.sh all
+
+test-slice: ## run the slice of what `make test` leaves out that CI runs for this commit [SLICE=another one]
+	@CARGO="$(CARGO)" tests/scripts/test.sh slice
 
 verify: ## read-only checks: format, lints, architecture rules, licenses
 	$(FMT) --check
@@ -67,7 +74,7 @@ verify: ## read-only checks: format, lints, architecture rules, licenses
 	tests/scripts/lint-scripts.sh
 	@# CI has already linted the code while building the tests.
 	$(if $(LINTED),,$(CARGO) clippy --workspace --all-targets --locked -- -D warnings)
-	$(if $(LINTED),,$(CARGO) test --locked -q --workspace --test architecture)
+	$(if $(LINTED),,$(CARGO) test --locked -q --workspace --no-default-features --test architecture)
 	@if deny=$$(tests/scripts/fetch-conda.sh cargo-deny); then "$$deny" --all-features check licenses bans sources; \
 	else echo "verify: licenses were not checked (cargo install --locked cargo-deny)"; [ -z "$(CI)" ]; fi
 
@@ -77,7 +84,7 @@ fix: ## format the code, and apply clippy's fixes
 
 # Regenerates the command reference in docs/ from the help texts.
 reference:
-	WEFT_BLESS=1 $(CARGO) test --locked --workspace --test reference
+	WEFT_BLESS=1 $(CARGO) test --locked --workspace --no-default-features --test reference
 
 # Builds the manual as a searchable site, in target/book.
 book:
@@ -90,7 +97,7 @@ deps:
 help:
 	@$(LIST) Makefile
 
-trials: ## list the benchmarks, soak tests and trials that `make test` leaves out
+trials: ## list the benchmarks, soak tests and trials that `make test-all` leaves out
 	@$(LIST) tests/trials.mk
 
 include tests/trials.mk

@@ -17,43 +17,55 @@ pkg-config    pkg-config
 dpkg-shlibdeps dpkg-dev
 "
 
-# Building the Debian package needs nothing more. The demo runs these.
+# Building the Debian package needs nothing more. The demo and `make test` run these.
 [ "${1:-all}" = package ] || [ "${1:-all}" = check ] || needs="$needs
-nginx         nginx-light
-haproxy       haproxy
 redis-server  redis-server
 redis-cli     redis-tools
 curl          curl
 dig           dnsutils
 nft           nftables
 ip            iproute2
-conntrack     conntrack
 tcpdump       tcpdump
 unshare       util-linux
-mke2fs        e2fsprogs
-ipvsadm       ipvsadm
-iperf3        iperf3
 "
 
-# Tests start their own engines and registry, and use Docker's clients on Weft. The demo needs none of these.
+[ "${1:-all}" != demo ] || needs="$needs
+nginx         nginx-light
+"
+
+# `make test` starts its own engines and registry, and uses Docker's clients on Weft.
 case ${1:-all} in
 demo | package | check) ;;
 *) needs="$needs
 dockerd       docker.io
 /usr/lib/python3/dist-packages/docker python3-docker
-ansible-playbook ansible-core
-podman        podman
 docker-registry docker-registry
 /bin/busybox  busybox-static
-/usr/lib/postgresql postgresql
 restic        restic
+nghttp        nghttp2-client
+knotd         knot
+openssl       openssl
+mke2fs        e2fsprogs
+" ;;
+esac
+
+# The other tests.
+case ${1:-all} in
+demo | package | check | test) ;;
+*) needs="$needs
+nginx         nginx-light
+haproxy       haproxy
+conntrack     conntrack
+ipvsadm       ipvsadm
+iperf3        iperf3
+ansible-playbook ansible-core
+podman        podman
+/usr/lib/postgresql postgresql
 faketime      faketime
 nghttpd       nghttp2-server
-nghttp        nghttp2-client
 pebble        pebble
 chromedriver  chromium-driver
 /usr/lib/python3/dist-packages/selenium python3-selenium
-knotd         knot
 sshd          openssh-server
 ufw           ufw
 protoc        protobuf-compiler
@@ -204,8 +216,14 @@ fi
 command -v cargo >/dev/null 2>&1 ||
     fail "Rust is not installed: install it with https://rustup.rs, then open a new shell"
 
-# Only the tests need nextest: `install-deps.sh demo`, `package` and `bench` leave it out.
-if { [ "${1:-all}" = all ] || [ "${1:-all}" = check ]; } && ! cargo nextest --version >/dev/null 2>&1; then
-    echo "install-deps: building cargo-nextest (once, a few minutes)"
-    cargo install --locked cargo-nextest </dev/null
-fi
+# Only the tests need nextest, which Debian 12 lacks. It mostly waits for them, so optimizing it would not pay.
+case ${1:-all} in
+all | check | test)
+    cargo nextest --version >/dev/null 2>&1 || {
+        echo "install-deps: building cargo-nextest (once, a few minutes)"
+        # A shared target directory would be locked by the build that runs meanwhile.
+        env -u CARGO_TARGET_DIR -u RUSTFLAGS -u RUSTC_WORKSPACE_WRAPPER CARGO_PROFILE_DEV_DEBUG=false \
+            cargo install --quiet --locked --debug cargo-nextest@0.9.143 </dev/null
+    }
+    ;;
+esac

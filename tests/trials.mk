@@ -1,4 +1,4 @@
-# The benchmarks, soak tests and trials that `make test` leaves out. `make trials` lists them, and README.md in this
+# The benchmarks, soak tests and trials that `make test-all` leaves out. `make trials` lists them, and README.md in this
 # directory describes them.
 
 EXAMPLES := $(TARGET_DIR)/debug/examples
@@ -9,7 +9,7 @@ comma := ,
 GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|explain|doctor|drift)::/) \
 	- test(requests_stay_encrypted)
 
-.PHONY: release-check test-matrix test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
+.PHONY: release-check test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
 	data-upgrade stacks compose-judge traefik-judge docker-py discovery from-swarm sim chaos releases power-cuts calm \
 	keys-soak http-soak log-search log-shipping outages \
 	nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
@@ -18,20 +18,17 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 ## Before a release
 
 release-check: ## run what a release needs beyond CI, with upgrades from the release of FROM=COMMIT
-	@[ -n "$(FROM)" ] || { echo 'release-check: name the commit of the last release, as in FROM=f0407d1' >&2; exit 2; }
-	$(MAKE) --keep-going test-matrix guests engines console check-deploy sim upgrade data-upgrade first-evening cost
+	@[ -n "$(FROM)" ] || { echo 'release-check: name the commit of the last release, as in FROM=c6251847' >&2; exit 2; }
+	$(MAKE) --keep-going test-all guests engines console check-deploy sim upgrade data-upgrade first-evening cost
 	$(MAKE) chaos KILLS=200
 	$(MAKE) chaos SICK=all MINUTES=60
 
-test-matrix: deps ## run the repetitions that `make test` leaves out: other kernels, engines and seeds
-	@PROFILE=$(PROFILE) CARGO="$(CARGO)" tests/scripts/test.sh matrix
-
-test-stalled: ## run `make test` while the machine stalls for a second every 10 to 30 seconds
-	tests/scripts/stall.sh $(MAKE) --no-print-directory test
+test-stalled: ## run `make test-all` while the machine stalls for a second every 10 to 30 seconds
+	tests/scripts/stall.sh $(MAKE) --no-print-directory test-all
 
 guests: deps ## run the end-to-end tests of networking in virtual machines
 	@WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh) WEFT_MACHINES=guests \
-		$(CARGO) nextest run --workspace --locked --profile $(PROFILE) -E '$(GUESTS)'
+		$(CARGO) nextest run --workspace --locked -E '$(GUESTS)'
 
 engines: deps ## run the container tests on current versions of Docker and Podman [ENGINE=podman] [ONLY=regex]
 	$(BUILD_WEFT)

@@ -10,7 +10,7 @@ mod client_only;
 use std::process::ExitCode;
 
 /// The daemon allocates many small objects of different sizes. Configured in `.cargo/config.toml`.
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "jemalloc"))]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

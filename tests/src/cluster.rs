@@ -41,10 +41,7 @@ impl Machines {
             Err(_) | Ok("") if program_is_named("_in_guests")? => Machines::guests(),
             Err(_) | Ok("" | "namespaces") => Ok(Machines::Namespaces),
             Ok("guests") => Machines::guests(),
-            Ok("distribution") => {
-                let init = built(guest::INIT)?;
-                Ok(Machines::Guests(GuestConfig::of_distribution(&init)?))
-            }
+            Ok("distribution") => Machines::distribution(),
             Ok(other) => {
                 bail!("WEFT_MACHINES is {other:?}: expected namespaces, guests or distribution")
             }
@@ -55,6 +52,12 @@ impl Machines {
     pub fn guests() -> anyhow::Result<Machines> {
         let init = built(guest::INIT)?;
         Ok(Machines::Guests(GuestConfig::built(&init)?))
+    }
+
+    /// Guests with Debian's own kernel, in QEMU.
+    pub fn distribution() -> anyhow::Result<Machines> {
+        let init = built(guest::INIT)?;
+        Ok(Machines::Guests(GuestConfig::of_distribution(&init)?))
     }
 
     /// Creates a host of this kind.
@@ -114,7 +117,7 @@ pub fn built(name: &str) -> anyhow::Result<PathBuf> {
     let dir =
         me.ancestors().skip(1).find(|dir| !dir.ends_with("deps") && !dir.ends_with("examples"));
     let program = dir.context("no target directory")?.join(name);
-    ensure!(program.exists(), "{} is not built: run make test", program.display());
+    ensure!(program.exists(), "{} is not built: run make test-all", program.display());
     Ok(program)
 }
 

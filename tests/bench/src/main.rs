@@ -23,11 +23,11 @@ mod stats;
 
 use clap::Parser;
 use std::process::ExitCode;
-use tikv_jemallocator::Jemalloc;
 
 /// The same allocator as in `weft`, since some managers run in this process.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     let options = options::Options::parse().for_smoke_test();

@@ -49,6 +49,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("tests/sim", ANY),
     ("tests/chaos", ANY),
     ("tests/bench", ANY),
+    ("tests/features", &[]),
 ];
 
 /// The kernel crate names no crate that speaks of clusters, whatever its manifest says.

@@ -9,6 +9,7 @@ pub(crate) mod firewalls;
 pub(crate) mod guests;
 pub(crate) mod ingress_nodes;
 pub(crate) mod ingress_pool;
+pub(crate) mod ipvs;
 pub(crate) mod keys;
 pub(crate) mod nat;
 pub(crate) mod network_growth;

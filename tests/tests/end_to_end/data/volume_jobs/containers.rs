@@ -12,14 +12,14 @@ const PROGRAM: &str = "#!/bin/sh\ntrap exit TERM\necho began >> /declared/lives\
 const IMAGE: [&str; 3] = ["CMD [\"/bin/app\"]", "VOLUME /declared", "ENV PATH=/bin"];
 
 /// A node with its own Docker.
-struct Machine<'a> {
+pub(super) struct Machine<'a> {
     cluster: &'a Cluster,
     node: &'a Host,
-    docker: Docker,
+    pub(super) docker: Docker,
 }
 
 impl<'a> Machine<'a> {
-    fn start(cluster: &'a Cluster, node: &'a Host) -> anyhow::Result<Self> {
+    pub(super) fn start(cluster: &'a Cluster, node: &'a Host) -> anyhow::Result<Self> {
         let docker = Docker::start(&cluster.rig, node)?;
         docker.import("app:1", &[("bin/app", PROGRAM)], &IMAGE)?;
         node.stop_daemon()?;

@@ -9,4 +9,5 @@ mod faults;
 mod ledger;
 mod rest_server;
 mod rounds;
+mod stack;
 mod targets;

@@ -141,6 +141,9 @@ fn networks_are_encrypted_by_default_and_nothing_is_readable_between_nodes() -> 
     // First check that this test would detect plaintext.
     for (network, readable) in [("open", true), ("safe", false)] {
         talk(&cluster, network, 3)?;
+        if !readable {
+            manager.weft_ok(&["cluster", "keys", "--rotate"])?;
+        }
         let capture = Capture::on(&cluster, &cluster.workers[0])?;
         let asking = tasks(&cluster)?;
         let vip = vip(&cluster, &asking[0])?;
