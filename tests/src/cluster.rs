@@ -61,7 +61,7 @@ impl Machines {
     }
 
     /// Creates a host of this kind.
-    fn host(&self, rig: &Rig, name: &str) -> anyhow::Result<Host> {
+    pub fn host(&self, rig: &Rig, name: &str) -> anyhow::Result<Host> {
         Ok(match self {
             Machines::Namespaces => rig.host(name)?,
             Machines::Guests(parts) => rig.guest(name, parts)?,

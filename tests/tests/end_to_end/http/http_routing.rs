@@ -306,6 +306,11 @@ fn the_access_log_can_be_turned_off(cluster: &Cluster) -> anyhow::Result<()> {
 
 fn ports_are_closed_without_routes(cluster: &Cluster) -> anyhow::Result<()> {
     let first_manager = cluster.first_manager();
+    first_manager.weft_ok(&["service", "rm", "counter"])?;
+    cluster.wait("the route of a removed service to be gone", || {
+        let response = fetch(cluster, first_manager, "http://app.dockerdemos.com/").ok()?;
+        (response.status == 404).then_some(())
+    })?;
     let services = first_manager.weft_json(&["service", "ls", "--format", "json"])?;
     let names: Vec<&str> =
         contract::rows(&services).iter().filter_map(|service| service["name"].as_str()).collect();

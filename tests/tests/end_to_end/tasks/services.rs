@@ -106,6 +106,14 @@ fn tasks_find_services_by_name() -> anyhow::Result<()> {
     assert!(!tasks.contains(&vip[0]));
     let spoken = cluster.in_task_ok("whoami.2", &["redis-cli", "-h", "redis", "ping"])?;
     assert_eq!(spoken.trim(), "PONG");
+    let by_tcp = cluster.in_task_ok("whoami.1", &["dig", "+short", "+tcp", "whoami"])?;
+    assert_eq!(by_tcp.trim(), vip[0]);
+
+    let ask = ["curl", "-4sS", "-m", "5", "-H", "Connection: close", "http://whoami:8000/?[1-20]"];
+    cluster.wait("a response from every task through the virtual IP", || {
+        let pages = cluster.in_task_ok("whoami.1", &ask).ok()?;
+        (distinct(pages.lines().filter(|line| line.starts_with("task: "))).len() == 5).then_some(())
+    })?;
 
     // Through a virtual IP, the server sees the client's own address of the same family.
     for (family, kind) in [("-4", "A"), ("-6", "AAAA")] {
