@@ -43,6 +43,7 @@ docker-registry docker-registry
 /bin/busybox  busybox-static
 restic        restic
 nghttp        nghttp2-client
+nghttpd       nghttp2-server
 knotd         knot
 openssl       openssl
 mke2fs        e2fsprogs
@@ -62,7 +63,6 @@ ansible-playbook ansible-core
 podman        podman
 /usr/lib/postgresql postgresql
 faketime      faketime
-nghttpd       nghttp2-server
 pebble        pebble
 chromedriver  chromium-driver
 /usr/lib/python3/dist-packages/selenium python3-selenium
