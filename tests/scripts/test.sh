@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.."
 . deploy/cache.sh
 
 : "${CARGO:=cargo}"
-# A slice then takes a few minutes on two cores.
+# The longest slice has to fit into the budget of CI.
 slices=40
 
 # The tests that need each thing that is built or fetched for guests.
