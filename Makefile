@@ -1,11 +1,15 @@
 # Weft's tasks. `make` alone lists them.
 
 CARGO ?= cargo
+# Cargo's configuration may name another directory than `target`.
+TARGET_DIR := $(or $(shell PATH="$$PATH:$$HOME/.cargo/bin" $(CARGO) metadata --no-deps --offline --format-version 1 2>/dev/null | \
+	sed -n 's/.*"target_directory":"\([^"]*\)".*/\1/p'),target)
 # jemalloc's configure script and the guests' kernel command line reject paths with spaces.
-ifneq ($(word 2,$(CURDIR)),)
-export CARGO_TARGET_DIR ?= $(or $(XDG_CACHE_HOME),/var/cache)/weft/target-$(shell pwd | cksum | cut -d' ' -f1)
+ifneq ($(word 2,$(TARGET_DIR)),)
+TARGET_DIR := $(or $(XDG_CACHE_HOME),/var/cache)/weft/target-$(shell pwd | cksum | cut -d' ' -f1)
 endif
-TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
+export CARGO_TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(TARGET_DIR))
+TARGET_DIR := $(patsubst $(CURDIR)/%,%,$(CARGO_TARGET_DIR))
 WEFT := $(TARGET_DIR)/debug/weft
 # Builds $(WEFT) exactly as `make test-all` does, so that neither compiles anything again after the other. With an
 # example among the targets, Cargo enables the same features as for tests.
@@ -23,7 +27,7 @@ export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/sbin:/sbin
 LIST := sh -c 'sed -n -e "s/^\#\# \(.*\)/\n\1:/p" -e "s/^\([a-z0-9-]*\):.*\#\# /\1\t/p" "$$0" | expand -t 20'
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-status demo-down up down package dist check test test-all test-slice verify fix reference book deps trials
+.PHONY: help demo demo-status demo-down up down package dist check test test-all test-matrix test-slice verify fix reference book deps trials
 
 demo: ## install, build, and start a five-node cluster on this machine
 	@deploy/install-deps.sh demo
@@ -64,6 +68,9 @@ test: ## install, build and run the unit tests, and one test on real daemons for
 
 test-all: ## run all tests [SUBJECT=cluster|data|docker|guests|http|install|monitoring|network|tasks] [ONLY=part of a name]
 	@CARGO="$(CARGO)" tests/scripts/test.sh all
+
+# Its name up to release 0.4.0.
+test-matrix: test-all
 
 test-slice: ## run the slice of what `make test` leaves out that CI runs for this commit [SLICE=another one]
 	@CARGO="$(CARGO)" tests/scripts/test.sh slice

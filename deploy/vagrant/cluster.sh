@@ -149,9 +149,9 @@ up() {
     trap - EXIT
     cat <<END
 
-The cluster is up. Its stack "hello" answers on each of 192.168.56.11 to $(address "$count"). Next:
+The cluster is up. Its stack "hello" answers on port 8080 of every machine. Next:
 
-  curl http://192.168.56.11:8080/
+  curl --noproxy '*' http://192.168.56.11:8080/
   alias weft='$weft --context $context'
   weft service ps hello_web
   (cd '$here' && vagrant ssh n1)    # there: sudo weft doctor

@@ -246,14 +246,14 @@ impl fmt::Display for Summary {
         writeln!(f, "Try:")?;
         writeln!(
             f,
-            "  for ip in {}; do curl -s $ip:{whoami} | grep -e task: -e client:; done",
+            "  for ip in {}; do curl -s --noproxy '*' $ip:{whoami} | grep -e task: -e client:; done",
             addrs.join(" ")
         )?;
         writeln!(f, "  {weft} demo exec whoami.1 -- dig +short whoami tasks.whoami redis")?;
         writeln!(f, "  {weft} demo exec n1 -- weft service scale whoami=8")?;
         writeln!(
             f,
-            "  {weft} demo kill leader; curl -sI {}:{web} | head -1; {weft} demo status",
+            "  {weft} demo kill leader; curl -sI --noproxy '*' {}:{web} | head -1; {weft} demo status",
             addrs.last().map_or("", String::as_str)
         )?;
         writeln!(f, "  {weft} demo exec n2 -- weft service logs --tail 3 whoami")?;
