@@ -7,8 +7,14 @@ packages:
 runcmd:
   - |
     set -eu
-    release='RELEASE_URL'
-    curl -fsSL --retry 10 --retry-connrefused -o /var/cache/weft-install.sh "$release/install.sh"
-    sh /var/cache/weft-install.sh --from "$release" --with-engine --with-restic
+    # Fill in one of them: the URL of a release, or that of a weft_*.deb.
+    release='RELEASE_URL' package='PACKAGE_URL'
+    if [ "${package%_URL}" != PACKAGE ]; then
+        curl -fsSL --retry 10 --retry-connrefused -o /var/cache/weft.deb "$package"
+        apt-get install -y /var/cache/weft.deb
+    else
+        curl -fsSL --retry 10 --retry-connrefused -o /var/cache/weft-install.sh "$release/install.sh"
+        sh /var/cache/weft-install.sh --from "$release" --with-engine --with-restic
+    fi
     # A machine with several addresses needs --advertise-addr. The output has a token, so it is not logged.
     weft cluster init >/dev/null

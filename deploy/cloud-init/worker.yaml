@@ -14,9 +14,15 @@ runcmd:
   - |
     set -eu
     trap 'rm -f /root/weft-join-token' EXIT
-    release='RELEASE_URL'
-    curl -fsSL --retry 10 --retry-connrefused -o /var/cache/weft-install.sh "$release/install.sh"
-    sh /var/cache/weft-install.sh --from "$release" --with-engine --with-restic
+    # Fill in one of them: the URL of a release, or that of a weft_*.deb.
+    release='RELEASE_URL' package='PACKAGE_URL'
+    if [ "${package%_URL}" != PACKAGE ]; then
+        curl -fsSL --retry 10 --retry-connrefused -o /var/cache/weft.deb "$package"
+        apt-get install -y /var/cache/weft.deb
+    else
+        curl -fsSL --retry 10 --retry-connrefused -o /var/cache/weft-install.sh "$release/install.sh"
+        sh /var/cache/weft-install.sh --from "$release" --with-engine --with-restic
+    fi
     # The manager may start at the same time as this machine.
     for attempt in $(seq 60); do
         ! weft cluster join --token-file /root/weft-join-token 'MANAGER' || exit 0

@@ -1,5 +1,6 @@
 //! Installation, upgrades from releases, and the first steps of the manual.
 
+mod cloud_init;
 pub(crate) mod demo;
 pub(crate) mod examples;
 pub(crate) mod fetch_script;
