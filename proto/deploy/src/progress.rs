@@ -1,6 +1,7 @@
 //! Evaluates how far a service has converged, from the tasks that a manager lists. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use weft_proto::TaskId;
 use weft_proto::object::{Service, Task, UpdateState};
 use weft_proto::plain_text::one_line;
@@ -14,6 +15,9 @@ const FAILURE_LIMIT: usize = 3;
 
 /// Maximum number of reasons in a progress line.
 const MAX_REASONS: usize = 3;
+
+/// A task that has exited with 0 after this long has done some work, as a poller does.
+const SHORTEST_ROUND: Duration = Duration::from_secs(1);
 
 const NO_NODES: &str =
     "no task runs: no active node has what it needs (constraints, engine, architecture, GPUs)";
@@ -31,6 +35,8 @@ pub struct Goal {
     pub patient: bool,
     /// Other services start once this one works.
     pub is_dependency: bool,
+    /// The cluster has safe deploys. Without them, what release 0.3.0 accepted is no failure.
+    pub strict: bool,
 }
 
 impl Goal {
@@ -43,6 +49,7 @@ impl Goal {
             update: update.filter(|state| !state.has_ended()),
             patient: false,
             is_dependency: false,
+            strict: true,
         }
     }
 }
@@ -186,7 +193,7 @@ pub fn evaluate<'a>(
     }
     progress.no_nodes = service.spec.mode.is_global() && goal.wanted == 0 && !progress.not_started;
     // A service may be meant for nodes that join later, but a job has not done its work.
-    if progress.no_nodes && (progress.is_job || goal.is_dependency) {
+    if goal.strict && progress.no_nodes && (progress.is_job || goal.is_dependency) {
         progress.failure = Some(NO_NODES.to_owned());
     }
     if service.run.is_some_and(|run| run.closed) {
@@ -274,6 +281,18 @@ fn evaluate_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: &mut
     let recent: Vec<&Task> =
         tasks.iter().filter(|task| task.meta.created_at >= goal.since).copied().collect();
     let current = |task: &Task| task.spec == service.spec.task;
+    let has_worked = |task: &&&Task| {
+        current(task)
+            && task.status.state == TaskState::Complete
+            && task.status.at.since(task.meta.created_at) >= SHORTEST_ROUND
+    };
+    if !goal.strict
+        && goal.update.is_none()
+        && let Some(round) = recent.iter().find(has_worked)
+    {
+        progress.done.insert(round.id);
+        return;
+    }
     for task in tasks.iter().filter(|task| !task.status.state.is_terminal()) {
         let runs = task.status.state == TaskState::Running;
         if !task.is_wanted() || task.moving || !(current(task) || runs) {

@@ -154,6 +154,13 @@ async fn watch(
                 seen = true;
                 goal.wanted = now.wanted;
                 *last = progress::evaluate(&now.service, &now.tasks, &goal);
+                if last.failure.is_some()
+                    && goal.strict
+                    && lacks_safe_deploys(client, service).await
+                {
+                    goal.strict = false;
+                    continue;
+                }
                 if last.is_complete() && !last.is_job {
                     last.unprogrammed = now.unprogrammed;
                 }
@@ -201,6 +208,14 @@ async fn watch(
         }
         sleep(poll_interval(begun)).await;
     }
+}
+
+async fn lacks_safe_deploys(client: &Client, service: &Service) -> bool {
+    let request = weft_proto::wire::ListServicesRequest {
+        target: service.id.to_string(),
+        read: client.read_options(),
+    };
+    client.control().list_services(request).await.is_ok_and(|it| !it.get_ref().safe_deploys)
 }
 
 /// Checks whether the update of a service is held by a release, and so will not complete.

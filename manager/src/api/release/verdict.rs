@@ -144,6 +144,7 @@ fn goal(state: &State, release: &StackRelease, step: &ReleaseStep, service: &Ser
         // The service has the step's spec, so even a rollback leads there.
         update: update.map(|it| it.state),
         patient: step.awaited,
+        strict: state.has_safe_deploys(),
         is_dependency: dependencies.any(|it| it.waits && it.service == step.spec.name),
     }
 }

@@ -242,3 +242,28 @@ async fn a_one_shot_service_that_has_failed_late_must_do_better() {
     world.pass(20).await;
     assert_eq!(world.deploy(once()).await, "paused");
 }
+
+#[tokio::test]
+async fn only_safe_deploys_fail_a_poller_and_a_global_job_without_nodes() {
+    let job = service("job", "v1", |spec| {
+        spec.mode = weft_proto::spec::Mode::GlobalJob;
+        spec.task.restart.condition = weft_proto::spec::RestartCondition::None;
+        spec.task.constraints = vec!["node.hostname==none".parse().unwrap()];
+    });
+    for (service, without) in [
+        (job, "succeeded"),
+        (plain("poller", "v1 2 0"), "succeeded"),
+        (plain("broken", "v1 2 1"), "paused"),
+    ] {
+        for (safe, expected) in [(true, "paused"), (false, without)] {
+            let mut world = World::new(Vec::new());
+            world
+                .configure(wire::UpdateClusterRequest {
+                    safe_deploys: Some(safe),
+                    ..Default::default()
+                })
+                .await;
+            assert_eq!(world.deploy(vec![service.clone()]).await, expected, "{service:?}");
+        }
+    }
+}
