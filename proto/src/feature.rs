@@ -16,11 +16,13 @@ pub enum Release {
     V0_3 = 3,
     /// 0.4.0.
     V0_4 = 4,
+    /// 0.5.0.
+    V0_5 = 5,
 }
 
 impl Release {
     /// The release of this program.
-    pub const CURRENT: Self = Self::V0_4;
+    pub const CURRENT: Self = Self::V0_5;
 }
 
 impl fmt::Display for Release {
@@ -225,6 +227,10 @@ features! {
     StatsHistory = "stats-history", V0_4, ManagersAndItsNodes,
         "a week of resource usage",
         harmless: "only the nodes store it";
+    /// Removals that name their data, and checks of the `VOLUME`s of a new image.
+    DataPaths = "data-paths", V0_5, ManagersAndItsNodes,
+        "checks of an image's volumes, and of the data that a removal deletes",
+        harmless: "they are not checked there";
 }
 
 impl Feature {

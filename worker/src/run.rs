@@ -200,10 +200,10 @@ pub async fn run(
     );
     serve_health(&mut components, &config, &applied_rx, &desired_rx, &end);
     let volumes = VolumeLink::default();
-    let data = open_data(&config, &runtime, desired_rx.clone(), &volumes);
+    let logs = keep_logs(&mut components, &config, &runtime, desired_rx.clone(), &end);
+    let data = open_data(&config, &runtime, desired_rx.clone(), &volumes, &logs);
     spawn(&mut components, "volume sync", Arc::clone(&data).run(end.clone()));
     let disk = start_disk_watcher(&mut components, &config, &end);
-    let logs = keep_logs(&mut components, &config, &runtime, desired_rx.clone(), &end);
     let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx, disk, router };
     // Without an agent the desired state never changes; its channels must stay open.
     let idle_channels = match &config.credentials {
@@ -292,6 +292,7 @@ fn open_data(
     runtime: &Arc<dyn Runtime>,
     desired: watch::Receiver<Arc<Desired>>,
     link: &VolumeLink,
+    logs: &Arc<LogStore>,
 ) -> Arc<NodeData> {
     Arc::new(NodeData::open(NodeDataConfig {
         node: config.me,
@@ -301,6 +302,7 @@ fn open_data(
         runtime: Arc::clone(runtime),
         desired,
         link: link.clone(),
+        logs: Some(Arc::clone(logs)),
         new_id: rand::random,
     }))
 }

@@ -16,21 +16,24 @@ impl NodeHandle {
     /// Notifies the managers, stops the node's tasks, removes its networks and deletes the
     /// cluster's state. With `force`, does so even if no manager responds or this is the last
     /// manager.
-    pub(crate) async fn leave(&self, request: wire::LeaveRequest) -> anyhow::Result<String> {
+    pub(crate) async fn leave(
+        &self,
+        request: wire::LeaveRequest,
+    ) -> anyhow::Result<wire::LeaveResponse> {
         let mut running = self.running.lock().await;
         if self.leave_locked(request.force).await? {
-            return Ok(String::new());
+            return Ok(wire::LeaveResponse::default());
         }
         let Some(node) = running.as_ref() else { bail!("this node is not part of a cluster") };
-        let note = match request_removal(node, request.force).await {
-            Ok(note) => note,
+        let response = match request_removal(node, request.force).await {
+            Ok(response) => response,
             Err(why) if !request.force => return Err(why),
             Err(why) => {
                 tracing::warn!(
                     why = format!("{why:#}"),
                     "leaving the cluster without confirmation from the managers"
                 );
-                String::new()
+                wire::LeaveResponse::default()
             }
         };
         let Some(node) = running.take() else { bail!("this node is not part of a cluster") };
@@ -41,7 +44,7 @@ impl NodeHandle {
         crate::node::paths::remove_dir(&self.config.paths.images())?;
         self.mark_left();
         if problems.is_empty() {
-            return Ok(note);
+            return Ok(response);
         }
         bail!(
             "this node left the cluster, but not everything could be removed: {}",
@@ -52,7 +55,7 @@ impl NodeHandle {
 
 /// Asks the managers to remove this node, and returns the remaining quorum. With `force`, volumes
 /// on the node do not prevent it.
-async fn request_removal(node: &Running, force: bool) -> anyhow::Result<String> {
+async fn request_removal(node: &Running, force: bool) -> anyhow::Result<wire::LeaveResponse> {
     let own = node.file.advertise_addr;
     let others: Vec<_> = node
         .worker
@@ -72,8 +75,9 @@ async fn request_removal(node: &Running, force: bool) -> anyhow::Result<String> 
         let mut membership = MembershipClient::new(to);
         match timeout(TIMEOUT, membership.depart(wire::DepartRequest { force })).await {
             Ok(Ok(response)) => {
-                let note = response.into_inner().note;
-                return Ok(if node.is_manager() { note } else { String::new() });
+                let wire::DepartResponse { note, warnings } = response.into_inner();
+                let note = if node.is_manager() { note } else { String::new() };
+                return Ok(wire::LeaveResponse { note, warnings });
             }
             // Other managers would refuse too.
             Ok(Err(status)) if status.code() == Code::FailedPrecondition => {

@@ -78,11 +78,7 @@ impl Local for LocalService {
         request: Request<wire::LeaveRequest>,
     ) -> Result<Response<wire::LeaveResponse>, Status> {
         let request = request.into_inner();
-        self.change(|node| async move {
-            let note = node.leave(request).await?;
-            Ok(wire::LeaveResponse { note })
-        })
-        .await
+        self.change(|node| async move { node.leave(request).await }).await
     }
 
     async fn restore(

@@ -99,7 +99,10 @@ fn a_renamed_service_keeps_running_if_its_successor_is_rejected() {
     let fake = Fake::start();
     deploy(&fake, "db", "volumes: ['data:/d']", &[]);
     let refusals = vec![String::new(), "port 80 is published by service shop_db".to_owned()];
-    fake.cluster.set_response("CheckDeployment", &wire::CheckDeploymentResponse { refusals });
+    fake.cluster.set_response(
+        "CheckDeployment",
+        &wire::CheckDeploymentResponse { warnings: Vec::new(), refusals },
+    );
     let run = try_deploy(&fake, "pg", "volumes: ['data:/d']", &[]);
     assert!(run.code == 1 && run.err.contains("--prune"), "{run:?}");
     assert_eq!(fake.cluster.calls("StopService"), 0);

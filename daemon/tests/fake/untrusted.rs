@@ -246,6 +246,7 @@ fn service() -> wire::Service {
         message: text(),
         restart_from: None,
         automatic: false,
+        forced: false,
     });
     service
 }

@@ -26,17 +26,29 @@ use weft_proto::reason::UsedBy;
 use weft_proto::spec::{InfeasibleError, Protocol};
 use weft_proto::{Name, NetworkId};
 
-fn node_has_volumes(node: &str, volumes: &[String], ways_back: &[String]) -> String {
+fn node_has_volumes(
+    node: &str,
+    volumes: &[String],
+    ways_back: &[String],
+    unused: &[String],
+) -> String {
     let (volumes, force) = (volumes.join(", "), format!("\"weft node rm --force {node}\""));
+    let unused = unused.join(", ");
+    if volumes.is_empty() {
+        return format!(
+            "only node {node} has {unused}: start the node again, or give that up with {force}"
+        );
+    }
+    let also = if unused.is_empty() { unused } else { format!("; it also has {unused}") };
     if ways_back.is_empty() {
         return format!(
             "node {node} has the only data of volume {volumes}, and services are waiting for it: \
-             start the node again, or discard the data with {force}"
+             start the node again, or discard the data with {force}{also}"
         );
     }
     format!(
         "node {node} has the current data of volume {volumes}, and services are waiting for it: start \
-         the node again; {}; {force} removes it anyway, and gives up the data that has no other copy",
+         the node again; {}; {force} removes it anyway, and gives up the data that has no other copy{also}",
         ways_back.join("; ")
     )
 }
@@ -168,8 +180,18 @@ pub(super) enum ApiError {
     Choice(#[from] ChoiceError),
     #[error(transparent)]
     Image(#[from] ImageError),
-    #[error("{}", node_has_volumes(node, volumes, ways_back))]
-    NodeHasVolumes { node: String, volumes: Vec<String>, ways_back: Vec<String> },
+    #[error("{}", node_has_volumes(node, volumes, ways_back, unused))]
+    NodeHasVolumes {
+        node: String,
+        volumes: Vec<String>,
+        ways_back: Vec<String>,
+        unused: Vec<String>,
+    },
+    #[error(
+        "{service} would get other data: {changes}; if you mean that, run the weft command with \
+         --force, which deletes nothing"
+    )]
+    OtherData { service: Name, changes: String },
     #[error("only admins may change the role of a node")]
     RoleChangeNeedsAdmin,
     #[error("service {name} has no previous spec to roll back to: {why}")]
@@ -319,6 +341,7 @@ impl From<ApiError> for Status {
             | ApiError::VolumeUsed { .. }
             | ApiError::VolumeInRunningTask { .. }
             | ApiError::NodeHasVolumes { .. }
+            | ApiError::OtherData { .. }
             | ApiError::NotRunning(_)
             | ApiError::NoPrevious { .. }
             | ApiError::RollbackImpossible { .. }

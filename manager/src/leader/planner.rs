@@ -146,3 +146,7 @@ mod update_tests;
 #[cfg(test)]
 #[path = "planner_ingress_tests.rs"]
 mod ingress_tests;
+
+#[cfg(test)]
+#[path = "planner_sharing_tests.rs"]
+mod sharing_tests;

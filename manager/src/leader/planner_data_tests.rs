@@ -14,7 +14,7 @@ use weft_proto::task_state::TaskState;
 const DIR: &str = "/srv/db";
 
 /// Services with this variable write nothing.
-const IDLE: &str = "IDLE=1";
+pub(super) const IDLE: &str = "IDLE=1";
 
 impl Rig {
     /// Returns what the nodes would report, and apply of users' choices: every running task has

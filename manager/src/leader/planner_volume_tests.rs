@@ -263,7 +263,7 @@ fn image_declared_volume_attracts_the_next_task_but_never_blocks_it_in_an_upgrad
 #[test]
 fn a_node_that_still_deletes_a_volume_gets_no_new_one_of_this_name() {
     let mut busy = node(1);
-    busy.volume_removals = [(weft_proto::VolumeId::FIRST, "db".to_owned())].into();
+    busy.volume_removals = [(weft_proto::VolumeId::FIRST, "db".into())].into();
     let db = with_volume(1, 1, Some("db"));
     let mut rig = Rig::new(vec![cluster().into(), busy.into(), db.into()]);
     rig.settle();
@@ -283,7 +283,7 @@ fn pending_removal_is_reported_by_its_name_on_the_node() {
     let here = format!("on-{}", busy.description.hostname);
     let of_slot = format!("svc1.1.{}-data", service_id(1).short());
     for (service, doomed) in [(named, here), (declared, of_slot)] {
-        busy.volume_removals = [(weft_proto::VolumeId::FIRST, doomed.clone())].into();
+        busy.volume_removals = [(weft_proto::VolumeId::FIRST, doomed.as_str().into())].into();
         let mut rig = Rig::new(vec![cluster().into(), busy.clone().into(), service.into()]);
         rig.settle();
         let message = rig.wanted(1).status.message;

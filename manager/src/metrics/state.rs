@@ -182,6 +182,7 @@ mod tests {
             message: String::new(),
             restart_from: None,
             automatic: false,
+            forced: false,
         });
         let runs = fixture::task(1, &web).on(&node).state(TaskState::Running);
         let mut drained = fixture::node(2);

@@ -60,7 +60,7 @@ pub use node_return::reschedule_delay;
 pub use pending_reason::{PendingReason, pending_reasons};
 pub use replacement_order::exclusive_data_of_service;
 pub use replica_count::{Count, count};
-pub use rollback::{is_there, restored};
+pub use rollback::{data_obstacle, is_there, restored};
 pub use rolling_update::failed_update;
 pub use slot_history::may_have_run;
 pub use spec_change::{

@@ -1,7 +1,9 @@
 //! Rolls a service back to its previous spec.
 
 use crate::auth::admission;
+use crate::orchestrator::slot_history::may_have_run;
 use crate::store::State;
+use crate::volumes;
 use weft_proto::NetworkId;
 use weft_proto::object::{Feature, Service, UpdateState, UpdateStatus};
 use weft_proto::spec::{EndpointMode, NetworkRef, Port, ServiceSpec};
@@ -22,6 +24,15 @@ pub fn restored(present: &ServiceSpec, previous: &ServiceSpec) -> ServiceSpec {
 pub fn is_there(state: &State, network: NetworkId) -> bool {
     let network = state.network(network);
     network.is_some_and(|network| !network.is_removed())
+}
+
+/// Says why only a user may take a service back to `previous`: its tasks have run on other data.
+pub fn data_obstacle(state: &State, service: &Service, previous: &ServiceSpec) -> Option<String> {
+    let change = volumes::writes_left_behind(state, service, previous)?;
+    let mut tasks = state.tasks_of_service(service.id);
+    tasks
+        .any(|task| task.spec.mounts == service.spec.task.mounts && may_have_run(task))
+        .then(|| format!("would leave its newest data behind: {change}"))
 }
 
 /// Starts an automatic rollback because of `reason`. The allocator assigns addresses and ports that
@@ -58,6 +69,9 @@ pub(super) fn automatic(
     if let Some(gone) = gone {
         return Err(format!("{} {} of the previous spec is gone", gone.kind, gone.name));
     }
+    if let Some(obstacle) = data_obstacle(state, service, &spec) {
+        return Err(format!("it {obstacle}"));
+    }
     let mut vips = service.vips.clone();
     let by_vip = spec.endpoint_mode == EndpointMode::Vip;
     vips.retain(|id, vip| {
@@ -88,6 +102,7 @@ pub(super) fn automatic(
             restart_from,
             // An older manager would drop it.
             automatic: state.manager_without(Feature::Problems).is_none(),
+            forced: false,
         }),
         ..service.clone()
     })

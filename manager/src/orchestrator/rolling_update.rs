@@ -181,6 +181,7 @@ pub fn failed_update(
         message: reason,
         restart_from: status.restart_from,
         automatic: status.automatic,
+        forced: status.forced,
     });
     service
 }

@@ -68,6 +68,7 @@ fn begun(state: UpdateState, message: &str, restart_from: Option<u64>) -> Option
         message: message.to_owned(),
         restart_from,
         automatic: false,
+        forced: false,
     })
 }
 

@@ -240,7 +240,7 @@ fn no_task_is_placed_with_a_concurrently_removed_volume() {
     }];
     service.spec.task = spec.into();
     let mut busy = node(1);
-    busy.volume_removals = [(weft_proto::VolumeId::FIRST, "db".to_owned())].into();
+    busy.volume_removals = [(weft_proto::VolumeId::FIRST, "db".into())].into();
     let waiting = task(1, &service).state(TaskState::Pending);
     let (placed, elsewhere) = (waiting.clone().on(&busy), waiting.clone().on(&node(2)));
     let start = state(vec![service.into(), busy.into(), node(2).into(), waiting.into()]);

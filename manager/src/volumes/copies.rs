@@ -145,7 +145,7 @@ fn copy_on<'a>(
     trusted: bool,
 ) -> Option<Copy<'a>> {
     let is_volume = matches!(source, DataSource::Volume(_));
-    if is_volume && node.volume_removals.values().any(|name| name == source.as_str()) {
+    if is_volume && node.is_deleting(source.as_str()) {
         return None;
     }
     let reports = trusted && node.description.features.contains(&Feature::DataIdentity);

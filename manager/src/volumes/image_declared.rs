@@ -15,8 +15,7 @@ const SHORT: usize = 12;
 pub(super) fn reported_by(state: &State) -> BTreeMap<&str, BTreeSet<NodeId>> {
     let mut reported: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
     for node in state.nodes() {
-        let goes = |name: &String| node.volume_removals.values().any(|other| other == name);
-        for name in node.description.volumes.iter().filter(|name| !goes(name)) {
+        for name in node.description.volumes.iter().filter(|name| !node.is_deleting(name)) {
             reported.entry(name).or_default().insert(node.id);
         }
     }

@@ -10,7 +10,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
-use weft_proto::object::{Cluster, LostCopy, Node, NodeState, Replica, SpareCopy, SpareRole};
+use weft_proto::object::{
+    BackupLocation, Cluster, LostCopy, Node, NodeState, Replica, SpareCopy, SpareRole,
+};
 use weft_proto::spec::DataSource;
 
 /// Returns the lost copies of a source that nothing has replaced, with the replicas that still wait.
@@ -71,7 +73,7 @@ pub(super) fn spares<'a>(
     state: &'a State,
     name: &'a str,
 ) -> impl Iterator<Item = (&'a Node, &'a SpareCopy)> {
-    let keeps = move |node: &&Node| node.volume_removals.values().all(|removed| removed != name);
+    let keeps = move |node: &&Node| !node.is_deleting(name);
     state.nodes().map(|node| &**node).filter(keeps).flat_map(move |node| {
         let own = node.description.data.spares.iter().filter(move |spare| spare.volume == name);
         own.map(move |spare| (node, spare))
@@ -98,7 +100,15 @@ pub fn ways_back(state: &State, source: &DataSource, gone: &[NodeId]) -> Vec<Str
         (at, format!("`weft volume promote {name}` fails over to its standby on {host}{when}"))
     });
     let backups = state.backup_repositories().filter(|one| one.volume.as_ref() == Some(name));
-    let backup = backups.filter_map(|one| Some(one.backups.last()?.at)).max();
+    let is_gone = |id| {
+        state.backup_target(id).is_some_and(
+            |it| matches!(it.location, BackupLocation::Node(node) if gone.contains(&node)),
+        )
+    };
+    let backup = backups
+        .filter(|one| !is_gone(one.target))
+        .filter_map(|one| Some(one.backups.last()?.at))
+        .max();
     let backup = backup.map(|at| (at, format!("`weft volume restore {name}` restores its backup")));
     let mut ways: Vec<_> = standby.into_iter().chain(backup).collect();
     ways.sort_by_key(|(at, _)| Reverse(*at));

@@ -10,13 +10,16 @@
 mod copies;
 mod copy_affinity;
 mod current_copies;
+mod group_placement;
 mod image_declared;
 mod job_effects;
 pub mod jobs;
 mod lost_copies;
 mod node_and_service_removal;
+mod path_changes;
 mod placement_recheck;
 mod scheduling_table;
+mod sharing;
 mod task_placement;
 mod usage;
 
@@ -30,6 +33,8 @@ pub use crate::volumes::placement_recheck::{may_start, misplaced};
 pub use crate::volumes::scheduling_table::VolumeTable;
 pub use crate::volumes::task_placement::{Home, Wait};
 pub use copies::SUPERSEDED;
+pub use path_changes::{Bypass, bypasses, data_changes, writes_left_behind};
+pub use sharing::{sharing_notes, split_volumes};
 pub use usage::{VolumeUser, users};
 
 use crate::store::State;

@@ -8,7 +8,9 @@ use crate::volumes::{VolumeTable, pinning_volumes, usage, ways_back};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{Content, DataChoice, Feature, LostCopy, Node, Object, Task, Volume};
+use weft_proto::object::{
+    BackupLocation, Content, DataChoice, Feature, LostCopy, Node, Object, Task, Volume,
+};
 use weft_proto::spec::{DataSource, is_protection_label};
 use weft_proto::{NodeId, ServiceId, VolumeId};
 
@@ -27,9 +29,25 @@ pub struct Loss {
     pub ways_back: Vec<String>,
     /// Describes the spare copies on it.
     pub spares: Vec<String>,
+    /// Describes what no service needs now, and no other node has: volumes with data, and backups.
+    pub unused: Vec<String>,
 }
 
 impl Loss {
+    /// Returns the data that the removal gives up, and warnings about all else that goes with the node.
+    pub fn effects(self) -> (Vec<String>, Vec<String>) {
+        let Loss { mut lost, awaited, ways_back, spares, unused, .. } = self;
+        lost.retain(|name| awaited.iter().all(|copy| copy.source.as_str() != name));
+        let names: Vec<String> = awaited.iter().map(|copy| copy.source.describe()).collect();
+        let waiting = (!awaited.is_empty()).then(|| {
+            format!("tasks go on waiting for {}: {}", names.join(", "), ways_back.join("; "))
+        });
+        let left = [unused, spares].concat();
+        let left = (!left.is_empty())
+            .then(|| format!("these are now only on the node's disk: {}", left.join(", ")));
+        (lost, waiting.into_iter().chain(left).collect())
+    }
+
     /// Returns its changes, with one that only touches the cluster unless they change that anyway.
     pub fn with_guard(mut self, guard: Option<Change>) -> Vec<Change> {
         let is_cluster = |it: &Change| matches!(it, Change::Put { object: Object::Cluster(_), .. });
@@ -43,6 +61,8 @@ impl Loss {
 pub fn without_node(state: &State, node: NodeId) -> Loss {
     let (mut awaited, changes) = lost_with(state, &[node]);
     let mut loss = Loss { changes, ..Loss::default() };
+    let with_data: Vec<DataSource> =
+        awaited.iter().filter(|it| !it.was_empty).map(|it| it.source.clone()).collect();
     awaited.retain(|lost| {
         let ways = ways_back(state, &lost.source, &[node]);
         loss.ways_back.extend_from_slice(&ways);
@@ -71,11 +91,29 @@ pub fn without_node(state: &State, node: NodeId) -> Loss {
         loss.spares =
             spares.map(|it| format!("{} copy of volume {}", it.role, it.volume)).collect();
     }
+    // Nothing can mount the anonymous volume of a removed service again.
+    let is_unused = |source: &&DataSource| {
+        !loss.missed.iter().any(|name| name == source.as_str())
+            && state.volume_named(source.as_str()).is_some_and(|it| it.slot.is_none())
+    };
+    let unused = with_data.iter().filter(is_unused).map(DataSource::describe);
+    loss.unused = unused.chain(backups_on(state, node)).collect();
     for names in [&mut loss.lost, &mut loss.missed, &mut loss.spares] {
         names.sort();
         names.dedup();
     }
     loss
+}
+
+/// Describes the backups in the targets on the disk of a node.
+fn backups_on(state: &State, node: NodeId) -> impl Iterator<Item = String> {
+    let targets =
+        state.backup_targets().filter(move |it| it.location == BackupLocation::Node(node));
+    targets
+        .filter(|target| {
+            state.backup_repositories().any(|it| it.target == target.id && !it.backups.is_empty())
+        })
+        .map(|target| format!("the backups in target {}", target.name))
 }
 
 /// Returns the current copies on some nodes, and the changes that take these nodes out of the records

@@ -1,19 +1,27 @@
 //! Checks that the node of a task that has not started yet is still the right one for its data.
 
 use crate::store::State;
-use crate::volumes::is_replicated;
 use crate::volumes::scheduling_table::VolumeTable;
-use weft_proto::object::Task;
+use crate::volumes::{is_replicated, mounts_volume};
+use weft_proto::object::{SpareRole, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
 /// Returns why a task that has a node, and does not run yet, has to be scheduled again: the data
-/// there is lost, or the task that it replaces has written some elsewhere.
+/// there is lost or has left, or the task that it replaces has written some elsewhere.
 pub fn misplaced(state: &State, task: &Task) -> Option<String> {
     let node = state.node(task.node?)?;
     // Comparing all nodes' copies is too slow for every task that starts.
     let lost = || node.description.data.copies.values().any(|copy| copy.content.is_lost());
-    let suspect = task.status.state < TaskState::Running && (task.replaces.is_some() || lost());
+    let moved = || {
+        node.description
+            .data
+            .spares
+            .iter()
+            .any(|it| it.role != SpareRole::Standby && mounts_volume(state, task, &it.volume))
+    };
+    let suspect =
+        task.status.state < TaskState::Running && (task.replaces.is_some() || lost() || moved());
     (suspect && !is_allowed(state, task, true))
         .then(|| "its node does not have its current data".to_owned())
 }

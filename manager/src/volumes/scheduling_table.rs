@@ -4,6 +4,7 @@ use crate::store::State;
 use crate::volumes::copies::Copies;
 use crate::volumes::image_declared::reported_by;
 use crate::volumes::is_replicated;
+use crate::volumes::sharing::Sharers;
 use aws_lc_rs::digest::{SHA256, digest};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +36,9 @@ pub struct VolumeTable<'a> {
     drafts: BTreeMap<String, Volume>,
     /// The sources of data of the tasks that this round has placed.
     placed: BTreeSet<(DataSource, ServiceId, NodeId)>,
+    /// Their slots and nodes.
+    pub(super) assigned: Vec<(ServiceId, u32, NodeId)>,
+    sharers: OnceCell<Sharers>,
 }
 
 impl<'a> VolumeTable<'a> {
@@ -51,6 +55,8 @@ impl<'a> VolumeTable<'a> {
             stopping: OnceCell::new(),
             drafts: BTreeMap::new(),
             placed: BTreeSet::new(),
+            assigned: Vec::new(),
+            sharers: OnceCell::new(),
         }
     }
 
@@ -93,6 +99,14 @@ impl<'a> VolumeTable<'a> {
                 .map(|task| &**task)
                 .collect()
         })
+    }
+
+    /// Checks whether a service can write to a source. Readers alone have no reason to be together.
+    pub(super) fn has_writer(&self, source: &DataSource) -> bool {
+        let ids = self.state.data_sources().services_with(source);
+        ids.filter_map(|id| self.state.service(id))
+            .flat_map(|service| Task::all_planned(service.id, &service.spec))
+            .any(|task| task.data_mounts(None).iter().any(|it| it.writable && it.source == *source))
     }
 
     /// Lists the nodes on which other services mount the same source, since they are meant to share
@@ -155,12 +169,39 @@ impl<'a> VolumeTable<'a> {
         })
     }
 
+    /// Decides whether the node of a task compares the `VOLUME`s of its image with those of the last one.
+    pub fn checks_image_volumes(&self, task: &Task) -> bool {
+        let is_guarded = self.state.service(task.service).is_some_and(|service| {
+            !service.spec.mode.is_job() && service.update.as_ref().is_none_or(|it| !it.forced)
+        });
+        is_guarded
+            && task.spec.image.is_some()
+            && self.state.has_safe_deploys()
+            && self.state.manager_without(Feature::DataPaths).is_none()
+            && !(task.spec.mounts.is_empty() && self.image_volumes(task).is_empty())
+    }
+
+    pub(super) fn sharers(&self) -> &Sharers {
+        self.sharers.get_or_init(|| Sharers::of(self.state))
+    }
+
+    /// Checks whether the slot of a task has been placed on a copy of a volume before.
+    pub(super) fn has_slot(&self, volume: &DataSource, task: &Task) -> bool {
+        self.volume(volume.as_str()).is_some_and(|it| it.home(task.service, task.slot).is_some())
+    }
+
     fn reported(&self) -> &BTreeMap<&'a str, BTreeSet<NodeId>> {
         self.reported.get_or_init(|| reported_by(self.state))
     }
 
     fn volume(&self, name: &str) -> Option<&Volume> {
         self.drafts.get(name).or_else(|| self.state.volume_named(name).map(|volume| &**volume))
+    }
+
+    /// Records that this round has given a task its node.
+    pub fn assign(&mut self, task: &Task) {
+        self.assigned.extend(task.node.map(|node| (task.service, task.slot, node)));
+        self.record(task);
     }
 
     /// Records that a task with a node uses its volumes there. Changes nothing if that is known.

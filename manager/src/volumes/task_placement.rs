@@ -76,7 +76,7 @@ impl VolumeTable<'_> {
     pub fn home(&self, task: &Task, now: Timestamp) -> Result<Home, Wait> {
         self.check_former_writers(task)?;
         self.check_reports(task, now)?;
-        self.home_by_copies(task, task.replaces.is_some(), now)
+        self.with_group(task, self.home_by_copies(task, task.replaces.is_some(), now)?, now)
     }
 
     /// Makes a task wait while a job works on its volumes.
@@ -110,9 +110,9 @@ impl VolumeTable<'_> {
         for (source, kind) in self.sources(task) {
             let copies = self.copies(&source);
             let advice = || self.advice(task, &copies, now);
-            let affinity = self.affinity(task, kind, &copies, tentative).map_err(|why| {
-                Wait::for_data(&format!("{}; {}", explain(&source, &why), advice()))
-            })?;
+            let affinity = self
+                .affinity(task, kind, &copies, tentative)
+                .map_err(|why| self.undecided(task, &copies, &why, now))?;
             let cause = || Some(Cause { source: source.clone(), advice: advice() });
             if let Some(nodes) = affinity.required {
                 let before = home.required.take();
@@ -135,8 +135,11 @@ impl VolumeTable<'_> {
             home.preferred.extend(affinity.preferred);
             home.avoided.extend(affinity.avoided);
             home.excluded.extend(&affinity.excluded);
-            if self.strict || kind == Kind::Volume {
-                home.preferred.extend(self.placed_with(&source, task));
+            let with_others = self.placed_with(&source, task);
+            if kind == Kind::Volume
+                || self.strict && !with_others.is_empty() && self.has_writer(&source)
+            {
+                home.preferred.extend(with_others);
             }
             exclusions.push((source, affinity.excluded));
         }
@@ -237,6 +240,21 @@ impl VolumeTable<'_> {
         Ok(())
     }
 
+    /// Makes a task wait for a user's choice.
+    pub(super) fn undecided(
+        &self,
+        task: &Task,
+        copies: &Copies<'_>,
+        why: &Undecided,
+        now: Timestamp,
+    ) -> Wait {
+        Wait::for_data(&format!(
+            "{}; {}",
+            explain(copies.source, why),
+            self.advice(task, copies, now)
+        ))
+    }
+
     /// Lists the copies, and the command that chooses between them.
     fn advice(&self, task: &Task, copies: &Copies<'_>, now: Timestamp) -> String {
         let several = replicas_with(self.state, task, copies.source) > 1;
@@ -297,7 +315,7 @@ fn beside_outdated(source: &DataSource, other: &DataSource, host: &str) -> Wait 
 }
 
 /// Explains that two sources of a task are on different nodes.
-fn apart(state: &State, sources: [(&DataSource, &BTreeSet<NodeId>); 2]) -> Wait {
+pub(super) fn apart(state: &State, sources: [(&DataSource, &BTreeSet<NodeId>); 2]) -> Wait {
     let [first, second] = sources.map(|(source, nodes)| {
         let nodes = nodes.iter().filter_map(|node| state.node(*node));
         let names: Vec<&str> = nodes.map(|node| node.description.hostname.as_str()).collect();

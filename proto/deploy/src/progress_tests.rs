@@ -195,6 +195,7 @@ fn service_in_update(state: UpdateState, message: &str) -> Service {
         message: message.to_owned(),
         restart_from: None,
         automatic: false,
+        forced: false,
     });
     service
 }

@@ -387,7 +387,11 @@ pub(super) fn node() -> impl Strategy<Value = Node> {
     let manager =
         (any::<u64>(), socket()).prop_map(|(raft_id, addr)| ManagerStatus { raft_id, addr });
     let reported = (node_spec(), description(), status, option::of(certificate()));
-    let removals = btree_map(volume_id(), volume_name(), 0..3);
+    let removals = btree_map(
+        volume_id(),
+        volume_name().prop_map(|name| crate::object::VolumeRemoval::from(name.as_str())),
+        0..3,
+    );
     let rest = (option::of(manager), option::of(tunnel_key()), removals);
     (meta(), node_id(), reported, number(), ip(), rest).prop_map(
         |(meta, id, (spec, description, status, certificate), number, data_addr, rest)| Node {

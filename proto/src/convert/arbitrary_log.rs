@@ -89,6 +89,7 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
             moving: place.4.1,
             replaces: place.5.0,
             data_epoch: place.5.1,
+            checks_image_volumes: place.5.1.is_some(),
             stack: None,
             naming: [TaskNaming::Slot, TaskNaming::Node, TaskNaming::JobSlot][who.4 as usize % 3],
             standalone: place

@@ -282,6 +282,7 @@ fn update_status() -> impl Strategy<Value = UpdateStatus> {
             message,
             restart_from: None,
             automatic: state.is_rollback(),
+            forced: !state.is_rollback(),
         }
     })
 }

@@ -4,11 +4,11 @@
 use crate::convert::{ConvertError, field};
 use crate::object::{
     Content, DataChoice, DataCopy, DataEpoch, DataId, DataReport, LostCopy, Replica, SpareCopy,
-    SpareRole,
+    SpareRole, VolumeRemoval,
 };
 use crate::spec::DataSource;
 use crate::time::Timestamp;
-use crate::wire;
+use crate::{VolumeId, wire};
 use std::collections::BTreeMap;
 
 impl From<&DataReport> for wire::DataReport {
@@ -21,6 +21,7 @@ impl From<&DataReport> for wire::DataReport {
             modified_ms: copy.modified.map_or(0, Timestamp::as_millis),
             choice: copy.choice,
             data_id: DataId::number(copy.data),
+            image_path: copy.image_path.clone().unwrap_or_default(),
         });
         let spares = report.spares.iter().map(Into::into).collect();
         wire::DataReport { number: report.number, copies: copies.collect(), spares }
@@ -63,11 +64,28 @@ impl From<wire::DataReport> for DataReport {
                 modified: (copy.modified_ms != 0).then(|| Timestamp::from_millis(copy.modified_ms)),
                 choice: copy.choice,
                 data: DataId::known(copy.data_id),
+                image_path: Some(copy.image_path).filter(|path| !path.is_empty()),
             };
             Some((copy.source.parse().ok()?, read))
         });
         let spares = wire.spares.into_iter().map(Into::into).collect();
         DataReport { number: wire.number, copies: copies.collect(), spares }
+    }
+}
+
+/// Converts the volumes that a node has to delete.
+pub fn wire_removals(removals: &BTreeMap<VolumeId, VolumeRemoval>) -> Vec<wire::VolumeRemoval> {
+    let convert = |(id, removal): (&VolumeId, &VolumeRemoval)| wire::VolumeRemoval {
+        volume_id: id.to_string(),
+        name: removal.name.clone(),
+        data_id: DataId::number(removal.data),
+    };
+    removals.iter().map(convert).collect()
+}
+
+impl From<wire::VolumeRemoval> for VolumeRemoval {
+    fn from(wire: wire::VolumeRemoval) -> Self {
+        VolumeRemoval { name: wire.name, data: DataId::known(wire.data_id) }
     }
 }
 

@@ -27,14 +27,7 @@ impl From<&Node> for wire::Node {
             manager: node.manager.as_ref().map(Into::into),
             certificate: node.certificate.as_ref().map(Into::into),
             tunnel_key: node.tunnel_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default(),
-            volume_removals: node
-                .volume_removals
-                .iter()
-                .map(|(id, name)| wire::VolumeRemoval {
-                    volume_id: id.to_string(),
-                    name: name.clone(),
-                })
-                .collect(),
+            volume_removals: data::wire_removals(&node.volume_removals),
             data_choices: data::wire_choices(&node.data_choices),
             spec_version: node.spec_version.unwrap_or_default(),
         }
@@ -67,7 +60,9 @@ pub(super) fn read(wire: wire::Node) -> Result<Node, ConvertError> {
         volume_removals: wire
             .volume_removals
             .into_iter()
-            .map(|removal| Ok((field::parse("volume_removals", &removal.volume_id)?, removal.name)))
+            .map(|removal| {
+                Ok((field::parse("volume_removals", &removal.volume_id)?, removal.into()))
+            })
             .collect::<Result<_, ConvertError>>()?,
         data_choices: data::read_choices(wire.data_choices),
         spec_version: Some(wire.spec_version).filter(|version| *version != 0),

@@ -46,6 +46,7 @@ pub(super) fn without_spec(task: &Task) -> wire::Task {
         released: task.released,
         moving: task.moving,
         replaces_task_id: task.replaces.map(|id| id.to_string()).unwrap_or_default(),
+        checks_image_volumes: task.checks_image_volumes,
         data_epoch: task.data_epoch.map_or(0, |epoch| epoch.0),
         stack: task.stack.as_ref().map(ToString::to_string).unwrap_or_default(),
         naming: match task.naming {
@@ -96,6 +97,7 @@ pub(super) fn read_with(
         released: wire.released,
         moving: wire.moving,
         replaces: field::optional("replaces_task_id", &wire.replaces_task_id, field::parse)?,
+        checks_image_volumes: wire.checks_image_volumes,
         data_epoch: (wire.data_epoch > 0).then_some(DataEpoch(wire.data_epoch)),
         stack: Some(&wire.stack)
             .filter(|it| !it.is_empty())

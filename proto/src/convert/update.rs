@@ -72,6 +72,7 @@ impl From<&UpdateStatus> for wire::UpdateStatus {
             message: status.message.clone(),
             restart_from: status.restart_from,
             automatic: status.automatic,
+            forced: status.forced,
         }
     }
 }
@@ -84,6 +85,7 @@ pub(super) fn read_status(wire: wire::UpdateStatus) -> Result<UpdateStatus, Conv
         message: wire.message,
         restart_from: wire.restart_from,
         automatic: wire.automatic,
+        forced: wire.forced,
     })
 }
 

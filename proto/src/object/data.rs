@@ -162,6 +162,9 @@ pub struct DataCopy {
     /// ID of the last [`DataChoice`] that the node has applied to it; 0: none.
     #[serde(default, skip_serializing)]
     pub choice: u64,
+    /// The `VOLUME` of an image that it is for, if the last task of its replica had that.
+    #[serde(skip)]
+    pub image_path: Option<String>,
     /// The ID of its data, if it is a volume that has one.
     #[serde(skip)]
     pub data: Option<DataId>,

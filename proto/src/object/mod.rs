@@ -10,6 +10,7 @@ mod certificate_settings;
 mod cluster;
 mod connectivity;
 mod data;
+mod data_paths;
 mod hostname_template;
 mod join_token;
 mod key_ring;
@@ -55,6 +56,7 @@ pub use data::{
     Content, DataChoice, DataCopy, DataEpoch, DataId, DataMount, DataReport, LostCopy, Replica,
     SpareCopy, SpareRole,
 };
+pub use data_paths::{DataChange, DataPaths, ImageDataCheck, Location};
 pub use hostname_template::HOSTNAME_MAX;
 pub use join_token::{IssuedToken, PendingNode};
 pub use key_ring::{KeyBase, KeyEpoch, KeyPhase, KeyRing};
@@ -85,7 +87,7 @@ pub use task::{Task, TaskStatus};
 pub use task_container::{ContainerId, ContainerStatus, TaskNaming};
 pub use task_port::{MovedPort, PortSource, TaskPort};
 pub use user::{KeyDigest, ParseUserRoleError, User, UserRole, UserSession};
-pub use volume::{Volume, VolumeCopy};
+pub use volume::{Volume, VolumeCopy, VolumeRemoval};
 pub use volume_job::{CopyMode, JobEvent, JobKind, JobPhase, JobProgress, JobVolume, VolumeJob};
 
 use crate::id::{

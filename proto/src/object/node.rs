@@ -8,6 +8,7 @@ use crate::key::TunnelKey;
 use crate::named_enum::named_enum;
 use crate::object::{
     DataChoice, DataReport, ExternalAddrs, Meta, NodeCertificate, NodeCondition, PeerPaths,
+    VolumeRemoval,
 };
 use crate::spec::{
     Constraint, DataSource, GenericResources, NODE_IP, NodeSpec, Resources, Runtime,
@@ -45,9 +46,9 @@ pub struct Node {
     pub certificate: Option<NodeCertificate>,
     /// WireGuard public key; `None` if its agent reported none.
     pub tunnel_key: Option<TunnelKey>,
-    /// Removed volumes whose data it still has to delete, by ID, with their names.
+    /// Removed volumes whose data it still has to delete.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub volume_removals: BTreeMap<VolumeId, String>,
+    pub volume_removals: BTreeMap<VolumeId, VolumeRemoval>,
     /// Users' choices of its copies that it still has to apply.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub data_choices: BTreeMap<DataSource, DataChoice>,

@@ -145,6 +145,9 @@ pub struct UpdateStatus {
     /// It is a rollback that a failed update has started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub automatic: bool,
+    /// A user has accepted that its tasks get other data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub forced: bool,
 }
 
 /// State of a rolling update.

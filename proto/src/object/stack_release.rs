@@ -38,6 +38,8 @@ pub struct StackRelease {
     pub canary: Option<u32>,
     /// Services that are not in the files are removed.
     pub prune: bool,
+    /// Its services may get other data.
+    pub force: bool,
     /// Services that are in the files, but are left as they are.
     pub unselected: BTreeSet<Name>,
     /// What it does to each service.

@@ -62,6 +62,9 @@ pub struct Task {
     /// cannot change to another node's data: those of jobs and global services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_epoch: Option<DataEpoch>,
+    /// Its node refuses an image whose `VOLUME`s would give it other data than its replica has.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub checks_image_volumes: bool,
     /// How Docker's tools name it. Follows from the mode of its service, which nodes do not know, so
     /// it is set only in the assignment to its node.
     #[serde(default, skip_serializing_if = "TaskNaming::is_default")]
@@ -97,6 +100,7 @@ impl Task {
             moving: false,
             replaces: None,
             data_epoch: None,
+            checks_image_volumes: false,
             naming: TaskNaming::default(),
             stack: None,
             standalone: None,

@@ -1,7 +1,7 @@
 //! Defines the volume object: data that outlives the tasks that use it, and the nodes that have it.
 
 use crate::id::{NodeId, ServiceId, VolumeId};
-use crate::object::{Meta, Node, Task};
+use crate::object::{DataId, Meta, Node, Task};
 use crate::spec::{MountSource, VolumeSource, VolumeSpec, is_kept_by_node};
 use crate::template::{Field, Template, TemplateContext};
 use serde::{Deserialize, Serialize};
@@ -32,6 +32,35 @@ pub struct Volume {
 pub struct VolumeCopy {
     /// Service slots that store their data here, whether or not they currently have a task.
     pub slots: BTreeSet<(ServiceId, u32)>,
+}
+
+/// An order to a node to delete a volume. In JSON it is only the name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct VolumeRemoval {
+    /// Name of the volume.
+    pub name: String,
+    /// The data that the user has removed, if the node had reported any. Other data is kept.
+    #[serde(skip)]
+    pub data: Option<DataId>,
+}
+
+impl From<&str> for VolumeRemoval {
+    fn from(name: &str) -> Self {
+        VolumeRemoval { name: name.to_owned(), data: None }
+    }
+}
+
+impl Node {
+    /// Lists the names of the volumes that it has yet to delete.
+    pub fn removed_volumes(&self) -> impl Iterator<Item = &str> {
+        self.volume_removals.values().map(|removal| removal.name.as_str())
+    }
+
+    /// Checks whether it has yet to delete a volume of this name.
+    pub fn is_deleting(&self, name: &str) -> bool {
+        self.removed_volumes().any(|removed| removed == name)
+    }
 }
 
 impl Volume {
@@ -109,7 +138,7 @@ impl Task {
     /// would destroy what the task had written.
     pub fn doomed_volume<'a>(&self, node: &'a Node) -> Option<&'a str> {
         let place = (node.id, node.description.hostname.as_str());
-        node.volume_removals.values().find(|name| self.uses_volume(name, place)).map(String::as_str)
+        node.removed_volumes().find(|name| self.uses_volume(name, place))
     }
 
     /// Returns the name of the slot's anonymous volume at this path in the task.

@@ -23,7 +23,7 @@ const DELETIONS: [(&str, &str, &[&str]); 6] = [
         ],
     ),
     // `weft volume rm`.
-    ("manager", "volume_removals.insert", &["api::volume"]),
+    ("manager", "volume_removals.insert", &["api::volume::removal"]),
     // `weft volume discard`, and what `retention` finds needless.
     ("manager", "discard(planner", &["api::volume::job", "volumes::jobs::schedule"]),
     // `weft backup rm`, and what `retention` finds expired.

@@ -103,6 +103,10 @@ impl Runtime for Runtimes {
         self.containers.has_vanished(task)
     }
 
+    async fn image_volumes(&self, task: TaskId) -> Option<Vec<String>> {
+        self.containers.image_volumes(task).await
+    }
+
     fn image_port(&self, task: TaskId) -> Option<u16> {
         self.containers.image_port(task)
     }
@@ -190,6 +194,7 @@ mod tests {
             slot: "web.1".to_owned(),
             options: ContainerOptions::default(),
             logins: Vec::new(),
+            data_check: None,
             service: None,
             labels: BTreeMap::new(),
         }

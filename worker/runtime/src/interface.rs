@@ -99,6 +99,11 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         None
     }
 
+    /// Returns the `VOLUME`s that the image of a task declares; `None` if that is unknown.
+    async fn image_volumes(&self, _task: TaskId) -> Option<Vec<String>> {
+        None
+    }
+
     /// Returns the container of a task, once its ID is known.
     fn container(&self, _task: TaskId) -> Option<ContainerStatus> {
         None

@@ -128,6 +128,7 @@ impl TaskLaunch {
         if let Some(container) = &mut stored.image {
             container.logins.clear();
             container.service = None;
+            container.data_check = None;
         }
         stored
     }

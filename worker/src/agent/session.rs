@@ -335,7 +335,7 @@ impl<'a> Session<'a> {
                     removals
                         .volumes
                         .into_iter()
-                        .filter_map(|one| Some((one.volume_id.parse().ok()?, one.name)))
+                        .filter_map(|one| Some((one.volume_id.parse().ok()?, one.into())))
                         .collect(),
                 );
                 self.agent.volumes.removals.send_if_modified(|known| {

@@ -34,6 +34,7 @@ pub(super) fn container(task: &Task, image: &Image, node: &NodeFacts) -> ImageLa
         slot: task.volume_prefix(),
         options,
         logins: Vec::new(),
+        data_check: None,
         service: Some(task.service),
     }
 }

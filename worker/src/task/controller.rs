@@ -263,7 +263,7 @@ impl Runner {
     }
 
     /// Returns false if the task was given up while it waited for its data.
-    async fn prepare(&self, launch: TaskLaunch) -> Result<bool, RuntimeError> {
+    async fn prepare(&self, mut launch: TaskLaunch) -> Result<bool, RuntimeError> {
         let task = launch.id;
         let is_new = || !self.runtime.observe().contains_key(&task);
         let Some(guard) = self.guard.as_ref().filter(|_| is_new()) else {
@@ -272,6 +272,9 @@ impl Runner {
         let Some(had_data) = guard.before_prepare(task, &self.waiting(task)).await else {
             return Ok(false);
         };
+        if let Some(container) = &mut launch.image {
+            container.data_check = guard.image_check(task, &had_data).await.map(Box::new);
+        }
         prepare(&*self.runtime, launch).await?;
         guard.after_prepare(task, &had_data).await;
         Ok(true)

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::info;
 use weft_proto::TaskId;
+use weft_proto::object::ImageDataCheck;
 use weft_proto::reason::TaskMessage;
 use weft_proto::spec::DataSource;
 
@@ -18,6 +19,13 @@ pub trait DataGuard: fmt::Debug + Send + Sync {
     /// its place. Returns the sources that have data.
     async fn before_prepare(&self, task: TaskId, waiting: &Waiting)
     -> Option<BTreeSet<DataSource>>;
+
+    /// Returns the check that the task's image must pass, if any.
+    async fn image_check(
+        &self,
+        task: TaskId,
+        with_data: &BTreeSet<DataSource>,
+    ) -> Option<ImageDataCheck>;
 
     /// Notes that the task's other volumes hold only what its image has put there.
     async fn after_prepare(&self, task: TaskId, had_data: &BTreeSet<DataSource>);

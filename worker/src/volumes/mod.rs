@@ -1,12 +1,14 @@
 //! Watches over the data on the node: reports what its volumes and bind mounts hold, keeps tasks
 //! from starting on lost data or beside another writer, and deletes removed volumes.
 
+mod image_volumes;
 mod inspect;
 mod inventory;
 mod ledger;
 mod pause_times;
 mod process_volumes;
 mod record;
+mod removal;
 mod single_writer;
 mod spare_dirs;
 mod start_guard;
@@ -26,13 +28,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::{Mutex, watch};
 use weft_proto::convert::data::read_choices;
-use weft_proto::object::{DataChoice, DataReport};
+use weft_proto::object::{DataChoice, DataReport, VolumeRemoval};
 use weft_proto::spec::DataSource;
 use weft_proto::{NodeId, VolumeId, wire};
 use weft_runtime::Runtime;
+use weft_runtime::log::store::LogStore;
 
-/// Volumes whose data the node has to delete, by ID, with their names.
-pub type VolumeRemovals = BTreeMap<VolumeId, String>;
+/// Volumes whose data the node has to delete.
+pub type VolumeRemovals = BTreeMap<VolumeId, VolumeRemoval>;
 
 /// What the managers want from the node about its data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,6 +99,8 @@ pub struct NodeDataConfig {
     pub ledger: PathBuf,
     /// Manages the volumes of containers.
     pub runtime: Arc<dyn Runtime>,
+    /// Keeps the output of the containers that are removed with a volume.
+    pub logs: Option<Arc<LogStore>>,
     /// The tasks of this node.
     pub desired: watch::Receiver<Arc<Desired>>,
     /// The connection to the managers.
@@ -113,6 +118,7 @@ pub struct NodeData {
     runtime: Arc<dyn Runtime>,
     desired: watch::Receiver<Arc<Desired>>,
     link: VolumeLink,
+    logs: Option<Arc<LogStore>>,
     /// Held from a task's last check until it counts as a writer.
     inventory: Mutex<Inventory>,
     pauses: pause_times::Pauses,
@@ -121,7 +127,8 @@ pub struct NodeData {
 impl NodeData {
     /// Reads which data the node had.
     pub fn open(config: NodeDataConfig) -> Self {
-        let NodeDataConfig { node, hostname, dir, ledger, runtime, desired, link, new_id } = config;
+        let NodeDataConfig { node, hostname, dir, ledger, runtime, desired, link, logs, new_id } =
+            config;
         let inventory = Inventory::open((node, hostname.clone()), dir.clone(), ledger, new_id);
         NodeData {
             node,
@@ -130,6 +137,7 @@ impl NodeData {
             runtime,
             desired,
             link,
+            logs,
             inventory: Mutex::new(inventory),
             pauses: pause_times::Pauses::default(),
         }

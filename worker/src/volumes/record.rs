@@ -1,5 +1,6 @@
 //! Compares what a node remembers about a volume or bind mount with what it finds there. Pure.
 
+use crate::volumes::image_volumes::Declared;
 use crate::volumes::inspect::{Fingerprint, Found};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -23,13 +24,19 @@ pub(super) struct Record {
     /// Its fingerprint with only the files that the engine copied from an image.
     image_files: Option<Fingerprint>,
     /// The replicas that have written to it, or run on its data.
-    replicas: BTreeMap<Replica, DataEpoch>,
+    pub(super) replicas: BTreeMap<Replica, DataEpoch>,
     /// Replicas that use it now, and have not changed it yet. If their tasks stop before they do,
     /// nothing of them is here.
     pending: BTreeMap<Replica, DataEpoch>,
     /// The fingerprint of a bind mount when the first of those started.
     unchanged: Option<Fingerprint>,
     choice: u64,
+    /// What the images of its replicas declare.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) declared: BTreeMap<Replica, Declared>,
+    /// The `VOLUME` that it is for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) image_path: Option<String>,
 }
 
 impl Record {
@@ -186,6 +193,7 @@ impl Record {
             in_use: matches!(content, Content::Absent | Content::Empty)
                 && (in_use || !self.pending.is_empty()),
             modified: None,
+            image_path: self.image_path.clone(),
             choice: self.choice,
             data: match found {
                 Some(Found::Local(files)) if content == Content::Data => files.id,

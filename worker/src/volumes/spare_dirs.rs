@@ -12,7 +12,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use tokio::task::spawn_blocking;
-use weft_proto::object::{Content, DataId, SpareCopy, SpareRole};
+use weft_proto::object::{Content, DataEpoch, DataId, Replica, SpareCopy, SpareRole};
 use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;
 use weft_runtime::VolumeStorage;
@@ -58,6 +58,9 @@ pub(crate) struct Spare {
     pub(crate) journal: bool,
     /// When it is deleted, if it is a work directory. The managers decide about complete copies.
     pub(crate) expires: Option<Timestamp>,
+    /// The replicas that used it as a volume, with their epochs then.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) replicas: BTreeMap<Replica, DataEpoch>,
 }
 
 impl Spare {
@@ -170,6 +173,7 @@ impl NodeData {
     ) -> Result<(SpareId, Spare), String> {
         let inventory = &mut *self.inventory.lock().await;
         inventory.load()?;
+        self.check_not_deleting(volume)?;
         let added = self.add_spare(inventory, volume, role, of_process).await?;
         self.commit(inventory).await?;
         Ok(added)
@@ -203,6 +207,7 @@ impl NodeData {
             lineage: 0,
             journal: false,
             expires: None,
+            replicas: BTreeMap::new(),
         };
         inventory.ledger.spares.insert(id, spare.clone());
         Ok((id, spare))

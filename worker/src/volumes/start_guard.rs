@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_proto::TaskId;
-use weft_proto::object::{Content, Task};
+use weft_proto::object::{Content, ImageDataCheck, Task};
 use weft_proto::reason::TaskMessage;
 use weft_proto::spec::DataSource;
 
@@ -28,6 +28,14 @@ impl DataGuard for NodeData {
             }
             changed.await;
         }
+    }
+
+    async fn image_check(
+        &self,
+        id: TaskId,
+        with_data: &BTreeSet<DataSource>,
+    ) -> Option<ImageDataCheck> {
+        self.check_of(self.wanted(id).filter(|task| task.checks_image_volumes)?, with_data).await
     }
 
     async fn after_prepare(&self, id: TaskId, had_data: &BTreeSet<DataSource>) {
@@ -157,6 +165,9 @@ impl NodeData {
                 Some(Content::Replaced) => {
                     (format!("{data} was removed and created again, with other files"), "")
                 }
+                Some(Content::Absent | Content::Empty) if has_left(inventory, task, &source) => {
+                    (format!("{data} has moved away from node {node}"), " --empty")
+                }
                 Some(_) => continue,
                 None => {
                     return Err(format!("waiting for {data}, which cannot be inspected now").into());
@@ -188,6 +199,19 @@ impl NodeData {
             }
         }
     }
+}
+
+/// Checks whether a task was sent here for data that has gone to another node. A state from a backup
+/// does not know that, whereas any later decision gives the task a higher epoch.
+fn has_left(inventory: &Inventory, task: &Task, source: &DataSource) -> bool {
+    let ledger = &inventory.ledger;
+    let is_chosen = ledger.records.get(source).is_some_and(|record| record.choice() != 0);
+    let mut spares =
+        ledger.spares.values().filter(|it| it.is_complete() && it.volume == source.as_str());
+    !is_chosen
+        && task
+            .data_epoch
+            .is_some_and(|epoch| spares.any(|it| it.replicas.get(&task.replica()) == Some(&epoch)))
 }
 
 /// Images may declare volumes.

@@ -124,6 +124,7 @@ impl NodeData {
         now: Timestamp,
     ) -> Result<bool, String> {
         let inventory = &mut *self.inventory.lock().await;
+        self.check_not_deleting(name)?;
         let (present, content) = self.look_at(inventory, name).await?;
         if self.is_busy(inventory, name) {
             return Ok(false);
@@ -227,8 +228,11 @@ impl NodeData {
             let (ledger, source) = (&mut inventory.ledger, DataSource::Volume(name.clone()));
             ledger.swaps.remove(&name);
             ledger.spares.entry(swap.incoming).and_modify(|spare| spare.role = Role::Trash);
-            ledger.spares.entry(swap.outgoing).and_modify(|spare| spare.role = swap.role);
-            ledger.records.remove(&source);
+            let replicas = ledger.records.remove(&source).unwrap_or_default().replicas;
+            ledger
+                .spares
+                .entry(swap.outgoing)
+                .and_modify(|spare| (spare.role, spare.replicas) = (swap.role, replicas));
             if let Some(choice) = &swap.choice {
                 let record = ledger.records.entry(source.clone()).or_default();
                 record.set_kind(swap.of_process);

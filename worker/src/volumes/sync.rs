@@ -1,15 +1,13 @@
 //! Keeps the node's report on its data up to date, applies users' choices, and deletes the volumes
 //! that the managers request.
 
+use crate::volumes::NodeData;
 use crate::volumes::inventory::Inventory;
-use crate::volumes::{NodeData, VolumeRemovals, process_volumes};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
-use weft_proto::VolumeId;
+use tracing::warn;
 
 /// Interval at which everything is inspected. Nothing announces files that are copied into a volume
 /// or deleted from it.
@@ -71,6 +69,9 @@ impl NodeData {
         if let Some(removals) = removals.filter(|_| full) {
             self.delete(&removals).await;
         }
+        if full {
+            self.note_image_volumes().await;
+        }
         let mut inventory = self.inventory.lock().await;
         if full {
             inventory.survey.list(&*self.runtime).await;
@@ -100,55 +101,5 @@ impl NodeData {
             inventory.report(report);
             *report != before
         });
-    }
-
-    /// Deletes the volumes that no task uses any more. A later round tries the others again.
-    async fn delete(&self, wanted: &VolumeRemovals) {
-        self.link.report.send_if_modified(|report| {
-            let before = report.removed.len();
-            report.removed.retain(|id| wanted.contains_key(id));
-            report.removed.len() != before
-        });
-        for (id, name) in wanted {
-            if self.link.report.borrow().removed.contains(id) || self.is_used(name) {
-                continue;
-            }
-            match self.delete_one(*id, name).await {
-                Ok(()) => info!(volume = %id, name, "volume deleted"),
-                Err(error) => warn!(volume = %id, name, error, "volume not deleted yet"),
-            }
-        }
-    }
-
-    async fn delete_one(&self, id: VolumeId, name: &str) -> Result<(), String> {
-        let (dir, own) = (self.dir.clone(), name.to_owned());
-        let deleted = spawn_blocking(move || process_volumes::remove(&dir, id, &own)).await;
-        deleted.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-        self.runtime.remove_volume(name).await?;
-        let mut inventory = self.inventory.lock().await;
-        inventory.forget(name);
-        inventory.save().await.map_err(|error| error.to_string())?;
-        // In one step: the next listing may fail, and tasks would be scheduled for a volume that is
-        // gone.
-        self.link.report.send_modify(|report| {
-            report.removed.insert(id);
-            report.data.spares.retain(|spare| spare.volume != name);
-            report.data.copies.retain(|source, _| source.as_str() != name);
-            if let Some(names) = &mut report.names {
-                names.remove(name);
-            }
-        });
-        Ok(())
-    }
-
-    /// Returns true if a task that has not terminated here mounts a volume. A task that is no
-    /// longer known is assumed to mount every volume.
-    fn is_used(&self, name: &str) -> bool {
-        let desired = Arc::clone(&self.desired.borrow());
-        let seen = self.runtime.observe();
-        seen.iter().filter(|(_, seen)| seen.exit().is_none()).any(|(id, _)| {
-            let task = desired.tasks.get(id);
-            task.is_none_or(|task| task.uses_volume(name, (self.node, &self.hostname)))
-        })
     }
 }

@@ -33,6 +33,7 @@ fn open(
         desired: desired.subscribe(),
         link,
         new_id: rand::random,
+        logs: None,
     })
 }
 
@@ -275,4 +276,42 @@ async fn a_volume_of_an_image_has_data_once_the_images_files_have_changed() {
     node.runtime.forget_volumes();
     node.data.round(true).await;
     assert_eq!(node.copy(&name).content, Content::Data);
+}
+
+#[tokio::test]
+async fn a_removal_deletes_only_the_data_that_it_names() {
+    for is_replaced in [false, true] {
+        let node = Node::new([with_db(1)]);
+        node.write("db");
+        node.start(task(1).id).await.unwrap();
+        node.stop(task(1).id).await;
+        let removal = VolumeRemoval { data: node.copy("db").data, .."db".into() };
+        if is_replaced {
+            fs::remove_dir_all(node.volume("db")).unwrap();
+            node.write("db");
+        }
+        node.data.link.removals.send_replace(Some([(VolumeId::FIRST, removal)].into()));
+        node.data.round(true).await;
+        assert_eq!(node.volume("db").exists(), is_replaced);
+        assert_eq!(node.report().removed, [VolumeId::FIRST].into(), "the order has ended");
+    }
+}
+
+#[tokio::test]
+async fn an_older_state_starts_no_task_where_its_volume_has_moved_away() {
+    let mut node = Node::new([with_db(1)]);
+    node.write("db");
+    node.start(task(1).id).await.unwrap();
+    node.stop(task(1).id).await;
+    node.desired.send_replace(Arc::new(desired(2, [])));
+    let now = weft_proto::time::Timestamp::default();
+    assert_eq!(node.data.retire("db", Some(Role::Retired), now).await, Ok(true));
+    node.restart();
+
+    let later = Task { data_epoch: Some(DataEpoch(3)), ..with_db(3) };
+    node.desired.send_replace(Arc::new(desired(3, [with_db(2), later])));
+    node.request(|requests| requests.stored = u64::MAX);
+    let why = node.start(task(2).id).await.unwrap_err();
+    assert!(why.contains("volume db has moved away from node host"), "{why}");
+    node.start(task(3).id).await.expect("the managers know of the move");
 }

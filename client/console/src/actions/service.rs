@@ -191,8 +191,12 @@ async fn start(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
 }
 
 async fn roll_back(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
-    let request =
-        wire::RollbackServiceRequest { target, version: 0, request_id: caller.request_id() };
+    let request = wire::RollbackServiceRequest {
+        target,
+        version: 0,
+        request_id: caller.request_id(),
+        force: false,
+    };
     let sent = caller.client.send(&request, Control::rollback_service);
     Ok(Json(sent.await?.warnings))
 }

@@ -223,6 +223,7 @@ mod tests {
             let update = wire::UpdateStatus {
                 restart_from: None,
                 automatic: false,
+                forced: false,
                 state: State::Paused.into(),
                 started_ms: 1,
                 ended_ms,

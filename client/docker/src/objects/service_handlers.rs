@@ -308,6 +308,7 @@ async fn write(
         rebalance: false,
         request_id: String::new(),
         resolve_image: false,
+        force: false,
     };
     let response = cluster.control().update_service(request).await?.into_inner();
     warnings.extend(response.warnings);
@@ -320,6 +321,7 @@ async fn roll_back(cluster: &Cluster, service: &wire::Service) -> Result<Vec<Str
         target: service.id.clone(),
         version: version(service),
         request_id: String::new(),
+        force: false,
     };
     Ok(cluster.control().rollback_service(request).await?.into_inner().warnings)
 }

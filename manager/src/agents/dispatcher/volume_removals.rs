@@ -1,13 +1,14 @@
 //! Sends a node the volumes that it has to delete, when that list changes.
 
 use std::collections::BTreeMap;
-use weft_proto::object::{Feature, Node};
+use weft_proto::convert::data::wire_removals;
+use weft_proto::object::{Feature, Node, VolumeRemoval};
 use weft_proto::wire::manager_message::Kind;
 use weft_proto::{VolumeId, wire};
 
 /// Last list sent. Starts empty, which needs no message.
 #[derive(Debug, Default)]
-pub(super) struct SentRemovals(BTreeMap<VolumeId, String>);
+pub(super) struct SentRemovals(BTreeMap<VolumeId, VolumeRemoval>);
 
 impl SentRemovals {
     /// Returns the message if the list has to be sent.
@@ -17,11 +18,7 @@ impl SentRemovals {
             return None;
         }
         self.0.clone_from(&node.volume_removals);
-        let volumes = node.volume_removals.iter().map(|(id, name)| wire::VolumeRemoval {
-            volume_id: id.to_string(),
-            name: name.clone(),
-        });
-        let removals = wire::VolumeRemovals { volumes: volumes.collect() };
+        let removals = wire::VolumeRemovals { volumes: wire_removals(&node.volume_removals) };
         Some(wire::ManagerMessage { kind: Some(Kind::VolumeRemovals(removals)) })
     }
 }
@@ -42,13 +39,13 @@ mod tests {
         };
         assert_eq!(received(&node), None);
         let id = VolumeId::from_entropy(1);
-        node.volume_removals.insert(id, "db".to_owned());
+        node.volume_removals.insert(id, "db".into());
         assert_eq!(received(&node), Some(1));
         assert_eq!(received(&node), None);
         node.volume_removals.clear();
         assert_eq!(received(&node), Some(0));
         node.description.features.clear();
-        node.volume_removals.insert(id, "db".to_owned());
+        node.volume_removals.insert(id, "db".into());
         assert_eq!(received(&node), None, "an agent of an older release");
     }
 }

@@ -35,5 +35,5 @@ pub(in crate::api) async fn check_deployment(
         // Thousands of buffered requests must not keep the thread from other work.
         tokio::task::yield_now().await;
     }
-    Ok(Response::new(wire::CheckDeploymentResponse { refusals }))
+    Ok(Response::new(wire::CheckDeploymentResponse { refusals, warnings: dry_run.warnings() }))
 }

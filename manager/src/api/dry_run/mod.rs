@@ -6,6 +6,7 @@ pub(super) mod handlers;
 use crate::allocator::{network_demand, shortage};
 use crate::api::error::ApiError;
 use crate::api::image::registry_login;
+use crate::api::service::data_check;
 use crate::api::{network, secret_or_config, service};
 use crate::auth::request_context::Scope;
 use crate::store::{self, State};
@@ -20,6 +21,8 @@ use weft_proto::{CommandId, NetworkId, SecretOrConfigId, ServiceId, wire};
 /// The state as it would be after the requests so far.
 #[derive(Debug)]
 pub(super) struct DryRun {
+    before: State,
+    written: Vec<Service>,
     state: State,
     scope: Scope,
     now: Timestamp,
@@ -27,7 +30,15 @@ pub(super) struct DryRun {
 
 impl DryRun {
     pub(super) fn new(state: State, scope: Scope, now: Timestamp) -> Self {
-        DryRun { state, scope, now }
+        DryRun { before: state.clone(), written: Vec::new(), state, scope, now }
+    }
+
+    /// Returns the warnings about the data of the services that were written.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        self.written
+            .iter()
+            .flat_map(|it| data_check::warnings(&self.before, &self.state, it))
+            .collect()
     }
 
     /// Applies a request, with random `bits` for the IDs. A refused one changes nothing.
@@ -44,6 +55,7 @@ impl DryRun {
         applied.result.map_err(|conflict| Status::failed_precondition(conflict.message))?;
         if let Some(service) = written {
             check_addresses(&self.state, &applied.state, &service)?;
+            self.written.push(service);
         }
         self.state = applied.state;
         Ok(())
@@ -74,8 +86,9 @@ impl DryRun {
             }
             Request::UpdateService(request) => {
                 let spec = self.service_spec(request.spec)?;
-                let updated =
+                let mut updated =
                     service::update(state, scope, &request.target, request.version, &spec)?;
+                data_check::check_update(state, &mut updated, request.force)?;
                 return Ok((updated.changes, Some(updated.outcome)));
             }
             Request::StopService(request) => {

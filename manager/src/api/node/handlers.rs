@@ -101,7 +101,7 @@ pub(in crate::api) async fn remove(
         node::remove(state, &node, request.force, &members)
     };
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
-    let (lost_volumes, warnings) = node::removal_effects(loss);
+    let (lost_volumes, warnings) = loss.effects();
     Ok(Response::new(wire::RemoveNodeResponse {
         node_id: removed_id(removed, "node", &request.target),
         lost_volumes,

@@ -175,19 +175,6 @@ fn removal(
     Ok(Decision { changes, outcome: node.id })
 }
 
-/// Returns the data that a node's removal gives up, and warnings about that which tasks wait for, and
-/// about spare copies.
-pub(super) fn removal_effects(loss: volumes::Loss) -> (Vec<String>, Vec<String>) {
-    let volumes::Loss { mut lost, awaited, ways_back, spares, .. } = loss;
-    lost.retain(|name| awaited.iter().all(|copy| copy.source.as_str() != name));
-    let names: Vec<String> = awaited.iter().map(|copy| copy.source.describe()).collect();
-    let waiting = (!awaited.is_empty())
-        .then(|| format!("tasks go on waiting for {}: {}", names.join(", "), ways_back.join("; ")));
-    let spares = (!spares.is_empty())
-        .then(|| format!("these are now only on the node's disk: {}", spares.join(", ")));
-    (lost, waiting.into_iter().chain(spares).collect())
-}
-
 /// Removes a node that is down. A manager must also have lost contact with the others, since it
 /// votes until it leaves the Raft group.
 pub(super) fn remove(
@@ -208,11 +195,12 @@ pub(super) fn remove(
         });
     }
     let loss = volumes::without_node(state, node.id);
-    if !loss.missed.is_empty() && !force {
+    if !(force || loss.missed.is_empty() && loss.unused.is_empty()) {
         return Err(ApiError::NodeHasVolumes {
             node: node.description.hostname.clone(),
             volumes: loss.missed,
             ways_back: loss.ways_back,
+            unused: loss.unused,
         });
     }
     removal(state, node, loss, members)

@@ -266,7 +266,13 @@ impl Round<'_> {
         let mut reason = String::new();
         if self.fatal_failure().is_some() {
             // Whether going back is safe depends on how these end.
-            if steps.iter().any(|it| is_open(it) && rollback::may_change_data(state, release, it)) {
+            let remounts = |it: &ReleaseStep| {
+                it.has_acted()
+                    && it.before.as_ref().is_some_and(|old| old.task.mounts != it.spec.task.mounts)
+            };
+            if steps.iter().any(|it| {
+                is_open(it) && (remounts(it) || rollback::may_change_data(state, release, it))
+            }) {
                 return None;
             }
             match rollback::undo(state, release) {

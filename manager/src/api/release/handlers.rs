@@ -152,6 +152,7 @@ pub(in crate::api) async fn roll_back(
         let history = History::of(state, &stack, writer.now);
         let target = rollback::target(&history, request.to)?;
         let mut release = rollback::release(state, &history, target, source.clone())?;
+        release.force = request.force;
         let dry_run = submit::dry_run(state, writer, &mut release)?;
         let queued = match request.dry_run {
             true => Decision { changes: Vec::new(), outcome: 0 },

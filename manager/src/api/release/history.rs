@@ -74,6 +74,7 @@ impl History {
             started: false,
             canary: None,
             prune: false,
+            force: false,
             unselected: BTreeSet::new(),
             services: Vec::new(),
             undo: Vec::new(),

@@ -102,6 +102,9 @@ fn step(
         listing.done = u32::try_from(progress.done.len()).unwrap_or(u32::MAX);
         listing.total = u32::try_from(progress.total).unwrap_or(u32::MAX);
         listing.warnings = progress.warnings;
+        let bypass =
+            state.service(step.id).and_then(|it| crate::volumes::bypasses(state, it).pop_first());
+        listing.warnings.extend(bypass.map(|it| it.text));
         let has_new_tasks = step.before.as_ref().is_some_and(|old| old.task != step.spec.task);
         if release.state == ReleaseState::Canary
             && has_new_tasks

@@ -220,6 +220,10 @@ fn risk(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<Str
         Some(format!("{name} has run, so the earlier code may not fit the data"))
     } else if may_change_data(state, release, step) && verdict::has_started(state, step) {
         Some(format!("{name} has started on a new image, so the earlier one may not fit its data"))
+    } else if let Some((service, before)) = state.service(step.id).zip(step.before.as_ref())
+        && let Some(obstacle) = orchestrator::data_obstacle(state, service, before)
+    {
+        Some(format!("{name} {obstacle}"))
     } else if step.unproven_before {
         Some(format!("{name} had not been rolled out successfully before it either"))
     } else if !state.service(step.id).map_or(step.goal == StepGoal::Remove, |it| is_own(&it.spec)) {

@@ -103,6 +103,10 @@ impl Writer<'_> {
                 service.run.iter_mut().filter(|run| is_new(run)).for_each(|run| run.closed = true);
             });
         }
+        // Whether a failed release may be undone has been decided as a whole.
+        if release.undo.is_empty() {
+            service::data_check::check(state, old, &mut written, release.force)?;
+        }
         // The login was stored under the ID that the service had then, or before it had one.
         let image = step.spec.task.image.as_ref().filter(|_| written.outcome.id != step.id);
         let sent =

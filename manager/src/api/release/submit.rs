@@ -39,6 +39,7 @@ pub(super) fn read(
     }
     release.canary = request.canary;
     release.prune = request.prune;
+    release.force = request.force;
     // No service can have a name that cannot be read.
     release.unselected = request.unselected.iter().filter_map(|name| name.parse().ok()).collect();
     let mut earlier = BTreeSet::new();
@@ -257,8 +258,8 @@ fn is_repeated_by(open: &StackRelease, new: &StackRelease) -> bool {
             it.goal == step.goal && members::restarted_like(&step.spec, &it.spec) == it.spec
         })
     };
-    (open.kind, open.restores, open.canary, open.prune)
-        == (new.kind, new.restores, new.canary, new.prune)
+    (open.kind, open.restores, open.canary, open.prune, open.force)
+        == (new.kind, new.restores, new.canary, new.prune, new.force)
         && open.closing.is_none()
         && open.services.iter().all(|step| step.error.is_empty())
         && new.services.iter().all(is_same)

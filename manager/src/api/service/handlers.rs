@@ -7,7 +7,8 @@ use crate::api::http_routes::{contexts, dependents};
 use crate::api::idempotency::RequestId;
 use crate::api::image::registry_login;
 use crate::api::service::{
-    applied_endpoints, dns_conflicts, image_volumes, mount_changes, port_validation, update_order,
+    applied_endpoints, data_check, dns_conflicts, image_volumes, mount_changes, port_validation,
+    update_order,
 };
 use crate::api::{http_routes, lookup, service};
 use crate::auth::request_context;
@@ -71,7 +72,7 @@ async fn create_as(
         .and_then(|view| view.service(id).cloned())
         .or(decided.map(Arc::new))
         .ok_or(ApiError::CreatedButRemoved("service"))?;
-    let lost = dependents::warnings(before.as_ref(), view.as_deref(), &scope, Some(id));
+    let lost = effects(before.as_ref(), view.as_deref(), &scope, &service);
     let warnings = view.map(|view| warnings(&view, &scope, &service, login.is_some()));
     Ok(Response::new(wire::CreateServiceResponse {
         service: Some((&*service).into()),
@@ -126,9 +127,10 @@ pub(in crate::api) async fn update(
     let mut before = None;
     let update = |state: &State| {
         before = Some(state.clone());
-        let updated = service::update(state, &scope, target, version, &spec)?;
+        let mut updated = service::update(state, &scope, target, version, &spec)?;
+        data_check::check_update(state, &mut updated, request.force)?;
         kept_files = image_volumes::warnings(state, &updated.outcome);
-        kept_files.extend(mount_changes::hidden_image_volumes(state, &updated.outcome));
+
         let old = state.service(updated.outcome.id).map(|old| &**old);
         registry_login::with_login(state, &scope, updated, old, login.as_ref(), &|| api.bits())
     };
@@ -144,7 +146,7 @@ pub(in crate::api) async fn update(
         (None, Some(view)) => lookup::service(view, &scope, target)?,
         (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
-    let lost = dependents::warnings(before.as_ref(), view.as_deref(), &scope, Some(service.id));
+    let lost = effects(before.as_ref(), view.as_deref(), &scope, &service);
     let mut warnings =
         view.map(|view| warnings(&view, &scope, &service, login.is_some())).unwrap_or_default();
     warnings.extend(lost);
@@ -230,7 +232,9 @@ pub(in crate::api) async fn rollback(
     let mut before = None;
     let rollback = |state: &State| {
         before = Some(state.clone());
-        let decision = service::rollback(state, &scope, target, version)?;
+        let mut decision = service::rollback(state, &scope, target, version)?;
+        let old = state.service(decision.outcome.id).map(|old| &**old);
+        data_check::check(state, old, &mut decision, request.force)?;
         warnings = image_volumes::warnings(state, &decision.outcome);
         Ok(decision)
     };
@@ -239,12 +243,7 @@ pub(in crate::api) async fn rollback(
         if http_routes::may_have_changed(service) {
             warnings.extend(http_routes::warnings(view, &scope, service));
         }
-        warnings.extend(dependents::warnings(
-            before.as_ref(),
-            Some(view),
-            &scope,
-            Some(service.id),
-        ));
+        warnings.extend(effects(before.as_ref(), Some(view), &scope, service));
     }
     let service = match (decided, view) {
         (Some(service), view) => {
@@ -323,6 +322,21 @@ pub(in crate::api) async fn remove(
     }))
 }
 
+/// Returns warnings about what the change of a service does to its data, and to the routes of others.
+fn effects(
+    before: Option<&State>,
+    after: Option<&State>,
+    scope: &Scope,
+    service: &Service,
+) -> Vec<String> {
+    let mut all = dependents::warnings(before, after, scope, Some(service.id));
+    if let Some((before, after)) = before.zip(after) {
+        all.extend(data_check::warnings(before, after, service));
+        all.extend(crate::volumes::bypasses(after, service).pop_first().map(|it| it.text));
+    }
+    all
+}
+
 /// Returns warnings about a release that writes these services.
 pub(in crate::api) fn release_warnings(
     before: &State,
@@ -335,8 +349,8 @@ pub(in crate::api) fn release_warnings(
         all.extend(warnings(after, scope, service, false));
         if before.service(service.id).is_some() {
             all.extend(image_volumes::warnings(before, service));
-            all.extend(mount_changes::hidden_image_volumes(before, service));
         }
+        all.extend(data_check::warnings(before, after, service));
     }
     all
 }

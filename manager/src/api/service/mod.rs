@@ -2,6 +2,7 @@
 
 pub(super) mod applied_endpoints;
 pub(super) mod attached_run;
+pub(super) mod data_check;
 pub(super) mod dns_conflicts;
 pub(super) mod file_refs;
 pub(super) mod follow_tag;

@@ -1,10 +1,7 @@
 //! Warns when the mounts of a service do not give it the data that its spec suggests. Pure.
 
 use crate::store::State;
-use crate::volumes;
-use std::collections::BTreeSet;
-use weft_proto::object::{Content, Service, Task};
-use weft_proto::spec::DataSource;
+use weft_proto::object::{Service, Task};
 
 /// Warns of volumes that exist with other options than the service asks for.
 pub(in crate::api) fn ignored_options(state: &State, service: &Service) -> Vec<String> {
@@ -25,40 +22,10 @@ pub(in crate::api) fn ignored_options(state: &State, service: &Service) -> Vec<S
         .collect()
 }
 
-/// Warns of data in a volume of the image that a mount of the `new` spec takes the place of.
-pub(in crate::api) fn hidden_image_volumes(state: &State, new: &Service) -> Vec<String> {
-    if new.spec.task.mounts.is_empty() {
-        return Vec::new();
-    }
-    let mut warnings = BTreeSet::new();
-    for task in state.tasks_of_service(new.id).filter(|task| task.is_wanted()) {
-        let Some(node) = task.node.and_then(|id| state.node(id)) else { continue };
-        let next = Task::planned(new.id, &new.spec, task.slot);
-        for name in volumes::declared(state, task) {
-            let copy = node.description.data.copies.get(&DataSource::Volume(name.clone()));
-            let still_mounted = next.volumes(None).iter().any(|(other, _)| *other == name);
-            let hides =
-                next.spec.mounts.iter().find(|mount| next.slot_volume(&mount.target) == name);
-            if let Some(mount) = hides
-                && !still_mounted
-                && copy.is_none_or(|copy| copy.content == Content::Data)
-            {
-                warnings.insert(format!(
-                    "{} has data in {}, which the new mount hides: it stays in volume {name} on {}; \
-                     copy it from there, or roll back",
-                    task.name(),
-                    mount.target,
-                    node.description.hostname
-                ));
-            }
-        }
-    }
-    warnings.into_iter().collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::service::data_check;
     use crate::fixture::{node, node_id, service, state, task};
     use weft_proto::VolumeId;
     use weft_proto::object::{Meta, Volume};
@@ -100,9 +67,9 @@ mod tests {
         let mut node = node(1);
         node.description.volumes.insert(running.slot_volume("/data"));
         let state = state(vec![node.into(), db.clone().into(), running.into()]);
-        assert!(hidden_image_volumes(&state, &db).is_empty());
+        assert!(data_check::warnings(&state, &state, &db).is_empty());
         let [warning] =
-            hidden_image_volumes(&state, &mounting(db, Labels::new())).try_into().unwrap();
-        assert!(warning.contains("has data in /data, which the new mount hides"), "{warning}");
+            data_check::warnings(&state, &state, &mounting(db, Labels::new())).try_into().unwrap();
+        assert!(warning.contains("/data gets volume db instead of volume svc1.1."), "{warning}");
     }
 }

@@ -30,6 +30,7 @@ impl Harness {
             message: String::new(),
             restart_from: None,
             automatic: false,
+            forced: false,
         });
         let object = service.into();
         let expect = Precondition::Any;

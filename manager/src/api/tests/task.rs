@@ -83,6 +83,7 @@ async fn waiting_tasks_report_their_deadline() {
         message: String::new(),
         restart_from: None,
         automatic: false,
+        forced: false,
     });
     let mut failed = task(1, &svc).slot(1).on(&node(1)).at(10).state(TaskState::Failed);
     failed.status.at = Timestamp::from_millis(20_000);

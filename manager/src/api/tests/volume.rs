@@ -119,7 +119,7 @@ async fn a_removed_volume_frees_its_name_and_its_node_deletes_the_data() {
     let view = harness.fake.store().view();
     assert_eq!(view.volumes().count(), 0);
     let removals = &view.node(node_id(2)).unwrap().volume_removals;
-    assert_eq!(removals.values().collect::<Vec<_>>(), ["db"]);
+    assert_eq!(removals.values().map(|it| &it.name).collect::<Vec<_>>(), ["db"]);
     refused(harness.remove_volume("db", false).await, Code::NotFound, &["there is no volume"]);
 }
 

@@ -184,7 +184,7 @@ fn copy_on<'a>(state: &State, node: &'a Node, source: &DataSource) -> Option<Nod
     let name = source.as_str();
     let recorded =
         state.volume_named(name).is_some_and(|volume| volume.copies.contains_key(&node.id));
-    if !recorded && node.volume_removals.values().any(|removed| removed == name) {
+    if !recorded && node.is_deleting(name) {
         return None;
     }
     let report = node.description.data.copies.get(source);

@@ -10,10 +10,16 @@ use crate::auth::request_context;
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Consistency;
 use crate::store::State;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 use tonic::{Request, Response};
 use weft_proto::object::Volume;
 use weft_proto::spec::VolumeSpec;
 use weft_proto::{VolumeId, wire};
+
+/// How long a removal waits for the nodes: three of their attempts.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(15);
+const DELETION_POLL: Duration = Duration::from_millis(50);
 
 /// Creates a volume. The name defaults to its ID.
 pub(in crate::api) async fn create(
@@ -76,7 +82,7 @@ pub(in crate::api) async fn update(
     Ok(Response::new(wire::UpdateVolumeResponse { volume: Some((&done.outcome).into()) }))
 }
 
-/// Removes a volume with its data.
+/// Removes a volume, and waits until its nodes have deleted the data.
 pub(in crate::api) async fn remove(
     api: &ControlService,
     request: Request<wire::RemoveVolumeRequest>,
@@ -87,10 +93,20 @@ pub(in crate::api) async fn remove(
     let remove = |state: &State| volume::remove(state, &scope, &target, force);
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
     // If an earlier attempt removed it, only the caller's `target` is known.
-    let removed = removed.parts().0;
-    let (id, name, notes) = match removed {
-        Some(removed) => (removed.id.to_string(), removed.name, removed.notes),
-        None => (String::new(), target, Vec::new()),
+    let (id, name, notes) = match removed.parts() {
+        (Some(removed), view) => {
+            let mut view = match view {
+                Some(view) => view,
+                None => api.view().await?,
+            };
+            let deadline = Instant::now() + DELETION_TIMEOUT;
+            while removed.is_pending(&view) && Instant::now() < deadline {
+                sleep(DELETION_POLL).await;
+                view = api.proposer.local_view();
+            }
+            (removed.id.to_string(), removed.name.clone(), removed.notes(&view))
+        }
+        (None, _) => (String::new(), target, Vec::new()),
     };
     tracing::info!(id, name, force, "volume removed");
     Ok(Response::new(wire::RemoveVolumeResponse { volume_id: id, name, notes }))

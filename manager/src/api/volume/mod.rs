@@ -1,4 +1,4 @@
-//! Creates, lists, relabels and removes volumes.
+//! Creates, lists and relabels volumes.
 
 pub(super) mod backup_target;
 pub(super) mod data_choice;
@@ -6,6 +6,9 @@ pub(super) mod data_copies;
 pub(super) mod dump_author;
 pub(super) mod handlers;
 pub(super) mod job;
+mod removal;
+
+pub(super) use removal::remove;
 
 use crate::api::error::ApiError;
 use crate::api::volume::data_copies::Copies;
@@ -20,7 +23,7 @@ use crate::volumes::{VolumeUser, jobs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{BackupRepository, Meta, Node, Service, Task, Volume};
+use weft_proto::object::{Meta, Service, Task, Volume};
 use weft_proto::spec::{
     DataSource, Labels, MountSource, TaskSpec, VolumeSpec, is_protection_label, stack_of,
 };
@@ -244,122 +247,6 @@ fn hostname(state: &State, node: NodeId) -> String {
     }
 }
 
-/// Result of a removal.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Removed {
-    pub(super) id: VolumeId,
-    pub(super) name: String,
-    /// What happens to the data.
-    pub(super) notes: Vec<String>,
-}
-
-/// Removes a volume, and has its nodes delete the data. With `force`, it is removed even if
-/// services use it, except on nodes where one of their tasks should run: a service that waits for a
-/// permanently lost node then starts with an empty volume.
-pub(super) fn remove(
-    state: &State,
-    scope: &Scope,
-    target: &str,
-    force: bool,
-) -> Result<Decision<Removed>, ApiError> {
-    feature_gate::check_volumes(state)?;
-    let volume = lookup::volume(state, scope, target)
-        .map_err(|error| foreign(state, scope, target).unwrap_or(error.into()))?;
-    let name = &volume.spec.name;
-    // Without the record, nothing would keep its backups from the caller.
-    admission::check_volume_access(state, scope, name)?;
-    jobs::check_not_switching(state, name)?;
-    let users = volumes::users(state, |labels| scope.has(labels)).remove(name).unwrap_or_default();
-    if !users.is_empty() && !force {
-        return Err(ApiError::VolumeUsed {
-            volume: name.clone(),
-            users: users.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
-        });
-    }
-    let mut rest = Volume::clone(&volume);
-    let (mut changes, mut notes) = (Vec::new(), Vec::new());
-    let mut given_up = end_suspended_users(state, name);
-    rest.copies.retain(|id, _| state.node(*id).is_some());
-    let source = DataSource::Volume(name.clone());
-    for copy in Copies::of(state, &source).iter() {
-        let (node, host) = (copy.node, &copy.node.description.hostname);
-        if runs_with(state, node, name) {
-            rest.copies.entry(node.id).or_default();
-            notes.push(format!("{name}: its data on {host} is kept, because a task uses it"));
-        } else if volume.copies.contains_key(&node.id) || copy.has_history() {
-            rest.copies.remove(&node.id);
-            notes.extend(removal_note(&volume, node));
-            if feature_gate::deletes_volumes(node) {
-                let mut node = Node::clone(node);
-                node.volume_removals.insert(volume.id, name.clone());
-                node.data_choices.remove(&source);
-                changes.push(Change::update(node));
-            }
-        } else if volume.is_kept_by_node() {
-            notes.push(format!(
-                "{name}: the copy on {host} is kept, because this cluster has never used it: to \
-                 delete it, run \"docker volume rm {name}\" there"
-            ));
-        }
-    }
-    if rest.copies.is_empty() {
-        let removed = spare_removals(state, &volume, &changes);
-        changes.extend(removed);
-        changes.extend(volumes::end_wait(state, &[name], |_| true));
-        changes.extend(keep_labels(state, &volume));
-        let history = jobs::History::of(state);
-        notes.extend(history.spares(name).iter().map(|(node, spare)| {
-            format!("{name}: its {} copy on {} is deleted", spare.role, hostname(state, *node))
-        }));
-    }
-    if !volume.is_kept_by_node() {
-        notes.push(format!("{name}: its driver decides whether the data is deleted"));
-    }
-    if rest.copies.is_empty() {
-        changes.push(Change::remove(rest));
-    } else if changes.is_empty() && volume.copies.keys().all(|id| rest.copies.contains_key(id)) {
-        return Err(ApiError::VolumeInRunningTask {
-            volume: name.clone(),
-            users: users.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
-        });
-    } else {
-        changes.push(Change::update(rest));
-    }
-    given_up.extend(changes);
-    Ok(Decision {
-        changes: given_up,
-        outcome: Removed { id: volume.id, name: name.clone(), notes },
-    })
-}
-
-/// Makes the end of the tasks final that would otherwise go on with a removed volume when their nodes
-/// return.
-fn end_suspended_users(state: &State, name: &str) -> Vec<Change> {
-    let end = |task: &Task| {
-        let mut task = task.clone();
-        task.status.set_message("its volume was removed while its node was down");
-        Change::update(task)
-    };
-    let suspended = state.tasks().filter(|task| task.is_suspended());
-    suspended
-        .filter(|task| volumes::mounts_volume(state, task, name))
-        .map(|task| end(task))
-        .collect()
-}
-
-/// Leaves the labels of a volume with its backups, for when it is restored.
-fn keep_labels(state: &State, volume: &Volume) -> Vec<Change> {
-    let VolumeSpec { name, labels, .. } = &volume.spec;
-    let own = state.backup_repositories().filter(|it| {
-        it.volume.as_ref() == Some(name)
-            && it.stack.as_deref() == stack_of(labels)
-            && it.labels != *labels
-    });
-    own.filter(|_| jobs::has_history(state))
-        .map(|it| Change::update(BackupRepository { labels: labels.clone(), ..(**it).clone() }))
-        .collect()
-}
-
 /// Warns about the volumes of a service that are empty although they have a backup.
 pub(super) fn unrestored(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
     if service.spec.task.mounts.is_empty() || state.backup_repositories().next().is_none() {
@@ -380,63 +267,4 @@ pub(super) fn unrestored(state: &State, scope: &Scope, service: &Service) -> Vec
         })
     };
     names.iter().filter_map(warning).collect()
-}
-
-/// Has the nodes that only keep spare copies of a volume delete those too.
-fn spare_removals(state: &State, volume: &Volume, planned: &[Change]) -> Vec<Change> {
-    let name = &volume.spec.name;
-    let is_planned = |node: &Node| {
-        let key = weft_proto::object::ObjectKey::Node(node.id);
-        planned
-            .iter()
-            .any(|change| matches!(change, Change::Put { object, .. } if object.key() == key))
-    };
-    let has_only_spares = |node: &Node| {
-        node.description.data.spares.iter().any(|spare| spare.volume == *name)
-            && !node.description.volumes.contains(name)
-    };
-    let nodes = state.nodes().filter(|node| has_only_spares(node) && !is_planned(node));
-    nodes
-        .map(|node| {
-            let mut node = Node::clone(node);
-            node.volume_removals.insert(volume.id, name.clone());
-            Change::update(node)
-        })
-        .collect()
-}
-
-/// Returns the error for removing a volume that only nodes know of: other programs may own it.
-fn foreign(state: &State, scope: &Scope, target: &str) -> Option<ApiError> {
-    let source = DataSource::Volume(target.to_owned());
-    let copies = Copies::of(state, &source);
-    let nodes: Vec<&str> = copies.iter().map(|copy| &*copy.node.description.hostname).collect();
-    (!nodes.is_empty() && is_visible(state, scope, &source))
-        .then(|| ApiError::ForeignVolume { volume: target.to_owned(), nodes: nodes.join(", ") })
-}
-
-/// Checks whether a task with the volume should run on a node.
-fn runs_with(state: &State, node: &Node, name: &str) -> bool {
-    let place = (node.id, node.description.hostname.as_str());
-    state
-        .tasks_of_node(node.id)
-        .filter(|task| task.is_wanted())
-        .any(|task| task.uses_volume(name, place))
-}
-
-fn removal_note(volume: &Volume, node: &Node) -> Option<String> {
-    let (name, host) = (&volume.spec.name, &node.description.hostname);
-    let deletes = feature_gate::deletes_volumes(node);
-    match (volume.is_kept_by_node(), !data_copies::is_down(node)) {
-        (false, _) => None,
-        (true, _) if volume.spec.options.contains_key("device") => {
-            Some(format!("{name}: the files of its device on {host} are kept"))
-        }
-        (true, _) if !deletes => {
-            Some(format!("{name}: {host} runs an older release, so delete the data there manually"))
-        }
-        (true, true) => Some(format!("{name}: its data on {host} is deleted")),
-        (true, false) => Some(format!(
-            "{name}: {host} is not responding; its data there is deleted when the node is back"
-        )),
-    }
 }

@@ -212,6 +212,5 @@ impl<'a> Owners<'a> {
 
 /// Checks whether a node has a volume, and is not about to delete it.
 fn has(node: &Node, name: &str) -> bool {
-    node.description.volumes.contains(name)
-        && !node.volume_removals.values().any(|removed| removed == name)
+    node.description.volumes.contains(name) && !node.is_deleting(name)
 }

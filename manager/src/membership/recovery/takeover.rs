@@ -7,6 +7,7 @@ use crate::membership::recovery::warnings::warnings;
 use crate::network::nat;
 use crate::store::{State, apply};
 use crate::volumes;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use weft_proto::command::{Change, Command, Conflict, StoreSnapshot};
@@ -138,9 +139,15 @@ fn take_over_without(
     if state.node(recovering.node).is_none() {
         cluster.lost_copies.extend(volumes::possibly_lost(state, &cluster.lost_copies));
         // A node may have been revoked since. Without this record, an expired certificate needs a token.
-        let stays = |node: &&Arc<Node>| node.certificate.is_some() && !is_fenced(node);
-        let forget =
-            |node: &Arc<Node>| Change::update(Node { certificate: None, ..Node::clone(node) });
+        // And a volume that it was to delete may be gone, and its name given to another.
+        let stays = |node: &&Arc<Node>| !is_fenced(node);
+        let forget = |node: &Arc<Node>| {
+            Change::update(Node {
+                certificate: None,
+                volume_removals: BTreeMap::new(),
+                ..Node::clone(node)
+            })
+        };
         changes.extend(state.nodes().filter(stays).map(forget));
     }
     changes.extend(records);
@@ -245,6 +252,19 @@ mod tests {
             machine(4).into(),
             network(1).into(),
         ])
+    }
+
+    #[test]
+    fn a_state_from_a_backup_orders_no_deletion() {
+        let mut worker = machine(4);
+        worker.volume_removals.insert(weft_proto::VolumeId::FIRST, "db".into());
+        let old = state(vec![cluster().into(), manager(1).into(), worker.into()]);
+        let [survivor, restored] = [1, 9].map(|n| take_over(&old, &recovering(n)).unwrap());
+        assert!(restored.warnings[0].starts_with("node n4 was about to delete volume db"));
+        let deletes = |it: RecoveredCluster| {
+            State::from_snapshot(it.snapshot).nodes().any(|node| node.is_deleting("db"))
+        };
+        assert_eq!([survivor, restored].map(deletes), [true, false]);
     }
 
     #[test]

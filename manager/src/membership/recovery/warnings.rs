@@ -53,5 +53,15 @@ pub(super) fn warnings(before: &State, after: &State, removed: &[Node]) -> Vec<S
              cluster is gone for good, run `weft backup target update {name} --resume`"
         )
     });
-    of_data.into_values().chain(of_targets).collect()
+    let of_removals = before.nodes().flat_map(|node| {
+        let is_dropped = |name: &&str| after.node(node.id).is_some_and(|it| !it.is_deleting(name));
+        node.removed_volumes().filter(is_dropped).map(|name| {
+            format!(
+                "node {} was about to delete volume {name}, and now keeps what it has under that \
+                 name; `weft volume ls --all` shows that",
+                node.description.hostname
+            )
+        })
+    });
+    of_data.into_values().chain(of_removals).chain(of_targets).collect()
 }

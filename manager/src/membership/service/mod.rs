@@ -57,20 +57,22 @@ impl MembershipService {
     }
 
     /// Removes the node, and waits until a manager is no longer a voter: if it stopped earlier, its
-    /// vote could be missing for its own removal. An unknown node counts as removed.
-    async fn remove_node(&self, id: NodeId, force: bool) -> Result<(), Status> {
+    /// vote could be missing for its own removal. An unknown node counts as removed. Returns
+    /// warnings about its data.
+    async fn remove_node(&self, id: NodeId, force: bool) -> Result<Vec<String>, Status> {
         if let Some(blobs) = self.blobs.as_ref().filter(|_| !force) {
             blobs.check_departure(id).await?;
         }
         let members = || self.members.members();
-        transact(&*self.proposer, |state| plan_departure(state, id, force, &members())).await?;
+        let removed =
+            transact(&*self.proposer, |state| plan_departure(state, id, force, &members())).await?;
         let name = id.to_string();
         let gone = async {
             while members().iter().any(|member| member.node_id == name) {
                 sleep(POLL_INTERVAL).await;
             }
         };
-        timeout(REMOVAL_TIMEOUT, gone).await.map_err(|_| {
+        timeout(REMOVAL_TIMEOUT, gone).await.map(|()| removed.outcome).map_err(|_| {
             Status::unavailable(
                 "the other managers have not removed this node from the Raft \
                                  group yet: try again",
@@ -104,8 +106,8 @@ fn plan_departure(
     id: NodeId,
     force: bool,
     members: &[wire::ManagerMember],
-) -> Result<Decision<()>, Status> {
-    let mut changes = Vec::new();
+) -> Result<Decision<Vec<String>>, Status> {
+    let (mut changes, mut warnings) = (Vec::new(), Vec::new());
     if let Some(node) = state.node(id) {
         if node.manager.is_some() {
             let name = &node.description.hostname;
@@ -118,17 +120,29 @@ fn plan_departure(
             .map_err(|reason| Status::failed_precondition(reason.to_string()))?;
         }
         let loss = volumes::without_node(state, id);
-        if !loss.missed.is_empty() && !force {
+        let needed = (!loss.missed.is_empty()).then(|| {
+            format!("the only data of volume {}, which its services need", loss.missed.join(", "))
+        });
+        let unused = (!loss.unused.is_empty())
+            .then(|| format!("the only copy of {}", loss.unused.join(", ")));
+        let only_here: Vec<String> = needed.into_iter().chain(unused).collect();
+        if !only_here.is_empty() && !force {
             return Err(Status::failed_precondition(format!(
-                "this node has the only data of volume {}, which its services need",
-                loss.missed.join(", ")
+                "this node has {}",
+                only_here.join(", and ")
             )));
         }
+        let (lost, others) = loss.clone().effects();
+        warnings.extend(
+            (!lost.is_empty())
+                .then(|| format!("the cluster has lost the data of {}", lost.join(", "))),
+        );
+        warnings.extend(others);
         changes.push(Change::remove(Node::clone(node)));
         changes
             .extend(loss.with_guard(node.manager.and_then(|_| quorum::serialize_removals(state))));
     }
-    Ok(Decision { changes, outcome: () })
+    Ok(Decision { changes, outcome: warnings })
 }
 
 fn plan_announcement(state: &State, id: NodeId, addr: SocketAddr) -> Result<Decision<()>, Status> {
@@ -206,10 +220,10 @@ impl Membership for MembershipService {
     ) -> Result<Response<wire::DepartResponse>, Status> {
         let node = caller(&request)?;
         let force = request.get_ref().force;
-        self.remove_node(node, force).await?;
+        let warnings = self.remove_node(node, force).await?;
         tracing::info!(%node, "node left");
         let note = Margin::of(&self.members.members()).to_string();
-        Ok(Response::new(wire::DepartResponse { note }))
+        Ok(Response::new(wire::DepartResponse { note, warnings }))
     }
 
     async fn get_standing(

@@ -9,6 +9,7 @@ mod releases;
 mod replicas;
 mod routes;
 mod services;
+mod volumes;
 
 pub(super) use releases::release_errors;
 pub(super) use replicas::{describe, has_failed};
@@ -62,6 +63,7 @@ pub(crate) fn find(state: &State, observations: &Observations, now: Timestamp) -
     found.extend(of_certificates);
     found.extend(of_services);
     found.extend(backups::problems(state, now));
+    found.extend(volumes::problems(state));
     found.extend(of_receivers(state));
     for problem in found.iter_mut().filter(|problem| problem.mute.is_none()) {
         let mute = state.cluster().and_then(|cluster| cluster.mutes.get(&problem.key));

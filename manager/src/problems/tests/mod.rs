@@ -128,6 +128,7 @@ fn a_paused_update_and_its_failing_tasks_are_one_problem() {
         message: String::new(),
         restart_from: None,
         automatic: false,
+        forced: false,
     });
     let mut objects = crash_loop(&service, &node);
     assert_eq!(titles(objects.clone(), None), ["Service svc1 is failing"]);
@@ -168,6 +169,7 @@ fn a_rollback_is_a_problem_for_a_day_unless_a_user_asked_for_it() {
             message: String::new(),
             restart_from: None,
             automatic,
+            forced: false,
         });
         let task = fixture::task(1, &service).on(&node).state(TaskState::Running);
         titles(vec![node.into(), service.into(), task.into()], None).concat()

@@ -152,7 +152,7 @@ impl Scheduler {
             .index
             .unusual()
             .filter(|_| needed)
-            .flat_map(|info| info.node.volume_removals.values().cloned())
+            .flat_map(|info| info.node.removed_volumes().map(str::to_owned))
             .collect();
         let networks = tasks.iter().flat_map(|task| task.spec.networks.iter().map(|net| net.id));
         let pulling = tasks.iter().filter(|it| it.spec.image.is_some()).map(|task| task.service);
@@ -169,7 +169,7 @@ impl Scheduler {
             placement: Placement::default(),
         };
         round.place_all(&tasks);
-        round.assign_data_epochs();
+        round.assign_data();
         let mut placement = round.placement;
         placement.volumes = round.volumes.map(VolumeTable::into_drafts).unwrap_or_default();
         let placed = placement.tasks.iter().filter(|task| NodeInfo::holds(task));
@@ -282,7 +282,7 @@ impl Round<'_> {
 
     fn record(&mut self, task: &Task) {
         if let Some(volumes) = &mut self.volumes {
-            volumes.record(task);
+            volumes.assign(task);
         }
     }
 

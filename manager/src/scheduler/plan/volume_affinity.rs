@@ -2,7 +2,7 @@
 
 use super::{Round, assigned};
 use crate::scheduler::explain;
-use crate::scheduler::filter::filter_capacity;
+use crate::scheduler::filter::{FilterFailure, filter_capacity};
 use crate::scheduler::node_info::NodeInfo;
 use crate::scheduler::ranking::RankedNodes;
 use crate::volumes::{Home, Wait};
@@ -73,7 +73,15 @@ impl Round<'_> {
                  {data}; {advice}"
             )
         } else {
-            format!("{}; {advice}", explain::of_its_volume(&data, &with_data, &task.spec))
+            // As after a machine was renamed. The data is intact then.
+            let is_excluded =
+                with_data.iter().all(|(_, why)| matches!(why, FilterFailure::Constraint(_)));
+            let first = if is_excluded {
+                "change the constraint to keep that data; otherwise, "
+            } else {
+                ""
+            };
+            format!("{}; {first}{advice}", explain::of_its_volume(&data, &with_data, &task.spec))
         }
     }
 
@@ -83,11 +91,12 @@ impl Round<'_> {
         self.wait(task, wait.reason.clone());
     }
 
-    /// Gives the tasks that this round has placed the epochs of their data.
-    pub(super) fn assign_data_epochs(&mut self) {
+    /// Gives the tasks that this round has placed what their nodes need to guard their data.
+    pub(super) fn assign_data(&mut self) {
         let Some(volumes) = &self.volumes else { return };
         for task in self.placement.tasks.iter_mut().filter(|task| NodeInfo::holds(task)) {
             task.data_epoch = volumes.epoch(task);
+            task.checks_image_volumes = volumes.checks_image_volumes(task);
         }
     }
 }

@@ -154,6 +154,7 @@ impl State {
             // Nothing is stored, or nothing that an older manager must keep.
             Feature::Access
             | Feature::AttachedRuns
+            | Feature::DataPaths
             | Feature::NodeHealth
             | Feature::SpecVersions
             | Feature::Problems
@@ -340,7 +341,7 @@ mod tests {
 
         // A manager that drops a node's pending removals would bring old data back.
         let mut deletes = fixture::node(1);
-        deletes.volume_removals = [(weft_proto::VolumeId::FIRST, "db".to_owned())].into();
+        deletes.volume_removals = [(weft_proto::VolumeId::FIRST, "db".into())].into();
         let volumes = [None, Some(Feature::Volumes)];
         assert_eq!(lacked(vec![deletes.into()]), volumes);
 

@@ -5,6 +5,7 @@ use crate::volumes::jobs::history::Subject;
 use crate::volumes::jobs::start::{check_writable, standby};
 use crate::volumes::jobs::volume_labels::{check_schedule, names_target};
 use crate::volumes::jobs::{History, JobError, Planner, Settings, backup, group};
+use crate::volumes::path_changes::bypasses_of;
 use crate::volumes::{advice, awaited, current_copies, fate};
 use std::time::Duration;
 use weft_proto::object::{BackupTarget, JobKind, JobPhase, TargetAccess, Volume, VolumeJob};
@@ -90,6 +91,17 @@ impl<'a> History<'a> {
             backup_problem: lost.or(invalid.map(|why| why.to_string())).or(failure),
             standby_problem: None,
         };
+        if (own.is_some() || newest.is_some()) && protection.backup_problem.is_none() {
+            let has_target =
+                |name: &str| Settings::of(state, name).is_ok_and(|it| it.target.is_some());
+            // A dump has the data, wherever its files are.
+            let is_dumped = settings.as_ref().is_ok_and(|it| it.dump.is_some());
+            let missed = bypasses_of(state, volume)
+                .into_iter()
+                .find(|it| !is_dumped && !has_target(&it.anonymous));
+            protection.backup_problem =
+                missed.map(|it| format!("its backups miss data: {}", it.text));
+        }
         if let Ok(settings) = &settings {
             self.add_delays(volume, settings, now, &mut protection);
         }

@@ -144,16 +144,12 @@ pub enum EngineError {
 
 /// The binaries of the engines.
 const DOCKER: &str = "/usr/bin/dockerd";
+const DEBIAN_DOCKER: &str = "/usr/sbin/dockerd";
 const PODMAN: &str = "/usr/bin/podman";
-
-/// Checks whether an engine is installed, even if it is not running.
-pub(super) fn is_installed() -> bool {
-    [DOCKER, PODMAN].iter().any(|program| Path::new(program).exists())
-}
 
 /// Returns advice on how to get a container engine. Often one is installed but not running.
 fn missing(exists: impl Fn(&str) -> bool) -> &'static str {
-    if exists(DOCKER) {
+    if exists(DOCKER) || exists(DEBIAN_DOCKER) {
         "Docker is installed on this node, but is not running: systemctl enable --now docker"
     } else if exists(PODMAN) {
         "Podman is installed on this node, but its socket is disabled: systemctl enable --now \

@@ -15,6 +15,7 @@ fn container(mounts: Vec<Mount>) -> ImageLaunch {
         slot: "web.1.abc".to_owned(),
         options: ContainerOptions::default(),
         logins: Vec::new(),
+        data_check: None,
         service: None,
         labels: BTreeMap::from([("weft.service".to_owned(), "web".to_owned())]),
     }

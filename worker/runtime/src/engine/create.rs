@@ -71,6 +71,9 @@ impl Shared {
         if let Some(service) = container.service.filter(|_| container.image.confined) {
             self.pulled.grant(&facts, service, (self.config.now)());
         }
+        if let Some(why) = container.data_check.as_ref().and_then(|it| it.refusal(&facts.volumes)) {
+            return Err(RuntimeError::CannotStart { task, why });
+        }
         let created = self.create_with(engine, launch, container, &facts, &cancel).await;
         self.files.forbid_start(task);
         if !matches!(created, Ok(Some(_)))

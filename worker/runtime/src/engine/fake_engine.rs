@@ -195,6 +195,7 @@ pub(super) fn launch(task: TaskId) -> TaskLaunch {
         slot: "web.1".to_owned(),
         options: ContainerOptions::default(),
         logins: Vec::new(),
+        data_check: None,
         service: None,
         labels: BTreeMap::new(),
     };

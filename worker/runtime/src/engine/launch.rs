@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use weft_proto::ServiceId;
 use weft_proto::login::Login;
+use weft_proto::object::ImageDataCheck;
 use weft_proto::spec::{ContainerOptions, Image, Mount};
 
 /// The image and options of a task's container. Where a field is `None`, the image's default
@@ -33,6 +34,9 @@ pub struct ImageLaunch {
     /// The task's service. Not stored.
     #[serde(skip)]
     pub service: Option<ServiceId>,
+    /// Decides whether the `VOLUME`s of the image keep the data of the task. Not stored.
+    #[serde(skip)]
+    pub data_check: Option<Box<ImageDataCheck>>,
     /// Labels by which the engine's users find the task.
     pub labels: BTreeMap<String, String>,
 }

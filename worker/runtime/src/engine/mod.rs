@@ -491,6 +491,11 @@ impl Runtime for EngineRuntime {
         self.shared.vanished.lock().contains(&task)
     }
 
+    async fn image_volumes(&self, task: TaskId) -> Option<Vec<String>> {
+        let state = self.shared.state.borrow().clone();
+        volume::declared(&state, &self.shared.tasks.get(task).ok()?.container).await
+    }
+
     fn image_port(&self, task: TaskId) -> Option<u16> {
         self.shared.tasks.get(task).ok()?.image_port
     }
@@ -556,8 +561,7 @@ impl Runtime for EngineRuntime {
 
     async fn volumes(&self) -> Option<BTreeMap<String, VolumeStorage>> {
         let state = self.shared.state.borrow().clone();
-        let had_engine = self.shared.record.exists() && client::is_installed();
-        volume::list(&state, had_engine).await
+        volume::list(&state, self.shared.record.exists()).await
     }
 
     async fn create_volume(&self, name: &str) -> Result<VolumeStorage, String> {
@@ -567,8 +571,7 @@ impl Runtime for EngineRuntime {
 
     async fn remove_volume(&self, name: &str) -> Result<(), String> {
         let state = self.shared.state.borrow().clone();
-        let had_engine = self.shared.record.exists() && client::is_installed();
-        volume::remove(&state, had_engine, name).await
+        volume::remove(&state, self.shared.record.exists(), name).await
     }
 
     async fn log_rotation_dir(&self, task: TaskId) -> Option<PathBuf> {

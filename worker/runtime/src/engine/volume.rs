@@ -2,6 +2,7 @@
 
 use crate::VolumeStorage;
 use crate::engine::client::{Engine, EngineError, EngineState, status};
+use crate::engine::container::inspect;
 use bollard::models::{Volume, VolumeCreateRequest};
 use bollard::query_parameters::{ListVolumesOptions, RemoveVolumeOptions};
 use std::collections::BTreeMap;
@@ -28,6 +29,14 @@ pub(super) async fn list(
         .volumes
         .unwrap_or_default();
     Some(volumes.into_iter().map(|volume| (volume.name.clone(), storage(volume))).collect())
+}
+
+/// Returns the `VOLUME`s of a container's image.
+pub(super) async fn declared(state: &EngineState, container: &str) -> Option<Vec<String>> {
+    let EngineState::Ready(engine, _) = state else { return None };
+    let image = inspect(engine, container).await.ok()??.image?;
+    let config = engine.docker.inspect_image(&image).await.ok()?.config;
+    Some(config.and_then(|config| config.volumes).unwrap_or_default())
 }
 
 fn storage(volume: Volume) -> VolumeStorage {

@@ -42,8 +42,8 @@ pub(super) struct SourceArgs {
     /// With --from: restore no volumes, and keep the workers in the cluster
     #[arg(long, conflicts_with = "file")]
     state_only: bool,
-    /// With --from: leave all services stopped
-    #[arg(long, conflicts_with = "file")]
+    /// Leave all services stopped
+    #[arg(long)]
     pub(super) stopped: bool,
 }
 

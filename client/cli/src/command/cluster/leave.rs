@@ -18,15 +18,15 @@ pub(crate) struct LeaveArgs {
 /// Runs `weft cluster leave` and `weft leave`.
 pub(crate) async fn run(context: &CliContext, args: &LeaveArgs) -> anyhow::Result<()> {
     let request = wire::LeaveRequest { force: args.force };
-    let note = context
+    let wire::LeaveResponse { note, warnings } = context
         .connect_to_node()
         .await?
         .local()
         .leave(request)
         .await
         .map_err(RequestError::from)?
-        .into_inner()
-        .note;
+        .into_inner();
+    output::warnings(&warnings);
     if note.is_empty() {
         return output::text("This node left the cluster.");
     }

@@ -19,6 +19,9 @@ pub(crate) struct RollbackArgs {
     /// Service name, ID or unique ID prefix
     #[arg(value_name = "SERVICE")]
     target: String,
+    /// Roll back even if a path then gets other data, or none
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     wait: WaitArgs,
 }
@@ -37,8 +40,8 @@ pub(super) async fn update(context: &CliContext, args: UpdateOrRollback) -> anyh
     if !args.rollback {
         return update::run(context, args.update).await;
     }
-    let (target, wait) = args.update.without_changes();
-    run(context, &RollbackArgs { target, wait }).await
+    let (target, force, wait) = args.update.without_changes();
+    run(context, &RollbackArgs { target, force, wait }).await
 }
 
 pub(super) async fn run(context: &CliContext, args: &RollbackArgs) -> anyhow::Result<()> {
@@ -49,6 +52,7 @@ pub(super) async fn run(context: &CliContext, args: &RollbackArgs) -> anyhow::Re
         target: args.target.clone(),
         version: 0,
         request_id: context.request_id(),
+        force: args.force,
     };
     let response = client.send(&request, Control::rollback_service).await?;
     let service = Service::try_from(response.service.unwrap_or_default())?;

@@ -56,7 +56,7 @@ pub(crate) struct UpdateArgs {
     flags: ServiceFlags,
     #[command(flatten)]
     lists: ListChanges,
-    /// Force an update even if no changes require it
+    /// Force an update even if no changes require it, or if a path gets other data
     #[arg(long)]
     force: bool,
     /// Rebalance running tasks across the current nodes, starting replacements first
@@ -159,6 +159,7 @@ async fn send(
         request_id: context.request_id(),
         // Resolve even an unchanged name: the tag may point to a newer image.
         resolve_image: args.flags.has_image(),
+        force: args.force,
     };
     let response = client.send(&request, Control::update_service).await;
     if !response.as_ref().is_err_and(RequestError::is_outdated) {
@@ -169,8 +170,8 @@ async fn send(
 
 impl UpdateArgs {
     /// Returns the target and wait options only.
-    pub(super) fn without_changes(self) -> (String, WaitArgs) {
-        (self.target, self.wait)
+    pub(super) fn without_changes(self) -> (String, bool, WaitArgs) {
+        (self.target, self.force, self.wait)
     }
 }
 

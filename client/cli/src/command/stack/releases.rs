@@ -56,6 +56,9 @@ pub(crate) struct RollbackArgs {
     /// Show what would change without making changes
     #[arg(long)]
     dry_run: bool,
+    /// Roll back even if a path then gets other data, or none
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     wait: WaitArgs,
 }
@@ -139,6 +142,7 @@ pub(super) async fn roll_back(context: &CliContext, args: RollbackArgs) -> anyho
         message: args.message.unwrap_or_default(),
         dry_run: args.dry_run,
         request_id: context.request_id(),
+        force: args.force,
     };
     let wire::RollbackStackResponse { number, to, changes, warnings } =
         client.send(&request, Control::rollback_stack).await?;

@@ -29,12 +29,12 @@ impl Requests<'_> {
     pub(super) async fn check_deployment(
         &self,
         requests: &[wire::DeploymentRequest],
-    ) -> Result<Vec<String>, RequestError> {
+    ) -> Result<wire::CheckDeploymentResponse, RequestError> {
         let check = |mut control: Control| {
             let requests = futures::stream::iter(requests.to_vec());
             async move { control.check_deployment(requests).await }
         };
-        Ok(self.client.retry(check).await?.refusals)
+        self.client.retry(check).await
     }
 
     pub(super) async fn create_file(&self, file: &File, data: &[u8]) -> anyhow::Result<()> {
@@ -115,6 +115,7 @@ impl Requests<'_> {
         old: &Service,
         spec: wire::ServiceSpec,
         resolve_image: bool,
+        force: bool,
     ) -> anyhow::Result<Service> {
         let request = wire::UpdateServiceRequest {
             target: old.id.to_string(),
@@ -122,6 +123,7 @@ impl Requests<'_> {
             spec: Some(spec),
             request_id: self.context.request_id(),
             resolve_image,
+            force,
             ..wire::UpdateServiceRequest::default()
         };
         let created = self.client.send(&request, Control::update_service).await?;

@@ -72,9 +72,9 @@ impl User {
         self.world.asked.clear();
         self.world.replenish();
         let view = self.world.view();
-        // A removal that the state has from before is still its user's.
+        // A surviving manager knows which removals are still pending.
         let is_removed = |id, name: &str| {
-            view.node(id).is_some_and(|it| it.volume_removals.values().any(|it| it == name))
+            way == "--force-new-cluster" && view.node(id).is_some_and(|it| it.is_deleting(name))
         };
         self.promises.give_up(&self.world, |node, name, _| is_removed(node, name));
         let mut left = on_nodes(&self.world, |_, _, _| false);

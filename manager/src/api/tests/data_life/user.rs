@@ -297,7 +297,7 @@ impl User {
         }
         let gone = self.pick(&workers);
         self.say(format!("node rm --force {}", gone.description.hostname));
-        let (lost, _) = node::removal_effects(crate::volumes::without_node(&view, gone.id));
+        let (lost, _) = crate::volumes::without_node(&view, gone.id).effects();
         self.apply(node::remove(&view, gone, true, &[])).unwrap();
         self.world.machines.remove(&gone.id);
         self.promises.give_up(&self.world, |_, _, _| false);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use weft_proto::command::{Change, Command, StoreSnapshot};
 use weft_proto::object::{
     BackupRecord, Content, DataCopy, DataEpoch, DataId, ManagerStatus, Node, NodeState, Replica,
-    SpareCopy, SpareRole, Task,
+    SpareCopy, SpareRole, Task, VolumeRemoval,
 };
 use weft_proto::spec::DataSource;
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -284,7 +284,7 @@ impl Machine {
                 ));
             }
         }
-        node.volume_removals.retain(|_, name| {
+        node.volume_removals.retain(|_, VolumeRemoval { name, .. }| {
             if !in_use.contains(name) {
                 self.volumes.remove(name);
                 self.spares.retain(|spare| spare.volume != *name);
@@ -303,6 +303,7 @@ impl Machine {
                 replicas: if is_used { disk.replicas.clone() } else { BTreeMap::new() },
                 in_use: !has_data && in_use.contains(name),
                 modified: None,
+                image_path: None,
                 choice: disk.choice,
                 data: has_data.then_some(disk.files.id),
             };

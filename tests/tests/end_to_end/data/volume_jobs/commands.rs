@@ -34,6 +34,20 @@ pub(super) fn run(cluster: &Cluster, line: &str) -> anyhow::Result<String> {
     output.with_context(|| cluster.rig.log_tails())
 }
 
+/// Runs a command that must succeed, with `text` on standard error.
+pub(super) fn said(cluster: &Cluster, line: &str, text: &str) -> anyhow::Result<()> {
+    let output = cluster.first_manager().weft(&words(line))?;
+    ensure!(output.success() && output.stderr.contains(text), "{line}: {}", output.combined());
+    Ok(())
+}
+
+/// Runs a command that must fail, with `text` on standard error.
+pub(super) fn refused(cluster: &Cluster, line: &str, text: &str) -> anyhow::Result<()> {
+    let output = cluster.first_manager().weft(&words(line))?;
+    ensure!(!output.success() && output.stderr.contains(text), "{line}: {}", output.combined());
+    Ok(())
+}
+
 /// Repeats a command until it succeeds, for a cluster that is recovering from a fault.
 pub(super) fn retry(cluster: &Cluster, line: &str) -> anyhow::Result<()> {
     let mut last = String::new();

@@ -56,7 +56,8 @@ pub(crate) struct DeployArgs {
     /// Build nothing, and use the images that the same services run in this stack, such as staging
     #[arg(long, value_name = "STACK", conflicts_with_all = ["build", "no_build"])]
     pub(super) images_from: Option<Name>,
-    /// Deploy although it looks like a mistake, such as a missing variable or another project's file
+    /// Deploy although it looks like a mistake, such as a missing variable, a renamed volume or
+    /// another project's file
     #[arg(long)]
     pub(super) force: bool,
     #[command(flatten)]

@@ -4,6 +4,7 @@
 use crate::command::stack::deploy::deployment::{ATTEMPTS, Deployment};
 use crate::command::stack::deploy::order::Order;
 use crate::command::stack::diff::{Cluster, ServiceChange};
+use crate::output;
 use std::collections::BTreeSet;
 use weft_proto::object::Service;
 use weft_proto::spec::SecretOrConfigKind;
@@ -49,11 +50,20 @@ impl Deployment<'_> {
         if planned.is_empty() {
             return Ok(Vec::new());
         }
-        let request =
-            |one: &Planned<'_>| wire::DeploymentRequest { request: Some(one.request.clone()) };
+        let request = |one: &Planned<'_>| {
+            let mut request = one.request.clone();
+            if let Request::UpdateService(update) = &mut request {
+                update.force = self.args.force;
+            }
+            wire::DeploymentRequest { request: Some(request) }
+        };
         let requests: Vec<_> = planned.iter().map(request).collect();
         match self.requests.check_deployment(&requests).await {
-            Ok(refusals) => {
+            Ok(wire::CheckDeploymentResponse { refusals, warnings }) => {
+                // Otherwise they come with the changes.
+                if self.args.dry_run {
+                    output::warnings(&warnings);
+                }
                 let leftovers = self.cluster.leftovers(self.stack).filter(|_| !self.args.prune);
                 Ok(problems(self.stack, planned, &refusals, &leftovers.collect::<Vec<_>>()))
             }

@@ -35,7 +35,7 @@ impl Deployment<'_> {
             if let Some(image) = spec.task.as_mut().and_then(|task| task.image.as_mut()) {
                 image.login = Some(login.clone());
             }
-            self.requests.update_service(old, spec, false).await?;
+            self.requests.update_service(old, spec, false, false).await?;
         }
         Ok(())
     }

@@ -71,6 +71,7 @@ impl Deployment<'_> {
             services,
             unselected: self.stack.unselected().cloned().collect(),
             prune: self.args.prune,
+            force: self.args.force,
             canary: self.args.canary,
             message: self.args.message.clone().unwrap_or_default(),
             commit: beginning.commit.clone(),
