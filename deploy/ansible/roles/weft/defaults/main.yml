@@ -3,8 +3,9 @@
 weft_package: ""
 weft_apt_repository: ""
 
-# Starts a container engine, after installing Docker if there is none. An upgrade never does.
-weft_install_engine: true
+# Starts a container engine, after installing Docker if there is none. "auto" does so only on machines that are not in a
+# cluster yet, true on all, and false on none. An upgrade never does.
+weft_install_engine: auto
 
 # Installs restic, which every node needs for backups to a target.
 weft_install_restic: true
