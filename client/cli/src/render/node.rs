@@ -242,6 +242,15 @@ fn pending_row(waiting: &wire::WaitingNode) -> Option<NodeRow> {
 
 /// Formats the table, with the quorum as its last line.
 pub(crate) fn table(rows: &[NodeRow], managers: &Managers) -> String {
+    table_with(rows, managers, status)
+}
+
+/// As [`table()`], but the conditions appear only in the notes below it.
+pub(crate) fn plain_table(rows: &[NodeRow], managers: &Managers) -> String {
+    table_with(rows, managers, |row| capitalize(&row.status))
+}
+
+fn table_with(rows: &[NodeRow], managers: &Managers, status: fn(&NodeRow) -> String) -> String {
     let header = ["ID", "HOSTNAME", "STATUS", "AVAILABILITY", "MANAGER", "ADDRESS"];
     let line = |row: &NodeRow| {
         [

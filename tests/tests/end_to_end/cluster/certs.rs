@@ -414,6 +414,8 @@ fn a_worker_that_was_off_until_its_certificate_expired_returns_by_itself() -> an
     cluster.wait("the manager names the cause", || {
         manager.weft_ok(&["node", "ls"]).ok()?.contains("Down,certificate-expired").then_some(())
     })?;
+    assert!(manager.weft(&["node", "ls"])?.stderr.contains("--plain-status"));
+    assert!(manager.weft_ok(&["node", "ls", "--plain-status"])?.contains(" Down "));
     worker.start_daemon()?;
     let create = "service create --name back --constraint node.hostname==n2 -- sleep 1000";
     manager.weft_ok(&create.split(' ').collect::<Vec<_>>())?;

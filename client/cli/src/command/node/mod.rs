@@ -24,6 +24,7 @@ use crate::value::label::Label;
 use crate::{fetch, output};
 use anyhow::bail;
 use clap::{Args, Subcommand};
+use std::io::IsTerminal;
 use weft_client::{Client, Control, RequestError};
 use weft_proto::object::{Node, Task};
 use weft_proto::{Role, spec, wire};
@@ -38,7 +39,13 @@ pub(crate) enum NodeCommand {
     /// List nodes (* marks the node you are connected to)
     #[command(visible_alias = "list")]
     #[command(mut_arg("filter", with_filter_keys::<NodeRow>))]
-    Ls(ListArgs),
+    Ls {
+        #[command(flatten)]
+        list: ListArgs,
+        /// Print STATUS as one word, such as "Ready" in place of "Ready,disk-full"
+        #[arg(long)]
+        plain_status: bool,
+    },
     /// Display detailed information on one or more nodes
     Inspect(InspectArgs),
     /// List the tasks on one or more nodes
@@ -177,12 +184,25 @@ pub(super) async fn run(context: &CliContext, command: NodeCommand) -> anyhow::R
     match command {
         NodeCommand::Add(args) => add::run(context, &args).await,
         NodeCommand::Upgrade(args) => upgrade::run(context, &args).await,
-        NodeCommand::Ls(list) => {
+        NodeCommand::Ls { list, plain_status } => {
             let nodes = fetch::nodes(&client.await?.with_read_options(list.read)).await?;
             let mut rows = render::rows(&nodes.all, &nodes.managers, &nodes.own);
             render::mark_unreachable(&mut rows, &nodes.all, nodes.data_ports);
             rows.extend(render::pending(&nodes.waiting));
-            list.print(rows, |rows| render::table(rows, &nodes.managers))
+            list.print(rows, |rows| {
+                if plain_status {
+                    return render::plain_table(rows, &nodes.managers);
+                }
+                // Scripts for 0.3.0 compare the whole column.
+                if !std::io::stdout().is_terminal()
+                    && rows.iter().any(|row| !row.conditions.is_empty())
+                {
+                    output::warnings(&[
+                        "STATUS has conditions after a comma; --plain-status omits them".to_owned(),
+                    ]);
+                }
+                render::table(rows, &nodes.managers)
+            })
         }
         NodeCommand::Inspect(args) => {
             inspect(context, &client.await?.with_read_options(args.read), &args).await
