@@ -60,6 +60,11 @@ impl TaskStream {
         }
     }
 
+    /// Returns the frames to and from the task, for a caller that relays them itself.
+    pub fn into_frames(self) -> (mpsc::Sender<AccessFrame>, Streaming<AccessFrame>) {
+        (self.to_task, self.from_task)
+    }
+
     /// Waits until the stream is closed by the other side.
     pub async fn ended(&mut self) -> StreamError {
         loop {
@@ -83,7 +88,7 @@ impl TaskStream {
         let TaskStream { to_task, mut from_task, .. } = self;
         let (chunks, queue) = mpsc::channel(WINDOW as usize);
         let mut chunks = Some(chunks);
-        let mut writing = pin!(write(queue, output, errors, to_task.clone()));
+        let mut writing = pin!(write_output(queue, output, errors, to_task.clone()));
         let mut written = false;
         let (mut credit, mut input_ended) = (SendCredit::default(), false);
         let mut buffer = vec![0; CHUNK];
@@ -137,7 +142,7 @@ impl TaskStream {
 }
 
 /// Writes output as it arrives, and grants credit for more.
-async fn write(
+pub async fn write_output(
     mut queue: mpsc::Receiver<Kind>,
     mut output: impl AsyncWrite + Unpin,
     mut errors: impl AsyncWrite + Unpin,

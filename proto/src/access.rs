@@ -104,6 +104,9 @@ pub struct AttachedStreams {
     pub input: bool,
     /// Allocate a terminal of this size.
     pub terminal: Option<TerminalSize>,
+    /// They [outlive a connection](crate::resumable). Never with a terminal.
+    #[serde(default)]
+    pub resumable: bool,
 }
 
 /// Size of a terminal, in characters.

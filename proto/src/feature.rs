@@ -227,6 +227,10 @@ features! {
     StatsHistory = "stats-history", V0_4, ManagersAndItsNodes,
         "a week of resource usage",
         harmless: "only the nodes store it";
+    /// Streams of a task that its client can resume, with reports on the input that was read.
+    ResumableRuns = "resumable-runs", V0_5, ManagersAndItsNodes,
+        "one-off tasks that outlive a restart of a daemon, and leave unread input alone",
+        harmless: "only runs that are under way use it";
     /// Removals that name their data, and checks of the `VOLUME`s of a new image.
     DataPaths = "data-paths", V0_5, ManagersAndItsNodes,
         "checks of an image's volumes, and of the data that a removal deletes",

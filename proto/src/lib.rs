@@ -39,6 +39,7 @@ pub mod problem;
 pub mod quorum;
 pub mod reason;
 mod redacted;
+pub mod resumable;
 pub mod resume;
 mod role;
 mod secret_text;

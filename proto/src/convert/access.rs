@@ -121,13 +121,21 @@ impl From<TerminalSize> for wire::TerminalSize {
 
 impl From<wire::AttachedStreams> for AttachedStreams {
     fn from(wire: wire::AttachedStreams) -> Self {
-        AttachedStreams { input: wire.input, terminal: wire.terminal.map(size) }
+        AttachedStreams {
+            input: wire.input,
+            terminal: wire.terminal.map(size),
+            resumable: wire.resumable && wire.terminal.is_none(),
+        }
     }
 }
 
 impl From<AttachedStreams> for wire::AttachedStreams {
     fn from(streams: AttachedStreams) -> Self {
-        wire::AttachedStreams { input: streams.input, terminal: streams.terminal.map(Into::into) }
+        wire::AttachedStreams {
+            input: streams.input,
+            terminal: streams.terminal.map(Into::into),
+            resumable: streams.resumable,
+        }
     }
 }
 

@@ -106,6 +106,7 @@ fn some_options() -> impl Strategy<Value = ContainerOptions> {
             open_stdin,
             attached: open_stdin.then(|| crate::access::AttachedStreams {
                 input: read_only,
+                resumable: !tty,
                 terminal: tty.then_some(crate::access::TerminalSize { rows: 24, columns: 80 }),
             }),
             host_pid: tty && privileged,

@@ -30,9 +30,12 @@ const SYSTEM_CALLS: [(&str, &[&str]); 3] = [
         &[
             "fs::FileType",
             "fs::fstat",
+            "io::ioctl_fionread",
             "net::AddressFamily",
+            "net::RecvFlags",
             "net::SocketType",
             "net::ipproto",
+            "net::recv",
             "net::socket",
             "termios",
         ],

@@ -22,7 +22,8 @@ pub trait TaskAccess: Send + Sync {
     async fn exec(&self, task: TaskId, order: &ExecSpec) -> Result<OpenProgram, AccessError>;
 
     /// Becomes the client of a prepared task that waits for one, and returns its standard streams
-    /// once it has started. The task is abandoned when the returned program is dropped.
+    /// once it has started. The task is abandoned when the returned program is dropped, unless
+    /// its streams are resumable and another call follows in time.
     async fn attach(&self, _task: TaskId) -> Result<OpenProgram, AccessError> {
         Err(AccessError::new("the runtime of this task cannot attach to it"))
     }

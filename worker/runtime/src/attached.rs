@@ -1,9 +1,11 @@
 //! Brings a task that was launched for a client (`weft run`) together with that client.
 //!
-//! The command starts only once the client is there, so no output is lost. Clients are known only in
-//! memory: after a restart of the daemon, such a task is abandoned, and the reconciler stops it.
+//! The command starts only once the client is there, so no output is lost. A task whose client is
+//! gone is abandoned, and the reconciler stops it. If a [`Keeper`] holds its streams, the client has
+//! some time to come back first, also after a restart of the daemon.
 
 use crate::access::Ending;
+use crate::keeper::Keeper;
 use crate::task_table::{TaskEntry, TaskTable};
 use crate::{
     AccessError, Exit, ExitReason, OpenProgram, Program, ProgramEvent, RuntimeError,
@@ -19,25 +21,29 @@ use std::time::Duration;
 use std::{fmt, io};
 use tokio::io::AsyncWrite;
 use tokio::sync::{oneshot, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 use weft_proto::TaskId;
 use weft_proto::access::{AttachedStreams, NOT_RUN, TerminalSize};
+use weft_proto::resumable::RESUME_TIMEOUT;
 
 /// How long a prepared task waits for its client: enough for an election and a new connection.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 
-type Started = Result<OpenProgram, AccessError>;
+/// The streams of a task; `None` if its keeper has them.
+type Started = io::Result<Option<OpenProgram>>;
 
 /// The clients of a runtime's tasks.
 pub(crate) struct Clients {
     by_task: Mutex<BTreeMap<TaskId, Client>>,
+    /// Until when a lost client may resume.
+    deadlines: Mutex<BTreeMap<TaskId, Instant>>,
     /// Signals that a client has come or gone.
     changes: watch::Sender<u64>,
 }
 
 struct Client {
     /// Takes the streams; `None` once a start has claimed it.
-    started: Option<oneshot::Sender<Started>>,
+    waiting: Option<WaitingClient>,
     /// How the task has ended. The client is there for as long as this has a receiver.
     ending: watch::Sender<Option<Ending>>,
     /// Kept open until the task has exited.
@@ -52,7 +58,7 @@ impl Client {
     /// The first ending counts.
     fn end(&mut self, ending: Ending) {
         self.ending.send_modify(|known| _ = known.get_or_insert(ending));
-        self.started = None;
+        self.waiting = None;
     }
 }
 
@@ -64,12 +70,13 @@ impl fmt::Debug for Clients {
 
 impl Clients {
     pub(crate) fn new(changes: watch::Sender<u64>) -> Self {
-        Self { by_task: Mutex::default(), changes }
+        Self { by_task: Mutex::default(), deadlines: Mutex::default(), changes }
     }
 
     /// Tells a task's client that the task is being stopped. A command that then exits with 0 has
     /// not finished its work.
-    pub(crate) fn stopping(&self, task: TaskId) {
+    pub(crate) fn stopping(&self, task: TaskId, keeper: &Keeper) {
+        keeper.give_up();
         if let Some(client) = self.by_task.lock().get_mut(&task) {
             client.end(failure("the task was stopped before its command had finished"));
         }
@@ -85,20 +92,37 @@ impl Clients {
     /// Forgets the client of a removed task.
     pub(crate) fn forget(&self, task: TaskId) {
         self.by_task.lock().remove(&task);
+        self.deadlines.lock().remove(&task);
+    }
+
+    /// Checks whether a lost client still has time, which starts with the first call.
+    fn may_resume(&self, task: TaskId) -> bool {
+        let start = || {
+            let (deadline, notice) =
+                (Instant::now() + RESUME_TIMEOUT, Notice(self.changes.clone()));
+            tokio::spawn(async move {
+                sleep_until(deadline).await;
+                drop(notice);
+            });
+            deadline
+        };
+        Instant::now() < *self.deadlines.lock().entry(task).or_insert_with(start)
     }
 
     fn has(&self, task: TaskId) -> bool {
         self.by_task.lock().get(&task).is_some_and(Client::is_there)
     }
 
-    fn claim(&self, task: TaskId) -> Option<oneshot::Sender<Started>> {
-        self.by_task.lock().get_mut(&task).filter(|client| client.is_there())?.started.take()
+    fn claim(&self, task: TaskId) -> Option<WaitingClient> {
+        self.by_task.lock().get_mut(&task).filter(|client| client.is_there())?.waiting.take()
     }
 }
 
 /// A client that waits for the streams of its task.
 pub(crate) struct WaitingClient {
     pub(crate) streams: AttachedStreams,
+    /// To be started with the streams, if the client can resume.
+    pub(crate) keeper: Option<Keeper>,
     started: oneshot::Sender<Started>,
 }
 
@@ -112,19 +136,34 @@ impl WaitingClient {
 
 impl<E: TaskEntry> TaskTable<E> {
     /// Implements [`TaskAccess::attach`](crate::TaskAccess::attach).
-    pub(crate) async fn attach(&self, task: TaskId) -> Started {
+    pub(crate) async fn attach(
+        &self,
+        task: TaskId,
+        keeper: Keeper,
+    ) -> Result<OpenProgram, AccessError> {
         let (sender, started) = oneshot::channel();
         let (ending, ended) = watch::channel(None);
-        let client = Client { started: Some(sender), ending, input: None };
         // Under the lock of the entry, so that the client cannot miss the exit.
         let register = |entry: &mut E| {
-            let waits =
-                *entry.observation() == TaskObservation::Prepared && !self.clients.has(task);
-            let streams = entry.attached().filter(|_| waits)?;
+            let streams = entry.attached()?;
+            let mut client = Client { waiting: None, ending, input: None };
+            if keeper.exists() {
+                // The receiver is in this function.
+                let _ = sender.send(Ok(None));
+            } else if *entry.observation() == TaskObservation::Prepared && !self.clients.has(task) {
+                let keeper = streams.resumable.then(|| keeper.clone());
+                client.waiting = Some(WaitingClient { streams, keeper, started: sender });
+            } else {
+                return None;
+            }
+            if let Some(exit) = entry.observation().exit() {
+                client.end(ending_of(exit));
+            }
             self.clients.by_task.lock().insert(task, client);
+            self.clients.deadlines.lock().remove(&task);
             Some(streams)
         };
-        let Ok(Some(streams)) = self.with_entry(task, register) else {
+        let Some(streams) = self.with_entry(task, register).map_err(AccessError::new)? else {
             return Err(AccessError(failure("the task is not waiting for a client")));
         };
         let mut presence = Presence { ended, _notice: Notice(self.clients.changes.clone()) };
@@ -132,17 +171,21 @@ impl<E: TaskEntry> TaskTable<E> {
         let Ok(started) = started.await else {
             return Err(AccessError(presence.ending().await));
         };
-        let OpenProgram { input, program, source } = started?;
+        let opened = started.transpose().unwrap_or_else(|| keeper.connect());
+        let OpenProgram { input, program, source } = opened.map_err(|error| {
+            AccessError(failure(format_args!("cannot use the task's streams: {error}")))
+        })?;
         let input = input.map(|input| SharedInput(Arc::new(Mutex::new(Some(input)))));
         // A terminal is hung up instead, which is how a shell expects to be ended.
         if streams.terminal.is_none()
+            && !streams.resumable
             && let Some(client) = self.clients.by_task.lock().get_mut(&task)
         {
             client.input.clone_from(&input);
         }
         Ok(OpenProgram {
             input: input.map(|input| Box::new(input) as _),
-            program: Box::new(AttachedProgram { output: program, drained: false, presence }),
+            program: Box::new(AttachedProgram { output: program, drained: None, presence }),
             source,
         })
     }
@@ -152,14 +195,14 @@ impl<E: TaskEntry> TaskTable<E> {
         &self,
         task: TaskId,
     ) -> Result<Option<WaitingClient>, RuntimeError> {
-        let Some(streams) = self.with_entry(task, |entry| entry.attached())? else {
+        if self.with_entry(task, |entry| entry.attached())?.is_none() {
             return Ok(None);
-        };
+        }
         let mut changes = self.changes();
         let arrival = async {
             while self.observation(task)? == TaskObservation::Prepared {
-                if let Some(started) = self.clients.claim(task) {
-                    return Ok(Some(WaitingClient { streams, started }));
+                if let Some(client) = self.clients.claim(task) {
+                    return Ok(Some(client));
                 }
                 // The table has the sender.
                 let _ = changes.changed().await;
@@ -173,9 +216,11 @@ impl<E: TaskEntry> TaskTable<E> {
     }
 
     /// Implements [`TaskAccess::is_abandoned`](crate::TaskAccess::is_abandoned).
-    pub(crate) fn is_abandoned(&self, task: TaskId) -> bool {
+    pub(crate) fn is_abandoned(&self, task: TaskId, keeper: &Keeper) -> bool {
         let attached = self.with_entry(task, |entry| entry.attached().is_some());
-        attached.unwrap_or(false) && !self.clients.has(task)
+        attached.unwrap_or(false)
+            && !self.clients.has(task)
+            && !(keeper.exists() && self.clients.may_resume(task))
     }
 }
 
@@ -222,21 +267,30 @@ impl Drop for Notice {
 /// The output of a task, followed by its exit.
 struct AttachedProgram {
     output: Box<dyn Program>,
-    drained: bool,
+    /// Set after the last output, to any remark that came with its end.
+    drained: Option<String>,
     presence: Presence,
 }
 
 #[async_trait]
 impl Program for AttachedProgram {
     async fn next(&mut self) -> ProgramEvent {
-        if !self.drained {
+        if self.drained.is_none() {
             let event = self.output.next().await;
-            if !matches!(event, ProgramEvent::Ended(Ending { code: 0, .. })) {
+            let ProgramEvent::Ended(Ending { code: 0, message }) = event else {
                 return event;
-            }
-            self.drained = true;
+            };
+            self.drained = Some(message);
         }
-        ProgramEvent::Ended(self.presence.ending().await)
+        let mut ending = self.presence.ending().await;
+        if ending.message.is_empty() {
+            ending.message = self.drained.clone().unwrap_or_default();
+        }
+        ProgramEvent::Ended(ending)
+    }
+
+    async fn signal(&mut self, signal: i32) {
+        self.output.signal(signal).await;
     }
 
     async fn resize(&mut self, size: TerminalSize) {

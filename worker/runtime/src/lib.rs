@@ -36,6 +36,7 @@ mod fd_socket;
 #[cfg(test)]
 mod fixture;
 mod interface;
+mod keeper;
 mod launch;
 mod launch_options;
 pub mod log;

@@ -2,15 +2,14 @@
 //! afterwards.
 
 use crate::cli_context::CliContext;
-use crate::command::exec;
 use crate::command::run_output::follow;
+use crate::command::{exec, run_input};
 use crate::error::Interrupted;
 use crate::value::env::Lookup;
 use crate::value::{entrypoint, env};
 use crate::{environment, fetch, output, terminal};
 use anyhow::{Context, bail};
 use clap::Args;
-use rustix::fs::FileType;
 use std::io;
 use std::pin::pin;
 use std::process::ExitCode;
@@ -39,8 +38,9 @@ Examples:
   weft run --like shop -it --entrypoint sh
 
 The command runs in a separate task, which receives none of the service's traffic and has no health check. If the
-image has an entrypoint, the command becomes its arguments. Input and output pass through unchanged. The task is
-stopped if the connection to it is lost; with --detach it needs none, and restarts on another node if its own fails.
+image has an entrypoint, the command becomes its arguments. Input and output pass through unchanged. Input that
+the command does not read is left for the calling script. Without --tty, the task outlives a restart of a daemon. It
+is stopped when weft exits; with --detach it goes on, and restarts on another node if its own fails.
 
 The exit code is the command's, or 125 if weft itself failed, the command could not be started or its output is
 incomplete, and 141 if the reader of the output has closed it.";
@@ -77,6 +77,9 @@ pub(crate) struct RunArgs {
     /// Forward standard input to the command [default: if it is a pipe or a file, and without --tty]
     #[arg(short, long)]
     interactive: bool,
+    /// Give the command no input, even if standard input is a pipe or a file
+    #[arg(long, conflicts_with = "interactive")]
+    no_stdin: bool,
     /// Allocate a pseudo-TTY
     #[arg(short, long)]
     tty: bool,
@@ -107,17 +110,11 @@ fn is_broken_pipe(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::BrokenPipe
 }
 
-/// Checks whether standard input is a pipe or a file. Some programs use sockets for pipes.
-fn input_is_redirected() -> bool {
-    let kinds = [FileType::Fifo, FileType::RegularFile, FileType::Socket];
-    let stat = rustix::fs::fstat(io::stdin());
-    stat.is_ok_and(|stat| kinds.contains(&FileType::from_raw_mode(stat.st_mode)))
-}
-
 async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<AccessEnded> {
     exec::check_terminal(args.interactive, args.tty)?;
     let streams = (!args.detach).then(|| AttachedStreams {
-        input: args.interactive || !args.tty && input_is_redirected(),
+        input: args.interactive || !args.tty && !args.no_stdin && run_input::is_redirected(),
+        resumable: !args.tty,
         terminal: args.tty.then(terminal::size),
     });
     // Handle signals before creating the job, so that it is always cleaned up.
@@ -148,7 +145,7 @@ async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<AccessE
                  incomplete, and binary data is altered; \"weft exec\" is exact"
             )]);
         }
-        follow(context, &client, &created).await
+        follow(context, &client, &created, args.interactive).await
     };
     let mut followed = pin!(command);
     let ended = tokio::select! {

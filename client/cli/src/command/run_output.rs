@@ -1,8 +1,8 @@
 //! Follows the task of `weft run` to its end: attached to it, or by its log in an older cluster.
 
 use crate::cli_context::CliContext;
-use crate::command::exec;
 use crate::command::service::logs;
+use crate::command::{exec, run_streams};
 use crate::convergence::progress_reporter::ProgressReporter;
 use crate::error::is_transient;
 use crate::{fetch, terminal};
@@ -30,6 +30,7 @@ pub(super) async fn follow(
     context: &CliContext,
     client: &Client,
     service: &Service,
+    interactive: bool,
 ) -> anyhow::Result<AccessEnded> {
     let name = service.spec.name.as_str();
     let mut progress = ProgressReporter::new(name, true, context.terminal.as_ref());
@@ -47,7 +48,13 @@ pub(super) async fn follow(
             Some((task, Step::Attach(streams))) => {
                 progress.clear();
                 match TaskStream::open(client, task.id.as_str(), &AccessOperation::Attach).await {
-                    Ok(stream) => return pass_on(stream, streams).await,
+                    Ok(stream) if streams.terminal.is_some() => {
+                        return pass_on(stream, streams).await;
+                    }
+                    Ok(stream) => {
+                        return run_streams::pass_on(client, task.id, stream, streams, interactive)
+                            .await;
+                    }
                     Err(StreamError::Refused(ended)) => {
                         return Ok(AccessEnded { code: NOT_RUN.into(), ..ended });
                     }
@@ -98,19 +105,17 @@ pub(super) async fn follow(
 
 /// Passes on the streams of a command, and the changes to the size of its terminal.
 async fn pass_on(stream: TaskStream, streams: AttachedStreams) -> anyhow::Result<AccessEnded> {
-    let tty = streams.terminal.is_some();
     let (events, queue) = mpsc::channel(1);
     let mut window = signal(SignalKind::window_change())?;
     let resize = async {
         // The size may have changed while the task was being prepared.
-        while tty
-            && events.send(Kind::Size(terminal::size().into())).await.is_ok()
+        while events.send(Kind::Size(terminal::size().into())).await.is_ok()
             && window.recv().await.is_some()
         {}
         std::future::pending().await
     };
     tokio::select! {
-        ended = exec::pass_on(stream, streams.input, tty, queue) => ended,
+        ended = exec::pass_on(stream, streams.input, true, queue) => ended,
         never = resize => never,
     }
 }

@@ -21,9 +21,12 @@ pub use cluster::ClusterAccess;
 pub use relay::relay;
 pub use tickets::{BadTicket, Ticket, Tickets};
 
-use futures::stream::BoxStream;
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
 use std::fmt;
+use std::task::Poll;
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use weft_proto::wire::AccessFrame;
 
@@ -36,6 +39,21 @@ pub struct AgentLink {
     pub to_agent: mpsc::Sender<AccessFrame>,
     /// Frames from the agent.
     pub from_agent: Frames,
+}
+
+impl AgentLink {
+    /// Cancels `lost` when the agent's frames end or fail.
+    pub(crate) fn notifying_loss(self, lost: CancellationToken) -> Self {
+        let Self { to_agent, mut from_agent } = self;
+        let watched = stream::poll_fn(move |context| {
+            let frame = from_agent.poll_next_unpin(context);
+            if matches!(frame, Poll::Ready(None | Some(Err(_)))) {
+                lost.cancel();
+            }
+            frame
+        });
+        Self { to_agent, from_agent: watched.boxed() }
+    }
 }
 
 impl fmt::Debug for AgentLink {

@@ -2,34 +2,47 @@
 
 use crate::orchestrator;
 use crate::store::State;
+use weft_proto::access::AttachedStreams;
 use weft_proto::object::{Feature, Node};
 use weft_proto::spec::ServiceSpec;
 
-/// Checks whether a node keeps a task waiting for its client.
-pub(in crate::api) fn is_supported_by(node: &Node) -> bool {
-    node.description.features.contains(&Feature::AttachedRuns)
+/// Checks whether a node serves such streams to a task's client.
+pub(in crate::api) fn is_supported_by(node: &Node, streams: AttachedStreams) -> bool {
+    node.description.features.contains(&feature(streams))
 }
 
-/// Makes the task an ordinary one while a manager or a node that could get it is older, as an older
-/// manager does. `weft run` then works as it did, and its client warns of that.
+fn feature(streams: AttachedStreams) -> Feature {
+    if streams.resumable { Feature::ResumableRuns } else { Feature::AttachedRuns }
+}
+
+/// Drops what a manager, or a node that could get the task, is too old for, as an older manager
+/// does. `weft run` then works as it did, and its client warns of that.
 pub(in crate::api) fn drop_if_unsupported(state: &State, spec: &mut ServiceSpec) {
-    if spec.task.options.attached.is_none() {
-        return;
-    }
-    let mut older = state.nodes().filter(|node| !is_supported_by(node));
-    if state.manager_without(Feature::AttachedRuns).is_some()
-        || older.any(|node| orchestrator::may_run_on(node, &spec.task))
-    {
-        spec.task.options.attached = None;
-    }
+    let Some(wanted) = spec.task.options.attached else { return };
+    let is_supported = |streams: &AttachedStreams| {
+        let mut older = state.nodes().filter(|node| !is_supported_by(node, *streams));
+        state.manager_without(feature(*streams)).is_none()
+            && !older.any(|node| orchestrator::may_run_on(node, &spec.task))
+    };
+    spec.task.options.attached =
+        [wanted, AttachedStreams { resumable: false, ..wanted }].into_iter().find(is_supported);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::fixture::{node, service, state};
-    use weft_proto::access::AttachedStreams;
     use weft_proto::spec::Availability;
+
+    #[test]
+    fn a_run_that_a_node_could_not_resume_is_still_attached() {
+        let (mut spec, mut older) = (service(1, 1).spec, node(2));
+        older.description.features.remove(&Feature::ResumableRuns);
+        let plain = AttachedStreams::default();
+        spec.task.options.attached = Some(AttachedStreams { resumable: true, ..plain });
+        drop_if_unsupported(&state(vec![node(1).into(), older.into()]), &mut spec);
+        assert_eq!(spec.task.options.attached, Some(plain));
+    }
 
     #[test]
     fn a_run_is_attached_unless_an_older_node_could_get_it() {

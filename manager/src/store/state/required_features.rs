@@ -154,6 +154,7 @@ impl State {
             // Nothing is stored, or nothing that an older manager must keep.
             Feature::Access
             | Feature::AttachedRuns
+            | Feature::ResumableRuns
             | Feature::DataPaths
             | Feature::NodeHealth
             | Feature::SpecVersions

@@ -7,6 +7,7 @@ pub(crate) mod fetch_script;
 pub(crate) mod install_script;
 pub(crate) mod package;
 pub(crate) mod released;
+mod released_scripts;
 pub(crate) mod ssh;
 pub(crate) mod systemd;
 pub(crate) mod tutorial;

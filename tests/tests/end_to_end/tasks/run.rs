@@ -15,15 +15,15 @@ use weft_tests::{Cluster, Docker, Workstation, peak_megabytes};
 /// Size of the data that passes through: more than all buffers on the way hold.
 const DATA_BYTES: u64 = 6_000_003;
 /// The services to run like: a process and a Docker container on n2, and a Podman container on n3.
-const SERVICES: [&str; 3] = ["process", "docker", "podman"];
+pub(crate) const SERVICES: [&str; 3] = ["process", "docker", "podman"];
 
-fn use_engine(cluster: &Cluster, worker: &Host, engine: &Docker) -> anyhow::Result<()> {
+pub(crate) fn use_engine(cluster: &Cluster, worker: &Host, engine: &Docker) -> anyhow::Result<()> {
     worker.start_daemon_with(&["--container-engine", &engine.socket().display().to_string()])?;
     Ok(worker.wait_ready(cluster.timeout())?)
 }
 
 /// The containers have a terminal, which their runs must not get.
-fn start_cluster(name: &str) -> anyhow::Result<(Cluster, [Docker; 2])> {
+pub(crate) fn start_cluster(name: &str) -> anyhow::Result<(Cluster, [Docker; 2])> {
     let cluster = Cluster::start(name, 1, 2)?;
     let (rig, workers) = (&cluster.rig, &cluster.workers);
     let engines = [Docker::start(rig, &workers[0])?, Docker::start_podman(rig, &workers[1])?];
@@ -173,13 +173,13 @@ fn a_run_passes_exact_bytes_or_fails() -> anyhow::Result<()> {
         cluster.first_manager().weft_ok(&["service", "rm", id])?;
     }
     check_exit(removed, 125, "a removed job")?;
-    let cut = [begin(&workstation, "process", willing)?, begin(&workstation, "docker", willing)?];
-    cluster.workers[0].kill_daemon()?;
-    cut.into_iter().try_for_each(|child| check_exit(child, 125, "a killed daemon"))?;
-    use_engine(&cluster, &cluster.workers[0], &docker)?;
-    let cut = begin(&workstation, "podman", willing)?;
+    let resumed = SERVICES.map(|like| begin(&workstation, like, "read code; exit $code"));
     cluster.restart(cluster.first_manager())?;
-    check_exit(cut, 125, "a killed manager")?;
+    for child in resumed {
+        let mut child = child?;
+        child.stdin.as_mut().context("no input")?.write_all(b"7\n")?;
+        check_exit(child, 7, "a killed manager")?;
+    }
     wait_stopped(&cluster)?;
     let cut = begin(&workstation, "docker", willing)?;
     docker.kill()?;

@@ -64,11 +64,11 @@ impl TaskAccess for EngineRuntime {
     }
 
     async fn attach(&self, task: TaskId) -> Result<OpenProgram, AccessError> {
-        self.shared.tasks.attach(task).await
+        self.shared.tasks.attach(task, self.shared.keeper(task)).await
     }
 
     fn is_abandoned(&self, task: TaskId) -> bool {
-        self.shared.tasks.is_abandoned(task)
+        self.shared.tasks.is_abandoned(task, &self.shared.keeper(task))
     }
 
     async fn files(

@@ -1,19 +1,23 @@
 //! Carries the standard streams of a container that was launched for a client.
 
 use crate::access::Ending;
-use crate::attached::failure;
+use crate::attached::{WaitingClient, failure};
+use crate::engine::Shared;
 use crate::engine::attach::upgrade;
 use crate::engine::client::{Engine, EngineKind};
-use crate::engine::container::inspect;
-use crate::engine::output::EngineOutput;
+use crate::engine::container::inspect_with;
+use crate::engine::output::{CLOSED_EARLY, EngineOutput};
+use crate::keeper::{Container, Keeper, Source};
 use crate::{OpenProgram, Program, ProgramEvent};
 use async_trait::async_trait;
+use bollard::Docker;
 use bollard::query_parameters::ResizeContainerTTYOptionsBuilder;
 use std::io;
 use tokio::io::AsyncWrite;
 use tokio::net::UnixStream;
 use tokio::net::unix::OwnedWriteHalf;
 use tokio::task::JoinSet;
+use weft_proto::TaskId;
 use weft_proto::access::{AttachedStreams, TerminalSize};
 
 /// The connections that are attached to a container.
@@ -49,8 +53,38 @@ pub(super) async fn connect(
     Ok(connection)
 }
 
-/// Returns the streams of a container that has started.
-pub(super) fn open(
+impl Shared {
+    pub(super) fn keeper(&self, task: TaskId) -> Keeper {
+        Keeper::in_dir(&self.files.dir(task))
+    }
+}
+
+/// Gives a client the streams of a container that has started.
+pub(super) fn serve(
+    engine: &Engine,
+    container: &str,
+    client: WaitingClient,
+    connection: Connection,
+) {
+    let streams = client.streams;
+    let Some(keeper) = &client.keeper else {
+        return client.serve(Ok(Some(open(engine, container, streams, connection))));
+    };
+    let api = engine.docker.client_version();
+    let source = Source::Container(Container {
+        engine: engine.socket.to_path_buf(),
+        api: (api.major_version, api.minor_version),
+        id: container.to_owned(),
+    });
+    let kept = std::iter::once(connection.output)
+        .chain(connection.input)
+        .map(|stream| stream.into_std().map(Into::into))
+        .collect::<io::Result<Vec<_>>>()
+        .and_then(|fds| keeper.spawn(source, streams.input, &fds));
+    client.serve(kept.map(|()| None));
+}
+
+fn open(
     engine: &Engine,
     container: &str,
     streams: AttachedStreams,
@@ -62,7 +96,7 @@ pub(super) fn open(
         None if streams.input => (Some(Box::new(write)), None),
         None => (None, Some(write)),
     };
-    let pid = pid(engine.clone(), container.to_owned());
+    let pid = pid(engine.docker.clone(), container.to_owned());
     let mut program = ContainerOutput {
         engine: engine.clone(),
         container: container.to_owned(),
@@ -76,8 +110,9 @@ pub(super) fn open(
     OpenProgram { input, program: Box::new(program), source: None }
 }
 
-async fn pid(engine: Engine, container: String) -> Option<u32> {
-    let pid = inspect(&engine, &container).await.ok()??.state?.pid?;
+/// Returns `None` if the container has exited.
+pub(crate) async fn pid(docker: Docker, container: String) -> Option<u32> {
+    let pid = inspect_with(&docker, &container).await.ok()??.state?.pid?;
     u32::try_from(pid).ok().filter(|pid| *pid > 0)
 }
 
@@ -116,9 +151,7 @@ impl Program for ContainerOutput {
         if self.output.is_complete() && self.engine.docker.ping().await.is_ok() {
             return ProgramEvent::Ended(Ending::default());
         }
-        ProgramEvent::Ended(failure(
-            "the container engine closed the command's streams early, so its output is incomplete",
-        ))
+        ProgramEvent::Ended(failure(CLOSED_EARLY))
     }
 
     async fn resize(&mut self, size: TerminalSize) {

@@ -46,9 +46,16 @@ pub(super) async fn inspect(
     engine: &Engine,
     container: &str,
 ) -> Result<Option<ContainerInspectResponse>, Error> {
+    inspect_with(&engine.docker, container).await
+}
+
+pub(super) async fn inspect_with(
+    docker: &bollard::Docker,
+    container: &str,
+) -> Result<Option<ContainerInspectResponse>, Error> {
     let mut retries = 0..TRANSIENT_RETRIES;
     loop {
-        match engine.docker.inspect_container(container, None).await {
+        match docker.inspect_container(container, None).await {
             Err(error) if status(&error) == Some(NOT_FOUND) => return Ok(None),
             // It is being removed, or between two states: Podman reports a container as "stopped"
             // until its cleanup is complete.
@@ -109,8 +116,7 @@ pub(super) async fn start_container(
     if let Some(connection) = connection.filter(|_| !started.as_ref().is_err_and(is_response))
         && let Some(client) = waiting.lock().take()
     {
-        let open = attached::open(engine, container, client.streams, connection);
-        client.serve(Ok(open));
+        attached::serve(engine, container, client, connection);
     }
     let unanswered = match started {
         Ok(()) => {

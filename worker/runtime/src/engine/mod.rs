@@ -11,7 +11,7 @@
 
 mod access;
 mod attach;
-mod attached;
+pub(crate) mod attached;
 mod cdi;
 mod client;
 mod cluster_images;
@@ -44,7 +44,7 @@ mod needed_images;
 mod new_volumes;
 pub mod oci;
 mod oom;
-mod output;
+pub(crate) mod output;
 mod preflight;
 mod pulled_images;
 pub mod registry;
@@ -408,7 +408,7 @@ impl Runtime for EngineRuntime {
         policy: StopPolicy,
     ) -> Result<TaskObservation, RuntimeError> {
         let shared = &self.shared;
-        shared.tasks.clients.stopping(task);
+        shared.tasks.clients.stopping(task, &shared.keeper(task));
         if let Some(preparation) = shared.preparing.lock().remove(&task) {
             preparation.cancel.cancel();
             return Ok(shared.not_started("it was stopped before it started".to_owned()));

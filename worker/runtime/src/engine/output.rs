@@ -24,6 +24,10 @@ const PID_TIMEOUT: Duration = Duration::from_millis(500);
 /// How much later than the end of the output the exit may be noticed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// What a client is told if the output is not complete.
+pub(crate) const CLOSED_EARLY: &str =
+    "the container engine closed the command's streams early, so its output is incomplete";
+
 /// What is known about the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Life {
@@ -45,7 +49,7 @@ impl Life {
 }
 
 /// The output of a process.
-pub(super) struct EngineOutput {
+pub(crate) struct EngineOutput {
     /// `None` marks the end of the output of a process that has exited.
     chunks: mpsc::Receiver<Option<Bytes>>,
     /// Bytes that were received and not returned yet.
@@ -57,7 +61,7 @@ pub(super) struct EngineOutput {
 
 impl EngineOutput {
     /// Starts reading. `pid` resolves to the ID of the process, or to `None` if that has exited.
-    pub(super) fn read(
+    pub(crate) fn read(
         stream: impl AsyncRead + Send + Unpin + 'static,
         terminal: bool,
         pid: impl Future<Output = Option<u32>> + Send + 'static,
@@ -79,7 +83,7 @@ impl EngineOutput {
     }
 
     /// Returns the next output; `None` at the end. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Option<ProgramEvent> {
+    pub(crate) async fn next(&mut self) -> Option<ProgramEvent> {
         loop {
             let event = match &mut self.streams {
                 None if !self.received.is_empty() => {
@@ -99,7 +103,7 @@ impl EngineOutput {
     }
 
     /// Checks, at the end, that the engine did not close the stream early.
-    pub(super) fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.exited && !self.streams.as_ref().is_some_and(Multiplexed::is_in_frame)
     }
 }

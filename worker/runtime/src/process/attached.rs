@@ -1,10 +1,12 @@
 //! Receives the standard streams of a process task that was launched for a client.
 
+use super::Shared;
 use crate::access::Ending;
-use crate::attached::{WaitingClient, failure};
+use crate::attached::WaitingClient;
 use crate::byte_source::ByteSource;
+use crate::keeper::{Keeper, Source};
 use crate::session_helper::{non_blocking, window};
-use crate::{AccessError, OpenProgram, Program, ProgramEvent, fd_socket};
+use crate::{OpenProgram, Program, ProgramEvent, fd_socket};
 use async_trait::async_trait;
 use bytes::Bytes;
 use std::io;
@@ -12,7 +14,14 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::Stdio;
 use tokio::net::unix::pipe;
+use weft_proto::TaskId;
 use weft_proto::access::TerminalSize;
+
+impl Shared {
+    pub(super) fn keeper(&self, task: TaskId) -> Keeper {
+        Keeper::in_dir(&self.config.tasks_dir.join(task.as_str()))
+    }
+}
 
 /// Returns the socket through which the task's init process sends its streams, and passes those on
 /// to the client when they arrive.
@@ -21,9 +30,12 @@ pub(super) fn await_streams(client: WaitingClient) -> io::Result<Stdio> {
     tokio::task::spawn_blocking(move || {
         // If the task fails before it has streams, its exit tells the client why.
         if let Ok(((), fds)) = fd_socket::receive(&socket) {
-            let opened = open(fds, client.streams.input).map_err(|error| {
-                AccessError(failure(format_args!("cannot use the task's streams: {error}")))
-            });
+            let opened = match &client.keeper {
+                Some(keeper) => {
+                    keeper.spawn(Source::Process, client.streams.input, &fds).map(|()| None)
+                }
+                None => open(fds, client.streams.input).map(Some),
+            };
             client.serve(opened);
         }
     });
@@ -31,7 +43,7 @@ pub(super) fn await_streams(client: WaitingClient) -> io::Result<Stdio> {
 }
 
 /// `fds` are a terminal, or the pipes for input, output and errors.
-fn open(fds: Vec<OwnedFd>, has_input: bool) -> io::Result<OpenProgram> {
+pub(crate) fn open(fds: Vec<OwnedFd>, has_input: bool) -> io::Result<OpenProgram> {
     let mut fds = fds.into_iter();
     let (input, output, errors, terminal) = match (fds.next(), fds.next(), fds.next()) {
         (Some(input), Some(output), errors) => (input, output, errors, None),

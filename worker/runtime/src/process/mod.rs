@@ -2,7 +2,7 @@
 
 mod access;
 mod adopt;
-mod attached;
+pub(crate) mod attached;
 mod health_check;
 mod idle;
 mod ports;
@@ -173,7 +173,7 @@ impl Runtime for ProcessRuntime {
         task: TaskId,
         policy: StopPolicy,
     ) -> Result<TaskObservation, RuntimeError> {
-        self.shared.tasks.clients.stopping(task);
+        self.shared.tasks.clients.stopping(task, &self.shared.keeper(task));
         self.shared.stop(task, policy).await
     }
 

@@ -43,6 +43,7 @@ pub(crate) use user_and_groups::resolve_account;
 
 pub(crate) use mounts::unescape;
 
+use crate::keeper::{self, TASK_KEEPER};
 use crate::task_dir::TaskDir;
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
@@ -66,14 +67,15 @@ pub const TASK_REAPER: &str = "task-reaper";
 pub const TASK_SESSION: &str = "task-session";
 
 /// All subcommands of this module.
-pub const SUBCOMMANDS: [&str; 5] = [SHIM, TASK_INIT, TASK_EXEC, TASK_REAPER, TASK_SESSION];
+pub const SUBCOMMANDS: [&str; 6] =
+    [SHIM, TASK_INIT, TASK_EXEC, TASK_REAPER, TASK_SESSION, TASK_KEEPER];
 
 /// Provides the time; passed in by the main program.
 pub type Clock = fn() -> SystemTime;
 
 /// Runs `shim <task directory>`, `task-init <task directory>`, `task-exec <task directory>
-/// <milliseconds> <command>...`, `task-session`, or `task-reaper` inside a task. The second returns
-/// only if the task's command could not be executed.
+/// <milliseconds> <command>...`, `task-session`, `task-keeper`, or `task-reaper` inside a task. The
+/// second returns only if the task's command could not be executed.
 pub fn main(mut args: impl Iterator<Item = OsString>, now: Clock) -> ExitCode {
     let verb = args.next();
     if verb.as_ref().is_some_and(|verb| verb == TASK_REAPER) {
@@ -81,6 +83,9 @@ pub fn main(mut args: impl Iterator<Item = OsString>, now: Clock) -> ExitCode {
     }
     if verb.as_ref().is_some_and(|verb| verb == TASK_SESSION) {
         return session::run();
+    }
+    if verb.as_ref().is_some_and(|verb| verb == TASK_KEEPER) {
+        return keeper::run();
     }
     let dir = args.next();
     let rest: Vec<OsString> = args.collect();

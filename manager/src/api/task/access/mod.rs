@@ -25,6 +25,7 @@ use tonic::{Request, Response, Status, Streaming};
 use weft_pki::{UserProof, peer_of};
 use weft_proto::access::{AccessOperation, FRAMES};
 use weft_proto::object::Task;
+use weft_proto::resumable::CLIENT_LEFT;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::{NodeId, wire};
 
@@ -195,6 +196,8 @@ impl ControlService {
         let (to_client, response) = mpsc::channel(FRAMES);
         let permissions = CallerPermissions::current(client.proof.as_deref(), task.id, order);
         let (store, stop) = (self.replica.store.clone(), self.replica.stop.clone());
+        let resumable = *order == AccessOperation::Attach
+            && task.spec.options.attached.is_some_and(|streams| streams.resumable);
         tokio::spawn(async move {
             let started = Instant::now();
             let cut = async {
@@ -203,7 +206,14 @@ impl ControlService {
                     () = ended.cancelled() => Status::cancelled("the port forward was closed"),
                 }
             };
+            let (to_agent, agent_lost) = (link.to_agent.clone(), CancellationToken::new());
+            let link = link.notifying_loss(agent_lost.clone());
             let ended = relay(client.frames, to_client, link, cut).await;
+            if resumable && ended.is_none() && !stop.is_cancelled() && !agent_lost.is_cancelled() {
+                // Without this frame, the node stops the command after a timeout.
+                let _ = to_agent.try_send(Kind::Signal(CLIENT_LEFT).into());
+            }
+            drop(to_agent);
             if let Some(record) = record {
                 record.end(started.elapsed(), ended.as_ref()).await;
             }

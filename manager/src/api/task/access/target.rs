@@ -75,10 +75,10 @@ pub(super) fn waiting_task(
     let id = find_task(state, scope, target)?;
     let task = state.task(id).ok_or(ApiError::CreatedButRemoved("task"))?;
     let node = task.node.and_then(|node| state.node(node));
-    let Some(node) = node.filter(|_| task.spec.options.attached.is_some()) else {
+    let Some((node, streams)) = node.zip(task.spec.options.attached) else {
         return Err(ApiError::NotRunning(format!("{} is not waiting for a client", task.name())));
     };
-    if !attached_run::is_supported_by(node) {
+    if !attached_run::is_supported_by(node, streams) {
         return Err(ApiError::NotRunning(format!(
             "{} runs without its input and output: its node {} runs an older release: upgrade it",
             task.name(),
