@@ -13,12 +13,13 @@ run() {
 after_restart() { until [ -e restarted ]; do sleep 0.1; done; }
 expect() { cmp - "$1" || { echo "$like: $1 ends with: $(tail -n 2 "$1")" && false; }; }
 
+# This one is cut with full buffers in both directions.
+seq 1500000 | run 'exec cat' | { dd bs=1M count=2 iflag=fullblock status=none && touch full && after_restart && cat; } >copied &
+until [ -e full ]; do sleep 0.1; done
 steps='for step in 1 2 3 4 5 6 7 8; do echo $step; sleep 1; done; exit 7'
 run "$steps" </dev/null >no-input &
 echo rest | { run "$steps" && cat; } >unread-input &
-# This one is cut with full buffers in both directions.
-seq 1500000 | run 'exec cat' | { dd bs=1M count=2 iflag=fullblock status=none && touch full && after_restart && cat; } >copied &
-until [ -s no-input ] && [ -s unread-input ] && [ -e full ]; do sleep 0.1; done
+until [ -s no-input ] && [ -s unread-input ]; do sleep 0.1; done
 touch begun
 wait
 

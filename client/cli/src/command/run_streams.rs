@@ -11,6 +11,7 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
+use tonic::Code;
 use weft_client::task_stream::{StreamError, TaskStream, write_output};
 use weft_client::{Client, RequestError};
 use weft_proto::TaskId;
@@ -57,6 +58,10 @@ fn tolerate_lost_connection(error: StreamError) -> anyhow::Result<()> {
         // A daemon that has just started may not know the task yet.
         StreamError::Refused(ended) if ended.code != i32::from(NOT_RUN) => Ok(()),
         StreamError::Refused(ended) => bail!(ended.message),
+        // These are the codes of a connection that breaks within a response.
+        StreamError::Request(error) if matches!(error.code(), Code::Unknown | Code::Internal) => {
+            Ok(())
+        }
         StreamError::Request(error) => {
             let error = error.into();
             if is_transient(&error) { Ok(()) } else { Err(error) }
