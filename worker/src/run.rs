@@ -22,7 +22,7 @@ use crate::reconciler::{
 use crate::stats::{Sampler, SamplerConfig};
 use crate::task::NodeFacts;
 use crate::trace::KernelTracer;
-use crate::volume_jobs::{JobRunner, JobSetting, ManagerCalls};
+use crate::volume_jobs::{JobRunner, JobSetting, ManagerCalls, MemoryDirs};
 use crate::volumes::{NodeData, NodeDataConfig, VolumeLink};
 use crate::{health, http_router, log_owners, reconciler};
 use std::net::{IpAddr, SocketAddr};
@@ -322,6 +322,7 @@ fn volume_jobs(
         runtime: Arc::clone(runtime),
         managers: ManagerCalls::new(dialer(live), desired, config.own_manager),
         clock: Arc::clone(&config.clock),
+        memory: MemoryDirs::below(&config.run_dir),
         pausing: parking_lot::Mutex::default(),
     })
 }

@@ -1,7 +1,7 @@
 //! Plans global services: one task on every eligible node (a DaemonSet). The slot is the node's
 //! number.
 
-use crate::orchestrator::node_eligibility::{NodeEligibility, node_eligibility};
+use crate::orchestrator::node_eligibility::{NodeEligibility, node_eligibility, outdated_hostname};
 use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
 use crate::orchestrator::reconcile;
 use crate::orchestrator::replacement_order::supports_preparing;
@@ -27,7 +27,12 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, selected: &
     };
     for node in nodes {
         let history = histories.remove(&node.id).unwrap_or_default();
-        match node_eligibility(node, spec) {
+        let eligibility = node_eligibility(node, spec);
+        let is_renamed = matches!(eligibility, NodeEligibility::Exclude(_))
+            && history
+                .wanted()
+                .any(|task| task.spec == *spec && outdated_hostname(state, task).is_some());
+        match if is_renamed { NodeEligibility::KeepRunning } else { eligibility } {
             NodeEligibility::Run => slots.push(Slot { key: slot_key(node, 0), history }),
             NodeEligibility::KeepRunning if is_handing_over(node, &history) => {
                 slots.push(Slot { key: slot_key(node, 0), history });

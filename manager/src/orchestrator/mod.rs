@@ -54,7 +54,7 @@ mod work_queue;
 #[cfg(test)]
 mod tests;
 
-pub use crate::orchestrator::node_eligibility::{lost_with, may_run_on};
+pub use crate::orchestrator::node_eligibility::{lost_with, may_run_on, outdated_hostname};
 pub use incremental::Orchestrator;
 pub use node_return::reschedule_delay;
 pub use pending_reason::{PendingReason, pending_reasons};

@@ -5,7 +5,7 @@ use crate::store::State;
 use crate::volumes;
 use std::sync::Arc;
 use weft_proto::object::{Feature, Node, NodeState, Task};
-use weft_proto::spec::{Availability, TaskSpec};
+use weft_proto::spec::{Availability, Constraint, TaskSpec};
 use weft_proto::task_state::TaskState;
 
 /// Reason to replace a task on its node.
@@ -60,6 +60,7 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
                     && task.status.state >= TaskState::Assigned
                     && state.is_on_grown_network(&task.spec);
                 spec_mismatch(node, &task.spec)
+                    .filter(|_| outdated_hostname(state, task).is_none())
                     .or_else(|| older.then(|| "its node runs an older release".to_owned()))
                     .or_else(|| volumes::misplaced(state, task))
                     .map(Eviction::MustMove)
@@ -73,6 +74,18 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
 fn is_held(state: &State, task: &Task) -> bool {
     volumes::switching_job(state, task).is_some()
         && state.service(task.service).is_some_and(|service| !service.spec.mode.is_job())
+}
+
+/// Returns the constraint that a running task with data no longer meets, if all that has changed is its
+/// node's name. Such a task stays: its replacement could only wait for the data, and the name changes
+/// at some later start of the daemon, when nobody expects an outage.
+pub fn outdated_hostname<'a>(state: &State, task: &'a Task) -> Option<&'a Constraint> {
+    let is_of_name = |constraint: &Constraint| constraint.key == "node.hostname";
+    let node = state.node(task.node?).filter(|_| task.status.state == TaskState::Running)?;
+    let unmet = task.spec.constraints.iter().find(|it| is_of_name(it) && !node.meets(it))?;
+    let mut rest = TaskSpec::clone(&task.spec);
+    rest.constraints.retain(|it| !is_of_name(it));
+    (may_run_on(node, &rest) && volumes::exclusive_data(state, task).is_some()).then_some(unmet)
 }
 
 /// Returns what the node lacks for the spec, regardless of its load.

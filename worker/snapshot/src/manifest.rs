@@ -65,8 +65,10 @@ impl Manifest {
                 Err(_) => break,
             }
         }
-        fs::remove_dir_all(dir)?;
-        Ok(Manifest(config().open()?))
+        if dir.exists() {
+            fs::remove_dir_all(dir)?;
+        }
+        Ok(Manifest(config().open().map_err(readable)?))
     }
 
     pub(crate) fn header(&self) -> Header {
@@ -76,43 +78,48 @@ impl Manifest {
 
     /// Stores the header, and syncs the manifest.
     pub(crate) fn set_header(&self, header: &Header) -> io::Result<()> {
-        self.0.insert([HEADER], header.encode_to_vec())?;
-        self.0.flush()?;
+        self.0.insert([HEADER], header.encode_to_vec()).map_err(readable)?;
+        self.0.flush().map_err(readable)?;
         Ok(())
     }
 
     /// Lists the entries by key. It sees no changes to those that it has passed.
     pub(crate) fn entries(&self) -> impl Iterator<Item = io::Result<(Key, Entry)>> + use<> {
         self.0.scan_prefix([ENTRY]).map(|pair| {
-            let (key, value) = pair?;
+            let (key, value) = pair.map_err(readable)?;
             Ok((key[1..].to_vec(), Entry::decode(&*value)?))
         })
     }
 
     pub(crate) fn put(&self, key: &[u8], entry: &Entry) -> io::Result<()> {
-        self.0.insert([&[ENTRY], key].concat(), entry.encode_to_vec())?;
+        self.0.insert([&[ENTRY], key].concat(), entry.encode_to_vec()).map_err(readable)?;
         Ok(())
     }
 
     pub(crate) fn remove(&self, key: &[u8]) -> io::Result<()> {
-        self.0.remove([&[ENTRY], key].concat())?;
+        self.0.remove([&[ENTRY], key].concat()).map_err(readable)?;
         Ok(())
     }
 
     /// Returns the hashes of a chunk other than the first.
     pub(crate) fn hashes(&self, key: &[u8], chunk: u64) -> io::Result<Vec<u8>> {
-        Ok(self.0.get(hashes_key(key, chunk))?.map(|bytes| bytes.to_vec()).unwrap_or_default())
+        Ok(self
+            .0
+            .get(hashes_key(key, chunk))
+            .map_err(readable)?
+            .map(|bytes| bytes.to_vec())
+            .unwrap_or_default())
     }
 
     pub(crate) fn put_hashes(&self, key: &[u8], chunk: u64, hashes: &[u8]) -> io::Result<()> {
-        self.0.insert(hashes_key(key, chunk), hashes)?;
+        self.0.insert(hashes_key(key, chunk), hashes).map_err(readable)?;
         Ok(())
     }
 
     /// Forgets the hashes of a file's chunks from `first` on.
     pub(crate) fn remove_hashes(&self, key: &[u8], first: u64) -> io::Result<()> {
         for found in self.0.range(hashes_key(key, first)..hashes_key(key, u64::MAX)).keys() {
-            self.0.remove(found?)?;
+            self.0.remove(found.map_err(readable)?).map_err(readable)?;
         }
         Ok(())
     }
@@ -128,7 +135,7 @@ impl Manifest {
             Some((&ENTRY, key)) => {
                 self.put(key, &Entry { settled: false, ..Entry::decode(value)? })
             }
-            Some((&HASHES, _)) => Ok(self.0.insert(key, value).map(drop)?),
+            Some((&HASHES, _)) => self.0.insert(key, value).map(drop).map_err(readable),
             Some(_) | None => Ok(()),
         }
     }
@@ -136,4 +143,12 @@ impl Manifest {
 
 fn hashes_key(key: &[u8], chunk: u64) -> Vec<u8> {
     [&[HASHES][..], blake3::hash(key).as_bytes(), &chunk.to_be_bytes()].concat()
+}
+
+/// sled repeats an error of the disk in its debug format, so only the kind of that is of use.
+pub(crate) fn readable(error: sled::Error) -> io::Error {
+    let error = io::Error::from(error);
+    let why =
+        if error.raw_os_error().is_some() { error.to_string() } else { error.kind().to_string() };
+    io::Error::new(error.kind(), format!("cannot keep the list of copied files: {why}"))
 }

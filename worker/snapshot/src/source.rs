@@ -1,7 +1,7 @@
 //! Compares a directory with its manifest, and writes the differences to a stream.
 
 use crate::blocks::{self, CHUNK, Change, WINDOW};
-use crate::manifest::{Entry, Header, Manifest};
+use crate::manifest::{Entry, Header, Manifest, readable};
 use crate::stream::{Key, Kind, Meta, Op, Verb, Xattr, failed, path_of};
 use crate::survey::Listing;
 use crate::walk::{Leaf, Visitor, ctime, walk, xattrs};
@@ -94,7 +94,7 @@ impl Source {
     /// The disk or the stream failed.
     pub fn export(&self, out: &mut dyn Write) -> io::Result<()> {
         for pair in self.manifest.export() {
-            let (key, value) = pair?;
+            let (key, value) = pair.map_err(readable)?;
             Op::new(Verb::Describe, &key).write(&value, out)?;
         }
         Op::default().write(&[], out)

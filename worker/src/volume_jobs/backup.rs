@@ -4,7 +4,9 @@
 //! of the files that are being written, and references to the others. If one of those changes before
 //! restic is done, the snapshot is void, and the file is copied for the next one.
 
-use crate::volume_jobs::consistent_copy::{Copying, Fill, capture, is_trusted, live_pass, measure};
+use crate::volume_jobs::consistent_copy::{
+    Copying, Fill, SETTLE_TIME, capture, is_trusted, live_pass, measure,
+};
 use crate::volume_jobs::dump::dump;
 use crate::volume_jobs::job::Job;
 use crate::volume_jobs::remove_dir;
@@ -134,7 +136,13 @@ fn store_files(
     let deliver = &mut |index: usize, fill: Fill<'_>| fill_layer(&dirs[index], fill);
     // Where copies could take half of the free room, only files that change from now on are copied.
     let needed = sizes.iter().sum::<u64>().saturating_mul(2);
-    let has_room = volumes.iter().all(|volume| check_room(&volume.path, needed).is_ok());
+    let has_room = volumes.iter().all(|volume| {
+        job.in_memory(&volume.name).is_none() && check_room(&volume.path, needed).is_ok()
+    });
+    if !has_room {
+        // Files of a task that has just stopped would be copied too.
+        job.sleep(SETTLE_TIME)?;
+    }
     let quiet_since = if has_room { quiet_since(job, &names) } else { job.now() };
     let mut parents: Vec<_> = files.iter().map(|(_, repository)| repository.parent()).collect();
     for attempt in 1..=ATTEMPTS {

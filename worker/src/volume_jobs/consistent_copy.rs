@@ -19,7 +19,7 @@ const MAX_PASSES: usize = 5;
 const SHORT_PASS: Duration = Duration::from_millis(200);
 /// How old a change must be before the file's times are trusted to show the next one. Some file
 /// systems count in seconds.
-const SETTLE_TIME: Duration = Duration::from_secs(2);
+pub(super) const SETTLE_TIME: Duration = Duration::from_secs(2);
 /// Interval at which every file is read, whatever its times say.
 const TRUST_TIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// Shortest interval between passes while the tasks are being prepared on their new node.

@@ -1,12 +1,13 @@
 //! Gives the thread of a job its order, its progress, and blocking calls into the rest of the node.
 
 use crate::volume_jobs::JobSetting;
+use crate::volume_jobs::memory_dirs::is_full;
 use crate::volumes::{Located, Role, Spare, SpareId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -112,6 +113,8 @@ pub(super) struct Job {
     /// What the repositories had when they were last listed.
     pub(super) backups: Mutex<Vec<Vec<BackupRecord>>>,
     warnings: Mutex<Vec<String>>,
+    /// A directory on each disk that it has put work files on.
+    disks: Mutex<Vec<PathBuf>>,
     reporter: JoinHandle<()>,
 }
 
@@ -148,6 +151,7 @@ impl Job {
             progress,
             backups: Mutex::default(),
             warnings: Mutex::default(),
+            disks: Mutex::default(),
             reporter,
         }
     }
@@ -283,8 +287,30 @@ impl Job {
         self.change(self.setting.data.update_spares(|all| _ = all.get_mut(&id).map(update)))
     }
 
-    /// Returns the directory for the manifests and spools of a volume, on its disk.
+    /// Returns the job's directory `name` in memory, if it has that.
+    pub(super) fn in_memory(&self, name: &str) -> Option<PathBuf> {
+        self.setting.memory.find(self.order().job.id, name)
+    }
+
+    /// Returns a directory in memory if the disk of the directory `disk` is full, or was earlier in the job.
+    pub(super) fn instead_of(&self, disk: &Path, name: &str) -> io::Result<Option<PathBuf>> {
+        if self.in_memory(name).is_some() || is_full(disk) {
+            return self.setting.memory.create(self.order().job.id, name).map(Some);
+        }
+        self.disks.lock().push(disk.to_owned());
+        Ok(None)
+    }
+
+    /// Checks whether a disk has filled up since the job put work files on it.
+    pub(super) fn has_lost_room(&self) -> bool {
+        self.disks.lock().iter().any(|disk| is_full(disk))
+    }
+
+    /// Returns the directory for the manifests and spools of a volume: on its disk, unless that is full.
     pub(super) fn work_dir(&self, volume: &Located) -> io::Result<PathBuf> {
+        if let Some(dir) = self.instead_of(&volume.path, &volume.name)? {
+            return Ok(dir);
+        }
         let mut spares = self.spares().into_iter();
         let (id, spare) =
             match spares.find(|(_, it)| it.role == Role::Work && it.volume == volume.name) {

@@ -11,6 +11,7 @@ mod forget;
 mod job;
 mod list;
 mod managers;
+mod memory_dirs;
 mod next_step;
 mod peer_connection;
 mod receive;
@@ -24,17 +25,18 @@ mod switch;
 mod verify;
 
 pub(crate) use managers::ManagerCalls;
+pub(crate) use memory_dirs::MemoryDirs;
 
 use crate::volume_jobs::next_step::Duty;
 use crate::volumes::{DataRequests, NodeData};
 use job::{Job, Order};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 use tokio::sync::{Notify, watch};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
@@ -56,6 +58,7 @@ pub(crate) struct JobSetting {
     pub(crate) runtime: Arc<dyn Runtime>,
     pub(crate) managers: ManagerCalls,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) memory: MemoryDirs,
     /// Held during a pause. Two jobs may pause one task, and the first to end would thaw it.
     pub(crate) pausing: parking_lot::Mutex<()>,
 }
@@ -113,6 +116,12 @@ impl JobRunner {
         for started in self.started.values() {
             drop(tokio::time::timeout(POLL_INTERVAL, started.ended.cancelled()).await);
         }
+        self.free_memory(BTreeSet::new()).await;
+    }
+
+    async fn free_memory(&self, open: BTreeSet<VolumeJobId>) {
+        let setting = Arc::clone(&self.setting);
+        drop(spawn_blocking(move || setting.memory.keep_only(&open)).await);
     }
 
     /// Fetches the orders and follows them. Returns true if there are none.
@@ -158,6 +167,8 @@ impl JobRunner {
         if let Err(error) = self.setting.data.release(holds, expected).await {
             warn!(error, "cannot release the volumes of finished jobs");
         }
+        let open = orders.iter().map(|order| order.job.id).chain(self.started.keys().copied());
+        self.free_memory(open.collect()).await;
         orders.is_empty()
     }
 

@@ -63,13 +63,18 @@ impl Duty {
     /// Blocks until it is done or cancelled, and reports a failure.
     pub(super) fn perform(self, job: &Job) {
         let what = job.order().job.describe();
+        let mut may_repeat = matches!(self, Duty::Send | Duty::Backup);
         while let Err(error) = self.attempt(job) {
             if job.is_cancelled() {
                 return;
             }
+            if std::mem::take(&mut may_repeat) && job.has_lost_room() {
+                info!(%error, "a disk has filled up, so the {what} starts over");
+                continue;
+            }
             warn!(%error, duty = ?self, "the {what} has failed");
             if self != Duty::CleanUp {
-                return drop(job.report_with(JobEvent::Failed, 0, error.to_string()));
+                return drop(job.report_with(JobEvent::Failed, 0, explain(job, &error)));
             }
             if job.sleep(RETRY_DELAY).is_err() {
                 return;
@@ -95,5 +100,16 @@ impl Duty {
             Duty::Discard => switch::discard(job),
             Duty::CleanUp => switch::clean_up(job),
         }
+    }
+}
+
+fn explain(job: &Job, error: &io::Error) -> String {
+    let is_in_memory = job.order().job.names().any(|name| job.in_memory(name).is_some());
+    if is_in_memory && error.kind() == io::ErrorKind::StorageFull {
+        "its disk is full, and the work files do not fit in its memory either: free some space. A \
+         backup needs less after \"weft service stop\", unless the volume has weft.copy=stop"
+            .to_owned()
+    } else {
+        error.to_string()
     }
 }

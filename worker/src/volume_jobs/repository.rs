@@ -26,6 +26,11 @@ pub(super) const WRITER_TAG: &str = "weft-writer=";
 /// Maximum number of backups that are reported of a repository. Only an append-only one gets more.
 const MAX_REPORTED: usize = 5_000;
 
+/// In MiB. Every new pack is read back by a call of its own, but restic has several in its work
+/// directory at a time.
+const PACK_SIZE: &str = "64";
+const PACK_SIZE_IN_MEMORY: &str = "16";
+
 /// restic ends with the daemon, and yields to tasks.
 const WRAPPER: [&str; 6] = ["setpriv", "--pdeathsig", "KILL", "nice", "-n", "5"];
 
@@ -39,6 +44,7 @@ pub(super) struct Open<'a> {
     pub(super) snapshots: Vec<Snapshot>,
     /// Has what this node remembers about it.
     pub(super) dir: PathBuf,
+    pack_size: &'static str,
     /// Since when this cluster is the one that writes to it.
     writer: Option<Timestamp>,
     _forwarder: Option<Forwarder>,
@@ -98,7 +104,13 @@ fn open<'a>(
     let id = job.order().job.target.map(|id| id.to_string()).unwrap_or_default();
     let dir = setting.state_dir.join("restic").join(id).join(&order.path);
     // A listing may run beside another job, whose files these are.
-    let work_dir = (!job.order().job.is_listing()).then(|| prepare(&dir)).transpose()?;
+    let (work_dir, pack_size) = if job.order().job.is_listing() {
+        (None, PACK_SIZE)
+    } else if let Some(dir) = job.instead_of(&setting.state_dir, &format!(".restic-{index}"))? {
+        (Some(dir), PACK_SIZE_IN_MEMORY)
+    } else {
+        (Some(prepare(&dir)?), PACK_SIZE)
+    };
     let cancel = job.cancel.clone();
     let restic = Repository {
         wrapper: WRAPPER.map(Into::into).into(),
@@ -124,6 +136,7 @@ fn open<'a>(
         index,
         snapshots: snapshots.map_err(io::Error::other)?,
         dir,
+        pack_size,
         writer: target.writer,
         _forwarder: forwarder,
     })
@@ -172,8 +185,7 @@ impl Open<'_> {
         let time = DateTime::from_timestamp_millis(at.as_millis()).unwrap_or_default();
         let time = time.format("%Y-%m-%d %H:%M:%S").to_string();
         let tag = format!("{}{}", Snapshot::TIME_TAG, at.as_millis());
-        // Every new pack is read back by a call of its own.
-        let mut args = vec!["backup", "--json", "--pack-size", "64", "--host", "weft"];
+        let mut args = vec!["backup", "--json", "--pack-size", self.pack_size, "--host", "weft"];
         args.extend(["--time", &time, "--tag", &tag]);
         args.extend(parent.map_or(vec!["--force"], |parent| vec!["--parent", parent]));
         self.restic.call(&[&args, more].concat())

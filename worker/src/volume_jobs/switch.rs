@@ -1,6 +1,7 @@
 //! Puts new copies in the place of volumes, and puts away what a finished job has left.
 
 use crate::volume_jobs::job::Job;
+use crate::volume_jobs::memory_dirs::is_full;
 use crate::volume_jobs::{receive, send};
 use crate::volumes::{Role, Spare, remove_id};
 use std::io;
@@ -105,8 +106,13 @@ fn compare(
     let spares: Vec<_> = job.spares().into_iter().filter(|(_, it)| it.volume == name).collect();
     let old = spares.iter().find(|(_, it)| it.role == Role::Diverged && it.at == now);
     let work = spares.iter().find(|(_, it)| it.role == Role::Work);
-    let (Some((id, old)), Some((work_id, work))) = (old, work) else { return Ok(()) };
-    let source = Source::open(&old.data(), &work.dir.join(send::MANIFEST))?;
+    let dir = job.in_memory(name).or_else(|| work.map(|(_, work)| work.dir.clone()));
+    let (Some((id, old)), Some(dir)) = (old, dir) else { return Ok(()) };
+    let source = match Source::open(&old.data(), &dir.join(send::MANIFEST)) {
+        // Waiting for room would keep the user from discarding the copy that takes it.
+        Err(_) if is_full(&dir) => return Ok(()),
+        opened => opened?,
+    };
     if source.header().token != moved.token {
         return Ok(());
     }
@@ -123,7 +129,7 @@ fn compare(
         for (other, spare) in all.iter_mut().filter(|(_, spare)| spare.volume == name) {
             if other == id && changes == 0 {
                 spare.role = Role::Retired;
-            } else if other == work_id {
+            } else if spare.role == Role::Work {
                 spare.role = Role::Trash;
             }
         }

@@ -172,7 +172,9 @@ fn read_back(job: &Job, repository: &Open<'_>) -> Result<(), ResticError> {
         check.extend((day != known.day).then_some(part.as_str()));
     }
     restic.read(&check).run()?;
-    Ok(fs::write(path, serde_json::to_vec(&Checked { packs, day }).map_err(io::Error::from)?)?)
+    // Without the file, as on a full disk, the next backup reads more.
+    drop(fs::write(path, serde_json::to_vec(&Checked { packs, day }).map_err(io::Error::from)?));
+    Ok(())
 }
 
 /// A pack is named after its hash.

@@ -4,6 +4,7 @@ use crate::desired::Desired;
 use crate::volumes::inspect::{Found, Query};
 use crate::volumes::ledger::{Ledger, LedgerFile};
 use crate::volumes::record::Record;
+use crate::volumes::reserve::Reserve;
 use crate::volumes::single_writer::{Writer, conflict};
 use crate::volumes::survey::Survey;
 use crate::volumes::{DataRequests, Role, VolumeReport};
@@ -43,6 +44,8 @@ pub(super) struct Inventory {
     pub(super) survey: Survey,
     pub(super) ledger: Ledger,
     file: LedgerFile,
+    /// `None` unless it is known to be complete.
+    pub(super) reserve: Option<Reserve>,
     pub(super) found: BTreeMap<DataSource, Found>,
     users: BTreeMap<TaskId, User>,
     pub(super) new_id: fn() -> u64,
@@ -58,7 +61,16 @@ impl Inventory {
         let mut file = LedgerFile::at(file);
         let ledger = file.read().inspect_err(|why| error!("{why}")).unwrap_or_default();
         let (found, users) = (BTreeMap::new(), BTreeMap::new());
-        Inventory { node, survey: Survey::new(dir), ledger, file, found, users, new_id }
+        Inventory {
+            node,
+            survey: Survey::new(dir),
+            ledger,
+            file,
+            reserve: None,
+            found,
+            users,
+            new_id,
+        }
     }
 
     /// Reads the ledger if that has failed so far. Without it, an emptied volume looks like a new

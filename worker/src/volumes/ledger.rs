@@ -1,14 +1,16 @@
 //! Keeps on disk what the node remembers about its data.
 
+use crate::volumes::padded_file;
 use crate::volumes::record::Record;
 use crate::volumes::spare_dirs::{Spare, SpareId};
 use crate::volumes::swap::Swap;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::{fs, io};
+use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
-use weft_kernel::durable;
 use weft_proto::VolumeJobId;
 use weft_proto::spec::DataSource;
 
@@ -42,11 +44,14 @@ pub(super) struct LedgerFile {
     path: PathBuf,
     /// `None` until it has been read.
     saved: Option<Ledger>,
+    /// It is known to be writable on a full disk. That of an older release is not.
+    is_padded: bool,
+    writing: Arc<Mutex<()>>,
 }
 
 impl LedgerFile {
     pub(super) fn at(path: PathBuf) -> Self {
-        LedgerFile { path, saved: None }
+        LedgerFile { path, saved: None, is_padded: false, writing: Arc::default() }
     }
 
     pub(super) fn is_read(&self) -> bool {
@@ -68,11 +73,26 @@ impl LedgerFile {
 
     /// Writes and syncs the ledger if it has changed. A file that was not read stays as it is.
     pub(super) async fn save(&mut self, ledger: &Ledger) -> io::Result<()> {
-        if self.saved.as_ref().is_some_and(|saved| saved != ledger) {
-            let (path, bytes) = (self.path.clone(), serde_json::to_vec(ledger)?);
-            spawn_blocking(move || durable::replace(&path, &bytes)).await??;
-            self.saved = Some(ledger.clone());
+        let Some(saved) = &self.saved else { return Ok(()) };
+        if saved != ledger {
+            self.write(ledger).await?;
+        } else if !self.is_padded && !ledger.records.is_empty() {
+            // The content is on disk already.
+            drop(self.write(ledger).await);
         }
+        Ok(())
+    }
+
+    async fn write(&mut self, ledger: &Ledger) -> io::Result<()> {
+        let (path, bytes) = (self.path.clone(), serde_json::to_vec(ledger)?);
+        // A write goes on if its caller is dropped, and the next one must not share its twin.
+        let writing = Arc::clone(&self.writing).lock_owned().await;
+        let written = spawn_blocking(move || {
+            let _writing = writing;
+            padded_file::replace(&path, &bytes)
+        });
+        self.is_padded = written.await??;
+        self.saved = Some(ledger.clone());
         Ok(())
     }
 }

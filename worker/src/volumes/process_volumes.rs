@@ -29,14 +29,18 @@ pub(super) fn data(dir: &Path, name: &str) -> PathBuf {
     dir.join(name).join("data")
 }
 
-/// Deletes a volume. It disappears atomically, even if the node stops while its files are being
-/// deleted: the next call deletes the rest.
+/// Deletes a volume. Unless the disk is full, it disappears atomically, even if the node stops while its
+/// files are being deleted: the next call deletes the rest.
 pub(super) fn remove(dir: &Path, id: VolumeId, name: &str) -> io::Result<()> {
     if !is_volume_name(name) {
         return Ok(());
     }
     let doomed = dir.join(format!(".removed-{id}"));
     match fs::rename(dir.join(name), &doomed) {
+        // The new name may need a block.
+        Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+            fs::remove_dir_all(dir.join(name))?
+        }
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         Ok(()) | Err(_) => {}
     }

@@ -19,6 +19,9 @@ use weft_runtime::VolumeStorage;
 
 /// A volume that exists for a moment, to learn where the engine keeps volumes.
 const PROBE: &str = "weft-probe";
+/// The directories with spares: among the volumes of process tasks, and on the engine's own disk.
+pub(super) const OWN_AREA: &str = ".spares";
+pub(super) const ENGINE_AREA: &str = "weft-spares";
 
 /// Identifies a spare on its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -174,7 +177,7 @@ impl NodeData {
         let inventory = &mut *self.inventory.lock().await;
         inventory.load()?;
         self.check_not_deleting(volume)?;
-        let added = self.add_spare(inventory, volume, role, of_process).await?;
+        let added = self.add_spare(inventory, volume, role, of_process, create_private).await?;
         self.commit(inventory).await?;
         Ok(added)
     }
@@ -185,16 +188,17 @@ impl NodeData {
         volume: &str,
         role: Role,
         of_process: bool,
+        create: fn(&Path) -> io::Result<()>,
     ) -> Result<(SpareId, Spare), String> {
         let of_engine = match of_process {
             true => None,
             false => Some(self.engine_volumes(inventory).await?),
         };
-        let (id, own) = (SpareId((inventory.new_id)()), self.dir.join(".spares"));
+        let (id, own) = (SpareId((inventory.new_id)()), self.dir.join(OWN_AREA));
         let name = format!("{:016x}", id.0);
         let dir = blocking(move || {
             let dir = area(own, of_engine.as_deref())?.join(name);
-            create_private(&dir).map(|()| dir)
+            create(&dir).map(|()| dir)
         });
         let spare = Spare {
             volume: volume.to_owned(),
@@ -224,8 +228,7 @@ impl NodeData {
                 path
             }
         };
-        // As in /var/lib/docker/volumes/NAME/_data.
-        Ok(volume.ancestors().nth(2).unwrap_or(&volume).to_owned())
+        Ok(volumes_dir(&volume))
     }
 
     /// Creates a volume of the engine unless it exists, and returns its directory.
@@ -241,9 +244,14 @@ impl NodeData {
     }
 }
 
+/// Returns the directory with all volumes of an engine, from one like /var/lib/docker/volumes/NAME/_data.
+pub(super) fn volumes_dir(volume: &Path) -> PathBuf {
+    volume.ancestors().nth(2).unwrap_or(volume).to_owned()
+}
+
 /// Chooses a directory for spares from which they can be renamed to the engine's `volumes`. That
 /// directory itself comes last, because Docker takes whatever is in it for a volume.
-fn area(own: PathBuf, volumes: Option<&Path>) -> io::Result<PathBuf> {
+pub(super) fn area(own: PathBuf, volumes: Option<&Path>) -> io::Result<PathBuf> {
     create_private(&own)?;
     let Some(volumes) = volumes else { return Ok(own) };
     let mount = |path: &Path| {
@@ -254,7 +262,7 @@ fn area(own: PathBuf, volumes: Option<&Path>) -> io::Result<PathBuf> {
     Ok(if mount(&own)? == mount(volumes)? {
         own
     } else {
-        if mount(root)? == mount(volumes)? { root } else { volumes }.join("weft-spares")
+        if mount(root)? == mount(volumes)? { root } else { volumes }.join(ENGINE_AREA)
     })
 }
 

@@ -137,6 +137,7 @@ impl NodeData {
         inventory.update(&desired, &seen, false).await;
         self.check(inventory, task).await?;
         inventory.admit(task).await;
+        self.keep_reserve(inventory).await;
         let has_new_volume = task.data_epoch.is_some()
             && task.data_mounts(None).iter().any(|mount| {
                 mount.writable && mount.volume.is_some() && is_empty(inventory, &mount.source)

@@ -4,6 +4,7 @@
 use crate::volumes::inspect::{Found, Query, inspect};
 use crate::volumes::process_volumes;
 use crate::volumes::record::Record;
+use crate::volumes::spare_dirs::ENGINE_AREA;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -43,7 +44,7 @@ impl Survey {
         self.of_engine =
             timeout_at(Instant::now() + TIMEOUT, runtime.volumes()).await.ok().flatten();
         if let Some(volumes) = &mut self.of_engine {
-            volumes.retain(|name, _| !is_anonymous(name));
+            volumes.retain(|name, _| !is_anonymous(name) && name != ENGINE_AREA);
         }
         self.of_processes = process_volumes::list(&self.dir)
             .inspect_err(

@@ -5,6 +5,7 @@
 
 use crate::volumes::inventory::Inventory;
 use crate::volumes::record::Record;
+use crate::volumes::reserve::create_or_take;
 use crate::volumes::spare_dirs::{blocking, create_private};
 use crate::volumes::{NodeData, Role, SpareId, process_volumes};
 use serde::{Deserialize, Serialize};
@@ -173,8 +174,10 @@ impl NodeData {
         match (present, role) {
             (Some(present), Some(role)) => {
                 let of_process = present.of_process;
-                let (incoming, empty) =
-                    self.add_spare(inventory, name, Role::Incoming, of_process).await?;
+                inventory.reserve = None;
+                let (incoming, empty) = self
+                    .add_spare(inventory, name, Role::Incoming, of_process, create_or_take)
+                    .await?;
                 let created = blocking(move || create_empty(&empty.data())).await;
                 created.map_err(|error| format!("cannot retire volume {name}: {error}"))?;
                 let outgoing = self.outgoing(inventory, name, of_process, now).await?;
@@ -199,7 +202,9 @@ impl NodeData {
         of_process: bool,
         now: Timestamp,
     ) -> Result<SpareId, String> {
-        let (id, _) = self.add_spare(inventory, name, Role::Incoming, of_process).await?;
+        inventory.reserve = None;
+        let (id, _) =
+            self.add_spare(inventory, name, Role::Incoming, of_process, create_or_take).await?;
         inventory.ledger.spares.entry(id).and_modify(|spare| spare.at = now);
         Ok(id)
     }
@@ -281,7 +286,7 @@ impl NodeData {
 
 /// Creates a directory as an engine does for a new volume.
 fn create_empty(dir: &Path) -> io::Result<()> {
-    create_private(dir)?;
+    create_or_take(dir)?;
     fs::set_permissions(dir, std::os::unix::fs::PermissionsExt::from_mode(0o755))
 }
 

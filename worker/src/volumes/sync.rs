@@ -87,6 +87,7 @@ impl NodeData {
         inventory.update(&desired, &self.runtime.observe(), full).await;
         if full {
             self.remove_vacated(&mut inventory).await;
+            self.keep_reserve(&mut inventory).await;
         }
         if let Err(error) = inventory.save().await {
             warn!(%error, "cannot record which data this node has");

@@ -6,6 +6,7 @@ mod ingress;
 mod jobs;
 mod nodes;
 mod releases;
+mod renamed_nodes;
 mod replicas;
 mod routes;
 mod services;
@@ -49,6 +50,7 @@ pub(crate) fn find(state: &State, observations: &Observations, now: Timestamp) -
             unserved.into_iter().chain(of_tasks).collect()
         };
         own.extend(services::unfollowed_tag(service, now));
+        own.extend(renamed_nodes::problem(state, service));
         if is_muted_by_label(&service.spec).unwrap_or(false) {
             for problem in &mut own {
                 problem.mute = Some(Mute::default());

@@ -8,8 +8,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use weft_proto::convert::wire_credentials;
 use weft_proto::object::{
-    BackupLocation, BackupTarget, DataId, JobKind, JobPhase, VolumeJob, repository_password,
-    repository_path,
+    BackupLocation, BackupTarget, DataId, JobKind, JobPhase, NodeCondition, VolumeJob,
+    repository_password, repository_path,
 };
 use weft_proto::spec::Retention;
 use weft_proto::{NodeId, wire};
@@ -40,7 +40,11 @@ pub(super) fn meeting_place(state: &State, job: &VolumeJob) -> Option<NodeId> {
     preferred[1]?;
     let rank = |id| preferred.iter().position(|node| *node == Some(id)).unwrap_or(preferred.len());
     let managers = state.managers().filter(|node| node.manager.is_some() && responds(node));
-    managers.map(|node| node.id).min_by_key(|id| rank(*id)).or(job.via)
+    // Such a manager may go on only as a worker.
+    let sick =
+        [NodeCondition::DiskFull, NodeCondition::DiskStalled, NodeCondition::ManagerUnreachable];
+    let best = managers.min_by_key(|node| (sick.iter().any(|it| node.has(*it)), rank(node.id)));
+    best.map(|node| node.id).or(job.via)
 }
 
 fn jobs_of(state: &State, node: NodeId) -> impl Iterator<Item = &Arc<VolumeJob>> {
