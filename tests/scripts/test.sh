@@ -54,12 +54,9 @@ all)
 slice)
     slice=${SLICE:-$((0x$(git rev-parse --short=7 HEAD) % slices + 1))}
     options="--profile quick --ignore-default-filter --partition hash:$slice/$slices"
-    tests='not default()'
-    note="this was slice $slice of $slices; \"make test-slice SLICE=$slice\" repeats it"
-    if ! { tests/scripts/build-uml-kernel.sh --cached && tests/scripts/build-debian-guest.sh --cached; } >/dev/null 2>&1; then
-        tests="$tests - ($on_uml_kernel)"
-        note="$note. It has no tests on user-mode Linux until \"make test-all\" has built that"
-    fi
+    # One test in a virtual machine would take most of the budget.
+    tests="not default() - ($on_uml_kernel | $on_debian_kernel)"
+    note="this was slice $slice of $slices, without virtual machines; \"make test-slice SLICE=$slice\" repeats it"
     ;;
 *) fail "usage: test.sh quick | all | slice" ;;
 esac
