@@ -132,7 +132,14 @@ fn recovered(
     }
     let state = from_backup(snapshot);
     let Some(source) = head.source else {
-        return Ok((take_over(&state, founder)?, Vec::new()));
+        let mut taken = take_over(&state, founder)?;
+        // The user wants everything stopped, whatever the nodes run.
+        for object in taken.snapshot.objects.iter_mut().filter(|_| head.stopped) {
+            if let Object::Node(node) = object {
+                node.recovery = None;
+            }
+        }
+        return Ok((taken, Vec::new()));
     };
     let source = RestoreSource {
         location: source.location.parse().map_err(anyhow::Error::msg)?,

@@ -251,6 +251,7 @@ fn only_a_few_files_write_to_the_terminal_directly() {
         "command/cp.rs",
         "command/dial_stdio.rs",
         "command/exec.rs",
+        "command/run_streams.rs",
         "command/service/logs.rs",
     ];
     // A build's output is that of the user's own engine.

@@ -118,6 +118,7 @@ pub fn bootstrap(params: BootstrapParams) -> Result<BootstrappedCluster, Bootstr
         previous_root: None,
         keys_wanted: 0,
         former_stacks: Default::default(),
+        recovering: false,
         lost_copies: Vec::new(),
         mutes: Default::default(),
     };

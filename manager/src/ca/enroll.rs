@@ -183,6 +183,7 @@ pub(crate) fn new_node(
         // Reported by its agent.
         tunnel_key: None,
         volume_removals: std::collections::BTreeMap::new(),
+        recovery: None,
         data_choices: std::collections::BTreeMap::new(),
         spec_version: None,
     }

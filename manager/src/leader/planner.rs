@@ -6,6 +6,7 @@
 //! instead of three, and saves the latency of two commits.
 
 use crate::allocator::{Allocator, extra_slices, unused_removed_networks};
+use crate::membership::recovery_check;
 use crate::orchestrator::Orchestrator;
 use crate::scheduler::Scheduler;
 use crate::store::{ChangeSet, State, keep_spec_version};
@@ -33,6 +34,8 @@ pub struct Planner {
     orchestrator: Orchestrator,
     allocator: Allocator,
     scheduler: Scheduler,
+    /// The indexes have missed changes while the cluster was on hold.
+    is_behind: bool,
 }
 
 impl Planner {
@@ -45,6 +48,11 @@ impl Planner {
         now: Timestamp,
         new_id: &mut dyn FnMut() -> TaskId,
     ) -> Round {
+        if recovery_check::is_on_hold(state) {
+            self.is_behind = true;
+            return Round { changes: recovery_check::end_hold(state), wake_at: None };
+        }
+        let changed = if std::mem::take(&mut self.is_behind) { None } else { changed };
         let changed: Option<BTreeSet<ObjectKey>> =
             changed.map(|sets| sets.iter().flat_map(|set| &set.changed).copied().collect());
         self.allocator.sync(state, changed.as_ref());

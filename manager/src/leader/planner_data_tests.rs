@@ -73,6 +73,9 @@ impl Rig {
         let epoch = copies.flat_map(|copy| copy.replicas.values()).max().copied();
         let replicas = [(self.wanted(1).replica(), epoch.unwrap_or_default().next())].into();
         let choice = DataChoice { id: view.revision(), replicas };
+        if let Some(change) = crate::volumes::end_wait(&view, &[source], |_| true) {
+            self.write(vec![change]);
+        }
         self.change_node(node_id(node.into()), |node| {
             node.data_choices.insert(source.parse().unwrap(), choice);
         });

@@ -3,4 +3,5 @@
 pub mod managers;
 pub mod quorum;
 pub mod recovery;
+pub mod recovery_check;
 pub mod service;

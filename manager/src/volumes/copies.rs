@@ -89,12 +89,27 @@ impl<'a> Copies<'a> {
             }
             let mut open = lost.clone();
             // The machine may have joined again, with the same epoch.
-            open.replicas.retain(|one, epoch| newest.get(one).is_none_or(|newest| newest < epoch));
+            open.replicas.retain(|one, epoch| {
+                !all.iter().any(|copy| copy.had_data() && copy.replicas.get(one) >= Some(&*epoch))
+            });
+            // The record of a restored state is about the volume. Its readers may have left no trace on it.
+            if lost.hostname.is_empty() {
+                let found = |it: &&Replica| !open.replicas.contains_key(*it);
+                let found: Vec<&Replica> = lost.replicas.keys().filter(found).collect();
+                open.replicas.retain(|one, _| found.iter().all(|it| it.service == one.service));
+            }
             let is_unused = lost.replicas.is_empty() && !all.iter().any(Copy::has_data);
             (is_unused || !open.replicas.is_empty()).then_some(open)
         };
         let lost = state.lost_copies().iter().filter(|lost| lost.source == *source);
-        let lost = lost.filter_map(unreplaced).collect();
+        let lost: Vec<LostCopy> = lost.filter_map(unreplaced).collect();
+        // Otherwise an older copy would be moved and backed up as the current one.
+        let had_data =
+            |lost: &&LostCopy| !lost.was_empty && matches!(source, DataSource::Volume(_));
+        for (replica, epoch) in lost.iter().filter(had_data).flat_map(|lost| &lost.replicas) {
+            let known = newest.entry(replica.clone()).or_default();
+            *known = (*known).max(*epoch);
+        }
         Copies { source, all, lost, newest }
     }
 

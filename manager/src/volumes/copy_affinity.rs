@@ -115,6 +115,12 @@ impl<'a> Question<'a> {
             }
             Some(own) if self.has_rival(own) => Err(Undecided::Several),
             Some(own) if own.has_data() || self.may_be_written(own) => Ok(self.with_data(own)),
+            Some(own)
+                if own.is_chosen()
+                    && let Some(next) = self.successor(own) =>
+            {
+                self.by_copies(Some(next))
+            }
             // The user chose to start without data, so no other copy is wanted.
             Some(own) if own.is_chosen() => Ok(Affinity {
                 preferred: [own.node.id].into(),
@@ -123,6 +129,18 @@ impl<'a> Question<'a> {
             }),
             Some(_) | None => self.without_own_data(),
         }
+    }
+
+    /// Finds the copy that another service has begun in place of an empty one that was chosen for both.
+    fn successor(&self, chosen: &Copy<'_>) -> Option<&'a Copy<'a>> {
+        let others =
+            || chosen.replicas.iter().filter(|(it, _)| it.service != self.task.service_name);
+        let follows = |copy: &&Copy<'_>| {
+            (copy.had_data() || self.may_be_written(copy))
+                && self.allows(copy.node)
+                && others().any(|(other, epoch)| copy.replicas.get(other) > Some(epoch))
+        };
+        self.copies.all.iter().find(follows)
     }
 
     /// Returns the copy that the replica used last.

@@ -2,7 +2,7 @@
 //!
 //! This only narrows what the task's own data allows, so no replica is taken away from its copy.
 
-use crate::volumes::copy_affinity::Kind;
+use crate::volumes::copy_affinity::{Kind, Undecided};
 use crate::volumes::scheduling_table::VolumeTable;
 use crate::volumes::sharing::{Sharer, allows, spread_by, volumes};
 use crate::volumes::task_placement::{Cause, Home, Wait, apart};
@@ -29,25 +29,40 @@ impl VolumeTable<'_> {
         };
         let allowed = allowed_for(task);
         let mut nodes: Nodes = allowed.iter().copied().filter(|id| home.allows(*id)).collect();
-        if nodes.is_empty() || self.goes_alone(task, &own) {
+        if nodes.is_empty() || self.goes_alone(task, &own, &group) {
             return Ok(home);
         }
         let (count, tentative) = (nodes.len(), task.replaces.is_some());
         let mut cause = home.cause.as_ref().map_or(first, |cause| &cause.source);
 
         // Its own volumes come first. Only constraints may keep it from their files.
-        for volume in own.iter().filter(|it| !self.has_slot(it, task)) {
+        for volume in &own {
             let (copies, mut there, mut asked) =
                 (self.copies(volume), Nodes::new(), BTreeSet::new());
+            let replica = task.replica();
+            let used = copies.all.iter().find(|it| {
+                it.had_data()
+                    && it.replicas.contains_key(&replica)
+                    && !copies.is_outdated_for(it, &replica)
+            });
+            let has_copy = self
+                .affinity(task, Kind::Volume, &copies, false)
+                .is_ok_and(|it| it.required.is_some());
+            if has_copy && self.has_slot(volume, task) {
+                continue;
+            }
             for (sharer, _) in
                 group.iter().filter(|(it, by)| by == volume && asked.insert(it.task.service))
             {
+                // They have shared its copy, and the other has gone on to a newer one while it was away.
+                if used.is_some_and(|it| copies.is_outdated_for(it, &sharer.task.replica())) {
+                    return Err(self.undecided(task, &copies, &Undecided::Several, now));
+                }
                 match self.affinity(&sharer.task, Kind::Volume, &copies, tentative) {
                     Ok(affinity) => there.extend(affinity.required.into_iter().flatten()),
-                    // An empty copy would take the place of the data that the others wait for.
+                    // Another copy would take the place of the data that the others wait for.
                     Err(why)
-                        if home.required.is_none()
-                            && !allowed.is_disjoint(&allowed_for(&sharer.task)) =>
+                        if used.is_none() && !allowed.is_disjoint(&allowed_for(&sharer.task)) =>
                     {
                         return Err(self.undecided(task, &copies, &why, now));
                     }
@@ -83,15 +98,38 @@ impl VolumeTable<'_> {
     }
 
     /// Checks whether the task is meant to be elsewhere than its group.
-    fn goes_alone(&self, task: &Task, own: &BTreeSet<DataSource>) -> bool {
+    fn goes_alone(
+        &self,
+        task: &Task,
+        own: &BTreeSet<DataSource>,
+        group: &[(&Sharer, DataSource)],
+    ) -> bool {
         let Some(service) = self.state.service(task.service) else { return true };
         let replica = task.replica();
+        // An empty copy was chosen for it, and not for another replica that has data.
         let is_chosen = |volume: &DataSource| {
             let copies = self.copies(volume);
-            copies
+            let own = copies
                 .all
                 .iter()
-                .any(|it| it.is_chosen() && !it.has_data() && it.replicas.contains_key(&replica))
+                .filter_map(|it| Some((it.replicas.get(&replica)?, it)))
+                .max_by_key(|it| it.0);
+            own.filter(|(_, it)| it.is_chosen() && !it.has_data()).is_some_and(|(_, chosen)| {
+                let with_data = copies.all.iter().filter(|it| it.had_data()).map(|it| &it.replicas);
+                let mut others =
+                    with_data.chain(copies.lost.iter().map(|it| &it.replicas)).flatten();
+                others.any(|(other, _)| {
+                    !chosen.replicas.contains_key(other)
+                        && group.iter().any(|(it, by)| {
+                            by == volume
+                                && it.task.service_name == other.service
+                                && self
+                                    .state
+                                    .service(it.task.service)
+                                    .is_some_and(|it| it.spec.mode.slots() >= Some(other.slot))
+                        })
+                })
+            })
         };
         // A further replica must not start writing to the files of one of the others.
         let is_split = |volume: &DataSource| current_copies(self.state, volume.as_str()).len() > 1;

@@ -24,9 +24,11 @@ pub fn awaited(state: &State, source: &DataSource) -> Vec<LostCopy> {
 }
 
 /// Returns a record for each volume that was empty when a cluster's state was backed up, other than
-/// those that are `lost`. It may have got data and a backup since, which only its targets can tell.
+/// those that are `lost`. It may have got data and a backup since, which only its targets can tell. And
+/// one for each that had data, which may have moved.
 pub fn possibly_lost(state: &State, lost: &[LostCopy]) -> Vec<LostCopy> {
-    let names = state.volumes().filter(|it| it.is_kept_by_node()).map(|volume| &volume.spec.name);
+    let names =
+        || state.volumes().filter(|it| it.is_kept_by_node()).map(|volume| &volume.spec.name);
     let is_empty = |name: &&String| {
         lost.iter().all(|lost| lost.source.as_str() != *name)
             && current_copies(state, name).is_empty()
@@ -37,7 +39,37 @@ pub fn possibly_lost(state: &State, lost: &[LostCopy]) -> Vec<LostCopy> {
         replicas: BTreeMap::new(),
         was_empty: true,
     };
-    names.filter(is_empty).map(record).collect()
+    names()
+        .filter(is_empty)
+        .map(record)
+        .chain(names().filter_map(|name| expected(state, name, lost)))
+        .collect()
+}
+
+/// Returns a record by which the replicas of a named volume wait, should its data have left its node
+/// since. Any copy replaces it, other than those that were outdated already.
+fn expected(state: &State, name: &str, lost: &[LostCopy]) -> Option<LostCopy> {
+    state.volume_named(name).filter(|volume| volume.slot.is_none())?;
+    let (table, source) = (VolumeTable::new(state), DataSource::Volume(name.to_owned()));
+    let copies = table.copies(&source);
+    let least = |replica: Replica| {
+        let outdated = copies.all.iter().filter(|copy| copies.is_outdated_for(copy, &replica));
+        let highest = outdated.filter_map(|copy| copy.replicas.get(&replica)).max().copied();
+        (replica, highest.unwrap_or_default().next())
+    };
+    let is_lost = |replica: &Replica| {
+        lost.iter().any(|it| it.source == source && it.replicas.contains_key(replica))
+    };
+    let current = current_copies(state, name).into_iter().flat_map(|copy| copy.replicas);
+    let replicas: BTreeMap<_, _> =
+        current.filter(|it| exists(state, it) && !is_lost(it)).map(least).collect();
+    let source = source.clone();
+    (!replicas.is_empty()).then(|| LostCopy {
+        source,
+        hostname: String::new(),
+        replicas,
+        was_empty: false,
+    })
 }
 
 /// Returns the change that leaves the cluster with these lost copies, unless it has them.
@@ -144,6 +176,11 @@ pub fn describe_lost(lost: &LostCopy) -> String {
 /// Says what has become of a lost copy, as in `was on node n1, which was removed`.
 pub fn fate(lost: &LostCopy) -> String {
     match lost.hostname.as_str() {
+        "" if !lost.was_empty => {
+            "has been moved or deleted since the cluster's state was saved (a node that has \
+             joined since may have it)"
+                .to_owned()
+        }
         "" => "may have had data that the cluster's restored state does not know of".to_owned(),
         host => format!("was on node {host}, which was removed"),
     }

@@ -27,7 +27,7 @@ pub struct Loss {
     pub awaited: Vec<LostCopy>,
     /// The commands that do that.
     pub ways_back: Vec<String>,
-    /// Describes the spare copies on it.
+    /// Describes the spare copies on it, and the anonymous volumes that no service uses.
     pub spares: Vec<String>,
     /// Describes what no service needs now, and no other node has: volumes with data, and backups.
     pub unused: Vec<String>,
@@ -91,13 +91,13 @@ pub fn without_node(state: &State, node: NodeId) -> Loss {
         loss.spares =
             spares.map(|it| format!("{} copy of volume {}", it.role, it.volume)).collect();
     }
-    // Nothing can mount the anonymous volume of a removed service again.
-    let is_unused = |source: &&DataSource| {
-        !loss.missed.iter().any(|name| name == source.as_str())
-            && state.volume_named(source.as_str()).is_some_and(|it| it.slot.is_none())
-    };
-    let unused = with_data.iter().filter(is_unused).map(DataSource::describe);
-    loss.unused = unused.chain(backups_on(state, node)).collect();
+    let unused = with_data.iter().filter(|it| !loss.missed.iter().any(|name| name == it.as_str()));
+    for volume in unused.filter_map(|it| state.volume_named(it.as_str())) {
+        // No service gets the anonymous volume of a removed one again, so that holds no node.
+        let list = if volume.slot.is_none() { &mut loss.unused } else { &mut loss.spares };
+        list.push(format!("volume {}", volume.spec.name));
+    }
+    loss.unused.extend(backups_on(state, node));
     for names in [&mut loss.lost, &mut loss.missed, &mut loss.spares] {
         names.sort();
         names.dedup();

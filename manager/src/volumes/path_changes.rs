@@ -8,12 +8,22 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use weft_proto::ServiceId;
 use weft_proto::object::{Content, DataChange, DataCopy, Node, Service, Task, Volume};
-use weft_proto::spec::{DataSource, ServiceSpec};
+use weft_proto::spec::{DataSource, Mount, ServiceSpec};
 
 /// Lists the paths of a service that have data, and would get other data or none.
 pub fn data_changes(state: &State, old: &Service, new: &Service) -> BTreeSet<DataChange> {
-    changes(state, old, (new.id, &new.spec), |change, copy| match change.before.source {
-        DataSource::Volume(_) => copy.has_data(),
+    let had = |mount: &Mount| old.spec.task.mounts.iter().any(|it| it.source == mount.source);
+    let gets_another = !new.spec.task.mounts.iter().all(had);
+    changes(state, old, (new.id, &new.spec), |change, copy| match &change.before.source {
+        // A task may have written since its node's last report.
+        DataSource::Volume(name) => {
+            copy.has_data()
+                || gets_another
+                    && copy.in_use
+                    && change.before.writable
+                    && !old.spec.task.deploys_files_to(&change.before.source)
+                    && state.volume_named(name).is_some_and(|it| it.slot.is_none())
+        }
         // Files that are merely there, on any node, are not the service's.
         DataSource::Bind(_) => {
             copy.content == Content::Shared || copy.has_data() && !copy.replicas.is_empty()

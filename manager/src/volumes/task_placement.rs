@@ -295,7 +295,9 @@ fn explain(source: &DataSource, why: &Undecided) -> String {
         }
         Undecided::Lost(node, _) => format!("{source} on node {node} is empty, but had data"),
         Undecided::Removed(lost) => describe_lost(lost),
-        Undecided::OnlySpare => format!("no node has {source} any more"),
+        Undecided::OnlySpare => {
+            format!("no node has {source} any more")
+        }
         Undecided::Several => format!("several nodes have data in {source}"),
         Undecided::OnlyOutdated => {
             format!("the current copy of {source} was on a node that was removed")

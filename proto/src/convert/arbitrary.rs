@@ -236,6 +236,7 @@ pub(super) fn cluster() -> impl Strategy<Value = Cluster> {
             previous_root: previous.map(|(certificate, cross)| PreviousRoot { certificate, cross }),
             keys_wanted,
             former_stacks: "shop".parse().into_iter().filter(|_| keys_wanted % 2 == 0).collect(),
+            recovering: keys_wanted % 2 == 1,
             lost_copies: super::arbitrary_volume_job::lost_copies(keys_wanted),
             mutes: [(
                 "service/1".to_owned(),
@@ -406,6 +407,7 @@ pub(super) fn node() -> impl Strategy<Value = Node> {
             certificate,
             tunnel_key: rest.1,
             volume_removals: rest.2,
+            recovery: None,
             data_choices: Default::default(),
             extra_numbers: vec![number; usize::from(number.get() % 3)],
             spec_version: Some(meta.version / 2).filter(|version| version % 2 == 1),

@@ -27,6 +27,7 @@ impl From<&Cluster> for wire::Cluster {
             previous_root: cluster.previous_root.as_ref().map(Into::into),
             keys_wanted: cluster.keys_wanted,
             former_stacks: cluster.former_stacks.iter().map(ToString::to_string).collect(),
+            recovering: cluster.recovering,
             lost_copies: cluster.lost_copies.iter().map(Into::into).collect(),
             mutes: cluster.mutes.iter().map(|(key, mute)| mute.to_wire(key)).collect(),
             unlock_key: cluster.unlock_key.as_ref().map_or_else(Vec::new, |key| key.to_vec()),
@@ -59,6 +60,7 @@ pub(super) fn read(mut wire: wire::Cluster) -> Result<Cluster, ConvertError> {
             .iter()
             .map(|stack| field::parse("former_stacks", stack))
             .collect::<Result<_, _>>()?,
+        recovering: wire.recovering,
         lost_copies: field::list("lost_copies", take(&mut wire.lost_copies), data::read_lost)?,
         mutes: take(&mut wire.mutes)
             .into_iter()

@@ -6,7 +6,8 @@ use crate::convert::{
     ConvertError, certificate, connectivity, data, field, key_ring, older_records, try_from_wire,
 };
 use crate::object::{
-    Feature, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend, WireguardKind,
+    Feature, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, RecoveryCheck,
+    VipBackend, WireguardKind,
 };
 use crate::role::Role;
 use crate::spec::{Availability, NodeSpec, Runtime};
@@ -28,6 +29,7 @@ impl From<&Node> for wire::Node {
             certificate: node.certificate.as_ref().map(Into::into),
             tunnel_key: node.tunnel_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default(),
             volume_removals: data::wire_removals(&node.volume_removals),
+            recovery: node.recovery.as_deref().map(wire_recovery),
             data_choices: data::wire_choices(&node.data_choices),
             spec_version: node.spec_version.unwrap_or_default(),
         }
@@ -64,8 +66,31 @@ pub(super) fn read(wire: wire::Node) -> Result<Node, ConvertError> {
                 Ok((field::parse("volume_removals", &removal.volume_id)?, removal.into()))
             })
             .collect::<Result<_, ConvertError>>()?,
+        recovery: wire.recovery.map(read_recovery).transpose()?.map(Box::new),
         data_choices: data::read_choices(wire.data_choices),
         spec_version: Some(wire.spec_version).filter(|version| *version != 0),
+    })
+}
+
+fn wire_recovery(check: &RecoveryCheck) -> wire::RecoveryCheck {
+    let differences = check.differences.iter().flatten();
+    wire::RecoveryCheck {
+        revision: check.revision,
+        at_ms: check.at.as_millis(),
+        has_reported: check.differences.is_some(),
+        differences: differences
+            .map(|(name, what)| wire::Label { key: name.to_string(), value: what.clone() })
+            .collect(),
+    }
+}
+
+fn read_recovery(wire: wire::RecoveryCheck) -> Result<RecoveryCheck, ConvertError> {
+    let read = |it: wire::Label| Ok((field::parse("key", &it.key)?, it.value));
+    let differences = field::list("recovery.differences", wire.differences, read)?;
+    Ok(RecoveryCheck {
+        revision: wire.revision,
+        at: Timestamp::from_millis(wire.at_ms),
+        differences: wire.has_reported.then(|| differences.into_iter().collect()),
     })
 }
 

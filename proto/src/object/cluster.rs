@@ -46,6 +46,8 @@ pub struct Cluster {
     pub former_stacks: BTreeSet<Name>,
     /// Data that tasks wait for, although its node was removed.
     pub lost_copies: Vec<crate::object::LostCopy>,
+    /// It was recovered, and starts or stops no task until its nodes agree with the state.
+    pub recovering: bool,
     /// The muted problems, by key.
     pub mutes: std::collections::BTreeMap<String, crate::problem::Mute>,
 }

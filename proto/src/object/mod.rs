@@ -20,6 +20,7 @@ mod node_condition;
 mod path_problem;
 mod planned_task;
 mod receiver;
+mod recovery;
 mod removed_node;
 mod secret_or_config;
 mod service;
@@ -72,6 +73,7 @@ pub use receiver::{
     DeliveryFailure, MessageFormat, Notification, NotificationStatus, OpenProblem, Receiver,
     ReceiverOptions,
 };
+pub use recovery::RecoveryCheck;
 pub use removed_node::RemovedNode;
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
 pub use service::{

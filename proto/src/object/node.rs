@@ -8,7 +8,7 @@ use crate::key::TunnelKey;
 use crate::named_enum::named_enum;
 use crate::object::{
     DataChoice, DataReport, ExternalAddrs, Meta, NodeCertificate, NodeCondition, PeerPaths,
-    VolumeRemoval,
+    RecoveryCheck, VolumeRemoval,
 };
 use crate::spec::{
     Constraint, DataSource, GenericResources, NODE_IP, NodeSpec, Resources, Runtime,
@@ -52,6 +52,9 @@ pub struct Node {
     /// Users' choices of its copies that it still has to apply.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub data_choices: BTreeMap<DataSource, DataChoice>,
+    /// Set from a recovery of the cluster until it follows the recovered state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Box<RecoveryCheck>>,
     /// Version at which its spec last changed, if only its status has changed since. `None` stands
     /// for `meta.version`, which is never lower.
     #[serde(skip)]

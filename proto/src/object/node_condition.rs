@@ -29,6 +29,8 @@ named_enum! {
         ManagerUnreachable = "manager-unreachable",
         /// Tasks that run on other nodes keep failing to start on it.
         StartsFailing = "starts-failing",
+        /// It runs something else than the state says from which the cluster was recovered.
+        AheadOfState = "ahead-of-state",
     }
 }
 
@@ -50,7 +52,7 @@ impl NodeCondition {
     pub fn impact(self, spec: &TaskSpec) -> Impact {
         match self {
             Self::Isolated => Impact::Unreachable,
-            Self::DiskFull | Self::DiskStalled => Impact::CannotStart,
+            Self::DiskFull | Self::AheadOfState | Self::DiskStalled => Impact::CannotStart,
             Self::EngineUnresponsive if spec.runtime == Runtime::Container => Impact::CannotStart,
             Self::DiskNearlyFull | Self::ForwardingOff | Self::StartsFailing => Impact::Degraded,
             Self::EngineUnresponsive
@@ -82,6 +84,7 @@ impl NodeCondition {
             Self::CertificateExpired => "has an expired certificate",
             Self::DuplicateIdentity => "shares its identity with another machine",
             Self::ManagerUnreachable => "is a manager, but does not vote",
+            Self::AheadOfState => "is ahead of the recovered state",
             Self::StartsFailing => "fails to start tasks that run on other nodes",
         }
     }
@@ -95,6 +98,11 @@ impl NodeCondition {
             ),
             Self::DiskFull | Self::DiskNearlyFull => {
                 format!("free space on {host}; \"weft doctor\" there names the directories")
+            }
+            Self::AheadOfState => {
+                "restore a newer backup; or run \"weft cluster resume\", which stops \
+                 the services that differ, and then deploy and start their current versions"
+                    .to_owned()
             }
             Self::DiskStalled => format!("check the storage of {host}: dmesg"),
             Self::Isolated | Self::ForwardingOff => format!("run \"weft doctor\" on {host}"),
@@ -124,7 +132,9 @@ impl Node {
     pub fn conditions(&self) -> impl Iterator<Item = NodeCondition> + '_ {
         let nearly_full = self.description.disk_nearly_full && !self.has(NodeCondition::DiskFull);
         let stored = self.status.conditions.keys().copied();
-        stored.chain(nearly_full.then_some(NodeCondition::DiskNearlyFull))
+        stored
+            .chain(nearly_full.then_some(NodeCondition::DiskNearlyFull))
+            .chain(self.is_ahead().then_some(NodeCondition::AheadOfState))
     }
 
     /// Checks whether the leader has recorded a condition.

@@ -15,6 +15,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer(
         "leader",
         &[
+            "membership::recovery_check",
             "orchestrator",
             "scheduler",
             "allocator",
@@ -36,6 +37,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer(
         "api",
         &[
+            "membership::recovery_check",
             "auth::request_context",
             "auth::users",
             "compat",
@@ -83,6 +85,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer(
         "agents::dispatcher",
         &[
+            "membership::recovery_check",
             "store",
             "consensus::propose",
             "agents::logs",
@@ -155,6 +158,7 @@ pub(crate) const MANAGER: &[Layer] = &[
         NO_ENGINE,
     ),
     // Only counts managers.
+    layer("membership::recovery_check", &["store"], PURE),
     layer("membership::quorum", &["store"], PURE),
     // Opens and creates logs while no manager runs on them.
     layer(
@@ -238,7 +242,17 @@ pub(crate) const MANAGER: &[Layer] = &[
     // Where tasks have their data.
     layer("volumes", &["store"], PURE),
     // Decides about moves, standbys, backups and restores.
-    layer("volumes::jobs", &["store", "volumes", "auth::admission", "auth::request_context"], PURE),
+    layer(
+        "volumes::jobs",
+        &[
+            "membership::recovery_check",
+            "store",
+            "volumes",
+            "auth::admission",
+            "auth::request_context",
+        ],
+        PURE,
+    ),
     // Serves the nodes of those jobs, and advances them on the leader.
     layer(
         "volumes::jobs::service",

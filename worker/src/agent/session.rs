@@ -268,9 +268,10 @@ impl<'a> Session<'a> {
         let desired = Arc::clone(&self.agent.desired.borrow());
         let keys = Arc::clone(&self.agent.keys.borrow());
         let tunnels = keys.peers.values().cloned().map(Assignment::Tunnel);
-        let (offer, resume) =
+        let (offer, mut resume) =
             Offer::new(desired.to_snapshot().upserts.into_iter().chain(tunnels), &keys.epochs);
         self.offer = offer;
+        resume.workload = Some(wire::Workload::new(desired.revision, desired.tasks.values()));
         wire::Hello { is_handover: Some(self.successor.is_some()), resume: Some(resume), ..hello }
     }
 

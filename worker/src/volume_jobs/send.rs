@@ -15,6 +15,10 @@ pub(super) const MANIFEST: &str = "copy";
 pub(super) fn run(job: &Job) -> io::Result<()> {
     let order = job.order();
     let volumes = order.job.names().map(|name| job.locate(name)).collect::<io::Result<Vec<_>>>()?;
+    // The data has left since the job was planned, and the standby may be its last copy.
+    if order.job.kind == JobKind::Standby && volumes.iter().all(|volume| volume.is_empty) {
+        return Err(io::Error::other("there is nothing to copy, so the last standby is kept"));
+    }
     let sizes = measure(job, &volumes)?;
     if order.job.kind == JobKind::Move {
         job.report(JobEvent::Progress)?;

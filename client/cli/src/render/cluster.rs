@@ -394,8 +394,8 @@ pub(crate) fn join_command(role: &str, token: &str, addrs: &[String]) -> String 
 /// Formats the instructions after a recovery or restore.
 pub(crate) fn recovered(fenced: &[String], addr: &str) -> String {
     let mut text = format!(
-        "This node is now the only manager of the cluster, at {addr}. Services keep running, and \
-         agents reconnect to this node automatically.\n\n"
+        "This node is now the only manager of the cluster, at {addr}. Agents \
+         reconnect to this node automatically.\n\n"
     );
     if !fenced.is_empty() {
         text.push_str(&format!(

@@ -11,6 +11,7 @@ use crate::agents::dispatcher::server::{OUTBOX, Shared};
 use crate::agents::dispatcher::session::{gone, removed};
 use crate::agents::dispatcher::sync_state::AgentSyncState;
 use crate::agents::dispatcher::volume_removals::SentRemovals;
+use crate::membership::recovery_check;
 use crate::store::View;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -40,6 +41,9 @@ pub(super) struct Feed<'a> {
 impl Feed<'_> {
     /// Runs until the session must end.
     pub(super) async fn run(self, offered: Option<Digests>) -> Result<Infallible, Status> {
+        while recovery_check::holds(&self.shared.store.view(), self.node) {
+            tokio::time::sleep(self.shared.timings.retry).await;
+        }
         let mut sync_state = self.send_snapshot(offered).await?;
         let mut said = Instant::now();
         let (mut standing, mut removals) = (SentRole::default(), SentRemovals::default());

@@ -2,6 +2,7 @@
 
 use crate::agents::dispatcher::SessionTimings;
 use crate::consensus::propose::{ProposeError, Proposer};
+use crate::membership::recovery_check;
 use crate::network::nat;
 use crate::store::{Claim, State};
 use std::convert::Infallible;
@@ -36,7 +37,7 @@ const MAX_VOLUMES: usize = 4_000;
 const MAX_DATA_REPORT: usize = 2 << 20;
 
 /// Validated hello of an agent.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct NodeHello {
     description: NodeDescription,
     data_addr: IpAddr,
@@ -51,11 +52,13 @@ pub(super) struct NodeHello {
     pub(super) is_handover: Option<bool>,
     /// What it can resume from; `None` if its release cannot.
     pub(super) offered: Option<Digests>,
+    /// What it ran when the session began; `None` if its release does not say.
+    pub(super) workload: Option<wire::Workload>,
 }
 
 impl NodeHello {
     /// Validates the first message of a session whose connection comes from `source`.
-    pub(super) fn read(hello: wire::Hello, source: Option<IpAddr>) -> Result<Self, Status> {
+    pub(super) fn read(mut hello: wire::Hello, source: Option<IpAddr>) -> Result<Self, Status> {
         let mut description = hello
             .description
             .ok_or_else(|| Status::invalid_argument("hello.description is missing"))?;
@@ -115,8 +118,14 @@ impl NodeHello {
             volumes_listed: hello.volumes_listed,
             instance: hello.instance,
             is_handover: hello.is_handover,
+            workload: hello.resume.as_mut().and_then(|resume| resume.workload.take()),
             offered: hello.resume.map(Digests::from),
         })
+    }
+
+    /// Takes over a later hello of the same session.
+    pub(super) fn update(&mut self, next: NodeHello) {
+        *self = NodeHello { workload: self.workload.take(), ..next };
     }
 
     /// Rejects a downgraded agent that would send connections to slices which it does not route, or
@@ -176,6 +185,7 @@ impl NodeHello {
             description.data.copies.get(source).is_none_or(|copy| copy.choice != choice.id)
         });
         if !force
+            && node.recovery.as_ref().is_none_or(|check| check.differences.is_some())
             && node.data_choices == choices
             && node.description == description
             && node.data_addr == data_addr
@@ -192,6 +202,7 @@ impl NodeHello {
         for id in &self.removed_volumes {
             node.volume_removals.remove(id);
         }
+        recovery_check::compare(view, &mut node, self.workload.as_ref());
         Some(crate::store::status_update(view, node))
     }
 
@@ -428,6 +439,7 @@ mod tests {
             let reported = NodeHello {
                 is_handover: None,
                 offered: None,
+                workload: None,
                 description: two.description.clone(),
                 data_addr: addr,
                 tunnel_key: None,

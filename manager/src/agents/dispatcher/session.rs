@@ -105,6 +105,10 @@ async fn run_session(
     };
     let mut hello = hello;
     let offered = hello.offered.take();
+    // It would take memory for as long as the session lasts.
+    hello
+        .workload
+        .take_if(|_| shared.store.view().node(node).is_some_and(|it| it.recovery.is_none()));
     if on_probation {
         if let Err(refused) = session.probation(&mut inbound, &mut hello).await {
             return refused;
@@ -181,7 +185,7 @@ impl Session<'_> {
                 message = inbound.message() => {
                     let message = message?.ok_or_else(gone)?;
                     if let Some(FromAgent::Hello(next)) = message.kind {
-                        *hello = NodeHello::read(next, self.source)?;
+                        hello.update(NodeHello::read(next, self.source)?);
                     } else if let Some(FromAgent::Certificate(_)) = message.kind {
                         // Sent only once, and recorded only after this.
                         self.handle_message(message);
@@ -246,7 +250,7 @@ impl Session<'_> {
                         && let Ok(hello) = NodeHello::read(hello.clone(), self.source)
                     {
                         // The node's description has changed.
-                        introduced.send_replace(hello);
+                        introduced.send_modify(|known| known.update(hello));
                     }
                     self.handle_message(message);
                     silent_at = Instant::now() + silence;

@@ -7,7 +7,8 @@ use crate::api::http_routes::{contexts, dependents};
 use crate::api::idempotency::RequestId;
 use crate::auth::request_context;
 use crate::auth::request_context::Scope;
-use crate::consensus::propose::retry::Consistency;
+use crate::consensus::propose::retry::{Consistency, Decision};
+use crate::membership::recovery_check;
 use crate::store::State;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
@@ -41,6 +42,9 @@ pub(in crate::api) async fn update(
 ) -> RpcResult<wire::UpdateClusterResponse> {
     let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update cluster");
+    if request.resume {
+        return resume(api, &request).await;
+    }
     request_context::set_summary(settings::summary(&request));
     let mut before = None;
     let decide = |state: &State| settings::update(before.insert(state.clone()), &request);
@@ -50,6 +54,28 @@ pub(in crate::api) async fn update(
         routes_applied: request.routes.is_some(),
         warnings: dependents::warnings(before.as_ref(), view.as_deref(), &Scope::current(), None),
     }))
+}
+
+async fn resume(
+    api: &ControlService,
+    request: &wire::UpdateClusterRequest,
+) -> RpcResult<wire::UpdateClusterResponse> {
+    let id = RequestId::read(&request.request_id)?.command("resume cluster");
+    request_context::set_summary("resumed after a recovery".to_owned());
+    let mut stopped = Vec::new();
+    let decide = |state: &State| {
+        let changes;
+        (changes, stopped) = recovery_check::resume(state);
+        Ok(Decision { changes, outcome: () })
+    };
+    api.transact_idempotent(id, Consistency::Linearizable, decide).await?;
+    let warning = |name| {
+        format!(
+            "service {name} is stopped: deploy its current version, then run \"weft service start {name}\""
+        )
+    };
+    let warnings = stopped.iter().map(warning).collect();
+    Ok(Response::new(wire::UpdateClusterResponse { routes_applied: false, warnings }))
 }
 
 pub(in crate::api) async fn state_hash(

@@ -2,6 +2,7 @@
 
 use crate::api::error::ApiError;
 use crate::consensus::propose::retry::Decision;
+use crate::membership::recovery_check;
 use crate::store::State;
 use crate::volumes;
 use weft_proto::command::Change;
@@ -93,6 +94,9 @@ pub(in crate::api) fn warnings(before: &State, after: &State, new: &Service) -> 
     let changed =
         changed.map(|it| format!("service {name} gets other data, and none is deleted: {it}"));
     let mut warnings = Vec::from_iter(changed);
+    if recovery_check::is_on_hold(after) {
+        warnings.push(format!("{name} gets no new tasks while the cluster is on hold after its recovery: see \"weft status\""));
+    }
     if old.is_none_or(|old| placement(&old.spec) != placement(&new.spec)) {
         warnings.extend(volumes::sharing_notes(after, new));
     }

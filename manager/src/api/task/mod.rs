@@ -117,6 +117,7 @@ pub(super) fn shown_node(scope: &Scope, node: &Node) -> wire::Node {
     node.description.data = DataReport::default();
     node.volume_removals.clear();
     node.data_choices.clear();
+    node.recovery = None;
     (&node).into()
 }
 

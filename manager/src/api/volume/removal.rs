@@ -91,7 +91,10 @@ pub(in crate::api) fn remove(
         if runs_with(state, node, name) {
             rest.copies.entry(node.id).or_default();
             notes.push(format!("{name}: its data on {host} is kept, because a task uses it"));
-        } else if volume.copies.contains_key(&node.id) || copy.has_history() {
+        } else if volume.copies.contains_key(&node.id)
+            || copy.has_history()
+            || is_left_by_move(node, &source)
+        {
             rest.copies.remove(&node.id);
             if volume.is_kept_by_node() {
                 match why_kept(&volume, node) {
@@ -144,6 +147,15 @@ pub(in crate::api) fn remove(
         changes: given_up,
         outcome: Removed { id: volume.id, name: name.clone(), deletions, notes },
     })
+}
+
+/// Checks for the empty volume that an engine keeps when its data has become a spare copy.
+fn is_left_by_move(node: &Node, source: &DataSource) -> bool {
+    let data = &node.description.data;
+    data.copies
+        .get(source)
+        .is_some_and(|copy| matches!(copy.content, Content::Empty | Content::Absent))
+        && data.spares.iter().any(|spare| spare.volume == source.as_str())
 }
 
 /// Makes the end of the tasks final that would otherwise go on with a removed volume when their nodes

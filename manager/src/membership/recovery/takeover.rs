@@ -7,21 +7,24 @@ use crate::membership::recovery::warnings::warnings;
 use crate::network::nat;
 use crate::store::{State, apply};
 use crate::volumes;
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use weft_proto::command::{Change, Command, Conflict, StoreSnapshot};
 use weft_proto::object::{
-    Cluster, ManagerStatus, Node, NodeDescription, ReleaseState, StackRelease,
+    Cluster, ManagerStatus, Node, NodeDescription, RecoveryCheck, ReleaseState, StackRelease,
 };
 use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, NodeId, Role};
 
 /// Distance that the log index jumps ahead: more than any cluster can have written since. At
 /// 100,000 changes a second, reaching it without a backup would take four months; and it leaves
-/// room for 8,000 recoveries before programs that read revisions as floating point numbers lose
+/// room for 4,000 recoveries before programs that read revisions as floating point numbers lose
 /// precision.
 const INDEX_JUMP: u64 = 1 << 40;
+/// Added for each second of the cluster's age, so that agents which have followed one restore also
+/// follow a later one of the same backup.
+const JUMP_PER_SECOND: u64 = 2_000;
+/// Keeps that below `INDEX_JUMP`, whatever the clock says: 17 years.
+const MAX_AGE: u64 = INDEX_JUMP / JUMP_PER_SECOND;
 
 /// Describes the manager that takes over.
 #[derive(Clone, Debug)]
@@ -121,7 +124,8 @@ fn take_over_without(
         .filter(|node| is_fenced(node))
         .map(|node| Node::clone(node))
         .collect();
-    let index = state.revision().saturating_add(INDEX_JUMP);
+    let age = recovering.at.since(cluster.meta.created_at).as_secs();
+    let index = state.revision().saturating_add(INDEX_JUMP + age.min(MAX_AGE) * JUMP_PER_SECOND);
     let mut changes: Vec<Change> = fenced.iter().cloned().map(Change::remove).collect();
     // The state may be old, and the next step of a release long outdated.
     let open = state.releases().filter(|release| !release.state.has_ended());
@@ -136,19 +140,20 @@ fn take_over_without(
     let (lost, records) = volumes::lost_with(state, &Vec::from_iter(fenced.iter().map(|it| it.id)));
     cluster.lost_copies.extend(lost);
     // A new machine has its state from a backup.
-    if state.node(recovering.node).is_none() {
+    let is_backup = state.node(recovering.node).is_none();
+    if is_backup {
         cluster.lost_copies.extend(volumes::possibly_lost(state, &cluster.lost_copies));
-        // A node may have been revoked since. Without this record, an expired certificate needs a token.
-        // And a volume that it was to delete may be gone, and its name given to another.
-        let stays = |node: &&Arc<Node>| !is_fenced(node);
-        let forget = |node: &Arc<Node>| {
-            Change::update(Node {
-                certificate: None,
-                volume_removals: BTreeMap::new(),
-                ..Node::clone(node)
-            })
-        };
-        changes.extend(state.nodes().filter(stays).map(forget));
+    }
+    cluster.recovering = true;
+    for node in state.nodes().filter(|node| node.id != recovering.node && !is_fenced(node)) {
+        let mut node = to_be_checked(state, node, recovering);
+        if is_backup {
+            // It may have been revoked since. Without this record, an expired certificate needs a token.
+            node.certificate = None;
+            // A volume that it was to delete may be gone, and its name given to another.
+            node.volume_removals.clear();
+        }
+        changes.push(Change::update(node));
     }
     changes.extend(records);
     // The cluster that had this state may still be running, and this one a rehearsal.
@@ -177,6 +182,14 @@ fn take_over_without(
     })
 }
 
+/// Marks a node whose agent may have had a newer state from the lost managers.
+fn to_be_checked(state: &State, node: &Node, recovering: &RecoveringNode) -> Node {
+    // It has had no assignments since an earlier recovery that has marked it.
+    let revision = node.recovery.as_ref().map_or(state.revision(), |check| check.revision);
+    let check = RecoveryCheck { revision, at: recovering.at, differences: None };
+    Node { recovery: Some(Box::new(check)), ..node.clone() }
+}
+
 /// Builds the node object of the new manager.
 fn node(state: &State, recovering: &RecoveringNode, raft_id: u64) -> Result<Node, TakeOverError> {
     let manager = Some(ManagerStatus { raft_id, addr: recovering.advertise_addr });
@@ -196,7 +209,7 @@ fn node(state: &State, recovering: &RecoveringNode, raft_id: u64) -> Result<Node
         }
         return Ok(node);
     };
-    let mut node = Node::clone(known);
+    let mut node = to_be_checked(state, known, recovering);
     node.spec.role = Role::Manager;
     node.manager = manager;
     node.data_addr = recovering.data_addr;
@@ -290,7 +303,10 @@ mod tests {
     fn new_log_starts_beyond_any_index_of_the_old_one() {
         let old = three();
         let taken = take_over(&old, &recovering(1)).unwrap();
-        assert_eq!(taken.snapshot.revision, old.revision() + INDEX_JUMP);
+        assert!(taken.snapshot.revision >= old.revision() + INDEX_JUMP);
+        let at = recovering(1).at.after(std::time::Duration::from_secs(3_600));
+        let later = take_over(&old, &RecoveringNode { at, ..recovering(1) }).unwrap();
+        assert!(later.snapshot.revision > taken.snapshot.revision + 1_000_000);
         let new = State::from_snapshot(taken.snapshot);
         let again = take_over(&new, &recovering(1)).unwrap();
         assert_eq!(again.raft_id, 6, "and so every time");

@@ -3,7 +3,7 @@
 use crate::store::State;
 use crate::volumes::{advice, awaited, describe_lost};
 use std::collections::BTreeMap;
-use weft_proto::object::{Node, TargetAccess};
+use weft_proto::object::{Feature, Node, TargetAccess};
 use weft_proto::spec::DataSource;
 
 /// Names each volume and bind mount of the `removed` nodes that no job restores, and each target that
@@ -29,7 +29,7 @@ pub(super) fn warnings(before: &State, after: &State, removed: &[Node]) -> Vec<S
     let is_strict = after.cluster().is_some_and(|cluster| cluster.settings.strict_data);
     for lost in after.lost_copies().iter().flat_map(|lost| awaited(after, &lost.source)) {
         // Every volume that was empty has such a record.
-        if lost.hostname.is_empty() && !of_data.contains_key(&lost.source) {
+        if lost.hostname.is_empty() && !(lost.was_empty && of_data.contains_key(&lost.source)) {
             continue;
         }
         let is_named = after.volume_named(lost.source.as_str()).is_some_and(|it| it.slot.is_none());
@@ -63,5 +63,12 @@ pub(super) fn warnings(before: &State, after: &State, removed: &[Node]) -> Vec<S
             )
         })
     });
-    of_data.into_values().chain(of_removals).chain(of_targets).collect()
+    let is_silent =
+        |it: &Node| it.recovery.is_some() && !it.description.features.contains(&Feature::DataPaths);
+    let of_older = after.nodes().any(|node| is_silent(node)).then(|| {
+        "nodes of releases before 0.5.0 do not report what they run, so their services return to \
+         this state without a check"
+            .to_owned()
+    });
+    of_data.into_values().chain(of_removals).chain(of_older).chain(of_targets).collect()
 }

@@ -101,7 +101,7 @@ impl MembershipService {
     }
 }
 
-fn plan_departure(
+pub(crate) fn plan_departure(
     state: &State,
     id: NodeId,
     force: bool,

@@ -118,6 +118,7 @@ fn of_condition(node: &Node, condition: NodeCondition, waiting: &[&Service]) -> 
         | NodeCondition::DiskStalled
         | NodeCondition::ForwardingOff
         | NodeCondition::DuplicateIdentity
+        | NodeCondition::AheadOfState
         | NodeCondition::ManagerUnreachable => (condition, true),
     };
     let host = &node.description.hostname;
@@ -128,10 +129,12 @@ fn of_condition(node: &Node, condition: NodeCondition, waiting: &[&Service]) -> 
             | NodeCondition::StartsFailing
             | NodeCondition::EngineUnresponsive
     );
+    let differences = node.differences().filter(|_| condition == NodeCondition::AheadOfState);
     let all: Vec<String> = node.conditions().map(|it| it.to_string()).collect();
     let problem = Problem::of_node(cause, node, &format!("Node {host} {}", condition.summary()))
         .critical_if(critical)
         .explaining(waiting)
+        .because(differences.map(|(_, sentence)| format!("{sentence}.")))
         .because([format!("Its conditions: {}.", all.join(", ")), lacking(waiting)])
         .remedy(&format!("To fix it: {}.", condition.remedy(host)), "");
     Some(problem.inhibited_if(has_bad_disk && may_be_effect))

@@ -1,5 +1,6 @@
 //! Finds the volumes that belong together, the tasks that use them, and the nodes that can have them.
 
+use crate::membership::recovery_check;
 use crate::store::State;
 use crate::volumes::jobs::JobError;
 use crate::volumes::jobs::error::refuse;
@@ -10,7 +11,7 @@ use weft_proto::NodeId;
 use weft_proto::object::{
     BackupTarget, Content, Feature, JobKind, JobPhase, Node, NodeState, Task,
 };
-use weft_proto::spec::{Availability, DataSource, is_volume_name, stack_of};
+use weft_proto::spec::{Availability, DataSource, Runtime, is_volume_name, stack_of};
 
 /// Names of volumes.
 pub(super) type Names = BTreeSet<String>;
@@ -20,7 +21,10 @@ pub(super) fn hostname(state: &State, node: NodeId) -> String {
 }
 
 pub(super) fn responds(node: &Node) -> bool {
-    node.status.state == NodeState::Ready && !node.is_away()
+    node.status.state == NodeState::Ready
+        && !node.is_away()
+        && !node.is_awaited()
+        && !node.is_ahead()
 }
 
 pub(super) fn is_down(state: &State, node: NodeId) -> bool {
@@ -35,6 +39,9 @@ pub(super) fn check_node(state: &State, id: NodeId) -> Result<(), JobError> {
             refuse!(
                 "node {host} runs an older release, which cannot copy volumes: upgrade it first"
             )
+        }
+        Some(node) if node.status.state == NodeState::Ready && recovery_check::holds(state, id) => {
+            refuse!("node {host} is on hold after the cluster's recovery: see \"weft status\"")
         }
         // A daemon that is restarting takes its job up when it is back.
         Some(node) if node.status.state == NodeState::Ready => Ok(()),
@@ -184,7 +191,10 @@ pub(super) fn choose_node(
         let data = &node.description.data;
         let arriving = state.open_jobs().filter(|job| job.is_active() && job.to == Some(node.id));
         let copies = data.copies.values().filter(|copy| copy.content == Content::Data);
-        (copies.count() + data.spares.len() + arriving.count(), node.number)
+        // Only tasks tell whether a volume is for containers. A node with an engine takes both kinds.
+        let may_refuse =
+            users.is_empty() && !node.description.runtimes.contains(&Runtime::Container);
+        (may_refuse, copies.count() + data.spares.len() + arriving.count(), node.number)
     };
     state
         .nodes()

@@ -1,5 +1,6 @@
 //! Plans what the leader does about volume jobs in one round.
 
+use crate::membership::recovery_check;
 use crate::store::State;
 use crate::volumes::jobs::schedule::{expired, settled_losses};
 use crate::volumes::jobs::{History, advance, due};
@@ -19,6 +20,10 @@ pub fn round(
     schedules: bool,
     bits: &mut dyn FnMut() -> u128,
 ) -> Vec<Vec<Change>> {
+    // What the state says about the nodes' data may be long outdated.
+    if recovery_check::is_on_hold(state) {
+        return Vec::new();
+    }
     let mut transactions: Vec<Vec<Change>> = Vec::new();
     for job in state.open_jobs() {
         transactions.push(advance(state, job, now, &mut || VolumeId::from_entropy(bits())));

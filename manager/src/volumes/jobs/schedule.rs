@@ -12,7 +12,7 @@ use std::time::Duration;
 use weft_proto::VolumeJobId;
 use weft_proto::command::Change;
 use weft_proto::object::{BackupTarget, CopyMode, JobKind, JobPhase, LostCopy, Volume, VolumeJob};
-use weft_proto::spec::Retention;
+use weft_proto::spec::{DataSource, Retention};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
@@ -193,10 +193,19 @@ pub(super) fn settled_losses(history: &History<'_>, now: Timestamp) -> Option<Ch
     };
     let mut seen = BTreeSet::new();
     let sources = state.lost_copies().iter().map(|lost| &lost.source).filter(|it| seen.insert(*it));
-    set_lost(
-        state,
-        sources.flat_map(|source| awaited(state, source)).filter(may_have_data).collect(),
-    )
+    // The copy that seems to replace a record may be gone from a node that has yet to report.
+    let open = |source: &DataSource| {
+        let is_unconfirmed = state.nodes().any(|node| {
+            node.recovery.as_ref().is_some_and(|check| check.differences.is_none())
+                && node.description.data.copies.contains_key(source)
+        });
+        if is_unconfirmed {
+            state.lost_copies().iter().filter(|it| it.source == *source).cloned().collect()
+        } else {
+            awaited(state, source)
+        }
+    };
+    set_lost(state, sources.flat_map(open).filter(may_have_data).collect())
 }
 
 /// Checks whether a node may have got data that the state does not know of. A restored state shows its

@@ -3,6 +3,7 @@
 use crate::store::State;
 use crate::volumes::jobs::JobError;
 use std::fmt::Display;
+use std::sync::LazyLock;
 use std::time::Duration;
 use weft_proto::object::CopyMode;
 use weft_proto::spec::{Labels, Retention, Schedule, is_protection_label};
@@ -18,6 +19,8 @@ const STANDBY_NODE: &str = "weft.standby.node";
 const KNOWN: [&str; 8] = [TARGET, SCHEDULE, KEEP, DUMP, MODE, MAX_PAUSE, STANDBY, STANDBY_NODE];
 
 const DEFAULT_SCHEDULE: &str = "@daily";
+/// Parsing it takes longer than all else that a round does for a volume.
+static DAILY: LazyLock<Option<Schedule>> = LazyLock::new(|| DEFAULT_SCHEDULE.parse().ok());
 /// The schedule of a volume that is only backed up on request.
 const MANUAL: &str = "manual";
 const DEFAULT_MAX_PAUSE: Duration = Duration::from_secs(5);
@@ -64,6 +67,7 @@ impl Settings {
         let target = text(TARGET)?;
         let schedule = match labels.get(SCHEDULE).map_or(DEFAULT_SCHEDULE, String::as_str) {
             MANUAL => None,
+            DEFAULT_SCHEDULE => DAILY.clone(),
             text => Some(text.parse().map_err(|why| invalid(SCHEDULE, why))?),
         };
         Ok(Settings {

@@ -127,6 +127,15 @@ fn a_released_backup_is_restored_and_its_services_users_and_commands_work() -> a
                weft --context alice node update --label-add seen=alice n1"#,
         )?;
 
+        // The recording lists a volume job, and a restored cluster has none.
+        if release.has("recovery.key") {
+            shell.run_all(
+                "mkdir fresh && weft backup target add fresh dir://$PWD/fresh\n\
+                 weft service create -d --name fresh --mount source=fresh,target=/data -- sleep 999\n\
+                 eventually weft exec fresh -- touch /data/note\n\
+                 eventually weft volume backup fresh --to fresh --detach",
+            )?;
+        }
         replay(&shell, release, "answers.txt")
     })
 }

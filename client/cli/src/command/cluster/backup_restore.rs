@@ -34,7 +34,8 @@ Examples:
 
 With --from, all former nodes are removed, and each volume is restored from its backup while its tasks wait.
 Otherwise, tasks whose data was on a removed node wait for \"weft volume restore\". Nothing is written to a backup
-target until \"weft backup target update NAME --resume\".";
+target until \"weft backup target update NAME --resume\". If the workers run something newer than the backup has,
+the command names that, and nothing changes until \"weft cluster resume\".";
 
 /// Options of `weft cluster backup`.
 #[derive(Debug, Args)]
@@ -238,7 +239,9 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
             created.workers,
             render::cluster::recovered(&summary.fenced, &created.addr)
         )),
-    }
+    }?;
+    super::resume::report_differences(&client).await;
+    Ok(())
 }
 
 /// Says what is left after a restore with volumes.

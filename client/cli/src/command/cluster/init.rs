@@ -72,19 +72,15 @@ fn init_request(args: InitArgs) -> wire::InitRequest {
 pub(crate) async fn run(context: &CliContext, args: InitArgs) -> anyhow::Result<()> {
     let (recovered, name) = (args.force_new_cluster, args.name.clone());
     let request = init_request(args);
-    let created = context
-        .connect_to_node()
-        .await?
-        .local()
-        .init(request)
-        .await
-        .map_err(RequestError::from)?
-        .into_inner();
+    let client = context.connect_to_node().await?;
+    let created = client.local().init(request).await.map_err(RequestError::from)?.into_inner();
     for warning in &created.warnings {
         eprintln!("Warning: {warning}");
     }
     if recovered {
-        return output::text(&render::cluster::recovered(&created.fenced, &created.addr));
+        output::text(&render::cluster::recovered(&created.fenced, &created.addr))?;
+        super::resume::report_differences(&client).await;
+        return Ok(());
     }
     output::text(&render::cluster::initialized(
         &created.node_id,

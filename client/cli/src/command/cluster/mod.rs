@@ -14,6 +14,7 @@ pub(super) mod join;
 mod join_token;
 mod keys;
 pub(super) mod leave;
+mod resume;
 mod route_settings;
 mod update;
 mod update_addr;
@@ -52,6 +53,8 @@ pub(crate) enum ClusterCommand {
     Backup(BackupArgs),
     /// Restore a cluster from a backup, with this node as its only manager
     Restore(RestoreArgs),
+    /// Go on after a recovery whose state is older than what the nodes run, and stop the services that differ
+    Resume,
     /// Update the cluster's settings
     Update(Box<UpdateArgs>),
     /// Unlock this manager after a restart
@@ -76,6 +79,7 @@ pub(super) async fn run(context: &CliContext, command: ClusterCommand) -> anyhow
         ClusterCommand::Info(args) => info::run(context, &args).await,
         ClusterCommand::Backup(args) => backup_restore::backup(context, &args).await,
         ClusterCommand::Restore(args) => backup_restore::restore(context, args).await,
+        ClusterCommand::Resume => resume::run(context).await,
         ClusterCommand::Unlock(args) => autolock::unlock(context, &args).await,
         ClusterCommand::UnlockKey(args) => autolock::unlock_key(context, &args).await,
         ClusterCommand::UpdateAddr(args) => update_addr::run(context, args).await,

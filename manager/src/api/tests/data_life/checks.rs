@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 pub(super) struct Promises {
     /// Records that are on some node. Backups are judged as they are deleted.
     on_nodes: Records,
+    /// Records that a restored state does not know. Nothing waits for them once their backups are gone.
+    pub(super) unsaved: Records,
     /// For each volume: its tasks have at least one of these sets of records.
     at_least: BTreeMap<String, Vec<Records>>,
 }
@@ -37,6 +39,11 @@ impl Promises {
         self.on_nodes = &self.on_nodes & &on_nodes(world, is_gone);
     }
 
+    /// Checks whether a volume's tasks must have exactly these records.
+    pub(super) fn is_current(&self, volume: &str, records: &Records) -> bool {
+        self.at_least.get(volume).is_some_and(|sets| sets.iter().all(|set| set == records))
+    }
+
     pub(super) fn add(&mut self, record: u64) {
         self.on_nodes.insert(record);
     }
@@ -52,6 +59,13 @@ impl Promises {
         for taken in world.taken.drain(..) {
             self.at_least.entry(taken.volume).and_modify(|sets| sets.push(taken.records));
         }
+        let snapshots = || world.outside.targets.values().flatten();
+        let is_gone = |record: &u64| {
+            self.unsaved.contains(record)
+                && !self.on_nodes.contains(record)
+                && snapshots().all(|it| !it.records.contains(record))
+        };
+        self.at_least.values_mut().flatten().for_each(|set| set.retain(|it| !is_gone(it)));
         let view = world.view();
         for (node, name) in world.running() {
             let has = &world.machines[&node].volumes[&name].files.records;

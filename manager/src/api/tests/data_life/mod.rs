@@ -7,6 +7,7 @@
 mod checks;
 mod jobs;
 mod recovery;
+mod releases;
 mod user;
 mod world;
 
@@ -18,7 +19,12 @@ use user::User;
 const STEPS: usize = 100;
 
 /// What must have happened in a run, lest it pass by doing nothing.
-const EXPECTED: [&str; 11] = [
+const EXPECTED: [&str; 16] = [
+    "release",
+    "rollback",
+    "sharer",
+    "left",
+    "resumed",
     "backup",
     "restore",
     "recover",
@@ -37,7 +43,7 @@ fn run(seeds: Range<u64>) {
     let mut violations = Vec::new();
     for seed in seeds {
         let mut user = User::new(seed);
-        if let Err(violation) = (0..STEPS).try_for_each(|_| user.step()) {
+        if let Err(violation) = (0..STEPS).try_for_each(|_| user.any_step()) {
             println!("{}\nseed {seed}: {violation}", user.world.outside.log.join("\n"));
             let view = user.world.view();
             for node in view.nodes() {
@@ -79,14 +85,16 @@ fn a_choice_after_a_restore_outranks_the_copy_of_a_worker_that_returns_later() {
     replay(862);
 }
 
+/// `SEEDS=FROM..TO` chooses others.
 #[test]
-#[ignore = "100,000 steps with the next one: make data-life-planners"]
-fn no_record_is_lost_with_seeds_from_10() {
-    run(10..510);
-}
-
-#[test]
-#[ignore = "make data-life-planners"]
-fn no_record_is_lost_with_seeds_from_510() {
-    run(510..1010);
+#[ignore = "100,000 steps: make data-life-planners"]
+#[expect(clippy::disallowed_methods, reason = "to repeat a seed")]
+fn no_record_is_lost_with_a_thousand_seeds() {
+    let seeds = std::env::var("SEEDS").unwrap_or_else(|_| "10..1010".to_owned());
+    let (from, to) = seeds.split_once("..").unwrap();
+    let (from, to): (u64, u64) = (from.parse().unwrap(), to.parse().unwrap());
+    std::thread::scope(|scope| {
+        scope.spawn(|| run(from..from.midpoint(to)));
+        run(from.midpoint(to)..to);
+    });
 }

@@ -51,13 +51,25 @@ impl User {
 
     /// Loses managers or all machines, and recovers.
     pub(super) fn recover(&mut self) {
-        let (target, view) = (self.pick(&TARGETS), self.world.view());
+        let target = self.pick(&TARGETS);
         let Some((state, saved)) = self.newest_state(target) else { return };
         let way = self.pick(&["--force-new-cluster", "--state-only", "with volumes"]);
+        self.recover_from((state, saved), way, target);
+    }
+
+    /// Recovers from a state. `saved` is the number that the next record had then.
+    pub(super) fn recover_from(
+        &mut self,
+        (state, saved): (StoreSnapshot, u64),
+        way: &str,
+        target: &str,
+    ) {
+        let view = self.world.view();
         self.say(format!("recover {way}, from {target}"));
         // The state may be from when the user had chosen to start without the data.
+        let all = || VOLUMES.into_iter().chain(["kv2"]);
         let before = State::from_snapshot(state.clone());
-        let given_up = VOLUMES.into_iter().filter(|name| current_copies(&before, name).is_empty());
+        let given_up = all().filter(|name| current_copies(&before, name).is_empty());
         let given_up: Vec<&str> = given_up
             .filter(|name| awaited(&before, &DataSource::Volume((*name).to_owned())).is_empty())
             .collect();
@@ -71,7 +83,7 @@ impl User {
         self.world.start_from(taken.snapshot);
         self.world.asked.clear();
         self.world.replenish();
-        let view = self.world.view();
+        let (view_before, view) = (view, self.world.view());
         // A surviving manager knows which removals are still pending.
         let is_removed = |id, name: &str| {
             way == "--force-new-cluster" && view.node(id).is_some_and(|it| it.is_deleting(name))
@@ -80,7 +92,8 @@ impl User {
         let mut left = on_nodes(&self.world, |_, _, _| false);
         let snapshots = self.world.outside.targets.values().flatten();
         left.extend(snapshots.flat_map(|snapshot| &snapshot.records));
-        for name in VOLUMES {
+        self.promises.unsaved.extend(left.range(saved..).filter(|_| way != "--force-new-cluster"));
+        for name in all() {
             // Nobody can wait for records that are nowhere, and that the state knows nothing of.
             let is_saved = |record: &u64| {
                 way == "--force-new-cluster" || *record < saved && !given_up.contains(&name)
@@ -103,6 +116,7 @@ impl User {
             }
         }
         self.world.outside.count("recovery");
+        self.check_versions(&self.deployed(&view_before));
     }
 
     /// Restores the cluster on a spare machine, and uses it carelessly. Now and then it is even resumed.

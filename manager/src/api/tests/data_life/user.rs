@@ -68,7 +68,7 @@ impl User {
     }
 
     /// SplitMix64.
-    fn below(&mut self, limit: usize) -> usize {
+    pub(super) fn below(&mut self, limit: usize) -> usize {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.random ^ (self.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -83,7 +83,7 @@ impl User {
         all[self.below(all.len())]
     }
 
-    fn any_node(&mut self, is_off: bool) -> Option<NodeId> {
+    pub(super) fn any_node(&mut self, is_off: bool) -> Option<NodeId> {
         let nodes: Vec<_> = self
             .world
             .machines
@@ -94,7 +94,7 @@ impl User {
         (!nodes.is_empty()).then(|| self.pick(&nodes))
     }
 
-    fn host(&self, node: NodeId) -> String {
+    pub(super) fn host(&self, node: NodeId) -> String {
         self.world.view().node(node).unwrap().description.hostname.clone()
     }
 
@@ -102,7 +102,10 @@ impl User {
         self.world.outside.log.push(format!("{} {what}", self.world.outside.now.as_millis()));
     }
 
-    fn apply<T>(&mut self, decision: Result<Decision<T>, ApiError>) -> Result<T, String> {
+    pub(super) fn apply<T>(
+        &mut self,
+        decision: Result<Decision<T>, ApiError>,
+    ) -> Result<T, String> {
         match decision {
             Ok(Decision { changes, outcome }) => {
                 assert!(
@@ -157,6 +160,11 @@ impl User {
             85..90 => self.resume(),
             _ => self.deploy(),
         }
+        self.finish_step()
+    }
+
+    pub(super) fn finish_step(&mut self) -> Result<(), String> {
+        self.resume_cluster();
         // The next step may find a job in any phase.
         if self.chance(15) {
             let rounds = self.below(8);
@@ -171,7 +179,7 @@ impl User {
         self.promises.check(&mut self.world)
     }
 
-    fn write(&mut self) {
+    pub(super) fn write(&mut self) {
         for (node, name) in self.world.running() {
             let record = self.world.outside.number();
             self.world
@@ -192,23 +200,25 @@ impl User {
 
     fn deploy(&mut self) {
         for (number, names) in (1..).zip(SERVICES) {
-            let mut new = Service {
-                id: ServiceId::from_entropy(self.world.outside.number().into()),
-                ..service(number, 1)
+            self.create(service(number, 1), names);
+        }
+    }
+
+    /// Creates a service with these volumes, unless there is one of its name.
+    pub(super) fn create(&mut self, mut new: Service, names: &[&str]) {
+        new.id = ServiceId::from_entropy(self.world.outside.number().into());
+        if self.world.view().services().all(|other| other.spec.name != new.spec.name) {
+            let mount = |name: &&str| Mount {
+                target: format!("/{name}"),
+                read_only: false,
+                source: MountSource::Volume(VolumeSource {
+                    name: Some((*name).to_owned()),
+                    ..VolumeSource::default()
+                }),
             };
-            if self.world.view().services().all(|other| other.spec.name != new.spec.name) {
-                let mount = |name: &&str| Mount {
-                    target: format!("/{name}"),
-                    read_only: false,
-                    source: MountSource::Volume(VolumeSource {
-                        name: Some((*name).to_owned()),
-                        ..VolumeSource::default()
-                    }),
-                };
-                new.spec.task.mounts = names.iter().map(mount).collect();
-                self.say(format!("deploy {names:?}"));
-                self.world.write(vec![Change::create(new)]);
-            }
+            new.spec.task.mounts = names.iter().map(mount).collect();
+            self.say(format!("deploy {} with {names:?}", new.spec.name));
+            self.world.write(vec![Change::create(new)]);
         }
     }
 

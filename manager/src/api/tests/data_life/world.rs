@@ -2,14 +2,15 @@
 
 use crate::fixture::{TaskFixture, cluster, node, task_id};
 use crate::leader;
+use crate::membership::recovery_check;
 use crate::store::{State, Store, View};
 use crate::volumes::jobs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::command::{Change, Command, StoreSnapshot};
 use weft_proto::object::{
-    BackupRecord, Content, DataCopy, DataEpoch, DataId, ManagerStatus, Node, NodeState, Replica,
-    SpareCopy, SpareRole, Task, VolumeRemoval,
+    BackupRecord, Content, DataCopy, DataEpoch, DataId, ManagerStatus, Node, NodeState, Object,
+    Replica, SpareCopy, SpareRole, Task, VolumeRemoval,
 };
 use weft_proto::spec::DataSource;
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -43,6 +44,8 @@ pub(super) struct Spare {
 #[derive(Debug, Default)]
 pub(super) struct Machine {
     pub(super) is_off: bool,
+    /// The state that it has last had its assignments from.
+    followed: Option<View>,
     pub(super) volumes: BTreeMap<String, Disk>,
     pub(super) spares: Vec<Spare>,
     /// What a job has filled, by the name of the volume.
@@ -109,6 +112,8 @@ pub(super) struct World {
     pub(super) machines: BTreeMap<NodeId, Machine>,
     pub(super) outside: Outside,
     pub(super) taken: Vec<Taken>,
+    /// The tasks that nodes have started.
+    pub(super) started: Vec<Task>,
     /// For each restore by hand: the time and the target that its user has named.
     pub(super) asked: BTreeMap<String, (Option<Timestamp>, bool)>,
     pub(super) violations: Vec<String>,
@@ -118,7 +123,9 @@ impl World {
     pub(super) fn new() -> Self {
         let mut world = World::default();
         world.outside.now = Timestamp::from_millis(1_000_000);
-        world.write(vec![Change::create(cluster())]);
+        let mut cluster = cluster();
+        cluster.settings.safe_deploys = true;
+        world.write(vec![Change::create(cluster)]);
         world.replenish();
         world
     }
@@ -206,10 +213,22 @@ impl World {
             };
             let mut node = Node::clone(known);
             node.status.state = NodeState::Ready;
-            let in_use = machine.follow(&view, &mut node, &mut self.outside, &mut changes);
-            machine.describe(&mut node, &in_use);
+            if recovery_check::holds(&view, node.id) {
+                machine.greet(&view, &mut node);
+            } else {
+                let in_use = machine.follow(&view, &mut node, &mut self.outside, &mut changes);
+                machine.describe(&mut node, &in_use);
+                machine.followed = Some(view.clone());
+            }
             if node != **known {
                 changes.push(Change::update(node));
+            }
+        }
+        for change in &changes {
+            if let Change::Put { object: Object::Task(task), .. } = change
+                && task.status.state == TaskState::Running
+            {
+                self.started.push(task.clone());
             }
         }
         self.write(changes);
@@ -223,7 +242,11 @@ impl World {
         let places = tasks
             .flat_map(|task| volumes(task).into_iter().filter_map(|it| Some((task.node?, it))));
         let is_there = |(node, name): &(NodeId, String)| {
-            self.machines.get(node).is_some_and(|it| !it.is_off && it.volumes.contains_key(name))
+            !recovery_check::holds(&view, *node)
+                && self
+                    .machines
+                    .get(node)
+                    .is_some_and(|it| !it.is_off && it.volumes.contains_key(name))
         };
         places.filter(is_there).collect()
     }
@@ -240,6 +263,22 @@ impl Machine {
             replicas: BTreeMap::new(),
             choice: 0,
         })
+    }
+
+    /// Tells a recovered cluster what it runs.
+    fn greet(&self, state: &State, node: &mut Node) {
+        let id = node.id;
+        let tasks = || self.followed.iter().flat_map(|it| it.tasks_of_node(id)).map(|it| &**it);
+        self.describe(
+            node,
+            &tasks().filter(|it| it.is_wanted()).flat_map(volumes).collect::<Vec<_>>(),
+        );
+        let revision = self.followed.as_ref().map_or(0, |it| it.revision());
+        recovery_check::compare(
+            state,
+            node,
+            Some(&weft_proto::wire::Workload::new(revision, tasks())),
+        );
     }
 
     /// Applies removals and choices, and takes its tasks a step on. Returns the volumes that are in use.
@@ -265,7 +304,12 @@ impl Machine {
             } else if before == TaskState::Assigned || task.replaces.is_some() {
                 TaskState::Starting
             } else if before == TaskState::Running
-                && volumes(task).iter().any(|it| !self.volumes.contains_key(it))
+                && (volumes(task).iter().any(|it| !self.volumes.contains_key(it))
+                    || self
+                        .followed
+                        .as_ref()
+                        .and_then(|it| it.task(task.id))
+                        .is_none_or(|it| it.status.state.is_terminal()))
             {
                 // The state is from a backup, and the task has ended since.
                 TaskState::Failed

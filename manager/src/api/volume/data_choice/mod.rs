@@ -48,7 +48,11 @@ pub(in crate::api) fn choose(
     notes.extend(waiting_services(chosen, &replicas));
 
     let mut changed = node.clone();
-    changed.data_choices.insert(source.clone(), choice(chosen, &replicas, now));
+    let mut all = replicas.clone();
+    if request.replicas.is_empty() {
+        all.extend(chosen.former_sharers(&replicas));
+    }
+    changed.data_choices.insert(source.clone(), choice(chosen, &all, now));
     // Two concurrent choices of different copies would get the same epoch.
     let others = copies.iter().filter(|copy| copy.node.id != node.id).map(|copy| Change::Guard {
         key: ObjectKey::Node(copy.node.id),

@@ -6,6 +6,7 @@ use crate::api::volume::data_choice::ChoiceError;
 use crate::api::volume::data_copies::{Copies, NodeCopy, mounts};
 use crate::auth::request_context::Scope;
 use crate::store::State;
+use crate::volumes::current_copies;
 use std::collections::BTreeSet;
 use weft_proto::object::{Node, Replica, Service, Task};
 use weft_proto::spec::{DataSource, Mode};
@@ -47,6 +48,18 @@ impl Chosen<'_> {
             return Err(ChoiceError::Unused { data, node }.into());
         }
         Ok(replicas)
+    }
+
+    /// Returns the replicas that have used the copy which these leave, and mount it no longer. Should they
+    /// come back, they must not find the old copy.
+    pub(super) fn former_sharers(self, replicas: &BTreeSet<Replica>) -> Vec<Replica> {
+        let DataSource::Volume(name) = self.source else { return Vec::new() };
+        let present: BTreeSet<Replica> =
+            self.state.services().flat_map(|it| self.mounting(it)).collect();
+        let copies = current_copies(self.state, name);
+        let is_only = copies.len() == 1;
+        let shared = copies.into_iter().filter(|it| is_only || !it.replicas.is_disjoint(replicas));
+        shared.flat_map(|copy| copy.replicas).filter(|it| !present.contains(it)).collect()
     }
 
     /// Checks whether the constraints of a service allow the node.

@@ -10,6 +10,7 @@ mod faults;
 mod full_disk;
 mod identity;
 mod ledger;
+mod older_state;
 mod renamed_node;
 mod rest_server;
 mod rounds;

@@ -5,7 +5,7 @@ use super::containers::Machine;
 use std::fs;
 use weft_tests::Cluster;
 
-/// Only the service that starts last connects the others.
+/// Only the service that starts last connects the others. Every node has the bind mount, so that must not count.
 const STACK: &str = r#"
 services:
   backend:
@@ -13,7 +13,7 @@ services:
     pull_policy: never
     stop_grace_period: 1s
     command: [sh, -c, "echo css > /static/file; exec sleep 999"]
-    volumes: ["static:/static"]
+    volumes: ["static:/static", "/usr/share:/share:ro"]
   frontend:
     image: app:1
     pull_policy: never
@@ -25,7 +25,7 @@ services:
     pull_policy: never
     stop_grace_period: 1s
     command: [sleep, "999"]
-    volumes: ["static:/static:ro", "dist:/dist:ro"]
+    volumes: ["static:/static:ro", "dist:/dist:ro", "/usr/share:/share:ro"]
     depends_on: [backend, frontend]
 volumes: {static: {}, dist: {}}
 "#;

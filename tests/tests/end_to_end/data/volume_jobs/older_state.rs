@@ -1,0 +1,139 @@
+//! A state that is older than what the nodes run starts and stops nothing unasked. The tasks are the
+//! judge: each notes its version in its volume when it starts.
+
+use super::commands::{files, power_off, retry, run, said, start_daemon, words};
+use std::fs;
+use std::time::Duration;
+use weft_rig::{Host, poll};
+use weft_tests::Cluster;
+
+/// Long enough for an agent to reconnect, and to replace a task.
+const WATCH: Duration = Duration::from_secs(8);
+
+fn create(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
+    let line = format!(
+        "service create --name {name} --mount source={name},target=/data --env VERSION=1 \
+         --constraint node.role==worker --restart-delay 100ms -- sh -c"
+    );
+    let program = "echo start $VERSION >> /data/log; \
+                   trap 'echo stop >> /data/log; exit' TERM; sleep 999 & wait";
+    cluster.first_manager().weft_ok(&[words(&line), vec![program]].concat())?;
+    cluster.wait("its first line", || (!log(&cluster.workers[0], name).is_empty()).then_some(()))
+}
+
+fn log(node: &Host, name: &str) -> String {
+    fs::read_to_string(files(node, name).join("log")).unwrap_or_default().replace('\n', ";")
+}
+
+fn wait_for_log(cluster: &Cluster, name: &str, text: &str) -> anyhow::Result<()> {
+    let found = || log(&cluster.workers[0], name);
+    let waited = cluster.wait(text, || (found() == text).then_some(()));
+    waited.map_err(|error| error.context(found()))
+}
+
+#[track_caller]
+fn assert_stays(node: &Host, logs: &[(&str, &str)]) {
+    let changed =
+        || logs.iter().find_map(|(name, text)| Some(log(node, name)).filter(|it| it != text));
+    assert_eq!(poll::until(WATCH, changed), None);
+}
+
+fn save(cluster: &Cluster, file: &str) -> anyhow::Result<()> {
+    run(cluster, &format!("cluster backup {}/{file}", cluster.client.dir().display())).map(drop)
+}
+
+/// Installs the manager anew from a file, and returns what that has printed.
+fn restore(cluster: &Cluster, file: &str) -> anyhow::Result<String> {
+    let manager = cluster.first_manager();
+    power_off(cluster, manager)?;
+    weft_rig::mounts::unmount_below(&manager.state_dir())?;
+    fs::remove_dir_all(manager.state_dir())?;
+    manager.heal()?;
+    start_daemon(cluster, manager)?;
+    let (dir, addr) = (cluster.client.dir(), manager.addr());
+    let line = format!("cluster restore {}/{file} --advertise-addr {addr}", dir.display());
+    let output = manager.weft(&words(&line))?;
+    anyhow::ensure!(output.success(), "{}", output.combined());
+    Ok(output.combined())
+}
+
+#[test]
+fn an_older_state_names_what_differs_and_waits_for_a_newer_one_or_the_user() -> anyhow::Result<()> {
+    let cluster = Cluster::start("vahead", 1, 1)?;
+    let worker = &cluster.workers[0];
+    ["db", "same", "retired"].into_iter().try_for_each(|name| create(&cluster, name))?;
+    run(&cluster, "service update db --env-add VERSION=2")?;
+    save(&cluster, "old")?;
+    run(&cluster, "service update db --env-add VERSION=3")?;
+    run(&cluster, "service rm retired")?;
+    create(&cluster, "late")?;
+    save(&cluster, "new")?;
+    let upgraded = "start 1;stop;start 2;stop;start 3;";
+    let logs = [
+        ("db", upgraded),
+        ("same", "start 1;"),
+        ("late", "start 1;"),
+        ("retired", "start 1;stop;"),
+    ];
+
+    let answer = restore(&cluster, "old")?;
+    assert_stays(worker, &logs);
+    let status = cluster.first_manager().weft(&["status"])?.stdout;
+    for text in ["n2 runs db with another", "n2 runs late,", "n2 no longer runs retired"] {
+        assert!(answer.contains(text) && status.contains(text), "{answer}\n{status}");
+    }
+    assert!(!answer.contains("runs same"), "{answer}");
+
+    assert!(!restore(&cluster, "new")?.contains("on hold"));
+    create(&cluster, "next")?;
+    assert_stays(worker, &logs);
+
+    restore(&cluster, "old")?;
+    said(&cluster, "cluster resume", "weft service start db")?;
+    wait_for_log(&cluster, "late", "start 1;stop;")?;
+    run(&cluster, "service update db --env-add VERSION=3")?;
+    run(&cluster, "service start db")?;
+    wait_for_log(&cluster, "db", &format!("{upgraded}stop;start 3;"))?;
+    assert_eq!([log(worker, "same"), log(worker, "retired")], [logs[1].1, logs[3].1]);
+
+    restore(&cluster, "old --stopped")?;
+    wait_for_log(&cluster, "same", "start 1;stop;")?;
+    cluster.down()
+}
+
+#[test]
+fn a_node_that_returns_after_the_restore_waits_alone() -> anyhow::Result<()> {
+    let cluster = Cluster::start("vlate", 1, 1)?;
+    let worker = &cluster.workers[0];
+    create(&cluster, "db")?;
+    save(&cluster, "old")?;
+    run(&cluster, "service update db --env-add VERSION=2")?;
+    worker.cut()?;
+    restore(&cluster, "old")?;
+    worker.heal()?;
+    cluster.wait_for_nodes(2)?;
+    assert_stays(worker, &[("db", "start 1;stop;start 2;")]);
+    run(&cluster, "service create --name web --replicas 2 -- sleep 999")?;
+    run(&cluster, "service create -d --name there --constraint node.role==worker -- sleep 999")?;
+    said(&cluster, "cluster resume", "weft service start db")?;
+    cluster.wait_running("there", 1)?;
+    wait_for_log(&cluster, "db", "start 1;stop;start 2;stop;")?;
+    cluster.down()
+}
+
+#[test]
+fn no_task_starts_empty_where_its_volume_was_before_it_moved_to_a_new_node() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start("vmovedon", 1, 1)?;
+    create(&cluster, "db")?;
+    save(&cluster, "old")?;
+    let manager = cluster.first_manager().clone();
+    cluster.join("n3", "worker", &manager)?;
+    retry(&cluster, "volume move db n3")?;
+    let answer = restore(&cluster, "old")?;
+    assert_stays(&cluster.workers[0], &[("db", "")]);
+    assert!(answer.contains("n2 no longer runs db"), "{answer}");
+    run(&cluster, "cluster resume")?;
+    run(&cluster, "service start --detach db")?;
+    assert_stays(&cluster.workers[0], &[("db", "")]);
+    cluster.down()
+}
