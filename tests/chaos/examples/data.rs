@@ -43,6 +43,9 @@ enum Test {
     },
     /// Take random steps through backups, lost machines and recoveries, and check every record
     Life {
+        /// Run only one of its two clusters.
+        #[arg(long)]
+        only: Option<Part>,
         /// Random seed [default: another one each time]
         #[arg(long)]
         seed: Option<u64>,
@@ -64,6 +67,12 @@ enum Test {
         #[arg(long)]
         workers_first: bool,
     },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Part {
+    Disasters,
+    Releases,
 }
 
 fn main() -> ExitCode {
@@ -98,11 +107,17 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
             println!("{} steps violated no promise", model_test::run(&options)?);
             Ok(())
         }
-        Test::Life { seed, steps, keep_going } => {
+        Test::Life { seed, steps, keep_going, only } => {
             let seed = seed.unwrap_or_else(any_seed);
             let options = data_life::Options { weft, seed, steps, keep_going, logs };
             println!("{}", options.command());
-            data_life::run(&options)
+            if only != Some(Part::Releases) {
+                data_life::run(&options)?;
+            }
+            if only != Some(Part::Disasters) {
+                data_life::releases::run(&options)?;
+            }
+            Ok(())
         }
         Test::Postgres => postgres::run(&weft, &logs),
         Test::Upgrade { from, workers_first } => {

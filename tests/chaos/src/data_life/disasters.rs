@@ -173,6 +173,10 @@ impl Session {
             lost.iter().partition(|host| host.name() == manager.name());
         new.into_iter().try_for_each(power_on)?;
         let answer = self.type_recovery(&manager, recovery, "")?;
+        if answer.contains("weft cluster resume") {
+            self.require("cluster resume")?;
+            self.require(&format!("service start --detach {}", SERVICES.map(|it| it.0).join(" ")))?;
+        }
         workers.into_iter().try_for_each(|host| self.machines.join(host))?;
         self.wait_for_all_nodes()?;
         self.settle()?;

@@ -17,6 +17,7 @@ mod model;
 #[cfg(test)]
 mod model_tests;
 mod observation;
+pub mod releases;
 mod run;
 mod session;
 mod step;

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 /// Number of lines of the journal that an error quotes.
 const QUOTED: usize = 60;
 /// Number of steps between two lines of progress.
-const PROGRESS: usize = 20;
+pub(super) const PROGRESS: usize = 20;
 
 /// Options of a run.
 #[derive(Clone, Debug)]

@@ -76,15 +76,23 @@ impl Targets {
         again.ok().flatten().is_some_and(|again| again.records == backup.records)
     }
 
+    /// Runs restic on the repository of a volume.
+    pub(super) fn restic(
+        &self,
+        target: Name,
+        volume: Name,
+        args: &[&str],
+    ) -> anyhow::Result<String> {
+        let mut command = Command::new("sh");
+        command.args(["-c", RESTIC]).arg(self.root.join(target));
+        let output = command.arg(format!("volumes/{volume}")).args(args).output()?;
+        let error = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "restic {args:?} on {volume} in {target}: {error}");
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
     fn read(&self, target: Name, volume: Name, id: &str) -> anyhow::Result<Option<Backup>> {
-        let restic = |args: &[&str]| {
-            let mut command = Command::new("sh");
-            command.args(["-c", RESTIC]).arg(self.root.join(target));
-            let output = command.arg(format!("volumes/{volume}")).args(args).output()?;
-            let error = String::from_utf8_lossy(&output.stderr);
-            ensure!(output.status.success(), "restic {args:?} on {volume} in {target}: {error}");
-            Ok(String::from_utf8(output.stdout)?)
-        };
+        let restic = |args: &[&str]| self.restic(target, volume, args);
         let snapshot: Value = serde_json::from_str(&restic(&["cat", "snapshot", id])?)?;
         let tags = snapshot["tags"].as_array().into_iter().flatten();
         let tags: Vec<&str> = tags.filter_map(Value::as_str).collect();
