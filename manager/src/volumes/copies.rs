@@ -120,10 +120,18 @@ impl<'a> Copies<'a> {
         })
     }
 
-    /// Checks whether all replicas that used this copy have gone on to newer ones.
+    /// Checks whether all replicas that used this copy have gone on to newer ones. One that was
+    /// restored and never used is outdated by a later choice for some replica.
     pub(super) fn is_outdated(&self, copy: &Copy<'_>) -> bool {
-        !copy.replicas.is_empty()
-            && copy.replicas.keys().all(|replica| self.is_outdated_for(copy, replica))
+        if copy.replicas.is_empty() {
+            let is_later =
+                |other: &Copy<'_>| other.choice > copy.choice && !other.replicas.is_empty();
+            return matches!(self.source, DataSource::Volume(_))
+                && copy.is_chosen()
+                && copy.slots.is_empty()
+                && self.all.iter().any(is_later);
+        }
+        copy.replicas.keys().all(|replica| self.is_outdated_for(copy, replica))
     }
 
     /// Lists the copies that have or had data, as in `n1 (outdated), n2 (changed 3 days ago)`.

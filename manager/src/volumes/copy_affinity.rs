@@ -75,7 +75,8 @@ impl<'a> Question<'a> {
         let affinity = self.by_copies(own)?;
         // A choice ends the wait of its replicas, and any that is for none in particular.
         let is_open = missed.is_some() || self.copies.lost.iter().any(|it| it.replicas.is_empty());
-        if affinity.required.is_some() || !is_open && own.is_some_and(Copy::is_chosen) {
+        let holds = |own: &Copy<'_>| own.is_chosen() && !self.has_lost_successor(own);
+        if affinity.required.is_some() || !is_open && own.is_some_and(holds) {
             return Ok(affinity);
         }
         // It would start on nothing. That is right for a new replica beside others that have their own.
@@ -141,6 +142,15 @@ impl<'a> Question<'a> {
                 && others().any(|(other, epoch)| copy.replicas.get(other) > Some(epoch))
         };
         self.copies.all.iter().find(follows)
+    }
+
+    /// Checks whether such a copy was begun, and then lost with its node.
+    fn has_lost_successor(&self, chosen: &Copy<'_>) -> bool {
+        self.copies.lost.iter().flat_map(|lost| &lost.replicas).any(|(other, epoch)| {
+            other.service != self.task.service_name
+                && chosen.replicas.contains_key(other)
+                && chosen.replicas.values().all(|at| epoch > at)
+        })
     }
 
     /// Returns the copy that the replica used last.

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_client::{Client, RequestError, release};
+use weft_deploy::plan::is_paused;
 use weft_deploy::progress;
 use weft_deploy::progress::{Goal, Progress};
 use weft_proto::object::{Node, NodeState, ReleaseState, Service, Task};
@@ -176,11 +177,15 @@ async fn watch(
                         last_output(client, task.map_or("", |task| task.id.as_str())).await;
                     bail!("service {name} cannot converge: {reason}; {advice}{output}");
                 }
-                if is_held
-                    && last.surplus == 0
-                    && last.done.len() + last.outdated == last.total
-                    && !last.done.is_empty()
-                {
+                let all_run = last.surplus == 0 && last.done.len() + last.outdated == last.total;
+                // Starting or scaling a service does not resume its update.
+                if all_run && last.outdated > 0 && is_paused(&now.service) {
+                    eprintln!(
+                        "weft: {name} runs, but its update is paused: \"weft service inspect {name}\" shows why"
+                    );
+                    return Ok(());
+                }
+                if is_held && all_run && !last.done.is_empty() {
                     eprintln!(
                         "weft: {name} has a canary: its other tasks wait for \"weft stack promote\""
                     );

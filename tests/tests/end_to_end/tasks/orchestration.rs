@@ -212,3 +212,14 @@ fn a_drain_starts_the_replacement_of_a_single_replica_before_stopping_it() -> an
     }
     cluster.down()
 }
+
+#[test]
+fn starting_a_service_does_not_wait_for_its_paused_update() -> anyhow::Result<()> {
+    let cluster = Cluster::start("paused", 1, 0)?;
+    let weft = |line: &str| cluster.first_manager().weft(&Vec::from_iter(line.split(' ')));
+    assert!(weft("service create --name web --update-order start-first -- sleep 999")?.success());
+    assert!(!weft("service update --user nosuchuser --update-failure-action pause web")?.success());
+    let started = weft("service start --wait-timeout 30s web")?;
+    assert!(started.success() && started.stderr.contains("paused"), "{}", started.combined());
+    cluster.down()
+}

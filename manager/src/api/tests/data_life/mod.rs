@@ -85,6 +85,15 @@ fn a_choice_after_a_restore_outranks_the_copy_of_a_worker_that_returns_later() {
     replay(862);
 }
 
+/// These have split shared volumes by an empty copy, or made an outdated copy current by a move.
+#[test]
+fn sharers_keep_one_copy_through_choices_and_moves() {
+    for seed in [13, 58, 100, 119, 160, 172, 227, 267, 345, 375, 407, 446, 591, 803, 904, 966] {
+        let mut user = User::new(seed);
+        assert_eq!((0..STEPS).try_for_each(|_| user.any_step()), Ok(()), "seed {seed}");
+    }
+}
+
 /// `SEEDS=FROM..TO` chooses others.
 #[test]
 #[ignore = "100,000 steps: make data-life-planners"]
