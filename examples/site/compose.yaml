@@ -13,9 +13,14 @@ x-app: &app
 services:
   migrate:
     <<: *app
-    command: [miniflux, -migrate]
+    # Migrates, creates the admin and exits. Miniflux takes no lock for either, so replicas would race.
+    command: [miniflux, -run-cleanup-tasks]
     environment:
       DATABASE_URL_FILE: /run/secrets/db-url
+      RUN_MIGRATIONS: 1
+      CREATE_ADMIN: 1
+      ADMIN_USERNAME: admin
+      ADMIN_PASSWORD_FILE: /run/secrets/admin-password
     depends_on:
       db: {condition: service_healthy}
 
@@ -24,9 +29,6 @@ services:
     environment:
       BASE_URL: https://${DOMAIN:?set it in .env}
       DATABASE_URL_FILE: /run/secrets/db-url
-      CREATE_ADMIN: 1
-      ADMIN_USERNAME: admin
-      ADMIN_PASSWORD_FILE: /run/secrets/admin-password
     depends_on:
       migrate: {condition: service_completed_successfully}
     deploy:
@@ -38,7 +40,7 @@ services:
         weft.http.tls: auto
 
   db:
-    image: postgres:17.6
+    image: postgres:17.6-bookworm
     environment:
       POSTGRES_PASSWORD_FILE: /run/secrets/db-password
     secrets: [db-password]

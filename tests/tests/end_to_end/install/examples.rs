@@ -29,7 +29,8 @@ fn the_example_stacks_are_deployed_and_do_what_they_say() -> anyhow::Result<()> 
     let cluster = Cluster::start("examples", 1, 0)?.with_short_releases()?;
     let node = cluster.first_manager();
     let docker = Docker::start(&cluster.rig, node)?;
-    for image in ["miniflux/miniflux:2.3.3", "postgres:17.6", "nginx:1.27", "traefik/whoami:v1.11"]
+    for image in
+        ["miniflux/miniflux:2.3.3", "postgres:17.6-bookworm", "nginx:1.27", "traefik/whoami:v1.11"]
     {
         import(&docker, image)?;
     }
@@ -62,7 +63,7 @@ fn the_example_stacks_are_deployed_and_do_what_they_say() -> anyhow::Result<()> 
     weft(&["backup", "target", "add", "offsite", "node://n1"])?;
     deploy(site.path(), "site")?;
     serves("http://feeds.test/", "miniflux/miniflux:2.3.3")?;
-    ensure!(weft(&["service", "logs", "site_migrate"])?.contains("postgres:17.6"));
+    ensure!(weft(&["service", "logs", "site_migrate"])?.contains("postgres:17.6-bookworm"));
     cluster
         .wait("a backup", || weft(&["backup", "ls"]).ok().filter(|it| it.contains("site_data")))?;
 

@@ -3,7 +3,7 @@
 use weft_tests::{DebianImage, Docker, postgres_dirs};
 
 /// The image that the tutorial deploys first, and the one that it updates to.
-const POSTGRES: [&str; 2] = ["postgres:17.5", "postgres:17.6"];
+const POSTGRES: [&str; 2] = ["postgres:17.5-bookworm", "postgres:17.6-bookworm"];
 const MINIFLUX: [&str; 2] = ["miniflux/miniflux:2.3.2", "miniflux/miniflux:2.3.3"];
 
 /// The machine that the tutorial pins the database to. Its image is slow to import, so only this one gets it.

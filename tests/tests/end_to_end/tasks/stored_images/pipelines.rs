@@ -94,15 +94,20 @@ impl Runner<'_> {
         self.cluster.wait(&format!("{page} on {host}"), || self.expect(0, &get, page).ok())
     }
 
-    /// Runs the steps of each job, with the secrets of its environment.
+    /// Runs the steps of each job, with its secrets.
     fn workflow(&self, file: &str, step: &str, commit: &str) -> anyhow::Result<()> {
         self.write("app/index.html", commit)?;
         let mut bundle = String::new();
         for line in self.sh(0, &format!("cat {file}"))?.lines().map(str::trim) {
-            if let Some(name) = line.strip_prefix("environment: ") {
-                bundle = format!("$(cat {name}.txt)");
+            if let Some(value) = line.strip_prefix("WEFT_BUNDLE: ") {
+                bundle = value.replace("{{ secrets.", "").replace(" }}", "");
             } else if let Some(step) = line.strip_prefix(step) {
-                self.sh(0, &format!("export TAG={commit} WEFT_BUNDLE={bundle}; {step}"))?;
+                let secrets =
+                    "STAGING_BUNDLE=$(cat staging.txt) PRODUCTION_BUNDLE=$(cat production.txt)";
+                self.sh(
+                    0,
+                    &format!("{secrets}; export TAG={commit} WEFT_BUNDLE={bundle}; {step}"),
+                )?;
             }
         }
         self.serves("staging.example.com", commit)?;
