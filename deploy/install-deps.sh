@@ -58,6 +58,7 @@ nginx         nginx-light
 haproxy       haproxy
 conntrack     conntrack
 ipvsadm       ipvsadm
+socat         socat
 iperf3        iperf3
 ansible-playbook ansible-core
 podman        podman
@@ -90,7 +91,6 @@ patroni       patroni
 "
 
 [ "${1:-all}" != swarm ] || needs="$needs
-socat         socat
 openssl       openssl
 "
 

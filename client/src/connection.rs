@@ -66,8 +66,7 @@ impl Client {
             let path = path.clone();
             async move { UnixStream::connect(path).await.map(TokioIo::new) }
         });
-        // The connector ignores this URI.
-        let endpoint = Endpoint::from_static("http://weft.invalid").timeout(REQUEST_TIMEOUT);
+        let endpoint = weft_proto::http2::endpoint().timeout(REQUEST_TIMEOUT);
         let unreachable = |error| Unreachable::daemon(socket, &error);
         let endpoint =
             agent.into_iter().try_fold(endpoint, Endpoint::user_agent).map_err(unreachable)?;

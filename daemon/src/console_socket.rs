@@ -14,7 +14,6 @@ use tokio_stream::wrappers::UnixListenerStream;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::transport::Server;
 use tower::{Service, service_fn};
 use weft_proto::defaults::{CONSOLE_DIR, CONSOLE_SOCKET_NAME, CONSOLE_VERSION_NAME};
 
@@ -53,8 +52,11 @@ pub(crate) async fn serve(
         }
     });
     let connections = UnixListenerStream::new(listener);
-    let serving =
-        Server::builder().serve_with_incoming_shutdown(service, connections, stop.cancelled());
+    let serving = weft_proto::http2::server().serve_with_incoming_shutdown(
+        service,
+        connections,
+        stop.cancelled(),
+    );
     if let Err(err) = serving.await {
         tracing::error!(%err, "the server of the console's socket failed");
     }

@@ -257,6 +257,8 @@ pub struct PeerRecord {
     pub relays: bool,
     /// It is known to answer probes through WireGuard, so its silence is a failure.
     pub encrypts: bool,
+    /// Ports that it serves to outside clients, apart from those that every node does.
+    pub public_ports: BTreeSet<(Protocol, u16)>,
 }
 
 impl PeerRecord {
@@ -280,6 +282,7 @@ impl PeerRecord {
             control_addr: None,
             relays: false,
             encrypts: false,
+            public_ports: BTreeSet::new(),
         }
     }
 

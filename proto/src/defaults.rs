@@ -1,5 +1,6 @@
 //! Defines every default that a user can see, each with its reason.
 
+use crate::Generation;
 use crate::object::{ClusterSettings, DataPorts, HttpSettings, IngressNodes, RouteSettings};
 use crate::spec::{
     FailureAction, Ratio, Resources, RestartCondition, RestartPolicy, UpdateConfig, UpdateOrder,
@@ -181,6 +182,7 @@ pub fn settings() -> ClusterSettings {
         reschedule_delay: Duration::ZERO,
         certificate_grace: CERTIFICATE_GRACE,
         safe_deploys: true,
+        defaults: Generation::LATEST,
         log_retention: Default::default(),
         release_history: None,
         release_monitor: None,

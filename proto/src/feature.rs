@@ -235,6 +235,13 @@ features! {
     DataPaths = "data-paths", V0_5, ManagersAndItsNodes,
         "checks of an image's volumes, and of the data that a removal deletes",
         harmless: "they are not checked there";
+    /// The second [generation](crate::Generation) of defaults.
+    ComposeDefaults = "compose-defaults", V0_5, Managers,
+        "generation 2 of the defaults";
+    /// The interval of health checks in their start period.
+    StartInterval = "start-interval", V0_5, Managers,
+        "the start interval of health checks",
+        harmless: "it is ignored there";
 }
 
 impl Feature {

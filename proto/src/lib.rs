@@ -19,7 +19,9 @@ pub mod feature;
 pub mod finding;
 #[cfg(any(test, feature = "test-util"))]
 pub mod fixture;
+mod generation;
 mod hex;
+pub mod http2;
 mod id;
 pub mod ingress_pool;
 pub mod ipv6;
@@ -54,6 +56,7 @@ pub mod trace;
 pub mod wire;
 mod zeroized;
 
+pub use generation::Generation;
 pub use hex::Hex;
 pub use id::{
     BackupRepositoryId, BackupTargetId, ClusterId, CommandId, ID_LEN, ImageId, JoinTokenId,

@@ -1,4 +1,7 @@
-//! Runs the `services` tests again, on machines whose kernel has IPVS and WireGuard.
+//! Runs the tests of services and their networks again, on machines whose kernel has IPVS and WireGuard.
 
 #[path = "end_to_end/tasks/services.rs"]
 mod services;
+
+#[path = "end_to_end/network/compose_defaults.rs"]
+mod compose_defaults;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader, Join};
 use tokio::process::{ChildStdin, ChildStdout};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tower::service_fn;
 
 /// Start of the line that `weft dial-stdio` prints before it relays; the cluster's ID follows.
@@ -34,7 +34,7 @@ pub(crate) async fn connect(
         async move { dial_any(&target.0, target.1.as_deref()).await.map(TokioIo::new) }
     });
     // The connector ignores this URI.
-    Endpoint::from_static("http://weft.invalid")
+    weft_proto::http2::endpoint()
         .http2_keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .connect_with_connector(connector)

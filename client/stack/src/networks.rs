@@ -25,9 +25,6 @@ pub struct Network {
     pub spec: wire::NetworkSpec,
     /// Whether the network is managed outside the stack.
     pub external: bool,
-    /// Whether the file sets `enable_ipv6`. If not, an existing network fits with or without IPv6,
-    /// such as one that was imported from Swarm.
-    pub sets_ipv6: bool,
     /// Where it is declared.
     pub place: Place,
 }
@@ -46,7 +43,8 @@ impl Network {
         let differs = [
             ("internal", old.internal != new.internal),
             ("encrypted", old.encrypted != new.encrypted),
-            ("enable_ipv6", self.sets_ipv6 && old.ipv4_only != new.ipv4_only),
+            // A file that does not mention IPv6 fits either kind, as after an import from Swarm.
+            ("enable_ipv6", !new.default_ipv6 && old.ipv4_only != new.ipv4_only),
             ("subnet", !new.subnet.is_empty() && old.subnet != new.subnet),
             ("ip_range", old.ip_range != new.ip_range),
         ];
@@ -109,6 +107,7 @@ fn network(entry: Field<'_>, stack: &str) -> Network {
         internal: fields.get("internal").is_some_and(Field::flag),
         attachable: fields.get("attachable").is_some_and(Field::flag),
         ipv4_only: ipv6 == Some(false),
+        default_ipv6: ipv6.is_none(),
         ..wire::NetworkSpec::default()
     };
     if let Some(field) = fields.get("enable_ipv4")
@@ -135,12 +134,7 @@ fn network(entry: Field<'_>, stack: &str) -> Network {
             spec.name
         ));
     }
-    Network {
-        spec,
-        sets_ipv6: ipv6.is_some(),
-        external: name.external,
-        place: entry.node.place.clone(),
-    }
+    Network { spec, external: name.external, place: entry.node.place.clone() }
 }
 
 fn driver(field: Field<'_>, external: bool) {

@@ -58,6 +58,8 @@ pub(crate) struct Report {
     hints: RefCell<Vec<String>>,
     /// The same hints, to find repetitions.
     noted: RefCell<BTreeSet<String>>,
+    /// Variables that services list without a value, each with its first place.
+    without_value: RefCell<BTreeMap<String, Place>>,
     /// The values that lack something because a variable is not set.
     pub(crate) unset: RefCell<Unset>,
     /// What the files have expanded to so far.
@@ -98,6 +100,27 @@ impl Report {
         self.unset.borrow_mut().entry(place.clone()).or_default().insert(variable.to_owned());
     }
 
+    /// Records a variable that a service does not get. Some files list hundreds of optional ones, so all
+    /// share one hint.
+    pub(crate) fn without_value(&self, place: &Place, variable: &str) {
+        self.without_value.borrow_mut().entry(variable.to_owned()).or_insert_with(|| place.clone());
+    }
+
+    fn hint_at_missing_values(&self) {
+        const NAMED: usize = 8;
+        let all = self.without_value.take();
+        let Some(place) = all.values().min() else { return };
+        let mut names = Vec::from_iter(all.keys().take(NAMED).map(String::as_str)).join(", ");
+        if all.len() > NAMED {
+            names = format!("{names} and {} more", all.len() - NAMED);
+        }
+        let rest = match all.len() {
+            1 => "has no value here, so it is not set in the service",
+            _ => "have no values here, so they are not set in the services",
+        };
+        self.hint(place, format!("{names} {rest}"));
+    }
+
     /// Records a hint without a location.
     pub(crate) fn note(&self, text: String) {
         if self.noted.borrow_mut().insert(text.clone()) {
@@ -115,6 +138,7 @@ impl Report {
     /// # Errors
     /// There were problems.
     pub(crate) fn finish<T>(self, value: T) -> Result<(T, Vec<String>), Problems> {
+        self.hint_at_missing_values();
         let problems = self.problems.into_inner();
         if problems.is_empty() {
             return Ok((value, self.hints.into_inner()));

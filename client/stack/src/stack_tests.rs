@@ -90,3 +90,11 @@ secrets: {pw: {content: x}}";
     assert_eq!(selected("web", false).unwrap(), "db migrate web; 1 files, 1 left");
     assert!(selected("wbe", true).unwrap_err().contains("choose from db"));
 }
+
+#[test]
+fn hundreds_of_optional_variables_share_one_hint() {
+    let names = Vec::from_iter((0..422).map(|number| format!("OPTION_{number}"))).join(", ");
+    let text = format!("services: {{a: &a {{image: a, environment: [{names}]}}, b: *a}}");
+    let hints = crate::fixture::stack(&text).unwrap().hints;
+    assert!(matches!(&hints[..], [only] if only.contains("and 414 more")), "{hints:?}");
+}

@@ -21,7 +21,6 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataValue;
-use tonic::transport::Server;
 use tower::Service;
 use weft_docker::NOT_A_MANAGER;
 use weft_manager::auth::authz::{Authorize, AuthorizeLayer};
@@ -138,13 +137,11 @@ pub(crate) fn serve(
 ) -> anyhow::Result<tokio::task::JoinHandle<()>> {
     let connections = UnixListenerStream::new(listen(path)?).map_ok(Connection::new);
     let services = Services { control, local: LocalServer::new(local) };
-    let serving = Server::builder().layer(AuthorizeLayer::local()).serve_with_incoming_shutdown(
-        services,
-        connections,
-        async move {
+    let serving = weft_proto::http2::server()
+        .layer(AuthorizeLayer::local())
+        .serve_with_incoming_shutdown(services, connections, async move {
             stop.cancelled().await;
-        },
-    );
+        });
     Ok(tokio::spawn(async move {
         if let Err(err) = serving.await {
             tracing::error!(%err, "the control socket server failed");

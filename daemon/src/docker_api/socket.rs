@@ -13,7 +13,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tower::service_fn;
 use weft_docker::{Cluster, Engine, TaskContainers};
 use weft_proto::defaults::CALLER_PREFIX;
@@ -122,8 +122,7 @@ fn channel(socket: PathBuf, caller: Option<&str>) -> Channel {
         let socket = socket.clone();
         async move { UnixStream::connect(socket).await.map(TokioIo::new) }
     });
-    // The URL is never resolved: the connector opens the socket.
-    let plain = Endpoint::from_static("http://weft.invalid");
+    let plain = weft_proto::http2::endpoint();
     // Names and IDs have only characters that a header allows.
     let named =
         caller.and_then(|name| plain.clone().user_agent(format!("{CALLER_PREFIX}{name}")).ok());

@@ -2,7 +2,7 @@
 
 use weft_client::{Client, STALE};
 use weft_proto::finding::Finding;
-use weft_proto::wire;
+use weft_proto::{Generation, wire};
 
 /// Reports the settings only where they are off.
 pub(super) fn evaluate(settings: &wire::ClusterSettings) -> Vec<Finding> {
@@ -30,7 +30,15 @@ pub(super) fn evaluate(settings: &wire::ClusterSettings) -> Vec<Finding> {
             "weft cluster update --safe-deploys=true",
         )
     });
-    data.into_iter().chain(grace).chain(deploys).collect()
+    let defaults = Generation::from_wire(settings.defaults).is_first().then(|| {
+        Finding::warning(
+            "defaults",
+            "new services and networks get generation 1 of the defaults: many programs reject host \
+             names such as web.1, and names that lead to IPv6",
+            "weft cluster update --defaults 2",
+        )
+    });
+    data.into_iter().chain(grace).chain(deploys).chain(defaults).collect()
 }
 
 /// Queries the local manager; `None` if no manager responds on the socket.
@@ -50,7 +58,9 @@ mod tests {
         assert!(found[0].remedy.contains("--strict-data=true"));
         assert!(found[1].remedy.contains("--cert-grace-period"));
         assert!(found[2].remedy.contains("--safe-deploys=true"));
+        assert!(found[3].remedy.contains("--defaults 2"));
         let new = wire::ClusterSettings {
+            defaults: Generation::LATEST.to_wire(),
             safe_deploys: true,
             strict_data: true,
             certificate_grace_ms: 1,

@@ -55,6 +55,16 @@ pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), Api
     check_name(state, new_name_of_service(spec))
 }
 
+/// Ignores the start interval of a health check while an older manager does, so that the files that
+/// have one still deploy.
+pub(super) fn drop_start_interval_if_unsupported(state: &State, spec: &mut ServiceSpec) {
+    if state.manager_without(Feature::StartInterval).is_some()
+        && let Some(check) = &mut spec.task.health
+    {
+        check.start_interval = None;
+    }
+}
+
 /// Rejects the option that `what` finds while a node would reject or ignore it.
 pub(super) fn check_compose_option(
     state: &State,

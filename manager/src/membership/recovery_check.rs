@@ -144,10 +144,11 @@ impl Comparison<'_> {
             ))
         } else if task.has_ended {
             None
-        } else if let Some(volume) = self.volume_of_successor(service, task.slot) {
+        } else if task.service_id != service.id.as_str()
+            && self.has_anonymous_volume(service, task.slot)
+        {
             Some(format!(
-                "runs {name} on {}, which the state's service would not get",
-                volume.describe()
+                "runs a later {name}, whose anonymous volumes the state's service would not get"
             ))
         } else if service.stopped {
             Some(format!("runs {name}, which is stopped in the state"))
@@ -158,17 +159,19 @@ impl Comparison<'_> {
         }
     }
 
-    /// Finds an anonymous volume with data that belongs to a later service of the same name.
-    fn volume_of_successor(&self, service: &Service, slot: u32) -> Option<&DataSource> {
+    /// Checks whether a slot has a volume that belongs to one service, and not to its name.
+    fn has_anonymous_volume(&self, service: &Service, slot: u32) -> bool {
         let task = Task::planned(service.id, &service.spec, slot);
-        let (of_name, own) = (format!("{}.", task.name()), task.volume_prefix());
-        let saved = &self.state.node(self.node.id)?.description.data.copies;
-        let with_data =
-            self.node.description.data.copies.iter().filter(|it| it.1.content == Content::Data);
-        with_data.map(|(source, _)| source).find(|source| {
-            let name = source.as_str();
-            name.starts_with(&of_name) && !name.starts_with(&own) && !saved.contains_key(source)
-        })
+        // Only nodes know those that the image declares.
+        let of_name = format!("{}.", task.name());
+        let mut copies = self
+            .state
+            .nodes()
+            .map(|node| &**node)
+            .chain([self.node])
+            .flat_map(|node| node.description.data.copies.keys());
+        task.volumes(None).iter().any(|(_, source)| source.name.is_none())
+            || copies.any(|source| source.as_str().starts_with(&of_name))
     }
 
     /// Says why a task that the node no longer runs must not simply be started again.

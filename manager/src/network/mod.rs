@@ -5,3 +5,4 @@ pub mod drain;
 pub mod keys;
 pub(crate) mod nat;
 pub mod node_addresses;
+pub mod public_ports;

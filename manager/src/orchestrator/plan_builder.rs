@@ -181,6 +181,7 @@ pub(super) fn new_task(
     Task {
         slot: key.slot,
         iteration: key.iteration,
+        defaults: service.defaults,
         node: key.node,
         status: TaskStatus::new(
             TaskState::New,

@@ -28,6 +28,7 @@ pub fn created(id: ServiceId, spec: Admitted) -> Service {
         spec_version: None,
         followed: None,
         dump_authors: BTreeMap::new(),
+        defaults: weft_proto::Generation::FIRST,
         spec,
         previous: None,
         update: None,

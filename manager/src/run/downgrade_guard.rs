@@ -86,6 +86,7 @@ mod tests {
     fn upgraded() -> Cluster {
         let mut cluster = cluster();
         (cluster.settings.strict_access, cluster.settings.strict_data) = (false, false);
+        cluster.settings.defaults = weft_proto::Generation::FIRST;
         cluster
     }
 

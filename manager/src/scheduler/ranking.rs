@@ -18,6 +18,8 @@ use weft_proto::{NodeId, ServiceId, Shared};
 #[derive(Clone, Debug)]
 pub(super) struct TaskGroup {
     pub(super) service: ServiceId,
+    /// The other members of its quorum, whose tasks count like its own.
+    pub(super) peers: Vec<ServiceId>,
     pub(super) spec: Shared<TaskSpec>,
     /// Whether one of their networks is encrypted.
     pub(super) encrypted: bool,
@@ -61,10 +63,11 @@ impl TaskGroup {
         self.nat.refusal(&info.node).map(|network| FilterFailure::AcrossNat(network.to_string()))
     }
 
-    /// Counts the service's tasks that stay on a node.
+    /// Counts the tasks of the service and its peers that stay on a node.
     fn staying(&self, info: &NodeInfo) -> usize {
         let leaving = self.leaving.get(&info.node.id).copied().unwrap_or_default();
-        info.of_service(self.service).saturating_sub(leaving)
+        let peers: usize = self.peers.iter().map(|peer| info.of_service(*peer)).sum();
+        info.of_service(self.service).saturating_sub(leaving) + peers
     }
 
     /// Returns true if the node would have to pull an image that others failed to pull.
@@ -268,6 +271,7 @@ mod tests {
         objects.extend((1..=50).map(|n| Object::from(node(n))));
         let (index, web) = (NodeIndex::of(&state(objects)), service(1, 3));
         let group = TaskGroup {
+            peers: Vec::new(),
             service: web.id,
             spec: web.spec.task,
             encrypted: false,

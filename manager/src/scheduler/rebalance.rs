@@ -29,6 +29,7 @@ pub fn misplaced(state: &State, service: &Service, now: Timestamp) -> Vec<Arc<Ta
     let mut encrypted = state.networks().filter(|network| network.spec.encrypted);
     let spec = &service.spec.task;
     let wanted = TaskGroup {
+        peers: crate::volumes::quorum::peers(state, service.id),
         service: service.id,
         spec: spec.clone(),
         encrypted: encrypted.any(|network| spec.networks.iter().any(|n| n.id == network.id)),

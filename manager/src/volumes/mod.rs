@@ -10,6 +10,7 @@
 mod copies;
 mod copy_affinity;
 mod current_copies;
+pub mod generation;
 mod group_placement;
 mod image_declared;
 mod job_effects;
@@ -18,6 +19,7 @@ mod lost_copies;
 mod node_and_service_removal;
 mod path_changes;
 mod placement_recheck;
+pub mod quorum;
 mod scheduling_table;
 mod sharing;
 mod task_placement;

@@ -281,6 +281,7 @@ impl<'a> VolumeTable<'a> {
             },
             slot: source.name.is_none().then(|| task.name()),
             dump_author: self.dump_author(source, task),
+            defaults: task.defaults,
             copies: there.map(|node| (*node, VolumeCopy::default())).collect(),
         }
     }

@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
-use weft_proto::{NodeId, Role};
+use weft_proto::{NodeId, Role, http2};
 
 use crate::transport::ConnectError;
 use crate::transport::accept::HANDSHAKE_TIMEOUT;
@@ -27,7 +27,7 @@ use crate::transport::error::LATE_REFUSAL;
 use crate::transport::handshake_queue::Purpose;
 use crate::transport::lifetime::time_left;
 use crate::transport::race::first_success;
-use crate::transport::server::MAX_STREAMS;
+
 use crate::{
     Alternative, IdentityError, LiveCredentials, NodeIdentity, PeerCertError, RootDigest,
     UserCredentials, timestamp, tls,
@@ -45,10 +45,6 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(100);
 /// [`KEEPALIVE_TIMEOUT`]: a dead peer is detected within 4 s.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Unread bytes of one response. A connection has room for those of all its calls, so that readers
-/// that have stalled block no others.
-const STREAM_WINDOW: u32 = 1 << 20;
 
 /// Buffer size for a server's first bytes, and the timeout for them: more than a round trip between
 /// continents. If the server sends nothing, the call proceeds anyway.
@@ -265,12 +261,10 @@ fn endpoint(addr: SocketAddr) -> Endpoint {
         SocketAddr::V6(addr) => format!("[{}]:{}", addr.ip(), addr.port()),
     };
     Endpoint::from_shared(format!("http://{host}"))
-        .unwrap_or_else(|_| Endpoint::from_static("http://node.weft"))
+        .map_or_else(|_| http2::endpoint(), http2::with_windows)
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .keep_alive_while_idle(true)
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(STREAM_WINDOW * MAX_STREAMS)
 }
 
 async fn dial(

@@ -7,8 +7,8 @@ use std::task::{Context, Poll};
 
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
+use tonic::transport::Channel;
 use tonic::transport::server::Connected;
-use tonic::transport::{Channel, Endpoint};
 
 use crate::PeerIdentity;
 
@@ -35,7 +35,7 @@ pub fn channel_as(
         async { Ok::<_, io::Error>(TokioIo::new(near)) }
     });
     // Never resolved: the connector ignores the URI.
-    Endpoint::from_static("http://weft.invalid").connect_with_connector_lazy(connector)
+    weft_proto::http2::endpoint().connect_with_connector_lazy(connector)
 }
 
 impl Connected for InProcessStream {

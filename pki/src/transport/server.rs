@@ -10,7 +10,7 @@ const KEEPALIVE: Duration = Duration::from_secs(5);
 
 /// Maximum number of concurrent calls on a connection. An agent has a handful, a manager's Raft a
 /// few dozen; one peer must not be able to open thousands.
-pub(super) const MAX_STREAMS: u32 = 512;
+const MAX_STREAMS: u32 = 512;
 
 /// Maximum connection age, after which clients are asked to reconnect: a connection is closed when
 /// the certificate it was opened with expires, and no call should be on it then. Shorter than the
@@ -26,7 +26,7 @@ pub fn server() -> Server {
 /// Like [`server`], but with another maximum connection age. Calls in progress continue on the old
 /// connection; new calls use the new one.
 pub fn server_with_max_connection_age(after: Duration) -> Server {
-    Server::builder()
+    weft_proto::http2::server()
         .max_connection_age(after)
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))

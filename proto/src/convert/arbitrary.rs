@@ -2,7 +2,6 @@
 
 use crate::addr::{NodeNumber, Vni};
 use crate::convert::arbitrary_volume_job::spares;
-use crate::defaults;
 use crate::id::{
     ClusterId, CommandId, JoinTokenId, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId,
     VolumeId,
@@ -22,6 +21,7 @@ use crate::spec::{
     Runtime, SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec, VolumeSpec,
 };
 use crate::time::Timestamp;
+use crate::{Generation, defaults};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
@@ -179,6 +179,7 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 reschedule_delay: std::time::Duration::from_secs(subnet_prefix.into()),
                 certificate_grace: std::time::Duration::from_secs(u64::from(subnet_prefix) * 2),
                 safe_deploys: ingress_encrypted,
+                defaults: Generation::LATEST,
                 log_retention: crate::log_retention::LogRetention {
                     max_age_ms: ingress_encrypted.then_some(1),
                     service_bytes: ingress_encrypted.then_some(2),
@@ -510,6 +511,7 @@ pub(super) fn volume() -> impl Strategy<Value = Volume> {
         meta,
         id,
         spec,
+        defaults: Generation::LATEST,
         dump_author: slot.as_ref().map(|_| crate::object::Author::User(crate::UserId::FIRST)),
         slot,
         copies,

@@ -1,5 +1,6 @@
 //! Generates arbitrary tasks, commands, snapshots and assignments for property tests.
 
+use crate::Generation;
 use crate::assignment::{
     Assignment, AssignmentKey, Assignments, Backend, EndpointRecord, EpochsRecord, HttpBackend,
     HttpRouterRecord, HttpSecret, HttpServiceRecord, NetworkRecord, NodeAddressesRecord,
@@ -38,6 +39,7 @@ pub(super) fn task_status() -> impl Strategy<Value = TaskStatus> {
             error,
             exit_code,
             listening: exit_code.iter().map(|_| (crate::spec::Protocol::Udp, 53)).collect(),
+            dependents_delay: std::time::Duration::from_secs(7),
             image_port: exit_code.map(|_| 8080),
             container: exit_code.and_then(|code| {
                 let pid = code.unsigned_abs();
@@ -89,6 +91,7 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
             moving: place.4.1,
             replaces: place.5.0,
             data_epoch: place.5.1,
+            defaults: Generation::LATEST,
             checks_image_volumes: place.5.1.is_some(),
             stack: None,
             naming: [TaskNaming::Slot, TaskNaming::Node, TaskNaming::JobSlot][who.4 as usize % 3],
@@ -333,6 +336,7 @@ fn peer_record() -> impl Strategy<Value = PeerRecord> {
     (node_id(), host, number(), ip(), settings()).prop_map(
         |(node, (hostname, addrs), number, data_addr, settings)| PeerRecord {
             ipv6: addrs.0.len() == 1,
+            public_ports: [(crate::spec::Protocol::Udp, 53)].into(),
             ipv6_addrs: addrs.0,
             ipv4_addrs: addrs.1,
             node,

@@ -1,5 +1,6 @@
 //! Generates arbitrary services and task specs for property tests.
 
+use crate::Generation;
 use crate::convert::arbitrary::{
     at, dns_name, files, generic, ip, labels, meta, millis, name, network_id, protocol, resources,
     service_id, text,
@@ -166,6 +167,7 @@ fn health() -> impl Strategy<Value = HealthCheck> {
     let start = prop_oneof![Just(Duration::ZERO), time()];
     (command, time(), time(), 1..=u32::MAX, start).prop_map(
         |(command, interval, timeout, retries, start_period)| HealthCheck {
+            start_interval: (interval > timeout).then_some(timeout),
             command,
             interval,
             timeout,
@@ -322,6 +324,7 @@ pub(super) fn service() -> impl Strategy<Value = Service> {
                 routes,
                 stopped,
                 spec_version,
+                defaults: Generation::LATEST,
                 dump_authors: stopped
                     .then(|| ("key".to_owned(), crate::object::Author::Root))
                     .into_iter()

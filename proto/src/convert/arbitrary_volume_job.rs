@@ -7,7 +7,7 @@ use crate::object::{
     SpareRole, TargetAccess, VolumeJob,
 };
 use crate::time::Timestamp;
-use crate::{BackupRepositoryId, BackupTargetId, SecretText, VolumeJobId};
+use crate::{BackupRepositoryId, BackupTargetId, Generation, SecretText, VolumeJobId};
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
@@ -96,6 +96,7 @@ fn backups() -> BoxedStrategy<Vec<BackupRecord>> {
     let writer = option::of((1..i64::MAX).prop_map(Timestamp::from_millis));
     let backup = (text(), at(), any::<[u64; 3]>(), any::<[bool; 2]>(), writer).prop_map(
         |(snapshot, at, [bytes, data, restored_as], [dump, foreign], writer)| BackupRecord {
+            defaults: Generation::LATEST,
             snapshot,
             at,
             bytes,

@@ -9,6 +9,7 @@ use crate::assignment::{
 use crate::convert::cluster::{read_ingress_pool, read_ingress_range};
 use crate::convert::network::{added_subnets, read_vni};
 use crate::convert::node::read_number;
+use crate::convert::task::{read_port, write_socket};
 use crate::convert::{ConvertError, connectivity, field, try_from_wire};
 use crate::id::TaskId;
 use crate::name::DnsName;
@@ -200,6 +201,7 @@ impl From<&PeerRecord> for wire::PeerRecord {
             encrypted: record.encrypted,
             data_ports: Some(record.data_ports.into()),
             ipv6: record.ipv6,
+            public_ports: record.public_ports.iter().copied().map(write_socket).collect(),
             ipv6_addrs: field::texts(&record.ipv6_addrs),
             ipv4_addrs: field::texts(&record.ipv4_addrs),
             docker_port: record.docker_port.unwrap_or_default().into(),
@@ -228,6 +230,11 @@ pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertErr
         encrypted: wire.encrypted,
         data_ports: DataPorts::try_from(wire.data_ports.unwrap_or_default())?,
         ipv6: wire.ipv6,
+        public_ports: wire
+            .public_ports
+            .into_iter()
+            .map(|port| read_port(port).map(|port| port.socket()))
+            .collect::<Result<_, _>>()?,
         ipv6_addrs: field::list("ipv6_addrs", wire.ipv6_addrs, |addr| {
             field::parse::<Ipv6Addr>("", &addr)
         })?,

@@ -6,7 +6,7 @@ use crate::defaults::AUTO_PORTS;
 use crate::object::{Cluster, ClusterSettings, DataPorts, HttpSettings, IngressNodes};
 use crate::problem::Mute;
 use crate::time::Timestamp;
-use crate::{defaults, wire};
+use crate::{Generation, defaults, wire};
 use ipnet::{IpNet, Ipv4Net};
 use std::mem::take;
 use std::time::Duration;
@@ -116,6 +116,7 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             reschedule_delay_ms: field::millis(settings.reschedule_delay),
             certificate_grace_ms: field::millis(settings.certificate_grace),
             safe_deploys: settings.safe_deploys,
+            defaults: settings.defaults.to_wire(),
             log_retention: settings.log_retention.to_wire(),
             release_history: settings.release_history,
             release_monitor_ms: settings.release_monitor.map(field::millis),
@@ -171,6 +172,7 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         reschedule_delay: Duration::from_millis(wire.reschedule_delay_ms),
         certificate_grace: Duration::from_millis(wire.certificate_grace_ms),
         safe_deploys: wire.safe_deploys,
+        defaults: Generation::from_wire(wire.defaults),
         log_retention: wire.log_retention.unwrap_or_default().into(),
         release_history: wire.release_history,
         release_monitor: wire.release_monitor_ms.map(Duration::from_millis),

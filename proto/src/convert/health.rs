@@ -16,6 +16,7 @@ impl From<&HealthCheck> for wire::HealthCheck {
             timeout_ms: field::millis(check.timeout),
             retries: check.retries.get(),
             start_period_ms: field::millis(check.start_period),
+            start_interval_ms: check.start_interval.map_or(0, field::millis),
         }
     }
 }
@@ -37,6 +38,8 @@ pub(super) fn read(wire: wire::HealthCheck, image: bool) -> Result<HealthCheck, 
         interval: time("interval_ms", wire.interval_ms, defaults::HEALTH_INTERVAL)?,
         timeout: time("timeout_ms", wire.timeout_ms, defaults::HEALTH_TIMEOUT)?,
         retries: retries.unwrap_or(NonZeroU32::MIN),
+        start_interval: Some(time("start_interval_ms", wire.start_interval_ms, Duration::ZERO)?)
+            .filter(|time| !time.is_zero()),
         start_period: match wire.start_period_ms {
             0 => Duration::ZERO,
             ms => time("start_period_ms", ms, Duration::ZERO)?,

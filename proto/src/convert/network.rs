@@ -74,6 +74,7 @@ impl From<&NetworkSpec> for wire::NetworkSpec {
             encrypted: spec.encrypted,
             subnet6: field::shown_or_empty(spec.subnet6),
             ipv4_only: spec.ipv4_only,
+            default_ipv6: false,
             ip_range: field::shown_or_empty(spec.ip_range),
             reserved: spec
                 .reserved

@@ -9,7 +9,7 @@ use crate::spec::{
     ServiceSpec, TaskSpec, VipScheduler,
 };
 use crate::time::Timestamp;
-use crate::{defaults, wire};
+use crate::{Generation, defaults, wire};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,6 +49,7 @@ pub(super) fn without_specs(service: &Service) -> wire::Service {
             Some(RoutesChange::Checked(_)) | None => 0,
         },
         stopped: service.stopped,
+        defaults: service.defaults.to_wire(),
         dump_authors: service
             .dump_authors
             .iter()
@@ -93,6 +94,7 @@ pub(super) fn read_with(
             (revision, _) => Some(RoutesChange::Checked(revision)),
         },
         stopped: wire.stopped,
+        defaults: Generation::from_wire(wire.defaults),
         dump_authors: wire
             .dump_authors
             .into_iter()

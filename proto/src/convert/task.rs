@@ -1,5 +1,6 @@
 //! Converts tasks.
 
+use crate::convert::limits::HEALTH_TIMES;
 use crate::convert::{ConvertError, attachment, field, older_records, task_spec, try_from_wire};
 use crate::object::{
     ContainerId, ContainerStatus, DataEpoch, PortSource, Task, TaskNaming, TaskPort, TaskStatus,
@@ -9,8 +10,9 @@ use crate::shared::Shared;
 use crate::spec::{Protocol, TaskSpec};
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
-use crate::wire;
 use crate::wire::task::Naming;
+use crate::{Generation, wire};
+use std::time::Duration;
 
 impl From<&Task> for wire::Task {
     fn from(task: &Task) -> Self {
@@ -46,6 +48,7 @@ pub(super) fn without_spec(task: &Task) -> wire::Task {
         released: task.released,
         moving: task.moving,
         replaces_task_id: task.replaces.map(|id| id.to_string()).unwrap_or_default(),
+        defaults: task.defaults.to_wire(),
         checks_image_volumes: task.checks_image_volumes,
         data_epoch: task.data_epoch.map_or(0, |epoch| epoch.0),
         stack: task.stack.as_ref().map(ToString::to_string).unwrap_or_default(),
@@ -97,6 +100,7 @@ pub(super) fn read_with(
         released: wire.released,
         moving: wire.moving,
         replaces: field::optional("replaces_task_id", &wire.replaces_task_id, field::parse)?,
+        defaults: Generation::from_wire(wire.defaults),
         checks_image_volumes: wire.checks_image_volumes,
         data_epoch: (wire.data_epoch > 0).then_some(DataEpoch(wire.data_epoch)),
         stack: Some(&wire.stack)
@@ -118,7 +122,7 @@ pub(super) fn read_with(
 
 try_from_wire!(Task => Task, read, "task");
 
-fn write_socket((protocol, target): (Protocol, u16)) -> wire::TaskPort {
+pub(super) fn write_socket((protocol, target): (Protocol, u16)) -> wire::TaskPort {
     let protocol = wire::Protocol::from(protocol).into();
     wire::TaskPort { protocol, target: target.into(), ..wire::TaskPort::default() }
 }
@@ -131,7 +135,7 @@ fn write_port(port: &TaskPort) -> wire::TaskPort {
     wire::TaskPort { published, required: port.required, ..write_socket(port.socket()) }
 }
 
-fn read_port(wire: wire::TaskPort) -> Result<TaskPort, ConvertError> {
+pub(super) fn read_port(wire: wire::TaskPort) -> Result<TaskPort, ConvertError> {
     Ok(TaskPort {
         protocol: field::enumeration::<wire::Protocol, Protocol>("protocol", wire.protocol)?,
         target: field::port("target", wire.target)?,
@@ -157,6 +161,7 @@ impl From<&TaskStatus> for wire::TaskStatus {
             error: status.error.clone(),
             exit_code: status.exit_code,
             image_port: status.image_port.map_or(0, u32::from),
+            dependents_delay_ms: field::millis(status.dependents_delay),
             listening: status.listening.iter().copied().map(write_socket).collect(),
             container_id: container.map(|found| found.id.as_str().to_owned()).unwrap_or_default(),
             container_pid: container.map_or(0, |found| found.pid),
@@ -183,6 +188,7 @@ fn read_status(wire: wire::TaskStatus) -> Result<TaskStatus, ConvertError> {
         error: wire.error,
         exit_code: wire.exit_code,
         image_port: u16::try_from(wire.image_port).ok().filter(|port| *port > 0),
+        dependents_delay: Duration::from_millis(wire.dependents_delay_ms).min(*HEALTH_TIMES.end()),
         listening: wire
             .listening
             .into_iter()

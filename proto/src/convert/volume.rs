@@ -5,7 +5,7 @@ use crate::convert::{ConvertError, field, try_from_wire};
 use crate::id::ServiceId;
 use crate::object::{Volume, VolumeCopy};
 use crate::spec::VolumeSpec;
-use crate::wire;
+use crate::{Generation, wire};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl From<&Volume> for wire::Volume {
@@ -15,6 +15,7 @@ impl From<&Volume> for wire::Volume {
             id: volume.id.to_string(),
             spec: Some((&volume.spec).into()),
             slot: volume.slot.clone().unwrap_or_default(),
+            defaults: volume.defaults.to_wire(),
             dump_author: field::shown_or_empty(volume.dump_author.as_ref()),
             copies: volume
                 .copies
@@ -59,6 +60,7 @@ pub(super) fn read(wire: wire::Volume) -> Result<Volume, ConvertError> {
         spec: read_spec(spec).map_err(|e| e.within("spec"))?,
         slot: Some(wire.slot).filter(|slot| !slot.is_empty()),
         copies: copies.into_iter().collect(),
+        defaults: Generation::from_wire(wire.defaults),
         dump_author: field::optional("dump_author", &wire.dump_author, field::parse)?,
     })
 }

@@ -1,5 +1,6 @@
 //! Defines the cluster object: its CA, join tokens, unlock key and settings.
 
+use crate::Generation;
 use crate::defaults::{HTTP_PORT, HTTPS_PORT, VXLAN_PORT, WIREGUARD_PORT};
 use crate::id::ClusterId;
 use crate::log_retention::LogRetention;
@@ -161,6 +162,9 @@ pub struct ClusterSettings {
     /// likely mistakes are refused. Off in clusters that were created before this setting existed.
     #[serde(default)]
     pub safe_deploys: bool,
+    /// The defaults of new services, networks and volumes.
+    #[serde(default, skip_serializing_if = "Generation::is_first")]
+    pub defaults: Generation,
     /// See [`ClusterSettings::release_history`]; `None`: the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_history: Option<u32>,

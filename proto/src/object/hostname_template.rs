@@ -3,17 +3,42 @@
 
 use crate::id::NodeId;
 use crate::object::Task;
+use crate::spec::Digest;
 use crate::template::{ExpandError, Field, Template, TemplateContext};
 
 /// Longest host name in Linux, in bytes (`__NEW_UTS_LEN`).
 pub const HOSTNAME_MAX: usize = 64;
 
+/// Longest label in DNS, in bytes (RFC 1035).
+const LABEL_MAX: usize = 63;
+
+/// Joins a service's name and a slot to one label of RFC 1123. Java rejects `_` in a URL, and Node
+/// takes `web.1` for an address. A shortened name has a hash, so it stays the same from task to task.
+fn dns_label(service: &str, slot: u32) -> String {
+    let mut name = service.to_ascii_lowercase().replace(['_', '.'], "-");
+    let mut suffix = format!("-{slot}");
+    if name.len() + suffix.len() > LABEL_MAX {
+        suffix = format!("-{}{suffix}", Digest::of(service.as_bytes()).short());
+        name.truncate(LABEL_MAX - suffix.len());
+    }
+    name + &suffix
+}
+
 impl Task {
     /// Returns the task's host name on this node: the spec's with placeholders expanded, or else
-    /// the task's name. A name that is too long for Linux is replaced by the short ID.
+    /// the default.
     pub fn hostname(&self, node: NodeId, node_hostname: &str) -> String {
         if let Some(hostname) = &self.spec.hostname {
             return self.expand(hostname.as_str(), node, node_hostname);
+        }
+        self.default_hostname()
+    }
+
+    /// Returns the host name of a task whose spec has none, as in `shop-web-1`. In the first generation
+    /// of defaults it is the task's name, or the short ID if that is too long for Linux.
+    pub fn default_hostname(&self) -> String {
+        if self.defaults.follows_compose() {
+            return dns_label(self.service_name.as_str(), self.slot);
         }
         let name = self.name();
         if name.len() <= HOSTNAME_MAX { name } else { self.id.short().to_owned() }
@@ -73,5 +98,18 @@ impl Task {
                 return None;
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_default_host_name_is_one_valid_label_however_long_the_service_name_is() {
+        assert_eq!(dns_label("My.shop_web", 12), "my-shop-web-12");
+        let [one, other] =
+            ['a', 'b'].map(|last| dns_label(&format!("{}{last}", "x".repeat(62)), 7));
+        assert!(one != other && one.len() == LABEL_MAX && one.ends_with("-7"), "{one}");
     }
 }

@@ -72,6 +72,7 @@ impl wire::Workload {
             .map(|task| wire::WorkloadTask {
                 id: task.id.to_string(),
                 service: task.service_name.to_string(),
+                service_id: task.service.to_string(),
                 slot: task.slot,
                 image: task.spec.image.iter().map(|it| it.reference.to_string()).collect(),
                 program_digest: task.spec.program_digest(),

@@ -1,6 +1,7 @@
 //! Defines the service object: its spec, virtual IPs and published ports, and the state of its
 //! rolling update.
 
+use crate::Generation;
 use crate::id::{NetworkId, ServiceId};
 use crate::label::KnownLabel;
 use crate::object::{Author, Meta, Task};
@@ -63,6 +64,9 @@ pub struct Service {
     /// volumes that its tasks create take that over.
     #[serde(skip)]
     pub dump_authors: BTreeMap<String, Author>,
+    /// The defaults that it was created with. Not part of the spec, so that no update changes them.
+    #[serde(default, skip_serializing_if = "Generation::is_first")]
+    pub defaults: Generation,
 }
 
 /// The last check of the tag that a service follows.

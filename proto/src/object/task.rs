@@ -1,5 +1,6 @@
 //! Defines the task object: one run of one replica of a service.
 
+use crate::Generation;
 use crate::attachment::StandaloneContainer;
 use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::name::Name;
@@ -12,6 +13,7 @@ use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
 
 /// One run of one replica of a service. A restart is a new task in the same slot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +67,9 @@ pub struct Task {
     /// Its node refuses an image whose `VOLUME`s would give it other data than its replica has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub checks_image_volumes: bool,
+    /// The defaults of its service.
+    #[serde(default, skip_serializing_if = "Generation::is_first")]
+    pub defaults: Generation,
     /// How Docker's tools name it. Follows from the mode of its service, which nodes do not know, so
     /// it is set only in the assignment to its node.
     #[serde(default, skip_serializing_if = "TaskNaming::is_default")]
@@ -101,6 +106,7 @@ impl Task {
             replaces: None,
             data_epoch: None,
             checks_image_volumes: false,
+            defaults: Generation::FIRST,
             naming: TaskNaming::default(),
             stack: None,
             standalone: None,
@@ -161,6 +167,10 @@ pub struct TaskStatus {
     /// Those of the task's ports that it has opened.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub listening: BTreeSet<(Protocol, u16)>,
+    /// How long after `at` Docker, which checks less often, would have found it healthy. The services
+    /// that depend on it wait that long.
+    #[serde(skip)]
+    pub dependents_delay: Duration,
     /// Its container, once its node has created one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<ContainerStatus>,
@@ -179,6 +189,7 @@ impl TaskStatus {
             exit_code: None,
             image_port: None,
             listening: BTreeSet::new(),
+            dependents_delay: Duration::ZERO,
             container: None,
         }
     }

@@ -1,5 +1,6 @@
 //! Defines the volume object: data that outlives the tasks that use it, and the nodes that have it.
 
+use crate::Generation;
 use crate::id::{NodeId, ServiceId, VolumeId};
 use crate::object::{DataId, Meta, Node, Task};
 use crate::spec::{MountSource, VolumeSource, VolumeSpec, is_kept_by_node};
@@ -25,6 +26,9 @@ pub struct Volume {
     /// Who set its dump command; `None` without one, or if an older release stored it.
     #[serde(skip)]
     pub dump_author: Option<super::Author>,
+    /// The defaults that its data was written under. A new service that mounts it gets no newer ones.
+    #[serde(default, skip_serializing_if = "Generation::is_first")]
+    pub defaults: Generation,
 }
 
 /// The data of a volume on one node.

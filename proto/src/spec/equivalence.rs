@@ -94,6 +94,10 @@ impl TaskSpec {
             ..old.clone()
         };
         taken_over.options.labels = self.relinked(&old.options.labels);
+        // It has no effect once a task is healthy.
+        if let (Some(check), Some(new)) = (&mut taken_over.health, &self.health) {
+            check.start_interval = new.start_interval;
+        }
         *self == taken_over
     }
 }

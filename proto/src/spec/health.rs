@@ -23,6 +23,9 @@ pub struct HealthCheck {
     pub retries: NonZeroU32,
     /// Time after the start in which failures do not count, unless the task was healthy before.
     pub start_period: Duration,
+    /// Interval between two checks in the start period; `None`: one second, until the first success.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_interval: Option<Duration>,
 }
 
 impl HealthCheck {
@@ -34,6 +37,7 @@ impl HealthCheck {
             timeout: defaults::HEALTH_TIMEOUT,
             retries: NonZeroU32::new(defaults::HEALTH_RETRIES).unwrap_or(NonZeroU32::MIN),
             start_period: Duration::ZERO,
+            start_interval: None,
         }
     }
 

@@ -101,7 +101,7 @@ pub struct TaskSpec {
     pub working_dir: Option<String>,
     /// User; `None`: the image's own, or root.
     pub user: Option<String>,
-    /// Host name; `None`: the task's name.
+    /// Host name; `None`: one that is derived from the task's name.
     pub hostname: Option<Hostname>,
     /// Resource limits.
     pub limits: Resources,

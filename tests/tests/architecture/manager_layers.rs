@@ -77,6 +77,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "images::lookup_and_expiry",
             "problems",
             "notifications",
+            "network::public_ports",
             // Sends test messages.
             "notifications::sender",
         ],
@@ -99,6 +100,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "http_routing",
             "network::attachments",
             "network::node_addresses",
+            "network::public_ports",
             "network::nat",
         ],
         NO_ENGINE,
@@ -221,6 +223,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     // External addresses of nodes, and what cannot cross NAT.
     layer("network::nat", &["store"], PURE),
     layer("network::node_addresses", &["store"], PURE),
+    layer("network::public_ports", &["store", "http_routing"], PURE),
     // Tracks which versions of secrets and configs are in use.
     layer("secret_or_config", &["store", "images::registry_logins"], PURE),
     // Which secrets an image is pulled with.

@@ -4,6 +4,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+/// Open files: enough for a server, small enough for programs that iterate over all possible
+/// descriptors. The hard limit is systemd's default for services.
+pub(crate) const OPEN_FILES: (u64, u64) = (65_536, 524_288);
+
 /// Options of a launch. The default is what a task without them gets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

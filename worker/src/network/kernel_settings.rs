@@ -9,6 +9,8 @@ use std::{fs, io};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
+use weft_kernel::netns::Netns;
+use weft_kernel::sysctl;
 
 /// Where the kernel shows its settings.
 pub const SYSCTLS: &str = "/proc/sys";
@@ -61,8 +63,15 @@ const fn switch(key: &'static str, need: Need, purpose: &'static str) -> Setting
 
 const NEIGHBOURS: &str = "An ARP or NDP entry for each pair of tasks that talk";
 
+/// In seconds: an hour, as in kube-proxy. The default is a minute.
+const HALF_CLOSED: Setting = limit(
+    "net/netfilter/nf_conntrack_tcp_timeout_close_wait",
+    3600,
+    "Slow answers to clients that have finished sending",
+);
+
 /// Limits are ceilings: apart from 2 MB of buckets, nothing is allocated until it is used.
-const SETTINGS: [Setting; 14] = [
+const SETTINGS: [Setting; 15] = [
     // Clients may arrive on any interface, so it is on for all, as with every container engine. It is
     // never turned off again, since other programs may rely on it by then.
     switch(
@@ -80,6 +89,7 @@ const SETTINGS: [Setting; 14] = [
         262_144,
         "An entry for each connection of the node, SSH included",
     ),
+    HALF_CLOSED,
     // Beyond gc_thresh2 the kernel evicts entries after five seconds, and at gc_thresh3 it drops
     // packets; the defaults are 512 and 1,024.
     limit(OF_MACHINE, 262_144, NEIGHBOURS),
@@ -171,6 +181,13 @@ fn keep_router_advertisements(sysctls: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Gives one of Weft's namespaces the machine's timeout. It has none before conntrack is loaded.
+pub(super) fn keep_half_closed_connections(netns: &Netns) {
+    if let Err(error) = sysctl::set(netns, HALF_CLOSED.key, &HALF_CLOSED.least.to_string()) {
+        tracing::debug!(%error, "half-closed connections keep the kernel's timeout");
+    }
 }
 
 /// Turns on what the routing mesh needs.

@@ -56,3 +56,6 @@ pub use etc_files::{TaskFiles, hosts_file, task_files};
 pub use mac::mac_of;
 pub use netns_paths::NetnsPaths;
 pub use service_view::{addresses, derived_ipv6, virtual_addresses};
+
+/// Interface inside a task's namespace for published ports and egress.
+const EXT0: &str = "ext0";

@@ -139,6 +139,8 @@ pub struct TaskNet {
     pub standalone: bool,
     /// True if its programs may set firewall rules in the namespace.
     pub own_firewall: bool,
+    /// True if it starts with IPv4 forwarding on, as a VPN server does under Docker.
+    pub forwards: bool,
 }
 
 /// Services that a task can reach. Tasks on the same networks share the view.
@@ -318,8 +320,10 @@ fn task_net(
         dns_servers: task.spec.options.dns.servers.clone(),
         standalone: task.standalone.is_some(),
         own_firewall: super::task::may_have_firewall(task),
+        forwards: super::task::may_have_firewall(task) && task.defaults.follows_compose(),
     };
-    net.services.names = net.services.names.with_links(task.spec.links());
+    net.services.names =
+        views.with_own_names(task, &net.links, net.services.names).with_links(task.spec.links());
     net
 }
 

@@ -49,6 +49,8 @@ struct NetworkView {
     source: Source,
     vips: Arc<Vips>,
     names: Names,
+    /// The services whose tasks are in more than one slot.
+    replicated: BTreeSet<ServiceId>,
 }
 
 /// Everything that the view of a network depends on.
@@ -140,6 +142,32 @@ impl<'a> ServiceViews<'a> {
         view
     }
 
+    /// Lets the names of a service with one replica resolve to that task's own addresses in its table,
+    /// so that it can bind to them as under Compose.
+    pub(super) fn with_own_names(
+        &self,
+        task: &Task,
+        links: &[TaskLink],
+        table: Arc<DnsTable>,
+    ) -> Arc<DnsTable> {
+        let (mut names, mut pairs) = (Vec::new(), Vec::new());
+        for link in links.iter().filter(|_| task.defaults.follows_compose()) {
+            if let Some(view) = self.known.networks.get(&link.network)
+                && !view.replicated.contains(&task.service)
+                && let Some(service) = self
+                    .desired
+                    .services
+                    .get(&(link.network, task.service))
+                    .filter(|it| it.vip.is_some())
+            {
+                names.push(service.name.as_str());
+                names.extend(service.aliases.iter().map(|alias| alias.as_str()));
+                pairs.extend(virtual_addresses(self.networks, service).zip(link.port.ips()));
+            }
+        }
+        table.with_addresses(names.into_iter(), &pairs)
+    }
+
     /// Returns what all tasks on these networks see. A name is answered from the first that has it.
     pub(super) fn of(&mut self, ids: Vec<NetworkId>) -> ServiceView {
         if let Some(view) = self.known.views.get(&ids) {
@@ -216,7 +244,12 @@ impl<'a> ServiceViews<'a> {
                 }
             }
         }
-        NetworkView { source, vips, names }
+        let mut slots = BTreeMap::new();
+        let replicated = endpoints_of(desired, network.id)
+            .filter(|one| *slots.entry(one.service).or_insert(&one.name) != &one.name)
+            .map(|one| one.service)
+            .collect();
+        NetworkView { source, vips, names, replicated }
     }
 }
 

@@ -104,6 +104,7 @@ fn a_ready_task_stays_its_own_backend_if_its_check_calls_the_service() {
             timeout: Duration::from_secs(1),
             retries: 3.try_into().unwrap(),
             start_period: Duration::ZERO,
+            start_interval: None,
         });
         assert_eq!(backends(&cluster, "web.2"), expected, "{url}");
     }

@@ -467,6 +467,7 @@ impl<N: Network> Reconciler<N> {
                     );
                     record.reported = status.state;
                     status.listening = self.port_readiness.report(task.id);
+                    status.dependents_delay = self.health_checker.dependents_delay(task);
                     record.exit_reported |= status.reason == Some(TaskReason::ExitUnreported);
                     reports.push(TaskReport { task: task.id, status });
                 }

@@ -413,6 +413,7 @@ fn checked(n: u32) -> Task {
         timeout: Duration::from_secs(1),
         retries: 2.try_into().unwrap(),
         start_period: Duration::ZERO,
+        start_interval: None,
     });
     task
 }

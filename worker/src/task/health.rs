@@ -8,6 +8,22 @@ use weft_proto::spec::HealthCheck;
 /// as it is ready; only failures at least a regular interval apart count.
 const STARTUP_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Docker's default for `start_interval`.
+const DOCKER_START_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Returns the time until Docker would next check a task of this age that has not been healthy yet.
+fn until_docker_checks(check: &HealthCheck, age: Duration) -> Duration {
+    let (age, interval) = (age.as_millis(), check.interval.as_millis().max(1));
+    let short = check.start_interval.unwrap_or(DOCKER_START_INTERVAL).as_millis().max(1);
+    let last_short = check.start_period.as_millis().next_multiple_of(short);
+    let left = if age < last_short {
+        short - age % short
+    } else {
+        interval - (age - last_short) % interval
+    };
+    Duration::from_millis(left.try_into().unwrap_or(u64::MAX))
+}
+
 /// The health of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TaskHealth {
@@ -44,6 +60,9 @@ pub(super) struct HealthState {
     check: HealthCheck,
     /// Failures before this time do not count. It is one interval after the last counted failure.
     counts_at: Instant,
+    started: Instant,
+    /// When Docker would have seen the first success.
+    docker_healthy_at: Instant,
     failures: u32,
     next: Instant,
     health: TaskHealth,
@@ -55,10 +74,14 @@ impl HealthState {
     pub(super) fn new(check: HealthCheck, started: Instant, healthy: bool, now: Instant) -> Self {
         let counts_at =
             if healthy { now } else { started + check.start_period.max(check.interval) };
+        let delayed = check.start_interval.filter(|_| !healthy);
+        let first = delayed.map_or(now, |_| started + until_docker_checks(&check, Duration::ZERO));
         HealthState {
             counts_at,
+            started,
+            docker_healthy_at: now,
             failures: 0,
-            next: now,
+            next: first.max(now),
             health: if healthy { TaskHealth::Healthy } else { TaskHealth::Starting },
             check,
         }
@@ -67,6 +90,11 @@ impl HealthState {
     /// Returns the current health.
     pub(super) fn health(&self) -> &TaskHealth {
         &self.health
+    }
+
+    /// Returns how long the services that depend on the task still have to wait.
+    pub(super) fn dependents_delay(&self, now: Instant) -> Duration {
+        self.docker_healthy_at.saturating_duration_since(now)
     }
 
     /// Returns the configured health check.
@@ -82,8 +110,12 @@ impl HealthState {
     /// Records the result of a health check. Returns true if it changed the task's health.
     pub(super) fn step(&mut self, now: Instant, result: Result<(), String>) -> bool {
         let before = self.health.clone();
+        let until_docker = until_docker_checks(&self.check, now - self.started);
         match result {
             Ok(()) => {
+                if before == TaskHealth::Starting && self.check.start_interval.is_none() {
+                    self.docker_healthy_at = now + until_docker;
+                }
                 self.failures = 0;
                 self.health = TaskHealth::Healthy;
                 self.counts_at = now;
@@ -104,6 +136,10 @@ impl HealthState {
             Err(_) => {}
         }
         let pause = match self.health {
+            TaskHealth::Starting if self.check.start_interval.is_some() => {
+                // Failures count only an interval apart, so none may come sooner.
+                if self.failures > 0 { self.check.interval } else { until_docker }
+            }
             TaskHealth::Starting => self.check.interval.min(STARTUP_INTERVAL),
             TaskHealth::Unchecked
             | TaskHealth::NotListening(_)
@@ -135,6 +171,7 @@ mod tests {
             timeout: Duration::from_secs(5),
             retries: 3.try_into().unwrap(),
             start_period: Duration::from_secs(start_period),
+            start_interval: None,
         };
         let start = Instant::now();
         let mut checks = HealthState::new(check, start, healthy, start);
@@ -150,6 +187,33 @@ mod tests {
             }
         }
         news
+    }
+
+    #[test]
+    fn dependents_wait_for_the_check_that_docker_would_have_made() {
+        let (start, secs) = (Instant::now(), Duration::from_secs);
+        // The start period, the first success, and Docker's next check with an interval of 30 s.
+        for (period, passes, docker) in [(0, 0, 30), (0, 31, 60), (12, 6, 10), (12, 16, 45)] {
+            let check = HealthCheck { start_period: secs(period), ..HealthCheck::off() };
+            let mut checks = HealthState::new(check, start, false, start);
+            checks.step(start + secs(passes), Ok(()));
+            assert_eq!(checks.dependents_delay(start), secs(docker));
+        }
+    }
+
+    #[test]
+    fn a_start_interval_sets_the_times_of_the_first_checks() {
+        let (start, secs) = (Instant::now(), Duration::from_secs);
+        let check = HealthCheck {
+            start_period: secs(8),
+            start_interval: Some(secs(4)),
+            ..HealthCheck::off()
+        };
+        let mut checks = HealthState::new(check, start, false, start);
+        for at in [4, 8, 38, 68] {
+            assert_eq!(checks.due(), Some(start + secs(at)));
+            checks.step(start + secs(at), Err(String::new()));
+        }
     }
 
     fn unhealthy() -> TaskHealth {

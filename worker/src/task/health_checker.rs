@@ -4,10 +4,12 @@ use crate::task::DataGuard;
 use crate::task::health::{HealthState, TaskHealth};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 use weft_proto::TaskId;
+use weft_proto::object::Task;
 use weft_proto::spec::HealthCheck;
 use weft_runtime::Runtime;
 
@@ -44,6 +46,12 @@ impl HealthChecker {
     /// Returns the health of a task with a health check.
     pub fn health(&self, task: TaskId) -> &TaskHealth {
         self.tasks.get(&task).map_or(&TaskHealth::Starting, HealthState::health)
+    }
+
+    /// Returns how long the services that depend on a task still have to wait.
+    pub fn dependents_delay(&self, task: &Task) -> Duration {
+        let checks = self.tasks.get(&task.id).filter(|_| task.defaults.follows_compose());
+        checks.map(|checks| checks.dependents_delay(Instant::now())).unwrap_or_default()
     }
 
     /// Removes the tasks for which `known` returns false.

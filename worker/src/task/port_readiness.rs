@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 use weft_proto::TaskId;
-use weft_proto::object::{Task, TaskPort};
+use weft_proto::object::{PortSource, Task, TaskPort};
 use weft_proto::reason::TaskReason;
 use weft_runtime::{Port, Runtime};
 
@@ -71,16 +71,28 @@ impl PortReadiness {
         let mut wanted = WantedPorts {
             all: task.ports.iter().map(TaskPort::socket).collect(),
             required: required.map(TaskPort::socket).collect(),
+            awaited: task
+                .ports
+                .iter()
+                .filter(|port| port.source == PortSource::Route)
+                .map(TaskPort::socket)
+                .collect(),
         };
         if !ready {
             wanted.all.extend(known());
+        }
+        if wanted.required.is_empty() && !task.defaults.follows_compose() {
+            wanted.awaited = wanted.all.clone();
         }
         if wanted.all.is_empty() && old.is_none() {
             return;
         }
         let is_late = task.status.reason == Some(TaskReason::NotListening);
         let timeout = if is_late { Duration::ZERO } else { self.timeout };
-        let mut wait = PortWait { wanted, timeout, ready, loopback_since: None };
+        let first = task.spec.networks.first().and_then(|it| task.addresses.get(&it.id).copied());
+        let addresses =
+            first.into_iter().chain(first.and(task.ingress_addr).map(Into::into)).collect();
+        let mut wait = PortWait { wanted, addresses, timeout, ready, ..PortWait::default() };
         let open = BTreeSet::new();
         // One that is ready otherwise is not reported before the first look.
         let waits = !ready && !wait.wanted.all.is_empty();
@@ -179,9 +191,10 @@ impl Poll {
     /// others, is not: the task's successor would have to open it too.
     async fn until_change(mut self, runtime: Arc<dyn Runtime>) -> Self {
         loop {
-            let open = &runtime.open_ports(self.task) & &self.wait.wanted.all;
+            let mut open = &runtime.open_ports(self.task) & &self.wait.wanted.all;
+            let listeners = runtime.listeners(self.task);
+            open.retain(|port| !self.wait.is_misbound(*port, &listeners));
             let is_complete = open == self.wait.wanted.all;
-            let listeners = if is_complete { Vec::new() } else { runtime.listeners(self.task) };
             let waited = self.begun.elapsed();
             let health = self.wait.step(waited, &open, &listeners);
             if is_complete

@@ -2,7 +2,7 @@
 
 use crate::task::health::TaskHealth;
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use weft_proto::spec::Protocol;
 use weft_runtime::Port;
@@ -12,9 +12,12 @@ use weft_runtime::Port;
 const REPORT_DELAY: Duration = Duration::from_secs(1);
 /// A required port gets this many timeouts: three minutes, twice what a large Java program needs.
 const REQUIRED_FACTOR: u32 = 6;
-/// A port on loopback gets this fraction of the timeout: ten seconds, for a program that binds its
+/// A misbound port gets this fraction of the timeout: ten seconds, for a program that binds its
 /// addresses one by one.
-const LOOPBACK_DIVISOR: u32 = 3;
+const MISBOUND_DIVISOR: u32 = 3;
+
+/// Once a task serves, its other ports get this long: a program opens those that it uses together.
+const OTHER_PORTS: Duration = Duration::from_secs(1);
 
 /// The ports that a task should open.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,21 +25,40 @@ pub(super) struct WantedPorts {
     pub(super) all: BTreeSet<Port>,
     /// Those without which it fails.
     pub(super) required: BTreeSet<Port>,
+    /// Those that get the whole timeout even if others are open.
+    pub(super) awaited: BTreeSet<Port>,
 }
 
 /// The wait for the ports of one task.
 #[derive(Debug, Default)]
 pub(super) struct PortWait {
     pub(super) wanted: WantedPorts,
+    /// The addresses to which the cluster sends traffic; empty: all but loopback.
+    pub(super) addresses: Vec<IpAddr>,
     /// How long the task gets for ports that are not required.
     pub(super) timeout: Duration,
     /// Those do not delay it: it has passed a health check, or runs already.
     pub(super) ready: bool,
-    /// When a port was first found on loopback only.
-    pub(super) loopback_since: Option<Duration>,
+    /// When a port was first found only at an address that gets no traffic.
+    pub(super) misbound_since: Option<Duration>,
+    /// When it first had a port open, and all that are required or awaited.
+    pub(super) serving_since: Option<Duration>,
 }
 
 impl PortWait {
+    fn is_reached(&self, listener: &SocketAddr) -> bool {
+        let ip = listener.ip().to_canonical();
+        ip.is_unspecified()
+            || self.addresses.contains(&ip)
+            || self.addresses.is_empty() && !ip.is_loopback()
+    }
+
+    /// Checks whether a port is open only at addresses that get no traffic.
+    pub(super) fn is_misbound(&self, port: Port, listeners: &[SocketAddr]) -> bool {
+        let own = || listeners.iter().filter(|it| (Protocol::Tcp, it.port()) == port);
+        own().next().is_some() && !own().any(|it| self.is_reached(it))
+    }
+
     /// Returns the health of the task after it has `waited`.
     pub(super) fn step(
         &mut self,
@@ -50,21 +72,27 @@ impl PortWait {
         if closed.is_empty() {
             return TaskHealth::Healthy;
         }
-        let on_loopback = listeners.iter().any(|addr| {
-            addr.ip().to_canonical().is_loopback() && closed.contains(&(Protocol::Tcp, addr.port()))
-        });
-        self.loopback_since = on_loopback.then(|| self.loopback_since.unwrap_or(waited));
+        if !must && !open.is_empty() && self.wanted.awaited.is_subset(open) {
+            self.ready |= waited >= *self.serving_since.get_or_insert(waited) + OTHER_PORTS;
+        }
+        let misbound = listeners
+            .iter()
+            .find(|addr| !self.is_reached(addr) && closed.contains(&(Protocol::Tcp, addr.port())));
+        self.misbound_since = misbound.map(|_| self.misbound_since.unwrap_or(waited));
         let stays_there = self
-            .loopback_since
-            .is_some_and(|since| waited >= since + self.timeout / LOOPBACK_DIVISOR);
+            .misbound_since
+            .is_some_and(|since| waited >= since + self.timeout / MISBOUND_DIVISOR);
         let mut ports = list(closed.iter().map(|(protocol, port)| format!("{port}/{protocol}")));
         if !listeners.is_empty() {
             let sorted: BTreeSet<_> = listeners.iter().collect();
             ports =
                 format!("{ports}; it listens on {}", list(sorted.iter().map(ToString::to_string)));
         }
-        if on_loopback {
-            ports.push_str(", and loopback cannot be reached from outside: make it bind 0.0.0.0");
+        if let Some(ip) = misbound.map(|addr| addr.ip().to_canonical()) {
+            let place = if ip.is_loopback() { "loopback".to_owned() } else { ip.to_string() };
+            ports = format!(
+                "{ports}, and {place} cannot be reached from outside: make it bind 0.0.0.0"
+            );
         }
         let deadline = self.timeout * REQUIRED_FACTOR;
         if must && stays_there {
@@ -102,9 +130,10 @@ mod tests {
     /// Returns when and how the wait for ports 80 and 443 ends, if the task binds `addr` at `from`.
     fn outcome(required: &[u16], ready: bool, from: u64, addr: &str) -> (u64, TaskHealth) {
         let tcp = |ports: &[u16]| ports.iter().map(|port| (Protocol::Tcp, *port)).collect();
-        let wanted = WantedPorts { all: tcp(&[80, 443]), required: tcp(required) };
+        let wanted =
+            WantedPorts { all: tcp(&[80, 443]), required: tcp(required), awaited: tcp(&[80]) };
         let mut wait =
-            PortWait { wanted, ready, timeout: Duration::from_secs(30), loopback_since: None };
+            PortWait { wanted, ready, timeout: Duration::from_secs(30), ..PortWait::default() };
         let at = |second| {
             let bound: Vec<SocketAddr> =
                 addr.parse().into_iter().filter(|_| second >= from).collect();
@@ -150,6 +179,28 @@ mod tests {
             (30, TaskHealth::NeverListened(_))
         ));
         assert_eq!(outcome(&[], true, 0, "127.0.0.1:80"), (0, TaskHealth::Healthy));
+    }
+
+    #[test]
+    fn an_unused_port_does_not_keep_clients_from_the_used_one() {
+        for required in [&[80][..], &[]] {
+            assert_eq!(outcome(required, false, 2, "0.0.0.0:80"), (3, TaskHealth::Healthy));
+        }
+        assert!(matches!(
+            outcome(&[], false, 2, "0.0.0.0:443"),
+            (30, TaskHealth::NeverListened(_))
+        ));
+    }
+
+    #[test]
+    fn a_port_counts_only_at_an_address_that_gets_traffic() {
+        let wait = PortWait { addresses: vec![[10, 0, 1, 2].into()], ..PortWait::default() };
+        let is_misbound =
+            |addr: &str| wait.is_misbound((Protocol::Tcp, 80), &[addr.parse().unwrap()]);
+        assert_eq!(
+            ["[::]:80", "[::ffff:10.0.1.2]:80", "10.0.2.2:80", "[fd00::2]:80"].map(is_misbound),
+            [false, false, true, true]
+        );
     }
 
     #[test]

@@ -59,6 +59,7 @@ pub(super) struct RepositoryOrder {
     pub(super) create: bool,
     /// It is not known to exist.
     pub(super) optional: bool,
+    pub(super) defaults: weft_proto::Generation,
     /// For a volume whose directory has no ID.
     pub(super) data: Option<DataId>,
     pub(super) dump: Option<super::dump::DumpOrder>,
@@ -73,6 +74,7 @@ impl TryFrom<wire::JobOrder> for Order {
             password: one.password.into(),
             create: one.create,
             optional: one.optional,
+            defaults: weft_proto::Generation::from_wire(one.defaults),
             data: DataId::known(one.data_id),
             dump: super::dump::DumpOrder::read(one.dump, one.dump_permit),
         };

@@ -22,6 +22,8 @@ pub(super) const BYTES_TAG: &str = "weft-bytes=";
 pub(super) const ALLOCATED_TAG: &str = "weft-allocated=";
 pub(super) const DATA_TAG: &str = "weft-data=";
 pub(super) const WRITER_TAG: &str = "weft-writer=";
+/// Beginning of the tag with the generation of the volume's defaults.
+pub(super) const DEFAULTS_TAG: &str = "weft-defaults=";
 
 /// Maximum number of backups that are reported of a repository. Only an append-only one gets more.
 const MAX_REPORTED: usize = 5_000;
@@ -71,6 +73,7 @@ fn records(snapshots: &[Snapshot]) -> Vec<BackupRecord> {
         at: it.at,
         bytes: it.number(BYTES_TAG).unwrap_or(0),
         dump: it.has(DUMP_TAG),
+        defaults: weft_proto::Generation::from_wire(it.number(DEFAULTS_TAG).unwrap_or(0)),
         data: it.number(DATA_TAG).and_then(DataId::known),
         writer: it.number(WRITER_TAG).map(Timestamp::from_millis),
         ..BackupRecord::default()

@@ -53,10 +53,11 @@ pub(crate) struct CreateArgs {
     /// Reserve an IPv4 address for use outside the cluster, e.g. printer=10.1.2.9 (repeatable)
     #[arg(long, value_name = "NAME=ADDRESS", requires = "subnet")]
     aux_address: Vec<ReservedAddress>,
-    /// Enable IPv6 (dual stack)
-    #[arg(long, value_name = "BOOL", default_value_t = true, action = ArgAction::Set,
+    /// Enable IPv6 (dual stack) [default: only with an IPv6 --subnet, or in a cluster with generation 1
+    /// of the defaults]
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set,
           num_args = 0..=1, require_equals = true, default_missing_value = "true")]
-    ipv6: bool,
+    ipv6: Option<bool>,
     /// Restrict external access: a task attached only to internal networks has no outbound
     /// connectivity
     #[arg(long)]
@@ -192,7 +193,8 @@ fn spec(args: CreateArgs) -> anyhow::Result<wire::NetworkSpec> {
         labels: args.label.into_iter().map(Into::into).collect(),
         subnet: text(&v4),
         subnet6: text(&v6),
-        ipv4_only: !args.ipv6,
+        ipv4_only: args.ipv6 == Some(false),
+        default_ipv6: args.ipv6.is_none(),
         ip_range: args.ip_range.map_or_else(String::new, |range| range.to_string()),
         reserved: args.aux_address.into_iter().map(Into::into).collect(),
         internal: args.internal,
@@ -272,6 +274,7 @@ mod tests {
                 subnet: "10.1.2.0/24".to_owned(),
                 subnet6: "fd00:1::/64".to_owned(),
                 ipv4_only: false,
+                default_ipv6: true,
                 ip_range: "10.1.2.128/25".to_owned(),
                 reserved: vec![wire::ReservedAddress {
                     name: "printer".to_owned(),
@@ -294,11 +297,11 @@ mod tests {
     }
 
     #[test]
-    fn ipv6_is_enabled_by_default() {
-        let ipv4_only = |line: &str| parsed(line).map(|spec| spec.ipv4_only);
-        assert_eq!(ipv4_only("net"), Ok(false));
-        assert_eq!(ipv4_only("--ipv6 net"), Ok(false));
-        assert_eq!(ipv4_only("--ipv6=false net"), Ok(true));
+    fn the_cluster_decides_about_ipv6_unless_the_flag_is_given() {
+        let ipv6 = |line: &str| parsed(line).map(|spec| (!spec.ipv4_only, spec.default_ipv6));
+        assert_eq!(ipv6("net"), Ok((true, true)));
+        assert_eq!(ipv6("--ipv6 net"), Ok((true, false)));
+        assert_eq!(ipv6("--ipv6=false net"), Ok((false, false)));
     }
 
     #[test]

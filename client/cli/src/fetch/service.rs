@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use tonic::Code;
 use weft_client::{Client, RequestError};
 use weft_proto::object::{AcmeCertificate, Node, NodeState, Service, Task};
-use weft_proto::{NodeId, wire};
+use weft_proto::{Generation, NodeId, wire};
 
 /// Fetches a service, or all with an empty target, with its task counts.
 pub(crate) async fn services(
@@ -39,6 +39,8 @@ pub(crate) struct Deployed {
     /// The services of all stacks that the user sees.
     pub(crate) services: Vec<(Service, Counts)>,
     pub(crate) safe_deploys: bool,
+    /// The defaults of new objects.
+    pub(crate) defaults: Generation,
     /// The user is limited to a stack.
     pub(crate) is_limited: bool,
 }
@@ -52,8 +54,14 @@ impl Deployed {
 }
 
 pub(crate) async fn deployed(client: &Client) -> anyhow::Result<Deployed> {
-    let wire::ListServicesResponse { services, safe_deploys, stack, .. } = list(client, "").await?;
-    Ok(Deployed { services: with_counts(services)?, safe_deploys, is_limited: !stack.is_empty() })
+    let wire::ListServicesResponse { services, safe_deploys, defaults, stack, .. } =
+        list(client, "").await?;
+    Ok(Deployed {
+        services: with_counts(services)?,
+        safe_deploys,
+        defaults: Generation::from_wire(defaults),
+        is_limited: !stack.is_empty(),
+    })
 }
 
 async fn list(client: &Client, target: &str) -> Result<wire::ListServicesResponse, RequestError> {

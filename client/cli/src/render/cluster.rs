@@ -10,7 +10,7 @@ use weft_proto::defaults::{HTTP_PORT, HTTPS_PORT};
 use weft_proto::log_retention::LogRetention;
 use weft_proto::object::{DataPorts, IngressNodes, RouteSettings};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{Generation, wire};
 
 /// Output of `weft cluster info`. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -81,6 +81,8 @@ pub(crate) struct ClusterState {
     pub(crate) log_retention: Option<String>,
     /// Deployments have the safer defaults.
     pub(crate) safe_deploys: bool,
+    /// Generation of the defaults of new objects.
+    pub(crate) defaults: Generation,
     /// Number of releases that are kept of each stack; absent if it is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) release_history: Option<u32>,
@@ -251,6 +253,7 @@ pub(crate) fn info(
                     format!("{}, {service} per service, {node} per node", time::span(it.max_age()))
                 }),
                 safe_deploys: settings.safe_deploys,
+                defaults: Generation::from_wire(settings.defaults),
                 release_history: settings.release_history,
                 release_monitor: settings
                     .release_monitor_ms
@@ -329,6 +332,10 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.extend(cluster.certificate_grace_period.clone().map(|it| ("Certificate grace", it)));
         rows.extend(cluster.reschedule_delay.clone().map(|it| ("Reschedule delay", it)));
         rows.extend(cluster.log_retention.clone().map(|it| ("Log retention", it)));
+        rows.extend(
+            (!cluster.defaults.is_first())
+                .then(|| ("Defaults", format!("generation {}", cluster.defaults))),
+        );
         rows.extend(cluster.safe_deploys.then(|| ("Safe deploys", "on".to_owned())));
         rows.extend(cluster.release_history.map(|it| ("Release history", it.to_string())));
         rows.extend(cluster.release_monitor.clone().map(|it| ("Release monitor", it)));

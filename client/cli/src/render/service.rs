@@ -245,10 +245,11 @@ fn health(check: Option<&HealthCheck>) -> String {
         [shell, flag, script] if shell == "/bin/sh" && flag == "-c" => script.clone(),
         words => command_line(words),
     };
-    let start = match check.start_period {
+    let mut start = match check.start_period {
         Duration::ZERO => String::new(),
         period => format!(", start period {}", time::span(period)),
     };
+    start.extend(check.start_interval.map(|it| format!(", start interval {}", time::span(it))));
     format!(
         "{command}, interval {}, timeout {}, {} retries{start}",
         time::span(check.interval),

@@ -242,6 +242,7 @@ fn health_check(check: &wire::HealthCheck) -> Vec<String> {
         time("timeout", check.timeout_ms),
         (check.retries > 0).then(|| format!("retries {}", check.retries)),
         time("start period", check.start_period_ms),
+        time("start interval", check.start_interval_ms),
     ]);
     vec![command, timing]
 }

@@ -171,6 +171,7 @@ impl NewNetwork {
             attachable: self.attachable,
             encrypted: self.encrypted(warnings)?,
             ipv4_only: self.enable_ipv6 == Some(false),
+            default_ipv6: self.enable_ipv6.is_none(),
             ..wire::NetworkSpec::default()
         };
         self.ipam.read(&mut spec)?;

@@ -64,12 +64,15 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
     }
     for pair in unset {
         let name = pair.name;
-        let remedy = match env.variables.remove(name) {
-            Some(_) => ": remove it here to get the value of the env_file, as in Weft 0.2.0",
-            None => "",
-        };
-        let text = format!("{name} has no value here, so it is not set in the service{remedy}");
-        scope.report.hint(&pair.node.place, text);
+        if env.variables.remove(name).is_some() {
+            let text = format!(
+                "{name} has no value here, so it is not set in the service: remove it here to get the \
+                 value of the env_file, as in Weft 0.2.0"
+            );
+            scope.report.hint(&pair.node.place, text);
+        } else {
+            scope.report.without_value(&pair.node.place, name);
+        }
         scope.report.lacks(&pair.node.place, name);
     }
     env.extend(own.ordered());

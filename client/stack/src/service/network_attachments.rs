@@ -146,9 +146,10 @@ fn is_host(field: Field<'_>) -> bool {
     match mode {
         "bridge" | "default" | "host" | "none" => {}
         other => field.reject(format!(
-            "tasks cannot join the network of {other}: remove network_mode, attach both services \
-             to a network, and connect to the other one by name"
-        )),
+            "tasks cannot join the network of {other}: run both programs in one container. Without \
+             network_mode, this service would reach the other one only by name, and its traffic would \
+             leave outside any VPN that the other one runs"
+)),
     }
     mode == "host"
 }

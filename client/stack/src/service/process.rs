@@ -79,13 +79,12 @@ fn health(field: Field<'_>) -> Option<wire::HealthCheck> {
         interval_ms: time("interval").unwrap_or_default(),
         timeout_ms: time("timeout").unwrap_or_default(),
         start_period_ms: time("start_period").unwrap_or_default(),
+        start_interval_ms: time("start_interval").unwrap_or_default(),
         retries: fields
             .get("retries")
             .and_then(|field| field.parse(amount::count))
             .unwrap_or_default(),
     };
-    // Checks start immediately and always use `interval`.
-    fields.skip(&["start_interval"]);
     fields.finish();
     Some(check)
 }

@@ -8,7 +8,7 @@ use crate::agents::dispatcher::zones::preference;
 use crate::http_routing::cluster_of_router;
 use crate::images::registry_logins;
 use crate::network::keys::Tunnels;
-use crate::network::node_addresses;
+use crate::network::{node_addresses, public_ports};
 use crate::store::{Claim, State};
 use crate::volumes;
 use ipnet::Ipv4Net;
@@ -160,6 +160,14 @@ pub(super) fn task(view: &State, task: &Task) -> Assignment {
     if !task.spec.host_ports.is_empty() && !takes_its_ports(view, task.service) {
         task.spec.host_ports.clear();
     }
+    // An older agent would choose another name, which would change with its upgrade.
+    if task.defaults.follows_compose()
+        && task.spec.hostname.is_none()
+        && !task.spec.options.host_network
+        && !task.node.is_none_or(|node| knows_defaults(view, node))
+    {
+        task.spec.hostname = task.default_hostname().parse().ok();
+    }
     if task.is_suspended() {
         task.status.reason = None;
         // An older leader would never make its end final.
@@ -168,6 +176,10 @@ pub(super) fn task(view: &State, task: &Task) -> Assignment {
         }
     }
     Assignment::Task(Box::new(task))
+}
+
+pub(super) fn knows_defaults(view: &State, node: NodeId) -> bool {
+    view.node(node).is_some_and(|it| it.description.features.contains(&Feature::ComposeDefaults))
 }
 
 /// The last tasks of a removed service take no ports either: it may have been on standby.
@@ -325,6 +337,7 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
         encrypted: settings.ingress_encrypted,
         data_ports: settings.data_ports,
         ipv6: node.description.ipv6,
+        public_ports: public_ports::of_node(view, id),
         ipv6_addrs: node.description.ipv6_addrs.clone(),
         ipv4_addrs: node.description.ipv4_nets.iter().map(Ipv4Net::addr).collect(),
         metrics_clients: settings.strict_access.then(|| settings.metrics_clients.clone()),

@@ -114,6 +114,12 @@ impl AssignmentDelta {
         for id in zones::rezoned(old, new, changed) {
             builder.service(id);
         }
+        if new.has_ingress_nodes() && !builder.services.is_empty() {
+            // Their records list the published ports.
+            for id in new.ingress_nodes() {
+                builder.peer(id);
+            }
+        }
         builder.node_access(changed);
         builder.endpoints();
         builder.services();
@@ -169,6 +175,9 @@ impl DeltaBuilder<'_> {
         }
         if attached(self.old, old) != attached(self.new, new) {
             self.delta.reattached.extend(was.into_iter().chain(is));
+        }
+        if old.into_iter().chain(new).any(|task| !task.spec.host_ports.is_empty()) {
+            was.into_iter().chain(is).for_each(|node| self.peer(node));
         }
         self.tasks.insert(id);
         self.backend(old, new);
@@ -245,6 +254,10 @@ impl DeltaBuilder<'_> {
         let scope = |state: &State| (state.knows_all_nodes(id), state.is_ingress_node(id));
         if scope(self.old) != scope(self.new) {
             self.delta.rescoped.insert(id);
+        }
+        if assignment::knows_defaults(self.old, id) != assignment::knows_defaults(self.new, id) {
+            let tasks = self.new.tasks_of_node(id).filter(|task| task.defaults.follows_compose());
+            tasks.for_each(|task| self.task(task.id));
         }
         let seen = |node: &Node| {
             (

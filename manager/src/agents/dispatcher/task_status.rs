@@ -111,8 +111,11 @@ fn with_stop_reason(task: &Task, reported: &TaskStatus) -> TaskStatus {
 
 /// Returns the status after a report on the ports of a task that keeps running.
 fn updated_ports(task: &Task, reported: &TaskStatus) -> Option<TaskStatus> {
-    (task.is_wanted() && reported.updates_ports_of(&task.status))
-        .then(|| TaskStatus { at: task.status.at, ..reported.clone() })
+    (task.is_wanted() && reported.updates_ports_of(&task.status)).then(|| TaskStatus {
+        at: task.status.at,
+        dependents_delay: task.status.dependents_delay,
+        ..reported.clone()
+    })
 }
 
 /// Returns the status after a report; `None` if nothing changed. A task that is not running yet may

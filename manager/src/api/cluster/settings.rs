@@ -12,7 +12,7 @@ use ipnet::IpNet;
 use std::time::Duration;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{Cluster, ClusterSettings, Feature, IngressNodes};
-use weft_proto::{defaults, wire};
+use weft_proto::{Generation, defaults, wire};
 
 /// Maximum number of networks that may read metrics. Every node gets them with each of its peers.
 const MAX_METRICS_CLIENTS: usize = 32;
@@ -103,6 +103,9 @@ pub(in crate::api) fn update(
             read_period(state, "cert_grace_period", millis, defaults::CERTIFICATE_GRACE_MAX)?;
     }
     update_releases(state, &mut cluster.settings, request)?;
+    if let Some(number) = request.defaults {
+        cluster.settings.defaults = read_defaults(state, number)?;
+    }
     if let Some(http) = &request.http {
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
     }
@@ -112,6 +115,12 @@ pub(in crate::api) fn update(
     let mut decision = cluster::replace(&old, cluster);
     decision.changes.extend(dns);
     Ok(decision)
+}
+
+fn read_defaults(state: &State, number: u32) -> Result<Generation, ApiError> {
+    feature_gate::check(state, Feature::ComposeDefaults)?;
+    let problem = format!("is {number}: expected a generation from 1 to {}", Generation::LATEST);
+    Ok(Generation::known(number).ok_or_else(|| ConvertError::at("defaults", problem))?)
 }
 
 fn update_releases(
@@ -241,6 +250,7 @@ pub(in crate::api) fn summary(request: &wire::UpdateClusterRequest) -> String {
     let parts = [
         request.name.as_ref().map(|name| format!("set the cluster's name to {name:?}")),
         request.console_url.as_ref().map(|_| "changed the URL of the console".to_owned()),
+        request.defaults.map(|number| format!("set the defaults to generation {number}")),
         life,
         grace,
         delay,

@@ -73,7 +73,7 @@ impl DryRun {
             Request::CreateNetwork(request) => {
                 let spec = request.spec.ok_or(ApiError::Incomplete("network spec"))?;
                 let id = NetworkId::from_entropy(bits);
-                network::create(state, scope, id, &network::read(spec)?)?.changes
+                network::create(state, scope, id, &network::read(state, spec)?)?.changes
             }
             Request::CreateSecret(request) => self.create_file(Secret, request, bits)?,
             Request::CreateConfig(request) => self.create_file(Config, request, bits)?,

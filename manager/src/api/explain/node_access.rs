@@ -1,6 +1,7 @@
 //! Diagnoses a connection from a task to an address of a node.
 
 use crate::api::explain::diagnose::Facts;
+use crate::network::public_ports;
 use crate::store::{Claim, State};
 use std::net::IpAddr;
 use weft_proto::defaults::{CONTROL_PORT, DOCKER_TLS_PORT};
@@ -17,11 +18,17 @@ pub(super) fn check(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<Finding> {
     let (state, task, name) = (facts.state, facts.source, &facts.query.name);
     let node = node_at(facts, addrs)?;
     let at = format!("{name} is an address of node {}", node.description.hostname);
-    let reaches_published = !state.has_ingress_nodes()
-        || (task.node == Some(node.id) && state.is_ingress_node(node.id));
+    let reaches_published = state.is_ingress_node(node.id);
     if let Some(port) = facts.query.port {
         if reaches_published && state.holder(&Claim::PublishedPort(Protocol::Tcp, port)).is_some() {
             return None;
+        }
+        let is_peer = task.node.is_some_and(|own| state.known_to(own)(node.id));
+        if is_peer && public_ports::of_node(state, node.id).contains(&(Protocol::Tcp, port)) {
+            return Some(Finding::ok(
+                "name",
+                format!("{at}, which serves port {port} to all clients. This is not tested here"),
+            ));
         }
         if is_control_port(state, port) {
             let message = format!("{at}, and {port} is a control port, which no task can reach");

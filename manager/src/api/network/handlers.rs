@@ -19,11 +19,11 @@ pub(in crate::api) async fn create(
     let request = request.into_inner();
     let name = RequestId::read(&request.request_id)?;
     let spec = request.spec.ok_or(ApiError::Incomplete("network spec"))?;
-    let spec = network::read(spec)?;
     let call = "create network";
     let id = NetworkId::from_entropy(name.object(call, || api.bits()));
     let scope = Scope::current();
-    let create = |state: &State| network::create(state, &scope, id, &spec);
+    let create =
+        |state: &State| network::create(state, &scope, id, &network::read(state, spec.clone())?);
     let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
     let (decided, view) = done.parts();
     if let Some(network) = &decided {

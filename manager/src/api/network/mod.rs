@@ -21,12 +21,14 @@ use weft_proto::subnets::size;
 use weft_proto::{NetworkId, wire};
 
 /// Validates a spec. Older clients send an IPv6 subnet in the field for IPv4.
-pub(super) fn read(spec: wire::NetworkSpec) -> Result<NetworkSpec, ApiError> {
+pub(super) fn read(state: &State, spec: wire::NetworkSpec) -> Result<NetworkSpec, ApiError> {
+    let ipv6_on_request = spec.default_ipv6 && state.defaults().follows_compose();
     let mut spec = NetworkSpec::try_from(spec).map_err(ApiError::Field)?;
     if let (Some(IpNet::V6(subnet)), None) = (spec.subnet, spec.subnet6) {
         spec.subnet = None;
         spec.subnet6 = Some(subnet);
     }
+    spec.ipv4_only |= ipv6_on_request && spec.subnet6.is_none();
     Ok(spec)
 }
 

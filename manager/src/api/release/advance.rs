@@ -7,7 +7,7 @@ use crate::api::release::error::ReleaseError;
 use crate::api::release::history::fail;
 use crate::api::release::step::{self, Writer};
 use crate::api::release::verdict::{self, Observed, Verdict};
-use crate::api::release::{members, rollback, start};
+use crate::api::release::{members, pacing, rollback, start};
 use crate::auth::request_context::{Grant, Scope};
 use crate::consensus::propose::retry::Decision;
 use crate::orchestrator;
@@ -193,7 +193,13 @@ impl Round<'_> {
         if step.goal == StepGoal::Leave {
             return Turn::Now;
         }
-        let mut turn = Turn::Now;
+        let mut turn = match pacing::absent_peer(state, release, step, self.seen.now) {
+            Some(peer) if peer.state == StepState::Failed => {
+                return Turn::Skip(peer.spec.name.clone());
+            }
+            Some(_) => Turn::Later,
+            None => Turn::Now,
+        };
         for other in release.steps().iter().filter(|it| it.spec.name != step.spec.name) {
             let (waits, required) = match other.goal {
                 // Updating a stopped service starts nothing.
@@ -222,7 +228,11 @@ impl Round<'_> {
             }
             // A rollback does not wait for a sick service that it has not touched.
             let waits = waits && (other.has_acted() || !release.goes_back());
-            if other.state == StepState::Pending || other.state == StepState::Applied && waits {
+            let is_starting = || {
+                other.state == StepState::Applied
+                    || pacing::is_healthy_early(state, other, self.seen.now)
+            };
+            if other.state == StepState::Pending || waits && is_starting() {
                 turn = Turn::Later;
             }
         }

@@ -12,6 +12,7 @@ mod history;
 pub(super) mod leader_loop;
 mod listing;
 mod members;
+mod pacing;
 mod rollback;
 mod start;
 mod step;

@@ -4,7 +4,7 @@
 use crate::auth::request_context::Scope;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
-use weft_proto::object::Service;
+use weft_proto::object::{Service, Task};
 use weft_proto::{NetworkId, ServiceId};
 
 /// Maximum number of warnings about one service.
@@ -73,6 +73,11 @@ fn on_network(
             "{own} is an alias of {whose} on network {on}: it leads to this service now"
         ));
     }
+    for other in state.services_of_network(network).filter(|it| scope.has(&it.spec.labels)) {
+        warnings.extend(
+            hidden_by_host_name(service, other).or_else(|| hidden_by_host_name(other, service)),
+        );
+    }
     for alias in aliases(service, network) {
         let others: BTreeSet<_> = names
             .get(&alias)
@@ -95,6 +100,17 @@ fn on_network(
         });
     }
     warnings
+}
+
+/// Warns if a service is named like a task of another one: `db-1` beside `db`.
+fn hidden_by_host_name(service: &Service, hidden: &Service) -> Option<String> {
+    let (spec, name) = (&service.spec, hidden.spec.name.as_str());
+    let slot = name.rsplit_once('-')?.1.parse().ok()?;
+    let task = Task { defaults: service.defaults, ..Task::planned(service.id, spec, slot) };
+    let exists = (1..=spec.mode.slots().unwrap_or(slot)).contains(&slot);
+    (exists && spec.task.hostname.is_none() && task.default_hostname() == folded(name)).then(|| {
+format!("{name} is also the host name of task {}, which reaches itself by it: give service {} another hostname", task.name(), spec.name)
+})
 }
 
 /// Returns the names of the services on a network.

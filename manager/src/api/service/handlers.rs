@@ -16,6 +16,7 @@ use crate::auth::request_context::Scope;
 use crate::auth::users::caller_role;
 use crate::consensus::propose::retry::{Consistency, Idempotent};
 use crate::store::State;
+use crate::volumes;
 use std::sync::Arc;
 use tonic::{Request, Response};
 use weft_proto::object::Service;
@@ -98,6 +99,7 @@ pub(in crate::api) async fn list(
         _ => Vec::new(),
     };
     Ok(Response::new(wire::ListServicesResponse {
+        defaults: view.defaults().to_wire(),
         safe_deploys: view.cluster().is_some_and(|cluster| cluster.settings.safe_deploys),
         route_contexts: contexts::of_services(&view, &services),
         cluster_route_context: request.target.is_empty().then(|| contexts::of_cluster(&view)),
@@ -368,6 +370,7 @@ fn warnings(state: &State, scope: &Scope, service: &Service, sent_login: bool) -
         warnings.extend(http_routes::warnings(state, scope, service));
     }
     warnings.extend(service::standby_warning(service));
+    warnings.extend(volumes::generation::inherited_warning(state, service));
     warnings.extend(update_order::warning(state, service));
     warnings.extend(port_validation::warning(&service.spec));
     warnings.extend(mount_changes::ignored_options(state, service));

@@ -89,6 +89,7 @@ fn create_as(
     http_routes::router_ports::check(state, scope, None, &service)?;
     service.routes = http_routes::check(state, scope, id, None, spec)?;
     service.dump_authors = dump_author::of_service(state, scope, None, spec);
+    service.defaults = crate::volumes::generation::of_new_service(state, id, spec);
     changes.push(Change::create(service.clone()));
     Ok(Decision { changes, outcome: service })
 }
@@ -314,6 +315,7 @@ pub(super) fn read(
     let mut spec = resolve_networks(spec, lookup)?;
     update_order::drop_automatic_if_off(state, &mut spec);
     attached_run::drop_if_unsupported(state, &mut spec);
+    feature_gate::drop_start_interval_if_unsupported(state, &mut spec);
     feature_gate::check_task_options(state, &spec.task)?;
     feature_gate::check_service(state, &spec)?;
     follow_tag::check_label(state, &spec)?;

@@ -53,7 +53,16 @@ mod tests {
         };
         let (meta, id) = (Meta::default(), VolumeId::FIRST);
         let state = state(vec![
-            Volume { meta, id, spec, slot: None, dump_author: None, copies: [].into() }.into(),
+            Volume {
+                meta,
+                id,
+                spec,
+                slot: None,
+                dump_author: None,
+                defaults: weft_proto::Generation::FIRST,
+                copies: [].into(),
+            }
+            .into(),
         ]);
         let warnings = |options| ignored_options(&state, &mounting(service(1, 1), options)).len();
         assert_eq!([device("/a"), Labels::new(), device("/b")].map(warnings), [0, 0, 1]);

@@ -244,6 +244,7 @@ fn recorded(on: &[u128]) -> Volume {
         spec: VolumeSpec { name: "db".to_owned(), ..VolumeSpec::default() },
         slot: None,
         dump_author: None,
+        defaults: weft_proto::Generation::FIRST,
         copies: on.iter().map(|n| (node_id(*n), VolumeCopy::default())).collect(),
     }
 }

@@ -33,6 +33,7 @@ fn volume(name: &str) -> Volume {
         spec: VolumeSpec { name: name.to_owned(), ..VolumeSpec::default() },
         slot: None,
         dump_author: None,
+        defaults: weft_proto::Generation::FIRST,
         copies: BTreeMap::from([(node_id(2), VolumeCopy { slots })]),
     }
 }

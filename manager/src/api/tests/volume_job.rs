@@ -37,6 +37,7 @@ pub(super) fn cluster() -> Harness {
                 spec,
                 slot: None,
                 dump_author: None,
+                defaults: weft_proto::Generation::FIRST,
                 copies: [].into(),
             }
             .into(),

@@ -56,6 +56,7 @@ pub(super) fn create(
                 id,
                 spec: spec.clone(),
                 slot: None,
+                defaults: state.defaults(),
                 dump_author: dump_author::of_volume(
                     state,
                     scope,

@@ -43,8 +43,10 @@ mod tests {
     #[test]
     fn a_target_gets_a_version_that_older_releases_refuse_once_they_would_drop_something() {
         let mut service = crate::fixture::service(1, 1);
+        let mut upgraded = cluster();
+        upgraded.settings.defaults = weft_proto::Generation::FIRST;
         for version in [b"weftbak1", b"weftbak2"] {
-            let state = state(vec![cluster().into(), service.clone().into()]);
+            let state = state(vec![upgraded.clone().into(), service.clone().into()]);
             let bytes = encode_for_target(&state, Timestamp::from_millis(7), "0.4.0").unwrap();
             assert!(bytes.starts_with(version));
             assert_eq!(Backup::decode(&bytes).unwrap().snapshot.objects.len(), 2);

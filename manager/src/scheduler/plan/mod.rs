@@ -290,6 +290,7 @@ impl Round<'_> {
         let replaced = task.replaces.and_then(|id| self.state.task(id));
         TaskGroup {
             service: task.service,
+            peers: volumes::quorum::peers(self.state, task.service),
             spec: task.spec.clone(),
             encrypted: self.is_encrypted(task),
             nat: self.nat.for_task(&task.spec, replaced.map(|old| &**old)),

@@ -5,7 +5,6 @@ use crate::store::state::State;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use weft_proto::Role;
 use weft_proto::feature::{Downgrade, Needs, Release};
 use weft_proto::name::PlainName;
 use weft_proto::object::{
@@ -14,6 +13,7 @@ use weft_proto::object::{
 };
 use weft_proto::spec::{Constraint, NODE_IP, NetworkSpec, ServiceSpec, TaskSpec};
 use weft_proto::template::{Template, TemplateContext};
+use weft_proto::{Generation, Role};
 use weft_routes::{label_with_extended_units, label_with_new_guards};
 
 impl State {
@@ -21,6 +21,13 @@ impl State {
     pub fn has_safe_deploys(&self) -> bool {
         self.cluster().is_some_and(|cluster| cluster.settings.safe_deploys)
             && self.manager_without(Feature::Releases).is_none()
+    }
+
+    /// Returns the defaults of new objects: the cluster's, if all managers know them.
+    pub fn defaults(&self) -> Generation {
+        let cluster =
+            self.cluster().filter(|_| self.manager_without(Feature::ComposeDefaults).is_none());
+        cluster.map(|cluster| cluster.settings.defaults).unwrap_or_default()
     }
 
     /// Returns a feature that is in use, is required for this role, and is not among the `known`
@@ -68,6 +75,7 @@ impl State {
                 (Feature::StrictAccess, settings.strict_access),
                 (Feature::StrictAccess, !settings.metrics_clients.is_empty()),
                 (Feature::DataIdentity, settings.strict_data),
+                (Feature::ComposeDefaults, settings.defaults.follows_compose()),
                 (Feature::IngressGrowth, !settings.ingress_ranges.is_empty()),
             ]
             .contains(&(feature, true))
@@ -147,6 +155,10 @@ impl State {
                 self.volumes().next().is_some()
                     || nodes.any(|node| !node.volume_removals.is_empty())
             }
+            Feature::ComposeDefaults => {
+                self.services().any(|service| service.defaults.follows_compose())
+                    || self.volumes().any(|volume| volume.defaults.follows_compose())
+            }
             Feature::DumpAuthors => {
                 self.volumes().any(|volume| volume.dump_author.is_some())
                     || self.services().any(|service| !service.dump_authors.is_empty())
@@ -156,6 +168,7 @@ impl State {
             | Feature::AttachedRuns
             | Feature::ResumableRuns
             | Feature::DataPaths
+            | Feature::StartInterval
             | Feature::NodeHealth
             | Feature::SpecVersions
             | Feature::Problems

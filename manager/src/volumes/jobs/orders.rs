@@ -124,6 +124,9 @@ fn repositories(
             optional: job.is_listing() && volume.is_some() && known.is_none(),
             keep: if may_prune { keep } else { Retention::MOST }.to_string(),
             data_id: DataId::number(present.id),
+            defaults: volume
+                .and_then(|name| state.volume_named(name))
+                .map_or(0, |it| it.defaults.to_wire()),
             dump: settings.and_then(|settings| settings.dump).unwrap_or_default(),
             dump_permit: volume.map(|name| dump::permit(state, job, name)),
         }

@@ -263,9 +263,12 @@ fn complete(
                 spec,
                 slot: None,
                 dump_author: None,
+                defaults: state.defaults(),
                 copies: [].into(),
             }
         });
+        volume.defaults =
+            volumes::generation::of_source(state, job, name).unwrap_or(volume.defaults);
         let slots = left.and_then(|node| volume.copies.remove(&node)).unwrap_or_default().slots;
         if let Some(to) = job.to {
             volume.copies.entry(to).or_default().slots.extend(slots);

@@ -44,6 +44,7 @@ impl VipClient {
                 dns_servers: Vec::new(),
                 standalone: false,
                 own_firewall: false,
+                forwards: false,
             },
             balancer,
             number,

@@ -1,6 +1,8 @@
 //! Runs Docker's Swarm mode tutorial on Weft, with the Docker CLI on the nodes' sockets.
 
 use anyhow::{Context, ensure};
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Command;
 use weft_rig::{Host, Rig};
@@ -163,4 +165,29 @@ fn the_swarm_mode_tutorial_works_with_the_docker_cli() -> anyhow::Result<()> {
     n1.shows("info", &["Swarm: inactive"])?;
     ensure!(engine.run(&["ps", "-q"])?.trim().is_empty());
     Ok(rig.down()?)
+}
+
+#[test]
+fn paused_log_readers_do_not_hang_the_socket() -> anyhow::Result<()> {
+    let cluster = weft_tests::Cluster::start("paused", 1, 0)?;
+    let node = cluster.first_manager();
+    let chat = "yes $(printf %04000d 0) | head -n 2000; echo end; sleep 999";
+    node.weft_ok(&["service", "create", "--name", "chat", "--", "sh", "-c", chat])?;
+    cluster.wait("its output", || {
+        node.weft_ok(&["service", "logs", "--tail", "1", "chat"])
+            .ok()
+            .filter(|it| it.contains("end"))
+    })?;
+    // Each reader takes a megabyte, which the earlier ones must leave room for, and then pauses.
+    let mut readers = Vec::new();
+    for _ in 0..8 {
+        let mut reader = UnixStream::connect(node.run_dir().join("docker.sock"))?;
+        reader.set_read_timeout(Some(TIMEOUT))?;
+        reader.write_all(b"GET /services/chat/logs?stdout=1 HTTP/1.1\r\nHost: docker\r\n\r\n")?;
+        reader.read_exact(&mut vec![0; 1 << 20])?;
+        readers.push(reader);
+    }
+    Node { host: node.clone(), client: CLIENTS[0] }.shows("service ls", &["chat"])?;
+    drop(readers);
+    cluster.down()
 }

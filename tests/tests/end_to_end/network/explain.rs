@@ -13,7 +13,7 @@ fn start_cluster(name: &str) -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(name, 1, 2)?;
     let manager = cluster.first_manager();
     for network in ["front", "back"] {
-        manager.weft_ok(&["network", "create", network])?;
+        manager.weft_ok(&["network", "create", "--ipv6", network])?;
     }
     for (service, network, replicas, options) in [
         ("ask", "front", "1", &["--constraint", "node.hostname==n1"][..]),

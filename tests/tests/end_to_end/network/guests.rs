@@ -204,7 +204,7 @@ fn a_machine_whose_kernel_has_no_ipv6_serves_over_ipv4() -> anyhow::Result<()> {
     parts.words = vec!["ipv6.disable=1".to_owned()];
     let cluster = Cluster::start_on(&Machines::Guests(parts), "noipv6", 1, 1, &[])?;
     let manager = cluster.first_manager();
-    manager.weft_ok(&["network", "create", "demo"])?;
+    manager.weft_ok(&["network", "create", "--ipv6", "demo"])?;
     let create = ["service", "create", "--name", "web", "--replicas", "2"];
     let on = ["--network", "demo", "--publish", "8000:8000"];
     let serve = ["--", "weft", "whoami"];

@@ -37,6 +37,8 @@ fn only_ingress_nodes_serve_ports_and_tasks_stay_connected_and_isolated() -> any
     create("alone", "n4", idle)?;
     ensure!(!connects(&cluster, "alone.1", &format!("{}:{HEALTH_PORT}", n3.addr()))?);
 
+    ensure!(connects(&cluster, "alone.1", &format!("{}:8080", edge.addr()))?);
+
     // A published port opens no program that has the same port on another node.
     create("local", "n4", "--network host -- weft whoami --port 8080")?;
     cluster.wait_for_responses([n4].into_iter(), 8080)?;

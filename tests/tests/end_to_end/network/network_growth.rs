@@ -38,7 +38,7 @@ fn reaches(cluster: &Cluster, task: &str, service: &str) -> anyhow::Result<()> {
 #[test]
 fn a_full_network_grows_and_its_running_tasks_reach_the_new_ones() -> anyhow::Result<()> {
     let cluster = Cluster::start("growth", 1, 1)?;
-    weft(&cluster, "network create net")?;
+    weft(&cluster, "network create --ipv6 net")?;
     weft(&cluster, &whoami("old", "n1"))?;
     let old = weft(&cluster, "service ps -q old")?;
     // Tasks hold their addresses while they wait for a node. With these, the network is full.

@@ -6,7 +6,7 @@ use weft_tests::{Cluster, Whoami, distinct, get_from};
 /// Starts three managers, two workers, and five replicas of `weft whoami` published on 8000.
 fn five_nodes(name: &str) -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(name, 3, 2)?;
-    cluster.first_manager().weft_ok(&["network", "create", "demo"])?;
+    cluster.first_manager().weft_ok(&["network", "create", "--ipv6", "demo"])?;
     whoami(&cluster, "whoami", "demo", 5, Some("8000:8000"))?;
     cluster.wait_for_responses(cluster.nodes(), 8000)?;
     Ok(cluster)

@@ -98,6 +98,14 @@ impl<'a> Compiler<'a> {
             }
             Expr::Masquerade => self.emit("masq", |_| {}),
             Expr::Reject(reject) => self.reject(*reject),
+            Expr::HasSocket => {
+                // The lookup ends the rule if it finds none. nft lists it only with a comparison.
+                self.emit("socket", |wire| {
+                    wire.number(1, 0); // transparent
+                    wire.number(2, FIRST);
+                });
+                self.compare(true, &[2]);
+            }
             Expr::Counter => self.emit("counter", |_| {}),
             Expr::Notrack => self.emit("notrack", |_| {}),
             Expr::Verdict(verdict) => self.verdict(verdict),

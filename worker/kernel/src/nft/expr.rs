@@ -58,6 +58,8 @@ pub enum Expr {
     Masquerade,
     /// Drops the packet and notifies the sender.
     Reject(Reject),
+    /// `socket transparent != 2`: matches if a TCP or UDP socket would receive the packet.
+    HasSocket,
     /// Counts packets and bytes.
     Counter,
     /// Keeps the packet out of connection tracking.

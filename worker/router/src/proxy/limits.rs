@@ -2,6 +2,7 @@
 
 use hyper::server::conn::{http1, http2};
 use std::time::Duration;
+use weft_proto::http2::{CONNECTION_WINDOW, STREAM_WINDOW};
 
 /// Maximum size of the request line and headers, in bytes. Browsers send a few thousand; nginx
 /// allows 32 KiB.
@@ -64,6 +65,8 @@ pub(crate) fn http2<E: Clone>(streams: E) -> http2::Builder<E> {
     let mut http = http2::Builder::new(streams);
     http.max_header_list_size(u32::from(HEAD_MAX))
         .max_concurrent_streams(STREAMS_MAX)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         .max_send_buf_size(SEND_BUFFER_MAX)
         .max_pending_accept_reset_streams(RESETS_MAX)
         .max_local_error_reset_streams(ERROR_RESETS_MAX)

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use weft_proto::http2::{CONNECTION_WINDOW, UPSTREAM_WINDOW};
 
 /// Maximum buffer size per connection, in bytes.
 const BUFFER_MAX: usize = 128 * 1024;
@@ -104,6 +105,8 @@ where
 {
     let (sender, connection) = http2::Builder::new(crate::proxy::Spawn)
         .max_header_list_size(64 * 1024)
+        .initial_stream_window_size(UPSTREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         .handshake(TokioIo::new(io))
         .await?;
     tokio::task::spawn_local(async move {

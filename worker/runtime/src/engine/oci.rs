@@ -9,6 +9,8 @@
 
 use crate::engine::container_files::{FILE, GUARD_TARGET, NETNS, PERMIT, RUNNING};
 use crate::engine::standalone;
+use crate::launch_options::OPEN_FILES;
+use nix::sys::resource::{Resource, getrlimit};
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
@@ -75,6 +77,7 @@ fn enter(path: &Path) -> io::Result<()> {
     }
     let dir = admit(&mut spec)?;
     allow_executable_files(&mut spec, &dir);
+    raise_open_files(&mut spec, getrlimit(Resource::RLIMIT_NOFILE)?);
     // A task on the host's network has no link.
     if let Ok(netns) = fs::read_link(dir.join(NETNS)) {
         if !netns.exists() {
@@ -131,6 +134,17 @@ fn allow_executable_files(spec: &mut Value, dir: &Path) {
     }
 }
 
+/// Gives a container at least the open files of a task without an image, unless its service or the
+/// engine's `default-ulimits` has set a limit. Since Docker 29, it would inherit 1,024.
+fn raise_open_files(spec: &mut Value, (soft, hard): (u64, u64)) {
+    let mut limits = spec["process"]["rlimits"].as_array().cloned().unwrap_or_default();
+    let least = OPEN_FILES.0.min(hard);
+    if soft < least && limits.iter().all(|limit| limit["type"] != "RLIMIT_NOFILE") {
+        limits.push(json!({ "type": "RLIMIT_NOFILE", "soft": least, "hard": hard }));
+        spec["process"]["rlimits"] = limits.into();
+    }
+}
+
 /// Returns the directory of the file that is mounted at `target`.
 fn source_dir(spec: &Value, target: &str) -> Option<PathBuf> {
     let mount = spec["mounts"].as_array()?.iter().find(|mount| mount["destination"] == target)?;
@@ -165,6 +179,18 @@ mod tests {
         fs::write(&config, spec.to_string()).unwrap();
         enter(&config).map_err(|error| error.to_string())?;
         Ok(serde_json::from_slice(&fs::read(config).unwrap()).unwrap())
+    }
+
+    #[test]
+    fn only_an_inherited_limit_of_open_files_is_raised() {
+        let soft = |mut spec: Value, inherited| {
+            raise_open_files(&mut spec, (inherited, 524_288));
+            spec["process"]["rlimits"].as_array().and_then(|all| all.last()?["soft"].as_u64())
+        };
+        assert_eq!(soft(json!({}), 1024), Some(65_536));
+        assert_eq!(soft(json!({}), 524_288), None);
+        let own = json!({ "process": { "rlimits": [{ "type": "RLIMIT_NOFILE", "soft": 100 }] } });
+        assert_eq!(soft(own, 1024), Some(100));
     }
 
     #[test]

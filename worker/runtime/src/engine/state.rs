@@ -88,6 +88,7 @@ pub(super) fn health_check(config: &HealthConfig) -> Option<HealthCheck> {
         timeout: or(config.timeout, defaults::HEALTH_TIMEOUT),
         retries: retries.or(NonZeroU32::new(defaults::HEALTH_RETRIES)).unwrap_or(NonZeroU32::MIN),
         start_period: or(config.start_period, Duration::ZERO),
+        start_interval: span(config.start_interval).map(Duration::from_nanos),
     })
 }
 

@@ -1,13 +1,10 @@
 //! Sets the resource limits (rlimits) of a task's processes.
 
 use super::setup_error::{SetupError, step};
+use crate::launch_options::OPEN_FILES;
 use crate::{LaunchOptions, Ulimit};
 use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit, setrlimit};
 use std::fs;
-
-/// Open files: enough for a server, small enough for programs that iterate over all possible
-/// descriptors. The hard limit is systemd's default for services.
-const OPEN_FILES: (u64, u64) = (65_536, 524_288);
 
 /// Resources by the names that Docker uses.
 const RESOURCES: [(&str, Resource); 16] = [

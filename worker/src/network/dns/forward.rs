@@ -10,7 +10,6 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use hickory_proto::op::{Header, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::serialize::binary::{BinDecodable, BinDecoder};
-use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UdpSocket;
 use tokio::sync::watch;
@@ -54,22 +53,13 @@ pub enum Forwarding {
     To(Arc<Upstreams>),
 }
 
-/// Upstream resolvers: those of the node, shared by all its tasks so that an unreachable one is
-/// noticed once, or a task's own.
+/// Upstream resolvers: those of the node, or a task's own. As in libc, every query starts with the
+/// first, since a later one may not know the same names.
 #[derive(Debug)]
 pub struct Upstreams {
     node: watch::Receiver<ResolvConf>,
-    preferred: Mutex<Preferred>,
     timeouts: Timeouts,
     origin: Origin,
-}
-
-/// The resolver that responded last. It is tried first until the node's list changes, since an
-/// administrator may have reordered it.
-#[derive(Clone, Debug, Default)]
-struct Preferred {
-    among: Vec<SocketAddr>,
-    first: usize,
 }
 
 /// Errors of forwarding a query.
@@ -115,7 +105,7 @@ impl Upstreams {
 
     /// Like [`Upstreams::new`], with custom timeouts.
     pub(super) fn with_timeouts(node: watch::Receiver<ResolvConf>, timeouts: Timeouts) -> Self {
-        Self { node, preferred: Mutex::default(), timeouts, origin: Origin::Node }
+        Self { node, timeouts, origin: Origin::Node }
     }
 
     /// Queries the resolvers in turn, and returns the first response from any of them. Query and
@@ -128,11 +118,11 @@ impl Upstreams {
         packet: &[u8],
         question: &Query,
     ) -> Result<Vec<u8>, ForwardError> {
-        let Preferred { among, first } = self.preferred();
-        if among.is_empty() {
+        let servers = self.node.borrow().nameservers.clone();
+        if servers.is_empty() {
             return Err(ForwardError::NoUpstream);
         }
-        let mut waiting = among.iter().copied().enumerate().cycle().skip(first).take(among.len());
+        let mut waiting = servers.into_iter();
         let mut refusal = None;
         let Timeouts { resend, turn, total } = self.timeouts;
         let all_tries = async {
@@ -144,17 +134,14 @@ impl Upstreams {
                 }
                 // The last resolver gets all the remaining time.
                 let timeouts = if next.is_some() { turn } else { total };
-                asked.extend(next.map(|(place, server)| async move {
+                asked.extend(next.map(|server| async move {
                     let answer = exchange(&self.origin, server, packet, question, resend).await;
-                    (place, server, answer)
+                    (server, answer)
                 }));
                 match timeout(timeouts, asked.next()).await {
-                    Ok(Some((_, _, Ok(answer)))) if answer.failed => refusal = Some(answer.bytes),
-                    Ok(Some((place, _, Ok(answer)))) => {
-                        self.prefer(&among, place);
-                        return Some(answer.bytes);
-                    }
-                    Ok(Some((_, server, Err(error)))) => {
+                    Ok(Some((_, Ok(answer)))) if answer.failed => refusal = Some(answer.bytes),
+                    Ok(Some((_, Ok(answer)))) => return Some(answer.bytes),
+                    Ok(Some((server, Err(error)))) => {
                         tracing::debug!(%server, %error, "resolver failed");
                     }
                     Ok(None) | Err(_) => tracing::debug!("resolvers did not respond"),
@@ -162,24 +149,6 @@ impl Upstreams {
             }
         };
         timeout(total, all_tries).await.ok().flatten().or(refusal).ok_or(ForwardError::NoAnswer)
-    }
-
-    /// Returns the node's current resolvers, and the index of the one to try first.
-    fn preferred(&self) -> Preferred {
-        let node = self.node.borrow();
-        let mut preferred = self.preferred.lock();
-        if preferred.among != node.nameservers {
-            *preferred = Preferred { among: node.nameservers.clone(), first: 0 };
-        }
-        preferred.clone()
-    }
-
-    /// Remembers the resolver that responded.
-    fn prefer(&self, asked: &[SocketAddr], place: usize) {
-        let mut preferred = self.preferred.lock();
-        if preferred.among == asked {
-            preferred.first = place;
-        }
     }
 }
 

@@ -1,8 +1,9 @@
-//! Adds the aliases of a task's links to its table. No other task sees them.
+//! Adds the names to a task's table that no other task sees: its links, and its own service.
 
 use super::builder::parse;
 use super::table::{DnsTable, NetworkNames};
 use hickory_proto::rr::LowerName;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 impl DnsTable {
@@ -18,6 +19,36 @@ impl DnsTable {
             let entry = key(name).and_then(|name| Some(self.find(&name)?.1.clone()));
             Some((key(alias)?, entry.unwrap_or_default()))
         }));
+        self.overridden_by(own)
+    }
+
+    /// Returns a table in which these names have other addresses: each pair has an old one and its
+    /// replacement.
+    pub fn with_addresses<'a>(
+        self: Arc<Self>,
+        names: impl Iterator<Item = &'a str>,
+        pairs: &[(IpAddr, IpAddr)],
+    ) -> Arc<Self> {
+        let mut own = NetworkNames::default();
+        own.names.extend(names.filter_map(|name| {
+            let name = LowerName::new(&parse(name).ok()?);
+            let mut entry = self.find(&name)?.1.clone();
+            for (old, new) in pairs {
+                match new {
+                    IpAddr::V4(new) => {
+                        entry.v4.iter_mut().filter(|it| **it == *old).for_each(|it| *it = *new)
+                    }
+                    IpAddr::V6(new) => {
+                        entry.v6.iter_mut().filter(|it| **it == *old).for_each(|it| *it = *new)
+                    }
+                }
+            }
+            Some((name, entry))
+        }));
+        self.overridden_by(own)
+    }
+
+    fn overridden_by(self: Arc<Self>, own: NetworkNames) -> Arc<Self> {
         if own.names.is_empty() {
             return self;
         }

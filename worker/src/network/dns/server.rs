@@ -3,7 +3,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 use hickory_proto::op::{Message, ResponseCode};
@@ -78,7 +78,6 @@ impl DnsServer {
         let view = Arc::new(ArcSwap::from_pointee(View { table, forwarding }));
         let responder = Arc::new(Responder {
             view: Arc::clone(&view),
-            queries: AtomicUsize::new(0),
             forwards: Quota::of(&FORWARDS),
             warned: AtomicBool::new(false),
         });
@@ -106,8 +105,6 @@ impl DnsHandle {
 #[derive(Debug)]
 pub(super) struct Responder {
     view: Arc<ArcSwap<View>>,
-    /// Counter that rotates the order of addresses from one query to the next.
-    queries: AtomicUsize,
     forwards: Arc<Quota>,
     /// Whether the log says that the task has exceeded its forwards.
     warned: AtomicBool,
@@ -135,7 +132,8 @@ impl Responder {
     /// Handles `packet`. A locally generated response is written to `out`.
     pub(super) fn respond(&self, packet: &[u8], transport: Transport, out: &mut Vec<u8>) -> Next {
         let view = self.view.load();
-        let rotation = self.queries.fetch_add(1, Ordering::Relaxed);
+        // A counter would fall in step with the client, whose lookups are two queries each.
+        let rotation = rand::random::<u32>() as usize;
         if address_query::answer(packet, &view.table, transport, rotation, out) {
             return Next::Send;
         }

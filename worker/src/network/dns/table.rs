@@ -124,7 +124,7 @@ impl DnsTable {
     }
 
     /// Looks up one question. `rotation` rotates the order of the addresses (DNS round-robin); a
-    /// caller that counts its queries thereby spreads clients that always take the first address.
+    /// caller that varies it thereby spreads clients that always take the first address.
     pub fn resolve(&self, question: &Query, rotation: usize) -> Outcome {
         let key = LowerName::new(question.name());
         if let Some((network, entry)) = self.find(&key) {

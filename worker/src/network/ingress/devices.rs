@@ -120,6 +120,7 @@ pub(super) async fn ensure(
             set_only_address(device, IpNet::from(derived_ipv6(ip.into()))).await?;
         }
     }
+    crate::network::kernel_settings::keep_half_closed_connections(inner.netns());
     let need = need(mesh);
     let enabled = host.netns().run_in(|| enable_forwarding(SYSCTLS.as_ref(), need));
     enabled.map_err(std::io::Error::other).flatten().map_err(MeshError::Forwarding)?;

@@ -10,7 +10,9 @@ use weft_kernel::nft::{
 use weft_proto::spec::Protocol;
 
 use crate::network::rules::Ruleset;
-use crate::network::rules::lb_table::{PORT_TABLE_SIZES, assign_slots, table_size};
+use crate::network::rules::lb_table::{
+    PORT_TABLE_SIZES, assign_slots, balancing_chain, table_size,
+};
 
 use super::mesh::Mesh;
 use super::names::{TABLE, WEFT0};
@@ -117,6 +119,7 @@ fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
     let by_ipv4 = ports.iter().map(|(port, to)| (*port, to.clone()));
     let by_ipv6 = ports.iter().map(|(port, to)| (*port, mesh.ipv6_backends(to)));
     let families: [(bool, Vec<_>); 2] = [(false, by_ipv4.collect()), (true, by_ipv6.collect())];
+    let mut lookups = Vec::new();
     for (v6, services) in &families {
         for slots in PORT_TABLE_SIZES {
             let [protocol, port] = SERVICE;
@@ -142,7 +145,7 @@ fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
                     })
                 });
             // A port without slots in this map falls through to the next rule.
-            choices.push(vec![
+            lookups.push(vec![
                 of_family,
                 Expr::one_of(Field::L4Protocol, [Value::TCP, Value::UDP, Value::SCTP]),
                 Expr::dnat_map(*v6, key, map.name.clone(), true),
@@ -150,6 +153,7 @@ fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
             rules.set(map, elements);
         }
     }
+    choices.push(vec![balancing_chain(rules, &lookups)]);
     rules.chain(Chain::regular("dn"), choices);
 }
 

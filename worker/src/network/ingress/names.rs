@@ -1,5 +1,6 @@
 //! Defines names, numbers and addresses of the mesh's kernel objects.
 
+pub(super) use crate::network::EXT0;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
@@ -14,8 +15,6 @@ pub(super) const WEFT0: &str = "weft0";
 pub(super) const HOST0: &str = "host0";
 /// VXLAN device to the ingress namespaces of other nodes.
 pub(super) const VXI: &str = "vxi";
-/// Interface inside a task's namespace for published ports and egress.
-pub(super) const EXT0: &str = "ext0";
 /// Matches our ends of all tasks' veth pairs: no other name in the ingress namespace begins with
 /// `t`.
 pub(super) const TASKS: &str = "t*";

@@ -185,6 +185,18 @@ fn egress(rules: &mut Ruleset, mesh: &Mesh) {
     // every unencrypted network. Nodes may have more addresses than we know, so the port is blocked
     // towards all hosts.
     eg.push(vec![Expr::udp(), Expr::dport(mesh.vxlan_port), refuse()]);
+    for (name, destination, v6) in NODES {
+        let (name, key) = (format!("public_{name}"), [destination, SERVICE[0], SERVICE[1]]);
+        let ports = mesh.public.iter().filter(|(addr, _)| addr.is_ipv6() == v6);
+        let keys =
+            ports.map(|(addr, port)| [vec![Value::from(*addr)], service_key(*port)].concat());
+        rules.set(Set::new(name.clone(), key), keys.map(|key| (key, Vec::new())));
+        eg.push(vec![
+            Expr::in_set(key, name),
+            Expr::in_set([Field::InputName], "egress"),
+            Expr::accept(),
+        ]);
+    }
     eg.extend(node_access::admit(rules, mesh, &to_nodes));
     eg.extend(to_nodes.into_iter().chain(to_mesh).map(|to| vec![to, refuse()]));
     eg.push(vec![Expr::in_set([Field::InputName], "egress"), Expr::accept()]);

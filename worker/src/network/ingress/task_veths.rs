@@ -5,7 +5,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use weft_kernel::netlink::{
-    Device, Family, IfName, Link, LinkIndex, Netlink, OperState, Route, Rule, VethEnd,
+    Device, Family, IfName, Link, LinkIndex, Netlink, OperState, Route, RouteFilter, Rule,
+    TABLE_MAIN, VethEnd,
 };
 use weft_kernel::netns::{Netns, NetnsId};
 use weft_kernel::sysctl;
@@ -81,7 +82,15 @@ impl TaskVeths {
         let steps = if intact {
             self.plan_changes(&mesh.tasks, whole)?
         } else {
-            plan(&mesh.tasks, &inner.links().await?, whole)
+            let mut flushed = Vec::new();
+            for (task, netns) in tasks {
+                if !is_routed(netns).await {
+                    flushed.push(*task);
+                }
+            }
+            plan(&mesh.tasks, &inner.links().await?, |offset, port| {
+                whole(offset, port) && !flushed.contains(&port.task)
+            })
         };
         self.attached.retain(|offset, _| mesh.tasks.contains_key(offset));
         for step in steps {
@@ -151,6 +160,17 @@ fn plan(
     steps
 }
 
+/// Checks for the route of replies, which the kernel deletes together with the address of `ext0`.
+async fn is_routed(netns: &Netns) -> bool {
+    let Ok(task) = Netlink::open(netns) else { return false };
+    let filter = RouteFilter {
+        family: Some(Family::V4),
+        table: Some(REPLY_TABLE),
+        ..RouteFilter::default()
+    };
+    task.routes(&filter).await.is_ok_and(|routes| !routes.is_empty())
+}
+
 async fn attach(
     inner: &Netlink,
     netns: &Netns,
@@ -176,9 +196,13 @@ async fn attach(
         let any = IpNet::V6(Ipv6Net::default());
         families.push((derived_ipv6(addr), derived_ipv6(router), any));
     }
-    for (addr, ..) in &families {
-        set_only_address(&theirs, IpNet::from(*addr)).await?;
+    let found = theirs.addresses().await?;
+    for net in families.iter().map(|(addr, ..)| IpNet::from(*addr)) {
+        if found.iter().all(|it| it.net != net) {
+            set_only_address(&theirs, net).await?;
+        }
     }
+    let routes = task.routes(&RouteFilter { foreign: true, ..RouteFilter::default() }).await?;
     ensure_up(&ours).await?;
     ensure_up(&theirs).await?;
     wait_for_carrier(&ours).await?;
@@ -188,7 +212,11 @@ async fn attach(
         ours.set_neighbour(addr, their_mac).await?;
         theirs.set_neighbour(router, our_mac).await?;
         let outside = Route::to(any).via(router).by(&theirs).onlink();
-        task.replace_route(&outside).await?;
+        // A VPN client replaces or deletes the default route, and must not get it back.
+        let has = |table| routes.iter().any(|it| (it.destination, it.table) == (any, table));
+        if !has(REPLY_TABLE) && !has(TABLE_MAIN) {
+            task.replace_route(&outside).await?;
+        }
         // Replies leave through the interface that the request arrived on, even if one of the
         // task's subnets contains the client's address: offices and hypervisors use the same
         // private ranges.

@@ -6,8 +6,9 @@
 //! these slots too. And the order is different for each caller, or the first connections of many
 //! callers would all go to the same task.
 
-use crate::network::rules::maglev;
+use crate::network::rules::{Ruleset, maglev};
 use std::hash::Hash;
+use weft_kernel::nft::{Chain, Expr, Field, Value};
 
 /// Sizes of the slot maps. Their divisors are the backend counts that get exactly equal shares: 1
 /// to 4, 6 and 12 for the first size, 5 and 10 for the second, 7 and 8 for the last.
@@ -21,6 +22,23 @@ pub const PORT_TABLE_SIZES: [u32; 4] = [12, 60, 168, 840];
 /// Minimum number of slots per backend when there are more than eight. Shares need not be exactly
 /// equal then, and with five slots the busiest backend has at most a fifth more than the idlest.
 const FAIR_SHARE: usize = 5;
+
+/// One connection in this many takes its slot from a second set of counters. That shifts the first
+/// against a caller that cycles through any smaller number of services, since it is prime.
+const SHIFT_EVERY: u32 = 61;
+
+/// Adds a chain that translates connections by `lookups`, one rule for each map, and returns the jump
+/// to it.
+///
+/// A connection that misses all maps tries again: its address may have moved to an earlier one between
+/// two lookups.
+pub fn balancing_chain(rules: &mut Ruleset, lookups: &[Vec<Expr>]) -> Expr {
+    let is_due = Expr::is(Field::Increment(SHIFT_EVERY), Value::Number(SHIFT_EVERY - 1));
+    rules.chain(Chain::regular("again"), lookups.to_vec());
+    let (shift, retry) = (vec![is_due, Expr::jump("again")], vec![Expr::jump("again")]);
+    rules.chain(Chain::regular("balance"), [&[shift], lookups, &[retry]].concat());
+    Expr::jump("balance")
+}
 
 /// Returns the smallest of `sizes` that balances this many backends fairly.
 pub fn table_size(sizes: &[u32], backends: usize) -> u32 {

@@ -1,10 +1,10 @@
 //! Attaches a task's namespace to its networks: veth pairs, addresses and load balancing rules.
 
 use super::vip::{Balancer, Vips};
-use super::{subnet_routes, untracked_dns, vip};
+use super::{bound_servers, subnet_routes, untracked_dns, vip};
 use crate::network::node_networks::{TaskLink, TaskNet};
 use crate::network::overlay::{OverlayDevices, alias, port_name};
-use crate::network::{NetnsPaths, NetworkError};
+use crate::network::{EXT0, NetnsPaths, NetworkError, kernel_settings};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use weft_kernel::netlink::{
@@ -12,25 +12,31 @@ use weft_kernel::netlink::{
 };
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
+use weft_proto::NetworkId;
 use weft_proto::object::VipBackend;
-use weft_proto::{NetworkId, TaskId};
 
 /// Polls of a link's carrier, for three seconds in total: the kernel's link watcher reports up to
 /// one second late.
 const CARRIER_POLLS: u32 = 600;
 const CARRIER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Creates or adopts a task's namespace.
+/// Creates or adopts a task's namespace. Once that has a link, its sysctls belong to the task.
 ///
 /// # Errors
 /// Fails if it cannot be created or set up.
-pub fn ensure_netns(paths: &NetnsPaths, task: TaskId) -> Result<Netns, NetworkError> {
+pub fn ensure_netns(paths: &NetnsPaths, net: &TaskNet) -> Result<Netns, NetworkError> {
+    let task = net.id;
     let of = || format!("task {task}");
     let netns = Netns::ensure(paths.task(task))
         .map_err(|cause| NetworkError::Namespace { of: of(), cause })?;
+    let has = |link: &str| sysctl::get(&netns, &format!("net/ipv4/conf/{link}/forwarding")).is_ok();
+    if has(EXT0) || has("eth0") {
+        return Ok(netns);
+    }
+    kernel_settings::keep_half_closed_connections(&netns);
     // A new namespace inherits the node's setting; a task on two networks must not route between
     // them.
-    let mut settings = vec![("net/ipv4/ip_forward", "0")];
+    let mut settings = vec![("net/ipv4/ip_forward", if net.forwards { "1" } else { "0" })];
     if sysctl::has_ipv6() {
         settings.push(("net/ipv6/conf/default/disable_ipv6", "0"));
         settings.push(("net/ipv6/conf/all/forwarding", "0"));
@@ -58,6 +64,7 @@ pub async fn attach(
     let of = || format!("task {}", net.id);
     subnet_routes::add_to_running(netns, net).await?;
     untracked_dns::sync(netns, net).await?;
+    bound_servers::sync(netns, net).await;
     // Load balancing first, so that the first packet already reaches a backend.
     balancer.sync(net).await?;
     let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
@@ -72,6 +79,11 @@ pub async fn attach(
     let routed = match backend {
         VipBackend::Nftables => vip::sync_local_routes(&inside, &none, &net.links).await,
         VipBackend::Ipvs => {
+            // Otherwise the task could not masquerade what it forwards to a virtual IP.
+            if net.own_firewall && !net.standalone {
+                sysctl::set(netns, "net/ipv4/vs/conntrack", "1")
+                    .map_err(|cause| NetworkError::Sysctl { of: of(), cause })?;
+            }
             vip::sync_local_routes(&inside, &net.services.vips.shared, &net.links).await
         }
     };
@@ -100,7 +112,7 @@ async fn attach_link(
     let port_seen = port.observe().await.map_err(failed)?;
     let eth_seen = eth.observe().await.map_err(failed)?;
     attach_to_bridge(&port, &port_seen, devices, link).await.map_err(failed)?;
-    sync_addresses(&eth, link).await.map_err(failed)?;
+    sync_addresses(&eth, link, net.own_firewall).await.map_err(failed)?;
     if !eth_seen.up {
         eth.set_up().await.map_err(failed)?;
     }
@@ -163,10 +175,15 @@ async fn attach_to_bridge(
     Ok(())
 }
 
-async fn sync_addresses(eth: &Device, link: &TaskLink) -> Result<(), NetlinkError> {
+/// With `keep_others`, the task may have added addresses of its own.
+async fn sync_addresses(
+    eth: &Device,
+    link: &TaskLink,
+    keep_others: bool,
+) -> Result<(), NetlinkError> {
     let addresses = eth.addresses().await?;
     let found: Vec<_> = addresses.iter().map(|address| address.net).collect();
-    for stale in found.iter().filter(|net| !link.addresses.contains(net)) {
+    for stale in found.iter().filter(|net| !keep_others && !link.addresses.contains(net)) {
         eth.delete_address(*stale).await?;
     }
     for missing in link.addresses.iter().filter(|net| !found.contains(net)) {

@@ -1,6 +1,7 @@
 //! Manages a task's network namespace: links to its networks, virtual IPs and a DNS resolver.
 
 mod attach;
+mod bound_servers;
 mod resolver;
 pub mod standalone;
 mod subnet_routes;

@@ -94,6 +94,10 @@ pub(crate) struct UpdateArgs {
     /// deployments that are likely mistakes (on in a new cluster)
     #[arg(long, value_name = "true|false")]
     safe_deploys: Option<bool>,
+    /// Generation of the defaults for new services and networks; with 2, host names, IPv6 and
+    /// service_healthy are as in Docker Compose (2 in a new cluster)
+    #[arg(long, value_name = "GENERATION")]
+    defaults: Option<u32>,
     /// Number of releases to keep of each stack (10 in a new cluster)
     #[arg(long, value_name = "COUNT")]
     release_history: Option<u32>,
@@ -204,6 +208,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         || args.cert_grace_period.is_some()
         || args.reschedule_delay.is_some()
         || args.safe_deploys.is_some()
+        || args.defaults.is_some()
         || args.release_history.is_some()
         || args.release_monitor.is_some()
         || args.metrics_client_add.len() + args.metrics_client_rm.len() > 0;
@@ -227,6 +232,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         certificate_grace_ms: args.cert_grace_period,
         reschedule_delay_ms: args.reschedule_delay,
         safe_deploys: args.safe_deploys,
+        defaults: args.defaults,
         release_history: args.release_history,
         release_monitor_ms: args.release_monitor,
         ..wire::UpdateClusterRequest::default()
@@ -349,6 +355,9 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         }
         if args.reschedule_delay > Some(0) {
             confirm(&client, "--reschedule-delay", |it| it.reschedule_delay_ms > 0).await?;
+        }
+        if args.defaults > Some(1) {
+            confirm(&client, "--defaults", |it| it.defaults > 1).await?;
         }
         if args.safe_deploys == Some(true) {
             confirm(&client, "--safe-deploys", |it| it.safe_deploys).await?;

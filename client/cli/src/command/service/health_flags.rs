@@ -24,6 +24,9 @@ pub(super) struct HealthFlags {
     /// Start period for a task to initialize before failed checks count, e.g. 1m [default: 0]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     health_start_period: Option<u64>,
+    /// Time between health checks during the start period, e.g. 5s [default: 1s until one succeeds]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
+    health_start_interval: Option<u64>,
     /// Disable the health check, including any HEALTHCHECK of the image
     #[arg(long, conflicts_with = "health_cmd")]
     no_healthcheck: bool,
@@ -41,7 +44,12 @@ impl HealthFlags {
             task.health = image.then(|| (&HealthCheck::off()).into());
             return Ok(());
         }
-        let times = [self.health_interval, self.health_timeout, self.health_start_period];
+        let times = [
+            self.health_interval,
+            self.health_timeout,
+            self.health_start_period,
+            self.health_start_interval,
+        ];
         let message = times.iter().any(Option::is_some) || self.health_retries.is_some();
         if self.health_cmd.is_some() || (image && message) {
             task.health.get_or_insert_with(|| wire::HealthCheck {
@@ -50,6 +58,7 @@ impl HealthFlags {
                 timeout_ms: millis(defaults::HEALTH_TIMEOUT),
                 retries: defaults::HEALTH_RETRIES,
                 start_period_ms: 0,
+                start_interval_ms: 0,
             });
         }
         if let (Some(command), Some(check)) = (self.health_cmd, &mut task.health) {
@@ -61,7 +70,8 @@ impl HealthFlags {
             }
             return Ok(());
         };
-        let [interval, timeout, start_period] = times;
+        let [interval, timeout, start_period, start_interval] = times;
+        check.start_interval_ms = start_interval.unwrap_or(check.start_interval_ms);
         check.interval_ms = interval.unwrap_or(check.interval_ms);
         check.timeout_ms = timeout.unwrap_or(check.timeout_ms);
         check.start_period_ms = start_period.unwrap_or(check.start_period_ms);

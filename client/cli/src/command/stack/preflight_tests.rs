@@ -109,6 +109,7 @@ fn a_network_or_volume_of_another_stack_is_used_only_if_it_is_declared_external(
         spec: VolumeSpec { name: "data".to_owned(), labels, ..VolumeSpec::default() },
         slot: None,
         dump_author: None,
+        defaults: weft_proto::Generation::FIRST,
         copies: Default::default(),
     });
     let file = |external: bool| {

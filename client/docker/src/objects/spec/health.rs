@@ -22,8 +22,7 @@ pub(crate) struct Healthcheck {
     #[serde(skip_serializing_if = "is_zero")]
     start_period: i64,
     retries: i64,
-    /// Interval between checks until the first success. Weft always uses one second.
-    #[serde(skip_serializing)]
+    #[serde(skip_serializing_if = "is_zero")]
     start_interval: i64,
     #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
@@ -53,7 +52,7 @@ impl From<&wire::HealthCheck> for Healthcheck {
             timeout: nanos(check.timeout_ms),
             start_period: nanos(check.start_period_ms),
             retries: check.retries.into(),
-            start_interval: 0,
+            start_interval: nanos(check.start_interval_ms),
             unknown: Unknown::default(),
         }
     }
@@ -101,6 +100,12 @@ impl Healthcheck {
             interval_ms: time("Interval", self.interval, shown.interval, stored.interval_ms)?,
             timeout_ms: time("Timeout", self.timeout, shown.timeout, stored.timeout_ms)?,
             retries: count("Retries", positive("Retries", self.retries)?)?,
+            start_interval_ms: time(
+                "StartInterval",
+                self.start_interval,
+                shown.start_interval,
+                stored.start_interval_ms,
+            )?,
             start_period_ms: time(
                 "StartPeriod",
                 self.start_period,

@@ -3,5 +3,6 @@
 mod data;
 mod history;
 mod outcomes;
+mod pacing;
 mod queue;
 mod world;

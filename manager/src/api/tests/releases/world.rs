@@ -17,8 +17,8 @@ use weft_proto::wire::update_release_request::Action;
 
 const TICK_MS: i64 = 500;
 
-/// A service of stack `shop`. Its command is a version, and then `missing`, or the seconds after
-/// which it exits and its exit code.
+/// A service of stack `shop`. Its command is a version, and then `missing`, `early` if it is healthy
+/// sooner than under Docker, or the seconds after which it exits and its exit code.
 pub(super) fn service(
     name: &str,
     command: &str,
@@ -140,6 +140,9 @@ impl World {
         }
         let mut task = task.clone().state(next).at(self.now);
         task.status.exit_code = exit_code;
+        if words.contains(&"early".to_owned()) {
+            task.status.dependents_delay = std::time::Duration::from_secs(30);
+        }
         Some(Change::update(task))
     }
 

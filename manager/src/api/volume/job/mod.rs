@@ -220,7 +220,12 @@ pub(in crate::api) fn listing(
         to_hostname: hostname(state, job.to),
         starting: restart.starting,
         task_error: restart.error.unwrap_or_default(),
-        warnings: [jobs::warnings(state, job), restart.waiting].concat(),
+        warnings: [
+            jobs::warnings(state, job),
+            restart.waiting,
+            crate::volumes::generation::restore_warnings(state, job),
+        ]
+        .concat(),
     }
 }
 

@@ -47,6 +47,7 @@ fn volume(n: u128, name: &str, labels: Labels) -> Object {
         spec,
         slot: None,
         dump_author: None,
+        defaults: weft_proto::Generation::FIRST,
         copies: Default::default(),
     }
     .into()

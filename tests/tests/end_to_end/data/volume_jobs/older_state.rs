@@ -1,7 +1,7 @@
 //! A state that is older than what the nodes run starts and stops nothing unasked. The tasks are the
 //! judge: each notes its version in its volume when it starts.
 
-use super::commands::{files, power_off, retry, run, said, start_daemon, words};
+use super::commands::{files, power_off, retry, run, said, start_daemon, wait_for_spare, words};
 use std::fs;
 use std::time::Duration;
 use weft_rig::{Host, poll};
@@ -135,5 +135,63 @@ fn no_task_starts_empty_where_its_volume_was_before_it_moved_to_a_new_node() -> 
     run(&cluster, "cluster resume")?;
     run(&cluster, "service start --detach db")?;
     assert_stays(&cluster.workers[0], &[("db", "")]);
+    cluster.down()
+}
+
+#[test]
+fn a_service_that_was_created_anew_does_not_get_its_former_anonymous_volume() -> anyhow::Result<()>
+{
+    let cluster = Cluster::start("vanew", 1, 1)?;
+    let create = |text: &str| {
+        run(
+            &cluster,
+            "service create --name db --mount target=/data --constraint node.role==worker -- sleep 999",
+        )?;
+        let write = format!("echo {text} >/data/row");
+        anyhow::Ok(cluster.first_manager().weft_ok(&["exec", "db", "--", "sh", "-c", &write])?)
+    };
+    create("old")?;
+    save(&cluster, "old")?;
+    run(&cluster, "service rm db")?;
+    create("new")?;
+    let answer = restore(&cluster, "old")?;
+    assert!(answer.contains("n2 runs a later db"), "{answer}");
+    cluster.down()
+}
+
+#[test]
+fn the_node_that_a_volume_has_left_does_not_empty_its_standby() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start("vstandby", 1, 1)?;
+    let manager = cluster.first_manager().clone();
+    create(&cluster, "db")?;
+    let standby = cluster.join("n3", "worker", &manager)?;
+    run(&cluster, "volume update db --label-add weft.standby=1s")?;
+    wait_for_spare(&cluster, "db", "standby", &standby, 0)?;
+    save(&cluster, "old")?;
+    run(&cluster, "volume update db --label-add weft.standby=1h")?;
+    cluster.join("n4", "worker", &manager)?;
+    retry(&cluster, "volume move db n4")?;
+    restore(&cluster, "old")?;
+    run(&cluster, "cluster resume")?;
+    assert_stays(&cluster.workers[0], &[("db", "")]);
+    retry(&cluster, "volume restore db --from-node n3 --as saved")?;
+    assert!(log(&standby, "saved").starts_with("start 1;"));
+    cluster.down()
+}
+
+#[test]
+fn a_backup_brings_the_host_name_of_its_data_along() -> anyhow::Result<()> {
+    let cluster = Cluster::start("vhostname", 1, 1)?;
+    run(&cluster, "backup target add vault node://n1")?;
+    for (defaults, name) in [(1, "old"), (2, "new")] {
+        run(&cluster, &format!("cluster update --defaults {defaults}"))?;
+        create(&cluster, name)?;
+        run(&cluster, &format!("volume backup {name} --to vault"))?;
+    }
+    for (name, hostname) in [("old", "old2.1\n"), ("new", "new2-1\n")] {
+        run(&cluster, &format!("volume restore {name} --as {name}2 --node n2"))?;
+        create(&cluster, &format!("{name}2"))?;
+        assert_eq!(run(&cluster, &format!("exec {name}2 -- hostname"))?, hostname);
+    }
     cluster.down()
 }

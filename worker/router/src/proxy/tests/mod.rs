@@ -4,6 +4,7 @@ mod balancing;
 mod basics;
 mod error_pages;
 mod filters;
+mod flow_control;
 mod forward_auth;
 mod frames;
 mod irregular;

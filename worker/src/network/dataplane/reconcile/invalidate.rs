@@ -79,8 +79,14 @@ impl<I: IngressPlane> DataPlane<I> {
                         task.applied = None;
                     }
                     // Each task has a link to the routing mesh.
-                    let may_be_link =
-                        |thing| matches!(thing, &KernelObject::Link(_) | &KernelObject::Unknown);
+                    let may_be_link = |thing| {
+                        matches!(
+                            thing,
+                            &KernelObject::Link(_)
+                                | &KernelObject::Address(..)
+                                | &KernelObject::Unknown
+                        )
+                    };
                     if things.iter().any(may_be_link) {
                         self.ingress.invalidate();
                     }

@@ -345,7 +345,7 @@ impl<I: IngressPlane> DataPlane<I> {
                     |cause| NetworkError::Namespace { of: format!("attachment {id}"), cause };
                 Netns::open(self.paths.task(id)).map_err(failed)?
             } else {
-                task::ensure_netns(&self.paths, id)?
+                task::ensure_netns(&self.paths, net)?
             };
             self.tasks.insert(id, TaskNetHandle::new(netns, self.vip_backend));
         }

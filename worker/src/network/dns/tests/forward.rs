@@ -94,7 +94,7 @@ async fn a_response_above_the_client_limit_is_truncated() {
 }
 
 #[tokio::test]
-async fn forwarding_fails_over_to_the_next_resolver_and_then_prefers_it() {
+async fn forwarding_fails_over_to_the_next_resolver_for_one_query_only() {
     let silent = FakeUpstream::start(Behavior::Silent);
     let failing = FakeUpstream::start(Behavior::ServFail);
     let good = FakeUpstream::start(Behavior::Normal);
@@ -104,8 +104,8 @@ async fn forwarding_fails_over_to_the_next_resolver_and_then_prefers_it() {
     assert_eq!((failing.asked(), good.asked()), (1, 1));
     let before = silent.asked();
     assert_eq!(served.short("b.example A").await, [UPSTREAM_ANSWER]);
-    assert_eq!((silent.asked(), failing.asked()), (before, 1));
-    assert_eq!(good.asked(), 2);
+    assert!(silent.asked() > before);
+    assert_eq!((failing.asked(), good.asked()), (2, 2));
 }
 
 #[tokio::test]

@@ -24,11 +24,9 @@ async fn dig_resolves_the_vip_tasks_alias_and_reverse_name() {
 #[tokio::test]
 async fn clients_that_take_the_first_address_are_spread() {
     let served = internal();
-    let mut first = BTreeSet::new();
-    for _ in 0..5 {
-        let text = served.dig("+short tasks.web").await;
-        first.extend(text.lines().next().map(str::to_owned));
-    }
+    // The order is random: 150 answers miss one of five first addresses once in 10^13 runs.
+    let text = served.dig(&format!("+short{}", " tasks.web".repeat(150))).await;
+    let first = BTreeSet::from_iter(text.lines().step_by(5));
     assert_eq!(first.len(), 5);
 }
 

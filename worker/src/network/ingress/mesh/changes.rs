@@ -18,6 +18,7 @@ impl Mesh {
             restricted: BTreeMap::new(),
             tasks: BTreeMap::new(),
             nodes: BTreeSet::new(),
+            public: BTreeSet::new(),
             with_ipv6: self.with_ipv6.get(&self.slice.net()).copied().into_iter().collect(),
             http: self.http.clone(),
             own: self.own.clone(),
@@ -66,6 +67,7 @@ impl Mesh {
             restricted: pick(&self.restricted, ports),
             tasks: unlike(&self.tasks, &other.tasks).map(|(key, task)| (*key, *task)).collect(),
             nodes: &self.nodes - &other.nodes,
+            public: &self.public - &other.public,
             with_ipv6: self.with_ipv6.clone(),
             ..self.without_members()
         }

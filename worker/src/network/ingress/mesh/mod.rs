@@ -48,6 +48,8 @@ pub(super) struct Mesh {
     pub(super) tasks: BTreeMap<u16, TaskEndpoint>,
     /// Addresses of all nodes. Tasks without access to them reach only published ports there.
     pub(super) nodes: BTreeSet<IpAddr>,
+    /// Ports that single nodes serve to outside clients, with each of their addresses.
+    pub(super) public: BTreeSet<(IpAddr, (Protocol, u16))>,
     /// Ports that the daemon of any node listens on, except that of health checks and metrics.
     control: BTreeSet<(Protocol, u16)>,
     /// Slices of the nodes whose tasks have IPv6 addresses.
@@ -161,6 +163,7 @@ impl Mesh {
             own: own.iter().copied().collect(),
             tasks: BTreeMap::new(),
             nodes: nodes.collect(),
+            public: public_ports(desired),
             control: control.collect(),
             with_ipv6: with_ipv6.flat_map(PeerRecord::slices).map(IngressSlice::net).collect(),
             reached_by_ipv6: global
@@ -304,6 +307,18 @@ impl Mesh {
         let offset = u16::from_be_bytes([slice.try_into().ok()?, host]);
         IngressSlice::TASK_OFFSETS.contains(&host).then_some(offset)
     }
+}
+
+fn public_ports(desired: &Desired) -> BTreeSet<(IpAddr, (Protocol, u16))> {
+    let mut all = BTreeSet::new();
+    for peer in desired.peers.values() {
+        for port in &peer.public_ports {
+            let ipv4 = peer.ipv4_addrs.iter().copied().map(IpAddr::V4);
+            let ipv6 = peer.ipv6_addrs.iter().copied().map(IpAddr::V6);
+            all.extend(ipv4.chain(ipv6).chain([peer.data_addr]).map(|addr| (addr, *port)));
+        }
+    }
+    all
 }
 
 fn further_slices(desired: &Desired) -> BTreeMap<NodeNumber, Vec<IngressSlice>> {

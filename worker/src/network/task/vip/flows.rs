@@ -69,6 +69,9 @@ pub(super) fn record_calls(rules: &mut Ruleset) {
     let record = [Expr::ipv4(), Expr::ipv6()].into_iter().zip(LAST_BYTE).map(|(family, byte)| {
         vec![family, Expr::AddToSet { key: vec![byte], set: CALLED.to_owned() }]
     });
+    let record = Vec::from_iter(record);
+    let forwarded = Chain::base("called_for_others", ChainType::Nat, Hook::Prerouting, RECORDING);
+    rules.chain(forwarded, super::from_tunnels(&record));
     rules.chain(Chain::base(CALLED, ChainType::Nat, Hook::Output, RECORDING), record);
 }
 

@@ -5,8 +5,8 @@ use super::marks::{Marks, Traffic};
 use super::nftables::redirect_to_resolver;
 use super::task_vips::VipChange;
 use super::{
-    ALL_VIPS, Vip, Vips, destination, is_served, per_family, redirect_unserved, reject_unserved,
-    table, to_vip,
+    ALL_VIPS, Vip, Vips, destination, from_tunnels, is_served, per_family, redirect_unserved,
+    reject_unserved, table, to_vip,
 };
 use crate::network::node_networks::TaskLink;
 use crate::network::rules::{Contents, Elements, Ruleset};
@@ -71,6 +71,8 @@ pub(super) fn rules(vips: &Vips) -> Ruleset {
         ]);
     }
     let at = Chain::base("mark", ChainType::Filter, Hook::Output, MARKING);
+    let forwarded = Chain::base("forwarded", ChainType::Filter, Hook::Prerouting, MARKING);
+    rules.chain(forwarded, from_tunnels(&marking));
     rules.chain(at, marking);
     let unserved = redirect_unserved(|v6| {
         let served = per_family(SERVED, v6);

@@ -124,6 +124,13 @@ fn redirect_unserved(unserved: impl Fn(bool) -> Vec<Expr>) -> impl Iterator<Item
     })
 }
 
+/// Limits rules to packets from the links that a task has made itself, such as those of its VPN
+/// clients. A neighbor must not reach the task's other networks through it.
+fn from_tunnels(rules: &[Vec<Expr>]) -> Vec<Vec<Expr>> {
+    let ours = ["eth*", crate::network::EXT0, "lo", "weft*"];
+    [&ours.map(|link| vec![Expr::iifname(link), Expr::accept()]), rules].concat()
+}
+
 /// Matches the virtual IPs of a family.
 fn to_vip(v6: bool) -> Expr {
     Expr::in_set([destination(v6)], per_family(ALL_VIPS, v6))

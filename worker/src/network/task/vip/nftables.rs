@@ -8,12 +8,12 @@
 
 use super::task_vips::VipChange;
 use super::{
-    ALL_VIPS, Caller, Vip, Vips, destination, per_family, redirect_unserved, reject_unserved,
-    same_family, table, to_vip,
+    ALL_VIPS, Caller, Vip, Vips, destination, from_tunnels, per_family, redirect_unserved,
+    reject_unserved, same_family, table, to_vip,
 };
 use crate::network::dns::{ENGINE_CLIENT_ADDRESS, RESOLVER_ADDRESS, RESOLVER_PORT};
 use crate::network::rules::lb_table::{
-    TABLE_SIZES, assign_slots, reassign_slots, splitmix64, table_size,
+    TABLE_SIZES, assign_slots, balancing_chain, reassign_slots, splitmix64, table_size,
 };
 use crate::network::rules::{Contents, Ruleset};
 use std::collections::BTreeMap;
@@ -28,15 +28,19 @@ const ONE_SLOT: u32 = 1;
 /// Builds the ruleset of a task's namespace.
 pub(super) fn rules(vips: &Vips, caller: Caller) -> Ruleset {
     let mut rules = Ruleset::new(table());
-    let mut rewrite = Vec::new();
+    let mut lookups = Vec::new();
     for v6 in [false, true] {
         let address = destination(v6);
         for size in [ONE_SLOT].into_iter().chain(TABLE_SIZES) {
             let (key, name) = ([address, Field::Increment(size)], slot_map(v6, size));
             rules.set(Set::map(name.clone(), key, [address]), []);
-            rewrite.push(vec![Expr::dnat_map(v6, key, name, false)]);
+            lookups.push(vec![Expr::dnat_map(v6, key, name, false)]);
         }
     }
+    let balance = balancing_chain(&mut rules, &lookups);
+    let mut rewrite = Vec::from([false, true].map(|v6| vec![to_vip(v6), balance.clone()]));
+    let forwarded = Chain::base("forwarded", ChainType::Nat, Hook::Prerouting, -99);
+    rules.chain(forwarded, from_tunnels(&rewrite));
     rewrite.extend(redirect_unserved(|v6| vec![to_vip(v6)]));
     redirect_to_resolver(&mut rules, rewrite);
     reject_unserved(&mut rules, Vec::new());

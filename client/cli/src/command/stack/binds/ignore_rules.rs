@@ -71,6 +71,10 @@ impl IgnoreRules {
             let found = rules.matched(path, is_dir);
             (!found.is_none()).then(|| found.is_ignore())
         });
-        by_git == Some(true) || self.docker.iter().any(|rules| rules.excludes(path))
+        by_git == Some(true) || self.docker_excludes(path)
+    }
+
+    pub(super) fn docker_excludes(&self, path: &Path) -> bool {
+        self.docker.iter().any(|rules| rules.excludes(path))
     }
 }

@@ -74,6 +74,30 @@ impl LocalFiles {
         })
     }
 
+    /// Names the files that only Git's rules keep from a new service. Those are often its settings, and
+    /// under Compose it has them.
+    pub(super) fn undecided(&self, placed: &Placed, is_new: impl Fn(&str) -> bool) -> Vec<String> {
+        let text = |Source { bind, rules, ignored, .. }: &Source| {
+            let ignored = ignored.borrow();
+            let is_decided =
+                |path: PathBuf| rules.docker_excludes(&path) || self.0.contains_key(&path);
+            let open: Vec<_> = ignored
+                .iter()
+                .filter(|it| !is_decided(bind.path.join(it)))
+                .take(MAX_LISTED)
+                .collect();
+            open.first()?;
+            Some(format!(
+                "{}: {} would be sent without {open:?}, which .gitignore excludes: mount those that the \
+                 service needs by themselves, and list the others in .dockerignore",
+                bind.place,
+                bind.relative.as_ref()?
+            ))
+        };
+        let sent = placed.sent_paths.iter().filter_map(|path| self.0.get(path));
+        sent.filter(|it| it.leaves_out && is_new(&it.bind.service)).filter_map(text).collect()
+    }
+
     /// Names the ignored files of the sources that are sent.
     pub(super) fn hints(&self, placed: &Placed) -> Vec<String> {
         let hint = |Source { bind, leaves_out, ignored, .. }: &Source| {
@@ -169,7 +193,12 @@ mod tests {
         let Found::Tree(read) = local.read(path) else { panic!() };
         let sent = Vec::from_iter(read.tree.files().map(|(path, _)| path.to_str().unwrap()));
         let placed = Placed { sent_paths: [path.clone()].into(), ..Placed::default() };
-        (sent.join(" "), [hidden_code(&stack), local.hints(&placed)].concat().join("\n"))
+        (
+            sent.join(" "),
+            [hidden_code(&stack), local.hints(&placed), local.undecided(&placed, |_| true)]
+                .concat()
+                .join("\n"),
+        )
     }
 
     #[test]
@@ -185,6 +214,12 @@ mod tests {
             assert!(sent.contains(".env") && hints.contains("is sent with what"), "{sent} {hints}");
             assert_eq!(hints.contains("hides"), !safe_deploys);
         }
+    }
+
+    #[test]
+    fn a_file_that_only_git_ignores_needs_a_decision() {
+        assert!(mounted("./app:/www", true).1.contains("would be sent without [\".env\"]"));
+        assert!(!mounted("./app:/www, ./app/.env:/www/.env", true).1.contains("would be sent"));
     }
 
     #[test]

@@ -25,6 +25,7 @@ pub(super) async fn place(
     deployed: &Deployed,
     stack: &mut Stack,
     dry_run: bool,
+    force: bool,
 ) -> anyhow::Result<Placed> {
     files::print_hints(&local_files::hidden_code(stack));
     let mut mounts =
@@ -67,6 +68,17 @@ pub(super) async fn place(
         older_manager: older.map(|node| node.description.hostname.clone()),
     };
     let placed = stack.place_binds(&around)?;
+    let undecided = local.undecided(&placed, |name| {
+        stack
+            .services
+            .iter()
+            .any(|it| it.name == name && deployed.service(&stack.name, &it.spec.name).is_none())
+    });
+    anyhow::ensure!(
+        undecided.is_empty() || force || !deployed.defaults.follows_compose(),
+        "{}\nnothing was deployed: to deploy without these files, use --force",
+        undecided.join("\n")
+    );
     files::print_hints(&local.hints(&placed));
     files::print_hints(&placed.hints);
     if dry_run {

@@ -69,7 +69,7 @@ fn dropped_routes(old: Vec<&ServiceSpec>, stack: &Stack, prune: bool) -> Option<
     )))
 }
 
-fn hosts(labels: &Labels) -> BTreeSet<String> {
+pub(super) fn hosts(labels: &Labels) -> BTreeSet<String> {
     let context = Context { ports: vec![PLACEHOLDER_PORT], ..Context::default() };
     let routes = weft_routes::read(labels, &context).routes;
     routes.iter().flat_map(host_patterns).map(|pattern| pattern.host().to_owned()).collect()

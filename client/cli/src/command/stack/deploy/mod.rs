@@ -3,6 +3,7 @@
 mod args;
 mod build;
 mod deployment;
+mod differences;
 mod dry_run;
 mod logins;
 mod mistakes;
@@ -54,7 +55,9 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         stack.select(&args.service, exists).map_err(anyhow::Error::msg)?;
     }
     mistakes::check(&deployed, &stack, &args)?;
-    let placed = binds::place(context, &client, &deployed, &mut stack, args.dry_run).await?;
+    files::print_hints(&differences::hints(&deployed, &stack));
+    let placed =
+        binds::place(context, &client, &deployed, &mut stack, args.dry_run, args.force).await?;
     let jobs = build::jobs(&client, &deployed, &stack, &args).await?;
     let has_images = !jobs.is_empty() || args.images_from.is_some();
     let mut interrupt = has_images.then(Interrupt::listen).transpose()?;

@@ -1,0 +1,54 @@
+//! Numbers the sets of defaults. An object keeps the set that it was created with, because defaults
+//! become part of users' data: RabbitMQ names its files after the host.
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A generation of defaults. `docs/guides/upgrading.md` lists what each has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Generation(u32);
+
+impl Generation {
+    /// That of releases up to 0.4.0.
+    pub const FIRST: Self = Self(1);
+    /// That of new clusters.
+    pub const LATEST: Self = Self(2);
+
+    /// Returns the generation with this number, if this release has it.
+    pub fn known(number: u32) -> Option<Self> {
+        Some(Self(number)).filter(|it| (Self::FIRST..=Self::LATEST).contains(it))
+    }
+
+    /// Reads the field of a message.
+    pub fn from_wire(number: u32) -> Self {
+        Self(number).max(Self::FIRST)
+    }
+
+    /// Leaves the field unset for the first, so that older managers store the same bytes.
+    pub fn to_wire(self) -> u32 {
+        if self.is_first() { 0 } else { self.0 }
+    }
+
+    /// Checks whether it is [`Generation::FIRST`].
+    pub fn is_first(&self) -> bool {
+        *self == Self::FIRST
+    }
+
+    /// Checks whether names, networks and the order of starts follow Docker Compose.
+    pub fn follows_compose(self) -> bool {
+        self > Self::FIRST
+    }
+}
+
+impl Default for Generation {
+    fn default() -> Self {
+        Self::FIRST
+    }
+}
+
+impl fmt::Display for Generation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}

@@ -1,0 +1,158 @@
+//! What programs that were written for Docker Compose expect of their network.
+
+use anyhow::ensure;
+use weft_tests::{Cluster, distinct};
+
+fn weft(cluster: &Cluster, line: &str) -> anyhow::Result<String> {
+    Ok(cluster.first_manager().weft_ok(&Vec::from_iter(line.split_whitespace()))?)
+}
+
+fn start(name: &str, workers: usize) -> anyhow::Result<Cluster> {
+    let cluster = Cluster::start(name, 1, workers)?;
+    weft(&cluster, "network create net")?;
+    Ok(cluster)
+}
+
+fn create(cluster: &Cluster, options: &str, script: &str) -> anyhow::Result<()> {
+    let line = format!(
+        "service create --network net --update-monitor 1ms --stop-grace-period 1ms --name {options} -- sh -ec"
+    );
+    cluster.first_manager().weft_ok(&Vec::from_iter(line.split_whitespace().chain([script])))?;
+    Ok(())
+}
+
+fn sh(cluster: &Cluster, task: &str, script: &str) -> anyhow::Result<String> {
+    Ok(cluster.in_task_ok(task, &["sh", "-ec", script])?.trim().to_owned())
+}
+
+#[test]
+fn a_server_is_reached_whichever_of_its_names_it_binds_to() -> anyhow::Result<()> {
+    let cluster = start("bound", 1)?;
+    create(&cluster, "peer", "sleep 999")?;
+    for (name, bind, port) in
+        [("host", "$(hostname)", 8001), ("own", "own", 8002), ("any", "0.0.0.0", 8003)]
+    {
+        let answer = "SYSTEM:'read line; echo from $SOCAT_PEERADDR'";
+        let server = format!(
+            "socat -t9 UDP4-RECVFROM:7,fork,bind={bind} {answer} & socat -t9 TCP4-LISTEN:7,fork,bind={bind} {answer}"
+        );
+        create(&cluster, &format!("{name} -d -p {port}:7 -p {port}:7/udp"), &server)?;
+        let expected = format!("from {}\n", cluster.client.addr());
+        for (node, protocol) in cluster.nodes().flat_map(|it| [(it, "TCP"), (it, "UDP")]) {
+            let call = format!("echo | socat -t2 - {protocol}:{}:{port}", node.addr());
+            cluster.wait(&call, || {
+                cluster.client.sh_ok(&["sh", "-c", &call]).ok().filter(|it| *it == expected)
+            })?;
+        }
+        let call = format!("echo | socat -t9 - TCP:{name}:7");
+        ensure!(sh(&cluster, "peer.1", &call)?.starts_with("from 10."));
+    }
+    cluster.down()
+}
+
+#[test]
+fn new_defaults_are_for_new_objects_and_data_keeps_its_host_name() -> anyhow::Result<()> {
+    let cluster = start("defaults", 0)?;
+    let hostname = |service: &str| weft(&cluster, &format!("exec {service} -- hostname"));
+    create(&cluster, "shop_web", "sleep 999")?;
+    assert_eq!(hostname("shop_web")?, "shop-web-1\n");
+    assert_eq!(sh(&cluster, "shop_web.1", "dig +short shop_web AAAA")?, "");
+
+    weft(&cluster, "cluster update --defaults 1")?;
+    weft(&cluster, "network create old")?;
+    let queue = "queue --network old --mount source=messages,target=/data";
+    create(&cluster, queue, "sleep 999")?;
+    weft(&cluster, "cluster update --defaults 2")?;
+    weft(&cluster, "service update --force queue")?;
+    assert_eq!(hostname("queue")?, "queue.1\n");
+    ensure!(sh(&cluster, "queue.1", "dig +short queue.old AAAA")?.starts_with("fd"));
+    ensure!(sh(&cluster, "queue.1", "dig +short shop-web-1")?.starts_with("10."));
+    weft(&cluster, "service rm queue")?;
+    create(&cluster, queue, "sleep 999")?;
+    assert_eq!(hostname("queue")?, "queue.1\n");
+    cluster.down()
+}
+
+/// A namespace behind the task stands for a client of its VPN.
+const TUNNEL: &str = "unshare -n sleep 999 &
+    while [ $(readlink /proc/$!/ns/net) = $(readlink /proc/self/ns/net) ]; do sleep 0.1; done
+    ip link add tun0 type veth peer name far netns $!
+    ip addr add 172.30.0.1/24 dev tun0; ip link set tun0 up
+    nsenter -t $! -n sh -ec 'ip addr add 172.30.0.2/24 dev far; ip link set far up
+        ip route add default via 172.30.0.1'
+    nft 'table ip vpn { chain out { type nat hook postrouting priority 100; ip saddr 172.30.0.2 masquerade; }; }'
+    ip route replace default dev tun0
+    echo $! >/tmp/client; exec weft whoami";
+
+#[test]
+fn a_vpn_keeps_its_settings_through_a_restart_and_its_clients_reach_services() -> anyhow::Result<()>
+{
+    let cluster = start("vpn", 0)?;
+    let node = cluster.first_manager();
+    create(&cluster, "web", "weft whoami")?;
+    create(&cluster, "vpn --cap-add ALL --sysctl net.ipv4.ip_forward=1 -p 8000:8000", TUNNEL)?;
+    let exec = |script: &str| node.weft_ok(&["exec", "vpn", "--", "sh", "-ec", script]);
+    let settings = "cat /proc/sys/net/ipv4/ip_forward; ip route show default";
+    let before = exec(settings)?;
+    cluster.restart(node)?;
+    cluster.wait_for_nodes(1)?;
+    // The new daemon has adopted all tasks by the time that it starts another.
+    create(&cluster, "later", "sleep 999")?;
+    assert_eq!(exec(settings)?, before);
+    let page =
+        exec("nsenter -t $(cat /tmp/client) -n curl -fsS -m 20 http://$(dig +short web):8000/")?;
+    ensure!(page.contains("web.1"), "{page}");
+
+    exec("ip addr flush ext0")?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
+    assert_eq!(exec(settings)?, before);
+    cluster.down()
+}
+
+#[test]
+fn a_task_reaches_a_host_port_of_another_node_only_while_a_task_has_it() -> anyhow::Result<()> {
+    let cluster = start("hostport", 1)?;
+    let (worker, there) = (&cluster.workers[0], "--constraint node.role==worker");
+    create(&cluster, "caller --constraint node.role==manager", "sleep 999")?;
+    create(
+        &cluster,
+        &format!("proxy {there} -p mode=host,published=8080,target=8000"),
+        "weft whoami",
+    )?;
+    let call =
+        || sh(&cluster, "caller.1", &format!("curl -fsS -m 9 http://{}:8080/", worker.addr()));
+    cluster.wait("a response", || call().ok())?;
+    weft(&cluster, "service rm proxy")?;
+    weft(
+        &cluster,
+        &format!("service create --name private {there} --network host -- weft whoami --port 8080"),
+    )?;
+    cluster.wait("the node's own program", || {
+        cluster.get(worker, 8080).ok().filter(|it| it.contains("private"))
+    })?;
+    cluster.wait("a refusal", || call().err())?;
+    cluster.down()
+}
+
+#[test]
+fn a_client_with_a_rhythm_reaches_every_replica() -> anyhow::Result<()> {
+    let cluster = start("rhythm", 0)?;
+    create(&cluster, "caller", "sleep 999")?;
+    for service in
+        ["named --replicas 2 --endpoint-mode dnsrr", "web --replicas 4", "other --replicas 2"]
+    {
+        create(&cluster, service, "weft whoami")?;
+    }
+    // Each round is as long as the smallest table of slots.
+    let round = format!("http://web:8000/ {}", "http://other:8000/ ".repeat(11));
+    let pages = sh(
+        &cluster,
+        "caller.1",
+        &format!("curl -4fsS -H 'Connection: close' {}", round.repeat(70)),
+    )?;
+    assert_eq!(distinct(pages.lines().filter(|it| it.starts_with("task: web"))).len(), 4);
+    let found =
+        sh(&cluster, "caller.1", &format!("dig +short {}", "named A other TXT ".repeat(40)))?;
+    assert_eq!(distinct(found.lines().step_by(2)).len(), 2, "{found}");
+    cluster.down()
+}
