@@ -52,7 +52,7 @@ esac
 
 # The other tests.
 case ${1:-all} in
-demo | package | check | test) ;;
+demo | package | check | test | applications) ;;
 *) needs="$needs
 nginx         nginx-light
 haproxy       haproxy
@@ -87,6 +87,12 @@ npm           npm
 etcd          etcd-server
 /usr/lib/python3/dist-packages/etcd python3-etcd
 patroni       patroni
+"
+
+# These only fetch packages for images.
+[ "${1:-all}" != applications ] || needs="$needs
+npm           npm
+pip3          python3-pip
 "
 
 [ "${1:-all}" != swarm ] || needs="$needs

@@ -11,7 +11,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 
 .PHONY: release-check test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
 	data-upgrade stacks compose-judge traefik-judge docker-py discovery from-swarm sim chaos releases power-cuts calm \
-	keys-soak http-soak log-search log-shipping outages \
+	keys-soak http-soak log-search log-shipping outages applications \
 	nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
 	postgres-move bucket-restore bench cost scale overload failover full-node large-image large-run million-files
 
@@ -70,6 +70,12 @@ data-upgrade: deps ## check that containers keep their data in an upgrade from F
 		$(EXAMPLES)/data upgrade --from "$$old" $(ARGS)
 
 ## Against real peers
+
+applications: ## run real applications under Docker Compose and on Weft [ONLY=names] [SIDE=compose|weft] [ENGINE=docker-sid] [WEFT_BINARY=..]
+	@deploy/install-deps.sh applications
+	$(BUILD_WEFT) --example applications
+	ENGINE=$(ENGINE) WEFT_BINARY="$(abspath $(WEFT_BINARY))" tests/scripts/test-applications.sh $(EXAMPLES)/applications \
+		--logs $(TARGET_DIR)/applications $(if $(ONLY),--only $(ONLY)) $(if $(SIDE),--side $(SIDE)) $(ARGS)
 
 stacks: ## check which stack files can be deployed [STACKS=directory] [DEPLOY=1: on a cluster]
 ifdef DEPLOY

@@ -281,6 +281,11 @@ impl Cluster {
         if self.engine.is_none() {
             return Ok(());
         }
+        self.wait_for_container_runtimes()
+    }
+
+    /// Waits until all nodes can run containers.
+    pub(crate) fn wait_for_container_runtimes(&self) -> anyhow::Result<()> {
         self.wait("all nodes to use the container engine", || {
             let uses = |node: &Host| {
                 let shown = self.query_json(&["node", "inspect", node.name()]).ok()?;

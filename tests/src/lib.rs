@@ -2,6 +2,7 @@
 //! driven through the CLI.
 #![forbid(unsafe_code)]
 
+pub mod applications;
 mod authoritative_server;
 mod busy_registry;
 mod certificate_authority;

@@ -1,5 +1,6 @@
 //! Docker's API, used by its own tools.
 
+pub(crate) mod applications;
 pub(crate) mod docker_api;
 pub(crate) mod docker_objects;
 pub(crate) mod docker_socket;

@@ -1,0 +1,2 @@
+client: bind
+release: [bind]

@@ -1,0 +1,2 @@
+client: etcd
+release: [etcd1, etcd2, etcd3]

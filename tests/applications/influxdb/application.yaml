@@ -1,0 +1,2 @@
+client: influxdb
+release: [influxdb]

@@ -1,0 +1,2 @@
+client: mariadb
+release: [primary, replica]

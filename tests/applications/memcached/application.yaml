@@ -1,0 +1,2 @@
+client: memcached
+release: [twemproxy]

@@ -1,0 +1,2 @@
+client: python-clients
+release: [mongo1, mongo2, mongo3]

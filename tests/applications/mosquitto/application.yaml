@@ -1,0 +1,2 @@
+client: mosquitto
+release: [mosquitto]

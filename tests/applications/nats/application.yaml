@@ -1,0 +1,2 @@
+client: python-clients
+release: [nats1, nats2, nats3]

@@ -1,0 +1,2 @@
+client: openvpn
+release: [vpn]

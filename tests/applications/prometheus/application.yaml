@@ -1,0 +1,3 @@
+client: prometheus
+release: [app]
+difference: tasks.app

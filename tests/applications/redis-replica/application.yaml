@@ -1,0 +1,2 @@
+client: redis
+release: [primary, replica]

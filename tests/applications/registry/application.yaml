@@ -1,0 +1,2 @@
+client: registry
+release: [registry]

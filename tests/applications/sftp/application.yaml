@@ -1,0 +1,2 @@
+client: sftp
+release: [sftp]

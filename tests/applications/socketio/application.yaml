@@ -1,0 +1,3 @@
+client: socketio
+release: [chat, nginx]
+difference: tasks.chat

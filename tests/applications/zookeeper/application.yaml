@@ -1,0 +1,2 @@
+client: python-clients
+release: [zoo1, zoo2, zoo3]

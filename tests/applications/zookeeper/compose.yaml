@@ -1,0 +1,32 @@
+services:
+  zoo1:
+    image: apps.test/zookeeper:1
+    restart: unless-stopped
+    hostname: zoo1
+    ports: ["2181:2181"]
+    environment:
+      ZOO_MY_ID: 1
+      ZOO_SERVERS: server.1=zoo1:2888:3888;2181 server.2=zoo2:2888:3888;2181 server.3=zoo3:2888:3888;2181
+    volumes: ["zoo1:/data"]
+  zoo2:
+    image: apps.test/zookeeper:1
+    restart: unless-stopped
+    hostname: zoo2
+    ports: ["2182:2181"]
+    environment:
+      ZOO_MY_ID: 2
+      ZOO_SERVERS: server.1=zoo1:2888:3888;2181 server.2=zoo2:2888:3888;2181 server.3=zoo3:2888:3888;2181
+    volumes: ["zoo2:/data"]
+  zoo3:
+    image: apps.test/zookeeper:1
+    restart: unless-stopped
+    hostname: zoo3
+    ports: ["2183:2181"]
+    environment:
+      ZOO_MY_ID: 3
+      ZOO_SERVERS: server.1=zoo1:2888:3888;2181 server.2=zoo2:2888:3888;2181 server.3=zoo3:2888:3888;2181
+    volumes: ["zoo3:/data"]
+volumes:
+  zoo1:
+  zoo2:
+  zoo3:

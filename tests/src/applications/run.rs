@@ -1,0 +1,131 @@
+//! Takes applications through the steps.
+
+use super::client::Client;
+use super::outcome::Step;
+use super::site::Site;
+use super::{Application, Images, Orchestrator, Outcome};
+use anyhow::anyhow;
+use std::fs::File;
+use std::io::Write;
+use std::num::NonZeroUsize;
+use std::path::Path;
+use std::thread::ScopedJoinHandle;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+/// How applications are run.
+#[derive(Debug)]
+pub struct Run<'a> {
+    /// Their images.
+    pub images: &'a Images,
+    /// How many share a set of machines.
+    pub together: NonZeroUsize,
+    /// How long each may take to work after a step.
+    pub patience: Duration,
+    /// Directory for the output of deployments, and for logs.
+    pub logs: &'a Path,
+}
+
+impl Run<'_> {
+    /// Returns the outcome of each application.
+    ///
+    /// # Errors
+    /// The machines fail. The failure of an application is an outcome.
+    pub fn outcomes(
+        &self,
+        orchestrator: &Orchestrator,
+        applications: &[Application],
+    ) -> anyhow::Result<Vec<Outcome>> {
+        fs::create_dir_all(self.logs)?;
+        let mut outcomes = Vec::new();
+        for group in applications.chunks(self.together.get()) {
+            let mut site = Site::start(orchestrator, self.images, group)?;
+            let taken = self.take_steps(&mut site, group);
+            for node in site.nodes() {
+                let file = format!("daemon-{}-with-{}.log", node.name(), group[0].name);
+                fs::write(self.logs.join(file), node.log())?;
+            }
+            outcomes.extend(taken?);
+            site.down()?;
+        }
+        Ok(outcomes)
+    }
+
+    fn take_steps(&self, site: &mut Site, group: &[Application]) -> anyhow::Result<Vec<Outcome>> {
+        let mut outcomes = vec![Outcome::default(); group.len()];
+        for step in Step::ALL {
+            match step {
+                Step::Deploy | Step::Release => {}
+                Step::RestartDaemons => site.restart_daemons()?,
+                Step::RestartEngines => site.restart_engines()?,
+                Step::PowerCut => site.cut_power()?,
+            }
+            let working = group.iter().zip(&mut outcomes).filter(|(_, outcome)| outcome.passed());
+            in_parallel(working, |(application, outcome)| {
+                let (images, patience) = (self.images, self.patience);
+                self.record(step, &Client { site, images, application, patience }, outcome)
+            })?;
+        }
+        Ok(outcomes)
+    }
+
+    /// Takes a step and logs it. An application that fails is removed, so it cannot slow the others.
+    fn record(&self, step: Step, client: &Client, outcome: &mut Outcome) -> anyhow::Result<()> {
+        let (side, name) = (client.site.orchestrator.name(), &client.application.name);
+        let path = self.logs.join(format!("{name}-{side}.log"));
+        let log = if step == Step::Deploy {
+            File::create(&path)?
+        } else {
+            File::options().append(true).open(&path)?
+        };
+        let (title, start) = (format!("{side}: {name}: {}", step.name()), Instant::now());
+        writeln!(&log, "== {title}")?;
+        match take(step, client, outcome, &log) {
+            Ok(()) => eprintln!("{title}: ok after {} s", start.elapsed().as_secs()),
+            Err(error) => {
+                writeln!(&log, "{error:#}\n\n{}", client.site.remove(client.application))?;
+                eprintln!("{title}: FAILED, see {}", path.display());
+                outcome.failure = Some((step, format!("{error:#}")));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn take(step: Step, client: &Client, outcome: &mut Outcome, mut log: &File) -> anyhow::Result<()> {
+    let Client { site, application, .. } = client;
+    match step {
+        Step::Deploy => {
+            let output = site.deploy(application)?;
+            writeln!(log, "{output}")?;
+            let difference = application.settings.difference.as_ref();
+            outcome.difference_named = difference.is_some_and(|text| output.contains(text));
+            client.check(step)
+        }
+        Step::Release => thread::scope(|scope| {
+            let release = scope.spawn(move || {
+                writeln!(log, "{}", site.release(application)?)?;
+                client.check(step)
+            });
+            outcome.downtime = client.downtime(|| release.is_finished());
+            writeln!(log, "requests failed for {:.1?}", outcome.downtime)?;
+            join(release)
+        }),
+        Step::RestartDaemons | Step::RestartEngines | Step::PowerCut => client.check(step),
+    }
+}
+
+/// Works on all items at once, and returns the results in their order.
+pub(super) fn in_parallel<I: Send, T: Send>(
+    items: impl IntoIterator<Item = I>,
+    work: impl Fn(I) -> anyhow::Result<T> + Sync,
+) -> anyhow::Result<Vec<T>> {
+    thread::scope(|scope| {
+        let threads: Vec<_> = items.into_iter().map(|item| scope.spawn(|| work(item))).collect();
+        threads.into_iter().map(join).collect()
+    })
+}
+
+fn join<T>(thread: ScopedJoinHandle<anyhow::Result<T>>) -> anyhow::Result<T> {
+    thread.join().unwrap_or_else(|_| Err(anyhow!("a thread panicked")))
+}

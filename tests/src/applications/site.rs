@@ -1,0 +1,168 @@
+//! The machines on which applications run, and what their operator types there.
+
+use super::run::in_parallel;
+use super::{Application, Images};
+use crate::{Cluster, Docker, Machines, TIMEOUT};
+use anyhow::ensure;
+use std::fs;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+use weft_rig::{ContainerTasks, Host, Rig};
+
+/// Directory of the projects. Only the first machine has their files.
+const PROJECTS: &str = "srv";
+
+/// Longer than the five minutes after which `weft stack deploy` gives up.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(330);
+
+/// What runs the applications, with the path of its program.
+#[derive(Clone, Debug)]
+pub enum Orchestrator {
+    /// Docker Compose on one machine.
+    Compose(PathBuf),
+    /// Weft on three managers.
+    Weft(PathBuf),
+}
+
+impl Orchestrator {
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            Orchestrator::Compose(_) => "compose",
+            Orchestrator::Weft(_) => "weft",
+        }
+    }
+}
+
+/// Machines with a Docker each.
+pub(super) struct Site {
+    pub(super) orchestrator: Orchestrator,
+    rig: Rig,
+    hosts: Vec<Host>,
+    engines: Vec<Docker>,
+}
+
+impl Site {
+    pub(super) fn start(
+        orchestrator: &Orchestrator,
+        images: &Images,
+        applications: &[Application],
+    ) -> anyhow::Result<Self> {
+        let (program, count) = match orchestrator {
+            Orchestrator::Compose(program) => (program, 1),
+            Orchestrator::Weft(program) => (program, 3),
+        };
+        let mut rig = Rig::new("apps", program)?;
+        rig.client()?;
+        let hosts: Vec<Host> =
+            (1..=count).map(|n| rig.host(&format!("n{n}"))).collect::<Result<_, _>>()?;
+        // One after the other, so that only the first has to load images.
+        let mut engines = Vec::new();
+        for host in &hosts {
+            host.mount_private(&host.dir().join(PROJECTS), &rig.layout().run.join(PROJECTS))?;
+            let engine = images.start_engine(&rig, host, applications)?;
+            host.run_containers(ContainerTasks { engine: engine.socket(), create_options: vec![] });
+            engines.push(engine);
+        }
+        let folders = applications.iter().map(|application| &application.folder);
+        let projects = hosts[0].dir().join(PROJECTS);
+        let copied = Command::new("cp").arg("-r").args(folders).arg(projects).status()?;
+        ensure!(copied.success(), "cannot copy the applications to the first machine");
+        if let Orchestrator::Weft(_) = orchestrator {
+            let cluster = Cluster::start_on_rig(rig, &Machines::Namespaces, count, 0, &[])?;
+            cluster.wait_for_container_runtimes()?;
+            rig = cluster.rig;
+        }
+        Ok(Site { orchestrator: orchestrator.clone(), rig, hosts, engines })
+    }
+
+    pub(super) fn client(&self) -> anyhow::Result<Host> {
+        Ok(self.rig.client()?)
+    }
+
+    /// The addresses of the machines, in turns.
+    pub(super) fn address(&self, turn: usize) -> Ipv4Addr {
+        self.hosts[turn % self.hosts.len()].addr()
+    }
+
+    /// Deploys an application, and returns what that printed.
+    pub(super) fn deploy(&self, application: &Application) -> anyhow::Result<String> {
+        self.command(application, "up --detach", "deploy")
+    }
+
+    pub(super) fn release(&self, application: &Application) -> anyhow::Result<String> {
+        let project = self.hosts[0].dir().join(PROJECTS).join(&application.name);
+        fs::write(project.join("compose.override.yaml"), application.release())?;
+        self.deploy(application)
+    }
+
+    /// Removes an application, and returns its tasks and logs from before.
+    pub(super) fn remove(&self, application: &Application) -> String {
+        [("ps --all", "ps"), ("logs -t --tail 60", "logs -t --tail 60"), ("down", "rm")]
+            .map(|(compose, weft)| self.command(application, compose, weft))
+            .map(|output| output.unwrap_or_else(|error| format!("{error:#}")))
+            .join("\n\n")
+    }
+
+    /// Runs a subcommand of `docker-compose` or of `weft stack` in the application's directory.
+    fn command(
+        &self,
+        application: &Application,
+        compose: &str,
+        weft: &str,
+    ) -> anyhow::Result<String> {
+        let (host, name) = (&self.hosts[0], &application.name);
+        let (program, line) = match &self.orchestrator {
+            Orchestrator::Compose(program) => (program, compose.to_owned()),
+            Orchestrator::Weft(program) => (program, format!("stack {weft} {name}")),
+        };
+        let mut command = Command::new(program);
+        command
+            .args(line.split(' '))
+            .current_dir(self.rig.layout().run.join(PROJECTS).join(name))
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .env("HOME", host.dir())
+            .env("WEFT_SOCKET", host.socket())
+            .env("DOCKER_HOST", format!("unix://{}", self.engines[0].socket().display()));
+        let output = host.run_within(COMMAND_TIMEOUT, command)?;
+        ensure!(output.success(), "{line}: {}\n{}", output.status, output.combined());
+        Ok(output.combined())
+    }
+
+    /// The machines with a daemon of Weft. Compose has no daemon.
+    pub(super) fn nodes(&self) -> &[Host] {
+        match self.orchestrator {
+            Orchestrator::Compose(_) => &[],
+            Orchestrator::Weft(_) => &self.hosts,
+        }
+    }
+
+    pub(super) fn restart_daemons(&self) -> anyhow::Result<()> {
+        in_parallel(self.nodes(), |node| Ok(node.stop_daemon()?))?;
+        self.start_daemons()
+    }
+
+    pub(super) fn restart_engines(&mut self) -> anyhow::Result<()> {
+        in_parallel(&mut self.engines, |engine| engine.restart(&self.rig)).map(drop)
+    }
+
+    /// Cuts the power of all machines, and boots them.
+    pub(super) fn cut_power(&mut self) -> anyhow::Result<()> {
+        in_parallel(&self.hosts, |host| Ok(self.rig.cut_power(host)?))?;
+        self.hosts.iter().try_for_each(Host::heal)?;
+        in_parallel(&mut self.engines, |engine| engine.boot(&self.rig))?;
+        self.start_daemons()
+    }
+
+    fn start_daemons(&self) -> anyhow::Result<()> {
+        self.nodes().iter().try_for_each(|node| node.start_daemon().map(drop))?;
+        Ok(self.nodes().iter().try_for_each(|node| node.wait_ready(TIMEOUT))?)
+    }
+
+    /// Removes the machines, and checks that nothing is left behind.
+    pub(super) fn down(self) -> anyhow::Result<()> {
+        Ok(self.rig.down()?)
+    }
+}

@@ -1,0 +1,40 @@
+//! Renders outcomes as a Markdown table of applications and steps.
+
+use super::outcome::Step;
+use super::{Application, Outcome, Verdict};
+
+/// Renders Compose's outcomes, and Weft's beside them unless `weft` is empty.
+pub fn table(applications: &[Application], compose: &[Outcome], weft: &[Outcome]) -> String {
+    let title = if weft.is_empty() { "Compose" } else { "Compose / Weft" };
+    let mut text = row(title, Step::ALL.map(|step| step.name().to_owned()), "verdict");
+    text += &row("---", Step::ALL.map(|_| "---".to_owned()), "---");
+    for (index, (application, judge)) in applications.iter().zip(compose).enumerate() {
+        let weft = weft.get(index);
+        let cells = Step::ALL.map(|step| match weft {
+            Some(weft) => format!("{} / {}", cell(judge, step), cell(weft, step)),
+            None => cell(judge, step),
+        });
+        let verdict = weft.map_or("", |weft| match weft.verdict(judge) {
+            Verdict::AsGood => "as good",
+            Verdict::Explained => "explained",
+            Verdict::Worse => "WORSE",
+            Verdict::Unjudged => "UNJUDGED",
+        });
+        text += &row(&application.name, cells, verdict);
+    }
+    text
+}
+
+fn row(name: &str, cells: [String; Step::ALL.len()], verdict: &str) -> String {
+    let cells = cells.map(|cell| format!("{cell:11}")).join(" | ");
+    format!("| {name:16} | {cells} | {verdict:9} |\n")
+}
+
+fn cell(outcome: &Outcome, step: Step) -> String {
+    match outcome.failure {
+        Some((failed, _)) if failed == step => "FAIL".to_owned(),
+        Some((failed, _)) if failed < step => "-".to_owned(),
+        _ if step == Step::Release => format!("{:.0} s", outcome.downtime.as_secs_f64()),
+        _ => "ok".to_owned(),
+    }
+}
