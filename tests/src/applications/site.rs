@@ -14,8 +14,8 @@ use weft_rig::{ContainerTasks, Host, Rig};
 /// Directory of the projects. Only the first machine has their files.
 const PROJECTS: &str = "srv";
 
-/// Longer than the five minutes after which `weft stack deploy` gives up.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(330);
+/// Enough to replace the members of a quorum one at a time, on a busy machine.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// What runs the applications, with the path of its program.
 #[derive(Clone, Debug)]

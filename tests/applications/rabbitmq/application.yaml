@@ -1,0 +1,2 @@
+client: python-clients
+release: [rabbitmq]

@@ -1,0 +1,2 @@
+#!/bin/sh
+exec python client.py "$1" "$HOST" "$KEY"
