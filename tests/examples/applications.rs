@@ -49,8 +49,13 @@ fn main() -> anyhow::Result<()> {
         only.iter().map(|name| Application::named(name)).collect::<anyhow::Result<_>>()?
     };
     let images = Images::build(&applications)?;
-    let run =
-        Run { images: &images, together, patience: Duration::from_secs(patience), logs: &logs };
+    let run = Run {
+        images: &images,
+        together,
+        patience: Duration::from_secs(patience),
+        short_releases: false,
+        logs: &logs,
+    };
     let judge = Judge { compose: &compose, run: &run, anew: side != Side::Weft };
     let judged = judge.outcomes(&applications)?;
     let outcomes = match weft {

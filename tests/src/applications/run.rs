@@ -22,6 +22,8 @@ pub struct Run<'a> {
     pub together: NonZeroUsize,
     /// How long each may take to work after a step.
     pub patience: Duration,
+    /// Whether Weft monitors a release for only a second, instead of its default.
+    pub short_releases: bool,
     /// Directory for the output of deployments, and for logs.
     pub logs: &'a Path,
 }
@@ -40,6 +42,9 @@ impl Run<'_> {
         let mut outcomes = Vec::new();
         for group in applications.chunks(self.together.get()) {
             let mut site = Site::start(orchestrator, self.images, group)?;
+            if let Some(manager) = site.nodes().first().filter(|_| self.short_releases) {
+                manager.weft_ok(&["cluster", "update", "--release-monitor", "1s"])?;
+            }
             let taken = self.take_steps(&mut site, group);
             for node in site.nodes() {
                 let file = format!("daemon-{}-with-{}.log", node.name(), group[0].name);

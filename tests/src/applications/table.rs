@@ -26,7 +26,7 @@ pub fn table(applications: &[Application], compose: &[Outcome], weft: &[Outcome]
 }
 
 fn row(name: &str, cells: [String; Step::ALL.len()], verdict: &str) -> String {
-    let cells = cells.map(|cell| format!("{cell:11}")).join(" | ");
+    let cells = cells.map(|cell| format!("{cell:13}")).join(" | ");
     format!("| {name:16} | {cells} | {verdict:9} |\n")
 }
 
