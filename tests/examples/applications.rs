@@ -53,7 +53,7 @@ fn main() -> anyhow::Result<()> {
         images: &images,
         together,
         patience: Duration::from_secs(patience),
-        short_releases: false,
+        quick: false,
         logs: &logs,
     };
     let judge = Judge { compose: &compose, run: &run, anew: side != Side::Weft };

@@ -22,8 +22,8 @@ pub struct Run<'a> {
     pub together: NonZeroUsize,
     /// How long each may take to work after a step.
     pub patience: Duration,
-    /// Whether Weft monitors a release for only a second, instead of its default.
-    pub short_releases: bool,
+    /// Whether to end after the release, which Weft then monitors for only a second.
+    pub quick: bool,
     /// Directory for the output of deployments, and for logs.
     pub logs: &'a Path,
 }
@@ -42,7 +42,7 @@ impl Run<'_> {
         let mut outcomes = Vec::new();
         for group in applications.chunks(self.together.get()) {
             let mut site = Site::start(orchestrator, self.images, group)?;
-            if let Some(manager) = site.nodes().first().filter(|_| self.short_releases) {
+            if let Some(manager) = site.nodes().first().filter(|_| self.quick) {
                 manager.weft_ok(&["cluster", "update", "--release-monitor", "1s"])?;
             }
             let taken = self.take_steps(&mut site, group);
@@ -58,7 +58,7 @@ impl Run<'_> {
 
     fn take_steps(&self, site: &mut Site, group: &[Application]) -> anyhow::Result<Vec<Outcome>> {
         let mut outcomes = vec![Outcome::default(); group.len()];
-        for step in Step::ALL {
+        for step in Step::ALL.into_iter().filter(|step| !self.quick || *step <= Step::Release) {
             match step {
                 Step::Deploy | Step::Release => {}
                 Step::RestartDaemons => site.restart_daemons()?,
