@@ -22,6 +22,8 @@ pub struct Run<'a> {
     pub together: NonZeroUsize,
     /// How long each may take to work after a step.
     pub patience: Duration,
+    /// Whether to end after the release, which Weft then monitors for only a second.
+    pub quick: bool,
     /// Directory for the output of deployments, and for logs.
     pub logs: &'a Path,
 }
@@ -40,6 +42,9 @@ impl Run<'_> {
         let mut outcomes = Vec::new();
         for group in applications.chunks(self.together.get()) {
             let mut site = Site::start(orchestrator, self.images, group)?;
+            if let Some(manager) = site.nodes().first().filter(|_| self.quick) {
+                manager.weft_ok(&["cluster", "update", "--release-monitor", "1s"])?;
+            }
             let taken = self.take_steps(&mut site, group);
             for node in site.nodes() {
                 let file = format!("daemon-{}-with-{}.log", node.name(), group[0].name);
@@ -53,7 +58,7 @@ impl Run<'_> {
 
     fn take_steps(&self, site: &mut Site, group: &[Application]) -> anyhow::Result<Vec<Outcome>> {
         let mut outcomes = vec![Outcome::default(); group.len()];
-        for step in Step::ALL {
+        for step in Step::ALL.into_iter().filter(|step| !self.quick || *step <= Step::Release) {
             match step {
                 Step::Deploy | Step::Release => {}
                 Step::RestartDaemons => site.restart_daemons()?,
