@@ -168,6 +168,8 @@ async fn a_task_can_name_a_service_on_its_network_as_its_dns_server() {
     world.tasks[0].dns = vec![ip("10.5.1.101")];
     world.reconcile().await;
     let server = udp_socket(&world.netns("web.1"), "0.0.0.0:53");
+    // Under emulation, dig may take longer than the timeout to start.
+    server.set_read_timeout(None).unwrap();
     std::thread::spawn(move || {
         let mut message = [0; 512];
         while let Ok((length, from)) = server.recv_from(&mut message) {

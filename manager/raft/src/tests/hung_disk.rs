@@ -56,6 +56,8 @@ async fn a_leader_with_a_hanging_disk_transfers_its_leadership() {
     for (number, dir) in (2..).zip(&dirs[1..]) {
         let other = member(number, dir, &never).await;
         leader.add_learner(other.me()).await.unwrap();
+        // The status follows a change a moment later, and a promotion goes by it.
+        leader.status().wait_for(|it| it.members.contains_key(&other.me().raft_id)).await.unwrap();
         leader.promote(other.me().raft_id, TIMEOUT).await.unwrap();
         others.push(other);
     }

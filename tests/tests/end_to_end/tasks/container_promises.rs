@@ -82,7 +82,7 @@ fn a_user_has_its_volumes_ports_and_logs(node: &Node) -> anyhow::Result<()> {
                   --mount source=own,target=/own,volume-nocopy";
     node.create("plain", &format!("--user app {mounts}"), &script)?;
     node.create("tty", "--tty", &script)?;
-    for (service, words) in [("plain", "owners 1000:1001 0:0 of plain.1"), ("tty", "of tty.1")] {
+    for (service, words) in [("plain", "owners 1000:1001 0:0 of plain-1"), ("tty", "of tty-1")] {
         let logs = node.wait_for(&format!("service logs --raw {service}"), words)?;
         assert_eq!(logs.lines().next().map(str::len), Some(LONG_LINE), "{service}");
     }

@@ -51,7 +51,7 @@ fn checks_call_their_own_service_and_members_form_a_quorum() -> anyhow::Result<(
     for (service, replicas) in [("one", 1), ("two", 1), ("shop_db", 3), ("web", 1)] {
         cluster.wait_running(service, replicas)?;
     }
-    let failures = || fs::read(traces.join("web.2")).map_or(0, |trace| trace.len());
+    let failures = || fs::read(traces.join("web-2")).map_or(0, |trace| trace.len());
     let before = failures();
     cluster
         .wait("web.2 to fail while web.1 is ready", || (failures() >= before + 2).then_some(()))?;
