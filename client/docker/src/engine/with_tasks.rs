@@ -35,11 +35,12 @@ impl TaskContainers {
     }
 
     /// Finds the running container whose default host name, such as `web-1`, is `name`. Tools find
-    /// their own container that way, since in Docker it is the container's ID.
+    /// their own container that way, since in Docker it is the container's ID. Scripts use `web.1`, the former default.
     fn with_host_name(&self, name: &str) -> Option<String> {
         let mut running = self.list().into_iter().filter(|found| found.container.pid > 0);
         let found = running.find(|found| {
-            found.task.spec.hostname.is_none() && found.task.default_hostname() == name
+            found.task.spec.hostname.is_none()
+                && (found.task.default_hostname() == name || found.task.name() == name)
         })?;
         Some(found.container.id.as_str().to_owned())
     }

@@ -131,7 +131,8 @@ fn tasks_see_what_they_saw_in_swarm(world: &World) -> anyhow::Result<(String, St
     let refusal = world.ask(&agent, "http://d/services")?;
     ensure!(refusal.contains("manager"), "{refusal}");
     assert_eq!(world.container("tool")?, tool, "a label was forged");
-    assert_eq!(world.docker("inspect -f {{.Id}} tool.1")?, tool, "by its host name");
+    assert_eq!(world.docker("inspect -f {{.Id}} tool.1")?, tool, "by its task");
+    assert_eq!(world.docker("inspect -f {{.Id}} tool-1")?, tool, "by its host name");
     let backup =
         world.docker(&format!("run --rm --volumes-from {tool} tool:1 ls -A / /var/run"))?;
     ensure!(backup.contains("docker.sock") && !backup.contains(".weft-task"), "{backup}");
