@@ -1,0 +1,2 @@
+client: dask
+release: [scheduler, worker]

@@ -1,0 +1,2 @@
+client: redis
+release: [redis-1, redis-2, redis-3]
