@@ -31,6 +31,7 @@ mod scope;
 mod secrets_and_configs;
 mod service;
 mod stack;
+mod static_addresses;
 mod traefik_file;
 mod validate;
 mod variable_lookup;

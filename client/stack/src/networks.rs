@@ -27,6 +27,8 @@ pub struct Network {
     pub external: bool,
     /// Where it is declared.
     pub place: Place,
+    /// Whether `ip_range` follows from the static addresses, and is not in the file.
+    pub(crate) derived_range: bool,
 }
 
 impl Network {
@@ -46,7 +48,10 @@ impl Network {
             // A file that does not mention IPv6 fits either kind, as after an import from Swarm.
             ("enable_ipv6", !new.default_ipv6 && old.ipv4_only != new.ipv4_only),
             ("subnet", !new.subnet.is_empty() && old.subnet != new.subnet),
-            ("ip_range", old.ip_range != new.ip_range),
+            (
+                "ip_range",
+                !self.derived_range && !new.ip_range.is_empty() && old.ip_range != new.ip_range,
+            ),
         ];
         differs.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
     }
@@ -134,7 +139,7 @@ fn network(entry: Field<'_>, stack: &str) -> Network {
             spec.name
         ));
     }
-    Network { spec, external: name.external, place: entry.node.place.clone() }
+    Network { spec, external: name.external, place: entry.node.place.clone(), derived_range: false }
 }
 
 fn driver(field: Field<'_>, external: bool) {

@@ -59,8 +59,8 @@ pub enum AllocateError {
     },
     /// The requested address is in use.
     #[error(
-        "{addr} on network {network} is in use by {holder}: choose another one; high addresses \
-         are allocated last"
+        "{addr} on network {network} is in use by {holder}: choose another one, outside the \
+         network's IP range if it has one"
     )]
     AddressTaken {
         /// The address.

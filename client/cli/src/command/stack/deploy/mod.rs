@@ -48,6 +48,9 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     releases::print_cluster(context, &client, &args.stack).await?;
     let beginning = Beginning::now(&client, &stack, began).await?;
     let deployed = crate::fetch::deployed(&client).await?;
+    if deployed.defaults.follows_compose() {
+        stack.protect_static_addresses();
+    }
     if !args.service.is_empty() {
         let exists = |it: &weft_stack::Service| {
             deployed.service(args.stack.as_str(), &it.spec.name).is_some()
