@@ -16,7 +16,8 @@ services:
         - traefik.http.services.front.loadbalancer.server.port=80
 
   api:
-    image: traefik/whoami:v1.11
+    image: caddy:2
+    command: [caddy, respond, --listen, ":80", "path={http.request.uri}"]
     deploy:
       labels:
         - traefik.enable=true

@@ -31,10 +31,15 @@ struct Image {
 impl Images {
     /// Builds those images of the applications that the cache lacks.
     pub fn build(applications: &[Application]) -> anyhow::Result<Self> {
+        Self::from_recipes(applications.iter().flat_map(Application::recipes).map(String::as_str))
+    }
+
+    /// Builds those of these images that the cache lacks.
+    pub fn from_recipes<'a>(recipes: impl IntoIterator<Item = &'a str>) -> anyhow::Result<Self> {
         let built = Command::new("python3")
             .arg("-B")
             .arg(in_tests("scripts/application_images"))
-            .args(applications.iter().flat_map(Application::recipes))
+            .args(recipes)
             .stderr(Stdio::inherit())
             .output()
             .context("cannot start python3")?;
@@ -70,7 +75,10 @@ impl Images {
             .filter(|recipe| !present.contains(&format!("/{recipe} sha256:{}", self.id(recipe))))
             .collect();
         if !missing.is_empty() {
-            self.load(missing, &engine)?;
+            let named = missing
+                .into_iter()
+                .map(|recipe| (recipe.as_str(), format!("{REGISTRY}{recipe}:1")));
+            self.load(named, &engine)?;
             self.link("save", host)?;
         }
         Ok(engine)
@@ -85,14 +93,18 @@ impl Images {
         Ok(())
     }
 
-    /// Loads images as one stream, which has each shared layer once.
-    fn load(&self, recipes: BTreeSet<&String>, engine: &Docker) -> anyhow::Result<()> {
+    /// Loads the images of recipes under the given names, as one stream, which has each shared layer once.
+    pub fn load<'a>(
+        &self,
+        images: impl IntoIterator<Item = (&'a str, impl AsRef<str>)>,
+        engine: &Docker,
+    ) -> anyhow::Result<()> {
         let (mut manifest, mut files) = (Vec::new(), BTreeSet::new());
-        for recipe in recipes {
+        for (recipe, name) in images {
             let Image { config, layers } = &self.images[recipe];
             let layers: Vec<_> = layers.iter().map(|layer| layer.join("layer.tar")).collect();
-            let tag = format!("{REGISTRY}{recipe}:1");
-            manifest.push(json!({"Config": config, "RepoTags": [tag], "Layers": layers}));
+
+            manifest.push(json!({"Config": config, "RepoTags": [name.as_ref()], "Layers": layers}));
             files.extend(layers.into_iter().chain([config.into()]));
         }
         let dir = tempfile::tempdir()?;

@@ -2,6 +2,7 @@
 # Like the official image, runs the init scripts on a temporary server that listens only on its Unix socket.
 set -eu
 [ "$1" = postgres ] || exec "$@"
+[ -z "${POSTGRES_PASSWORD_FILE:-}" ] || POSTGRES_PASSWORD=$(cat "$POSTGRES_PASSWORD_FILE")
 if [ "$(id -u)" = 0 ]; then
     chown -R postgres "$PGDATA"
     chmod 700 "$PGDATA"

@@ -1,6 +1,5 @@
 //! Follows `docs/start/tutorial.md` on a laptop and three servers, running the commands that the page shows.
 
-mod images;
 mod page;
 
 use crate::install::ssh;
@@ -12,9 +11,19 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
 use weft_rig::{Host, Rig};
+use weft_tests::applications::Images;
 use weft_tests::{CertificateAuthority, Docker, NameServer, TIMEOUT, weft_binary};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/start/tutorial.md");
+
+/// Docker Hub may be out of reach, so these names get Debian's build of the same programs.
+const BASE_IMAGE: (&str, &str) = ("nginx-site", "nginx:1.27-alpine");
+const IMAGES: [(&str, &str); 4] = [
+    ("miniflux", "miniflux/miniflux:2.3.2"),
+    ("miniflux", "miniflux/miniflux:2.3.3"),
+    ("postgres", "postgres:17.5-bookworm"),
+    ("postgres", "postgres:17.6-bookworm"),
+];
 
 /// The title of the row that the tutorial writes to the database.
 const ROW: &str = "Weft news";
@@ -61,7 +70,7 @@ impl Machine {
 
     fn laptop(rig: &Rig, host: Host) -> anyhow::Result<Machine> {
         let mut machine = Machine::new(rig, LAPTOP, host)?;
-        images::import_base(&machine.docker)?;
+        Images::from_recipes([BASE_IMAGE.0])?.load([BASE_IMAGE], &machine.docker)?;
         let engine = format!("unix://{}", machine.docker.socket().display());
         machine.variables.push(("DOCKER_HOST".to_owned(), engine));
         Ok(machine)
@@ -70,7 +79,7 @@ impl Machine {
     /// Starts a server with Docker and Weft already running; `ssh::first_evening` installs them.
     fn server(rig: &Rig, name: &'static str, laptop: &Laptop) -> anyhow::Result<Machine> {
         let mut machine = Machine::new(rig, name, rig.host(name)?)?;
-        images::import(&machine.docker, name)?;
+        Images::from_recipes(IMAGES.map(|(recipe, _)| recipe))?.load(IMAGES, &machine.docker)?;
         symlink(weft_binary()?, machine.home().join("bin/weft"))?;
         let socket = machine.host.socket().display().to_string();
         machine.variables.push(("WEFT_SOCKET".to_owned(), socket));
@@ -153,7 +162,7 @@ fn substitutions(
         ),
         // Pebble's root instead of the public ones, and the DNS records.
         ("curl ", format!("curl --cacert {root} --resolve {dns} ")),
-        // Local stand-ins instead of Docker Hub.
+        // Local images instead of Docker Hub.
         ("    image: ", "    pull_policy: never\n    image: ".to_owned()),
     ])
 }
