@@ -3,7 +3,7 @@
 use crate::leader_stability::ElectionLog;
 use crate::state_hashes::HashMonitor;
 use anyhow::{Context, ensure};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -28,6 +28,10 @@ const PAUSE: Duration = Duration::from_millis(45);
 /// restarting daemon does not respond to DNS queries; resolvers retry after 5 s.
 const CALL: &str = "exec 2>&1; while :; do \
     curl -fsS --max-time 20 -o /dev/null http://web:8000/ || date +'failed at %T'; sleep 0.5; done";
+
+/// Prints a task's host name, its addresses, and what it resolves names to.
+const IDENTITY: &str = "cat /etc/hostname /etc/hosts /etc/resolv.conf; ip -o address | tr -s ' ' | cut -d' ' -f2,4; \
+    for name in web tasks.web web.1; do dig +short $name A $name AAAA | sort; done";
 
 /// Time for a manager to notice that the state now requires its release.
 const FEATURE_DETECTION_TIME: Duration = Duration::from_secs(10);
@@ -68,6 +72,8 @@ pub struct Report {
     pub failed_calls: Vec<String>,
     /// Tasks that did not survive.
     pub replaced: Vec<String>,
+    /// Names and addresses that tasks saw only before the upgrade, or only after it.
+    pub changed: Vec<String>,
     /// Number of elections.
     pub elections: usize,
     /// Result of the downgrade, or what went wrong after the upgrade.
@@ -79,7 +85,7 @@ impl Report {
     pub fn is_clean(&self) -> bool {
         let unnoticed =
             self.failed.is_empty() && self.failed_calls.is_empty() && self.replaced.is_empty();
-        unnoticed && self.downgrade.is_ok()
+        unnoticed && self.changed.is_empty() && self.downgrade.is_ok()
     }
 }
 
@@ -100,6 +106,10 @@ impl fmt::Display for Report {
         writeln!(f, "replaced tasks: {}", self.replaced.len())?;
         for task in &self.replaced {
             writeln!(f, "  {task}")?;
+        }
+        writeln!(f, "changed names and addresses: {}", self.changed.len())?;
+        for line in &self.changed {
+            writeln!(f, "  {line}")?;
         }
         writeln!(f, "elections: {}", self.elections)?;
         match &self.downgrade {
@@ -124,6 +134,7 @@ pub fn upgrade(binaries: &Binaries, workers_first: bool) -> anyhow::Result<Repor
     deploy(&cluster)?;
     let tasks = cluster.wait_running("web", TASKS)?;
     let processes = cluster.processes(&tasks)?;
+    let identities = names_and_addresses(&cluster, &tasks)?;
     let calls = failed_calls(&cluster)?.len();
     let elections = ElectionLog::of(&cluster.managers).elected;
     let targets: Vec<SocketAddr> = cluster.nodes().map(|node| (node.addr(), PORT).into()).collect();
@@ -156,6 +167,7 @@ pub fn upgrade(binaries: &Binaries, workers_first: bool) -> anyhow::Result<Repor
     let elections = ElectionLog::of(&cluster.managers).elected - elections;
     let after = cluster.processes(&cluster.wait_running("web", TASKS)?)?;
     let replaced = processes.into_iter().filter(|task| !after.contains(task)).collect();
+    let changed = Vec::from_iter(&identities ^ &names_and_addresses(&cluster, &tasks)?);
     let failed_calls = failed_calls(&cluster)?.split_off(calls);
     let afterwards = same_states(&cluster).and_then(|()| downgrade(&cluster, binaries));
     cluster.down()?;
@@ -166,6 +178,7 @@ pub fn upgrade(binaries: &Binaries, workers_first: bool) -> anyhow::Result<Repor
         failed: load.failed,
         failed_calls,
         replaced,
+        changed,
         elections,
         downgrade: afterwards.map_err(|error| format!("{error:#}")),
     })
@@ -214,6 +227,22 @@ fn deploy(cluster: &Cluster) -> anyhow::Result<()> {
         first_manager.weft_ok_within(cluster.timeout(), &[&create[..], options].concat())?;
     }
     cluster.wait_for_responses(cluster.nodes(), PORT)
+}
+
+/// Also has the host names of the tasks that the upgraded nodes start anew.
+fn names_and_addresses(
+    cluster: &Cluster,
+    tasks: &[(String, String)],
+) -> anyhow::Result<BTreeSet<String>> {
+    let mut lines = BTreeSet::new();
+    for (task, _) in tasks {
+        let seen = cluster.in_task_ok(task, &["sh", "-ec", IDENTITY])?;
+        lines.extend(seen.lines().map(|line| format!("{task}: {line}")));
+    }
+    for (task, _) in cluster.wait_running("changing", TASKS)? {
+        lines.insert(cluster.first_manager().weft_ok(&["exec", &task, "--", "hostname"])?);
+    }
+    Ok(lines)
 }
 
 fn names(hosts: &[Host]) -> Vec<String> {
