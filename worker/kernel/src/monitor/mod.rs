@@ -264,6 +264,7 @@ fn route(message: &[u8]) -> Option<KernelEvent> {
         Message::NewNeighbour(entry) if entry.header.state == NeighbourState::Failed => {
             KernelEvent::Removed(neighbour(&entry)?)
         }
+        Message::NewNeighbour(entry) if is_learned(&entry) => return None,
         Message::NewNeighbour(entry) => KernelEvent::Added(neighbour(&entry)?),
         Message::DelNeighbour(entry) => KernelEvent::Removed(neighbour(&entry)?),
         _ => return None,
@@ -307,6 +308,11 @@ fn way(message: &RouteMessage) -> Option<KernelObject> {
     }
     let to = IpNet::new(to, message.header.destination_prefix_length).ok()?;
     Some(KernelObject::Route(table, to, message.header.protocol.into()))
+}
+
+/// Checks for an entry that comes from ARP or NDP. Its return is nobody's repair.
+fn is_learned(entry: &NeighbourMessage) -> bool {
+    entry.header.family != AddressFamily::Bridge && entry.header.state != NeighbourState::Permanent
 }
 
 fn neighbour(message: &NeighbourMessage) -> Option<KernelObject> {
@@ -377,11 +383,14 @@ mod tests {
             "ip addr add 192.0.2.1/24 dev v0
              ip route add 198.51.100.0/24 via 192.0.2.9
              ip neigh add 192.0.2.9 lladdr 02:00:00:00:00:09 dev v0
+             ip neigh add 192.0.2.8 lladdr 02:00:00:00:00:08 dev v0 nud reachable
              nft 'add table inet t; add chain inet t c; add rule inet t c accept'
              nft 'add set inet t s { type ipv4_addr; }; add element inet t s { 192.0.2.7 }'",
         );
         monitor.readable().await;
         let told = monitor.take();
+        let learned = KernelObject::Neighbour("192.0.2.8".parse().unwrap());
+        assert!(!told.contains(&KernelEvent::Added(learned)));
         let link = Some("v0".to_owned());
         let t = || "t".to_owned();
         let objects = [
