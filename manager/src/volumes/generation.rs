@@ -46,8 +46,12 @@ pub fn inherited_warning(state: &State, service: &Service) -> Option<String> {
     })
 }
 
-/// Names the services that a restore has given data from under another host name.
-pub fn restore_warnings(state: &State, job: &VolumeJob) -> Vec<String> {
+/// Names the `visible` services that a restore has given data from under another host name.
+pub fn restore_warnings(
+    state: &State,
+    job: &VolumeJob,
+    visible: impl Fn(&Service) -> bool,
+) -> Vec<String> {
     if job.kind != JobKind::Restore || job.phase != JobPhase::Done {
         return Vec::new();
     }
@@ -57,7 +61,7 @@ pub fn restore_warnings(state: &State, job: &VolumeJob) -> Vec<String> {
         let others = state
             .services()
             .filter(|it| it.defaults != volume.defaults && it.spec.task.hostname.is_none());
-        for service in others {
+        for service in others.filter(|it| visible(it)) {
             let [now, then] = [service.defaults, volume.defaults].map(|it| first_task(service, it));
             if mounts_volume(state, &now, name) {
                 let [now, then] = [now, then].map(|task| task.default_hostname());

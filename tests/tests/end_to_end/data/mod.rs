@@ -1,6 +1,7 @@
 //! Volumes, their moves and backups, and recovery from disasters.
 
 pub(crate) mod disasters;
+mod restored_host_names;
 pub(crate) mod volume_jobs;
 pub(crate) mod volume_trials;
 pub(crate) mod volumes;

@@ -223,7 +223,9 @@ pub(in crate::api) fn listing(
         warnings: [
             jobs::warnings(state, job),
             restart.waiting,
-            crate::volumes::generation::restore_warnings(state, job),
+            crate::volumes::generation::restore_warnings(state, job, |it| {
+                scope.has(&it.spec.labels)
+            }),
         ]
         .concat(),
     }
