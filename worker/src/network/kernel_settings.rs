@@ -141,9 +141,11 @@ pub fn visible_need(sysctls: &Path) -> Need {
 /// Lists the settings that are too low. Those of a module that is not loaded do not exist yet.
 pub fn low(sysctls: &Path, need: Need) -> Vec<Low> {
     let first = if read(sysctls, OF_MACHINE).is_some() { Need::Machine } else { Need::Mesh };
+    // Unlike the other limits, each network namespace has this one for itself.
+    let own = (need >= Need::Mesh).then_some(HALF_CLOSED);
     SETTINGS
         .into_iter()
-        .filter(|setting| (first..=need).contains(&setting.need))
+        .filter(|setting| (first..=need).contains(&setting.need) || Some(*setting) == own)
         .filter_map(|setting| Some(Low { setting, found: read(sysctls, setting.key)? }))
         .filter(|low| low.found < low.setting.least)
         .collect()

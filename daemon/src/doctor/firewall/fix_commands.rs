@@ -151,6 +151,12 @@ impl<'a> Remedy<'a> {
                     self.firewalld(&format!(
                         "--direct --add-rule {family} filter FORWARD {priority} {rule}"
                     ));
+                    if self.files.sysconfig {
+                        add(
+                            &mut self.notes,
+                            "RHEL 10 needs the package kernel-modules-extra for this".to_owned(),
+                        );
+                    }
                 }
                 Tool::Iptables(program) => self.iptables(program, "filter", "FORWARD", &rule),
                 Tool::Nft => {

@@ -1,6 +1,9 @@
 //! What programs that were written for Docker Compose expect of their network.
 
 use anyhow::ensure;
+use std::process::Command;
+use std::thread;
+use std::time::Duration;
 use weft_tests::{Cluster, distinct};
 
 fn weft(cluster: &Cluster, line: &str) -> anyhow::Result<String> {
@@ -154,5 +157,35 @@ fn a_client_with_a_rhythm_reaches_every_replica() -> anyhow::Result<()> {
     let found =
         sh(&cluster, "caller.1", &format!("dig +short {}", "named A other TXT ".repeat(40)))?;
     assert_eq!(distinct(found.lines().step_by(2)).len(), 2, "{found}");
+    cluster.down()
+}
+
+#[test]
+fn a_client_that_has_finished_sending_gets_an_answer_after_more_than_a_minute() -> anyhow::Result<()>
+{
+    let cluster = start("halfclose", 1)?;
+    let node = cluster.first_manager();
+    create(&cluster, "caller --constraint node.role==manager", "sleep 999")?;
+    let server = "socat -t99 TCP4-LISTEN:7,fork SYSTEM:'sleep $(cat); echo done'";
+    create(&cluster, "slow --constraint node.role==worker -p 7007:7", server)?;
+    let call = |seconds: u32, to: &str| format!("echo {seconds} | socat -t99 - TCP:{to}");
+    let port = format!("{}:7007", node.addr());
+    cluster.wait("the port", || cluster.client.sh_ok(&["sh", "-c", &call(0, &port)]).ok())?;
+    // The timeout of IPVS cannot be set, so the manual advises the task's own address.
+    let balancer =
+        &cluster.query_json(&["node", "inspect", "n1"])?[0]["description"]["vip_backend"];
+    let name = if balancer == "ipvs" { "tasks.slow:7" } else { "slow:7" };
+
+    let patience = Duration::from_secs(120);
+    let mut outside = Command::new("sh");
+    outside.args(["-c", &call(70, &port)]);
+    let (inside, outside) = thread::scope(|scope| {
+        let outside = scope.spawn(|| cluster.client.run_within(patience, outside));
+        (
+            node.weft_ok_within(patience, &["exec", "caller", "--", "sh", "-c", &call(70, name)]),
+            outside.join().unwrap(),
+        )
+    });
+    assert_eq!([inside?, outside?.stdout], ["done\n"; 2]);
     cluster.down()
 }

@@ -24,7 +24,8 @@ fn only_ingress_nodes_serve_ports_and_tasks_stay_connected_and_isolated() -> any
     let load = cluster.load(&[(edge.addr(), 8080).into()])?;
 
     weft_ok("node update --label-add weft.ingress=true n2")?;
-    weft_ok("cluster update --ingress-nodes labeled")?;
+    let labeled = n1.weft(&["cluster", "update", "--ingress-nodes", "labeled"])?;
+    ensure!(labeled.success() && labeled.stderr.contains("127.0.0.1"), "{}", labeled.combined());
     ensure!(weft_ok("cluster info")?.contains("Ingress nodes"));
     for node in [n1, n3, n4] {
         let what = format!("{} to close the port", node.name());

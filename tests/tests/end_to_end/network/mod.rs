@@ -17,3 +17,4 @@ pub(crate) mod network_growth;
 pub(crate) mod node_access;
 pub(crate) mod peer_failure;
 pub(crate) mod prefer_near;
+mod second_uplink;

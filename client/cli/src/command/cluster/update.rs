@@ -18,6 +18,10 @@ use weft_proto::object::HttpSettings;
 use weft_proto::spec::Constraint;
 use weft_proto::wire;
 
+const CLOSED_ON_OTHER_NODES: &str = "nodes without the label weft.ingress=true serve no routes and no \
+    ports of the routing mesh, not even at 127.0.0.1: point clients, and the names of images in a \
+    registry at that address, to an ingress node";
+
 /// Options of `weft cluster update`.
 #[derive(Debug, Args)]
 #[command(arg_required_else_help = true)]
@@ -330,6 +334,7 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         }
         if args.ingress_nodes == Some(IngressNodesArg::Labeled) {
             confirm(&client, "--ingress-nodes", |it| it.labeled_ingress).await?;
+            output::warnings(&[CLOSED_ON_OTHER_NODES.to_owned()]);
         }
         if args.strict_data == Some(true) {
             confirm(&client, "--strict-data", |settings| settings.strict_data).await?;

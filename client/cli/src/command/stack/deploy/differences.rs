@@ -58,3 +58,23 @@ fn mounts_engine_socket(spec: &wire::ServiceSpec) -> bool {
         spec.task.iter().filter(|task| spec.global.is_none() && task.constraints.is_empty());
     unplaced.flat_map(|task| &task.mounts).any(|mount| mount.source.ends_with("/docker.sock"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::stack::diff_tests::stack;
+
+    #[test]
+    fn only_services_that_were_written_for_one_machine_get_a_hint() {
+        let socket = "volumes: ['/var/run/docker.sock:/var/run/docker.sock']";
+        let text = format!(
+            "services:\n  proxy: {{image: a, {socket}}}\n  \
+             agent: {{image: a, {socket}, deploy: {{mode: global}}}}\n  \
+             chat: {{image: a, deploy: {{replicas: 2}}}}\n  \
+             web: {{image: a, ports: ['80:80'], deploy: {{replicas: 2}}}}"
+        );
+        let [replicas, socket] = &hints(&Deployed::default(), &stack(&text))[..] else { panic!() };
+        assert!(replicas.starts_with("chat: ") && replicas.contains("tasks.chat"), "{replicas}");
+        assert!(socket.starts_with("proxy: Docker's socket"), "{socket}");
+    }
+}
