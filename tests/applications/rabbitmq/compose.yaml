@@ -9,7 +9,7 @@ services:
     ports: ["5672:5672"]
     volumes: ["data:/var/lib/rabbitmq"]
     healthcheck:
-      test: rabbitmq-diagnostics -q check_port_connectivity
+      test: rabbitmq-diagnostics -q ping
       interval: 30s
       timeout: 30s
       retries: 5
