@@ -86,6 +86,7 @@ mod tests {
                 .collect(),
             awaited: false,
             gpus_as_generic: None,
+            dialect: None,
             failure_action: None,
             monitor: None,
             build: None,

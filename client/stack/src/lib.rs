@@ -24,6 +24,7 @@ mod paths;
 mod preserve;
 mod project;
 mod report;
+mod restart_default;
 mod scalars;
 #[cfg(test)]
 mod schema_tests;

@@ -21,6 +21,7 @@ pub(crate) mod unsupported;
 use crate::field::{Field, Fields};
 use crate::labels::label;
 use crate::report::Place;
+use crate::restart_default::Dialect;
 use crate::scope::Scope;
 use crate::service::build::Build;
 use crate::service::depends_on::Dependency;
@@ -54,6 +55,8 @@ pub struct Service {
     pub failure_action: Option<FailureAction>,
     /// The `monitor` that its `update_config` states.
     pub monitor: Option<Duration>,
+    /// The tool that its keys are meant for, if they show that.
+    pub(crate) dialect: Option<Dialect>,
     /// Where it is declared.
     pub place: Place,
     /// Its values that refer to unset variables.
@@ -132,6 +135,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     }
     let mut spec = wire::ServiceSpec { name, task: Some(task), ..wire::ServiceSpec::default() };
     let mut devices = Devices::read(&mut fields);
+    let dialect = Dialect::of(&mut fields);
     let stated = deploy::read(&mut fields, &mut spec, &mut devices);
     let task = spec.task.get_or_insert_default();
     task.reserved_generic.extend(devices.generic);
@@ -157,6 +161,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         awaited,
         failure_action: stated.failure_action,
         monitor: stated.monitor,
+        dialect,
         gpus_as_generic: devices.gpus_as_generic,
         place: entry.node.place.clone(),
         gaps: Vec::new(),

@@ -51,6 +51,15 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     if deployed.defaults.follows_compose() {
         stack.protect_static_addresses();
     }
+    stack.let_one_shots_complete(|it| match deployed.service(args.stack.as_str(), &it.spec.name) {
+        // One that took the generation of an old volume keeps its policy too.
+        Some((old, _)) => {
+            old.defaults.follows_compose()
+                || old.spec.task.restart == weft_proto::defaults::JOB_RESTART
+                    && deployed.defaults.follows_compose()
+        }
+        None => deployed.defaults.follows_compose(),
+    });
     if !args.service.is_empty() {
         let exists = |it: &weft_stack::Service| {
             deployed.service(args.stack.as_str(), &it.spec.name).is_some()

@@ -1,0 +1,62 @@
+//! Chooses the restart policy of a service that states none. Swarm mode restarts it whenever it exits,
+//! and Compose never does, so it depends on which of them the file was written for.
+
+use crate::field::Fields;
+use crate::{Service, Stack};
+use weft_proto::{defaults, wire};
+
+/// The tool that the keys of a service are meant for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Dialect {
+    Compose,
+    Swarm,
+}
+
+impl Dialect {
+    pub(crate) fn of(service: &mut Fields<'_>) -> Option<Self> {
+        // Swarm mode ignores `restart`.
+        let compose = service.get("restart").map(|_| Self::Compose);
+        service.get("deploy").map(|_| Self::Swarm).or(compose)
+    }
+}
+
+impl Stack {
+    /// In a file for Compose, lets a service without `restart` stay stopped once it has succeeded, if
+    /// it `may_change`. One with ports is a server, which should outlive a signal.
+    pub fn let_one_shots_complete(&mut self, may_change: impl Fn(&Service) -> bool) {
+        if !self.services.iter().any(|it| it.dialect == Some(Dialect::Compose)) {
+            return;
+        }
+        for service in &mut self.services {
+            if service.dialect.is_none() && service.spec.ports.is_empty() && may_change(service) {
+                let policy = wire::RestartPolicy::from(&defaults::JOB_RESTART);
+                service.spec.task.get_or_insert_default().restart.get_or_insert(policy);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::stack;
+    use weft_proto::wire::RestartCondition::{Any, OnFailure};
+
+    #[test]
+    fn only_a_file_for_compose_has_one_shots_without_a_policy() {
+        for (own, other, is_new, expected) in [
+            ("", "restart: always", true, Some(OnFailure)),
+            ("", "restart: always", false, None),
+            ("", "", true, None),
+            ("", "restart: always, deploy: {replicas: 2}", true, None),
+            ("deploy: {replicas: 2}", "restart: always", true, None),
+            ("ports: ['80:80']", "restart: always", true, None),
+            ("restart: always", "restart: always", true, Some(Any)),
+        ] {
+            let file = format!("services:\n  a: {{image: a, {own}}}\n  b: {{image: a, {other}}}");
+            let mut stack = stack(&file).unwrap();
+            stack.let_one_shots_complete(|_| is_new);
+            let policy = stack.services.remove(0).spec.task.unwrap().restart;
+            assert_eq!(policy.map(|it| it.condition()), expected, "{file}");
+        }
+    }
+}
