@@ -56,6 +56,7 @@ demo | package | check | test | applications) ;;
 *) needs="$needs
 nginx         nginx-light
 haproxy       haproxy
+keepalived    keepalived
 conntrack     conntrack
 ipvsadm       ipvsadm
 socat         socat
@@ -74,6 +75,9 @@ protoc        protobuf-compiler
 /usr/lib/python3/dist-packages/h2 python3-h2
 /usr/lib/python3/dist-packages/grpc python3-grpcio
 /usr/lib/python3/dist-packages/websockets python3-websockets
+/usr/lib/python3/dist-packages/redis python3-redis
+/usr/lib/python3/dist-packages/psycopg python3-psycopg
+/usr/lib/python3/dist-packages/psycopg_pool python3-psycopg-pool
 " ;;
 esac
 

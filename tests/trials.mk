@@ -12,7 +12,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 .PHONY: release-check test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
 	data-upgrade stacks compose-judge traefik-judge docker-py discovery from-swarm sim chaos releases power-cuts calm \
 	keys-soak http-soak log-search log-shipping outages applications \
-	nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
+	client-failover nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
 	postgres-move bucket-restore bench cost scale overload failover full-node large-image large-run million-files
 
 ## Before a release
@@ -123,6 +123,11 @@ chaos: ## soak with faults: [SEED=..] [KILLS=1000] [MINUTES=..] [MANAGERS=3] [FA
 	$(EXAMPLES)/chaos $(if $(SICK),sick $(addprefix --sicknesses ,$(filter-out all,$(SICK)))) \
 		$(if $(SEED),--seed $(SEED)) $(if $(KILLS),--kills $(KILLS)) $(if $(MINUTES),--minutes $(MINUTES)) \
 		$(if $(MANAGERS),--managers $(MANAGERS)) $(if $(FAULTS),--faults $(FAULTS)) $(ARGS)
+
+client-failover: deps ## measure connected clients through [CUTS=30] power cuts, and a site through [KILLS=20] crashes without managers
+	$(BUILD_WEFT) --example chaos
+	$(EXAMPLES)/chaos clients --kills $(or $(CUTS),30)
+	$(EXAMPLES)/chaos no-managers --kills $(or $(KILLS),20)
 
 releases: deps ## check stacks under requests after each of [STEPS=500] good, bad and interrupted releases [SEED=..] [STACKS=12] [WEFT_BINARY=..]
 	$(BUILD_WEFT) --example chaos

@@ -259,6 +259,13 @@ pub struct PeerRecord {
     pub encrypts: bool,
     /// Ports that it serves to outside clients, apart from those that every node does.
     pub public_ports: BTreeSet<(Protocol, u16)>,
+    /// The managers do not hear from it.
+    pub down: bool,
+    /// Only other nodes serve published ports and routes.
+    pub no_ingress: bool,
+    /// Its tasks that are gone for good and could not close their connections, each with the ingress
+    /// address that it had.
+    pub lost_tasks: BTreeMap<TaskId, Option<Ipv4Addr>>,
 }
 
 impl PeerRecord {
@@ -283,6 +290,9 @@ impl PeerRecord {
             relays: false,
             encrypts: false,
             public_ports: BTreeSet::new(),
+            down: false,
+            no_ingress: false,
+            lost_tasks: BTreeMap::new(),
         }
     }
 

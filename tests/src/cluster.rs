@@ -413,6 +413,28 @@ impl Cluster {
         bail!("{task} has no process")
     }
 
+    /// Cuts the power of a node of either kind, so that it closes no connection.
+    pub fn power_off(&self, node: &Host) -> anyhow::Result<()> {
+        Ok(match self.machines {
+            Machines::Namespaces => self.rig.cut_power(node),
+            Machines::Guests(_) => node.power_off(),
+        }?)
+    }
+
+    /// Switches it on again, and starts its daemon.
+    pub fn power_on(&self, node: &Host) -> anyhow::Result<()> {
+        node.heal()?;
+        node.power_on()?;
+        node.start_daemon()?;
+        Ok(node.wait_ready(self.timeout())?)
+    }
+
+    /// Runs a command line on the first manager. The `script` is one more argument, unless it is empty.
+    pub fn command(&self, line: &str, script: &str) -> anyhow::Result<String> {
+        let script = Some(script).filter(|it| !it.is_empty());
+        Ok(self.first_manager().weft_ok(&Vec::from_iter(line.split_whitespace().chain(script)))?)
+    }
+
     /// Kills a node's daemon and restarts it. Its router and its tasks keep running.
     pub fn restart(&self, node: &Host) -> anyhow::Result<()> {
         node.kill_daemon()?;

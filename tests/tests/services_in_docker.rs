@@ -8,3 +8,5 @@ mod orchestration;
 mod secrets;
 #[path = "end_to_end/tasks/services.rs"]
 mod services;
+#[path = "end_to_end/tasks/without_quorum.rs"]
+mod without_quorum;

@@ -5,3 +5,6 @@ mod services;
 
 #[path = "end_to_end/network/compose_defaults.rs"]
 mod compose_defaults;
+
+#[path = "end_to_end/network/lost_connections.rs"]
+mod lost_connections;

@@ -198,7 +198,7 @@ pub async fn run(
         &counts,
         &sessions,
     );
-    serve_health(&mut components, &config, &applied_rx, &desired_rx, &end);
+    serve_health(&mut components, &config, &applied_rx, &desired_rx, &sessions, &end);
     let volumes = VolumeLink::default();
     let logs = keep_logs(&mut components, &config, &runtime, desired_rx.clone(), &end);
     let data = open_data(&config, &runtime, desired_rx.clone(), &volumes, &logs);
@@ -211,7 +211,7 @@ pub async fn run(
         Some(live) => {
             let (mut agent, renewal) =
                 build_agent(&config, live, channels, desired_rx.clone(), &runtime, &volumes, &logs);
-            agent.sessions = sessions;
+            agent.sessions = sessions.clone();
             let sampler = Arc::clone(&agent.sampler).run(desired_rx.clone(), end.clone());
             spawn(&mut components, "sampler", sampler);
             spawn(&mut components, "agent", agent.run(end.clone()));
@@ -237,6 +237,7 @@ pub async fn run(
         reports,
         applied: by_kernel,
         machine_stop: config.machine_stop,
+        sessions,
         counts,
         clock: config.clock,
         network_timeout: NETWORK_TIMEOUT,
@@ -388,12 +389,17 @@ fn serve_health(
     config: &WorkerConfig,
     applied: &watch::Receiver<u64>,
     desired: &watch::Receiver<Arc<Desired>>,
+    sessions: &OpenCount,
     end: &CancellationToken,
 ) {
     let page = MetricsPage::new(config.metrics.clone());
     let page = health::Metrics { page, desired: desired.clone() };
     for (addr, metrics) in health::listeners(config.health_addr, config.metrics_addr) {
         let health = Health {
+            me: config.me,
+            desired: desired.clone(),
+            peers: config.peers.clone(),
+            sessions: sessions.clone(),
             applied: applied.clone(),
             membership: config.membership.subscribe(),
             rules_missing: config.rules_missing.subscribe(),

@@ -56,7 +56,7 @@ fn config(dir: &Path, root: &Root, managers: Vec<SocketAddr>) -> WorkerConfig {
         metrics_addr: None,
         metrics: Registry::default(),
         assignments: crate::desired::DesiredView::default(),
-        peers: watch::channel(PeerHealth::new()).1,
+        peers: watch::channel(PeerHealth::default()).1,
         repairs: watch::channel(0).1,
         rules_missing: watch::Sender::default(),
         forwarding_off: watch::Sender::default(),

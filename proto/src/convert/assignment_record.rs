@@ -208,6 +208,16 @@ impl From<&PeerRecord> for wire::PeerRecord {
             external: connectivity::wire_external(record.external),
             control_addr: field::shown_or_empty(record.control_addr),
             relays: record.relays,
+            down: record.down,
+            no_ingress: record.no_ingress,
+            lost_tasks: record
+                .lost_tasks
+                .iter()
+                .map(|(task, addr)| wire::LostTask {
+                    task_id: task.to_string(),
+                    ingress_addr: field::shown_or_empty(*addr),
+                })
+                .collect(),
             encrypts: record.encrypts,
             private_metrics: record.metrics_clients.is_some(),
             metrics_clients: field::texts(record.metrics_clients.as_deref().unwrap_or_default()),
@@ -218,6 +228,10 @@ impl From<&PeerRecord> for wire::PeerRecord {
 pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertError> {
     let clients =
         field::list("metrics_clients", wire.metrics_clients, |net| field::cidr("", &net))?;
+    let lost_tasks = field::list("lost_tasks", wire.lost_tasks, |lost| {
+        let addr = field::optional("ingress_addr", &lost.ingress_addr, field::ipv4)?;
+        Ok((field::parse::<TaskId>("task_id", &lost.task_id)?, addr))
+    })?;
     Ok(PeerRecord {
         node: field::parse("node_id", &wire.node_id)?,
         hostname: wire.hostname,
@@ -246,6 +260,9 @@ pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertErr
         external: connectivity::read_external(wire.external),
         control_addr: wire.control_addr.parse().ok(),
         relays: wire.relays,
+        down: wire.down,
+        no_ingress: wire.no_ingress,
+        lost_tasks: lost_tasks.into_iter().collect(),
         encrypts: wire.encrypts,
     })
 }

@@ -194,6 +194,12 @@ impl TaskStatus {
         }
     }
 
+    /// Checks whether this takes back an `earlier` report of the task's end, since no manager has
+    /// recorded that and the node restarts the task in place.
+    pub fn withdraws(&self, earlier: &TaskStatus) -> bool {
+        earlier.state.is_terminal() && !self.state.is_terminal()
+    }
+
     /// Checks whether this says something new about the ports of a task that keeps running.
     pub fn updates_ports_of(&self, known: &TaskStatus) -> bool {
         let runs = |status: &TaskStatus| {

@@ -26,6 +26,10 @@ enum Mode {
     Releases,
     /// Kill the leader repeatedly, and measure the time to the next write
     Failover,
+    /// Cut the power under servers, and measure how long their connected clients wait
+    Clients,
+    /// Kill a task every half minute while no manager runs
+    NoManagers,
     /// Check the recorded history of an earlier run
     Judge,
     /// Run without faults on busy cores, and count elections
@@ -117,6 +121,11 @@ fn main() -> ExitCode {
             stacks: arguments.stacks.get(),
         }),
         Mode::Failover => failover(&arguments),
+        Mode::Clients => weft_chaos::clients::through_power_cuts(arguments.kills),
+        Mode::NoManagers => weft_chaos::clients::without_managers(
+            arguments.kills.try_into().unwrap_or(usize::MAX),
+            Duration::from_secs(30),
+        ),
         Mode::Calm => leader_stability(&arguments),
         Mode::Judge => check_recording(&arguments),
         Mode::Keys => keys(&arguments),

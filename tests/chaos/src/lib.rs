@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 pub mod checker;
+pub mod clients;
 pub mod cycles;
 pub mod data;
 pub mod data_life;

@@ -104,5 +104,5 @@ pub(crate) const WORKER: &[Layer] = &[
         NO_CLUSTER,
     ),
     layer("stats", &["desired"], NO_CLUSTER),
-    layer("health", &["agent", "desired"], NO_LINUX),
+    layer("health", &["agent", "desired", "network::peers"], NO_LINUX),
 ];

@@ -157,7 +157,7 @@ fn request(identifier: u16, number: u16, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Internet checksum (RFC 1071).
-fn checksum(bytes: &[u8]) -> u16 {
+pub(crate) fn checksum(bytes: &[u8]) -> u16 {
     let mut sum: u32 = bytes
         .chunks(2)
         .map(|pair| {

@@ -7,7 +7,7 @@
 //! - [`wireguard`]: keys and peers of kernel WireGuard devices.
 //! - [`monitor`]: notifications about network changes.
 //! - [`echo`]: ICMP echo (ping).
-//! - [`tcp_listeners`]: listening TCP sockets.
+//! - [`tcp_listeners`], [`tcp_challenge`]: list TCP sockets, and make idle ones send.
 //! - [`sysctl`], [`sysfs`]: network settings.
 //! - [`durable`]: atomic, crash-safe file writes.
 #![forbid(unsafe_code)]
@@ -23,5 +23,6 @@ pub mod nft;
 mod route_request;
 pub mod sysctl;
 pub mod sysfs;
+pub mod tcp_challenge;
 pub mod tcp_listeners;
 pub mod wireguard;

@@ -42,9 +42,11 @@ impl CompletedTasks {
         let mut saved = Outbox::new();
         while outbox.changed().await.is_ok() {
             let mut completed = outbox.borrow_and_update().clone();
+            let is_withdrawn =
+                saved.iter().any(|(task, end)| completed.get(task).is_some_and(|it| it != end));
             completed.retain(|_, status| status.state == TaskState::Complete);
             // Acknowledged reports do no harm, so they stay until the next write.
-            if completed.keys().all(|task| saved.contains_key(task)) {
+            if !is_withdrawn && completed.keys().all(|task| saved.contains_key(task)) {
                 continue;
             }
             match self.write(&completed).await {

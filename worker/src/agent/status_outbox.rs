@@ -40,7 +40,7 @@ pub async fn keep_outbox(
 fn add(outbox: &watch::Sender<Outbox>, report: TaskReport) {
     outbox.send_modify(|outbox| {
         let known = outbox.entry(report.task).or_insert_with(|| report.status.clone());
-        if is_news(known, &report.status) {
+        if is_news(known, &report.status) || report.status.withdraws(known) {
             *known = report.status;
         }
     });

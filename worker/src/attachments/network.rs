@@ -61,6 +61,10 @@ impl<N: Network> Network for WithContainers<N> {
         outcome
     }
 
+    fn set_dead_tasks(&mut self, tasks: BTreeSet<TaskId>) {
+        self.inner.set_dead_tasks(tasks);
+    }
+
     async fn changed(&mut self) {
         tokio::select! {
             () = self.inner.changed() => {}

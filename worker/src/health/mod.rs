@@ -3,7 +3,7 @@
 //!
 //! `/healthz` responds as long as the daemon runs. `/readyz` returns 200 while the node can take
 //! traffic: its data plane is programmed, and it is not drained, isolated or removed. Managers need not
-//! be reachable, since a node keeps carrying traffic without them.
+//! be reachable, since a node keeps carrying traffic without them, for as long as it has backends.
 //!
 //! `/metrics` knows its clients only by their addresses, so the metrics contain only names and
 //! numbers, never secrets, environments, commands or client addresses.
@@ -19,12 +19,25 @@ pub use metrics_page::MetricsPage;
 pub use server::{Metrics, serve};
 
 use crate::agent::Membership;
+use crate::desired::Desired;
+use crate::network::peers::{PeerHealth, reaches_no_backend};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use tokio::sync::watch;
+use weft_proto::NodeId;
+use weft_proto::metrics::OpenCount;
 
 /// The state that readiness depends on.
 #[derive(Clone, Debug)]
 pub struct Health {
+    /// This node.
+    pub me: NodeId,
+    /// Its assignments.
+    pub desired: watch::Receiver<Arc<Desired>>,
+    /// What it knows from other nodes.
+    pub peers: watch::Receiver<PeerHealth>,
+    /// Its sessions with managers.
+    pub sessions: OpenCount,
     /// The revision applied to the kernel; 0 before the first one.
     pub applied: watch::Receiver<u64>,
     /// The node's membership, as managers report it.
@@ -63,6 +76,15 @@ pub enum NotReady {
     /// It could pass requests only to its own tasks.
     #[error("it reaches no other node")]
     Isolated,
+    /// Only other nodes serve published ports and routes.
+    #[error("it is no ingress node")]
+    NoIngress,
+    /// Its backends may have been replaced.
+    #[error("it reaches no manager, and other nodes have a newer state")]
+    Outdated,
+    /// As after a reboot, since only managers have the keys of its tunnel.
+    #[error("it reaches no manager, and no task behind a published port or route")]
+    NoBackend,
     /// A user has drained the node.
     #[error("it is drained")]
     Drained,
@@ -91,6 +113,26 @@ impl Health {
         }
         if *self.forwarding_off.borrow() {
             return Err(NotReady::ForwardingOff);
+        }
+        let desired = Arc::clone(&self.desired.borrow());
+        let peers = self.peers.borrow().clone();
+        let has_own_ports = desired.tasks.values().any(|task| {
+            (task.spec.options.host_network || !task.spec.host_ports.is_empty())
+                && task.is_wanted()
+                && !peers.news.dead_tasks.contains(&(self.me, task.id))
+        });
+        if !has_own_ports && desired.peers.get(&self.me).is_some_and(|it| it.no_ingress) {
+            return Err(NotReady::NoIngress);
+        }
+        // A manager knows better than a peer, and replaces dead backends within seconds.
+        if self.sessions.now() > 0 {
+            return Ok(());
+        }
+        if peers.news.down_at > desired.revision {
+            return Err(NotReady::Outdated);
+        }
+        if !has_own_ports && reaches_no_backend(&desired, &peers) {
+            return Err(NotReady::NoBackend);
         }
         Ok(())
     }

@@ -23,6 +23,10 @@ fn member(drained: bool) -> Membership {
 
 fn health(applied: u64, membership: Membership) -> Health {
     Health {
+        me: crate::fixture::node_id(),
+        desired: watch::channel(Arc::default()).1,
+        peers: watch::channel(Default::default()).1,
+        sessions: Default::default(),
         applied: watch::channel(applied).1,
         membership: watch::channel(membership).1,
         rules_missing: watch::channel(false).1,
@@ -63,6 +67,22 @@ fn a_node_is_not_ready_while_its_firewall_rules_are_missing_or_forwarding_is_off
     let health =
         Health { forwarding_off: watch::channel(true).1, ..self::health(7, member(false)) };
     assert_eq!(health.ready(), Err(NotReady::ForwardingOff));
+}
+
+#[test]
+fn a_peer_can_call_a_node_outdated_only_while_that_has_no_manager() {
+    let mut peers = crate::network::peers::PeerHealth::default();
+    peers.news.down_at = 8;
+    let at = |revision| Health {
+        desired: watch::channel(Arc::new(crate::fixture::desired(revision, []))).1,
+        peers: watch::channel(peers.clone()).1,
+        ..health(7, member(false))
+    };
+    assert_eq!(at(8).ready(), Ok(()));
+    let behind = at(7);
+    assert_eq!(behind.ready(), Err(NotReady::Outdated));
+    let _session = behind.sessions.open();
+    assert_eq!(behind.ready(), Ok(()));
 }
 
 #[tokio::test]

@@ -7,9 +7,8 @@ use super::progress::{DRAIN_TIMEOUT, Progress};
 use super::{RouterError, Supervisor, process};
 use crate::desired::Desired;
 use crate::http_router::control_socket::{Reports, send};
-use crate::network::peers::{PeerHealth, eject, prefer_near};
+use crate::network::peers::{PeerHealth, eject, prefer_near, without_dead_tasks};
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 use std::future::pending;
 use std::io;
 use std::sync::Arc;
@@ -132,12 +131,13 @@ async fn send_updates(
     let mut told: Option<Arc<Desired>> = None;
     loop {
         let now = Arc::clone(&desired.borrow_and_update());
-        let silent = silent(&peers.borrow_and_update());
-        let without = match prefer_near(eject(&now, &silent), me) {
+        let health = peers.borrow_and_update().clone();
+        let changed = |state: Cow<'_, Desired>| match state {
             Cow::Borrowed(_) => None,
-            Cow::Owned(without) => Some(Arc::new(without)),
+            Cow::Owned(state) => Some(Arc::new(state)),
         };
-        let now = without.unwrap_or(now);
+        let now = changed(without_dead_tasks(&now, &health.news.dead_tasks)).unwrap_or(now);
+        let now = changed(prefer_near(eject(&now, &health.unresponsive()), me)).unwrap_or(now);
         let step = match &told {
             Some(told) => delta(told, &now),
             None => {
@@ -169,10 +169,6 @@ async fn send_updates(
             changed = peers.changed() => if changed.is_err() { pending().await },
         }
     }
-}
-
-fn silent(peers: &PeerHealth) -> BTreeSet<NodeId> {
-    peers.iter().filter(|(_, state)| !state.answers).map(|(node, _)| *node).collect()
 }
 
 /// Handles the reports of the process until it exits.

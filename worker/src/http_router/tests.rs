@@ -67,7 +67,7 @@ impl Node {
         let (kernel, kernel_rx) = watch::channel(0);
         let (applied_tx, applied) = watch::channel(0);
         let stop = CancellationToken::new();
-        let (peers, peers_rx) = watch::channel(PeerHealth::new());
+        let (peers, peers_rx) = watch::channel(PeerHealth::default());
         let running = tokio::spawn(run(
             config,
             (weft_proto::NodeId::from_entropy(1), dir.path()),

@@ -113,7 +113,7 @@ impl AgentMetrics {
     fn write_peers(&self, page: &mut Page) {
         let (desired, paths) = (Arc::clone(&self.desired.borrow()), self.paths.borrow().clone());
         let hostname = |node| Some(desired.peers.get(node)?.hostname.as_str());
-        let backends = self.peers.borrow().clone();
+        let backends = self.peers.borrow().nodes.clone();
         let mut known: BTreeMap<_, _> = paths
             .iter()
             .filter_map(|(node, path)| {
@@ -167,7 +167,11 @@ mod tests {
             applied: watch::channel(6).1,
             counts: RoundCounts::default(),
             repairs: watch::channel(2).1,
-            peers: watch::channel(PeerHealth::from([(NodeId::from_entropy(4), silent)])).1,
+            peers: watch::channel(PeerHealth {
+                nodes: [(NodeId::from_entropy(4), silent)].into(),
+                ..PeerHealth::default()
+            })
+            .1,
             paths: watch::channel(PeerPaths::new()).1,
             certificate: None,
         };

@@ -40,6 +40,7 @@ pub mod host_network;
 pub mod ingress;
 pub mod kernel_settings;
 pub mod kernel_tables;
+mod lost_tasks;
 mod mac;
 mod netns_paths;
 pub mod node_networks;

@@ -18,6 +18,9 @@ use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::object::Task;
 use weft_proto::{NetworkId, NodeId, TaskId};
 
+/// Largest number of other nodes that get a copy of a broadcast. The sender's node encrypts each.
+const FLOODED_NODES_MAX: usize = 64;
+
 /// This node's identity and underlay.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalNode {
@@ -92,6 +95,8 @@ pub struct Overlay {
     pub remotes: BTreeMap<IpAddr, Remote>,
     /// Nodes that have these endpoints.
     pub nodes: BTreeSet<NodeId>,
+    /// Addresses of the nodes that get the broadcast and multicast of local tasks.
+    pub flooded: BTreeSet<IpAddr>,
 }
 
 /// A link of a task.
@@ -141,6 +146,8 @@ pub struct TaskNet {
     pub own_firewall: bool,
     /// True if it starts with IPv4 forwarding on, as a VPN server does under Docker.
     pub forwards: bool,
+    /// True if its broadcast and multicast go to its first network, as under Docker.
+    pub broadcasts: bool,
 }
 
 /// Services that a task can reach. Tasks on the same networks share the view.
@@ -215,6 +222,11 @@ pub fn node_networks(
     for overlay in wanted.overlays.values_mut() {
         let local: BTreeSet<_> = overlay.ports.values().map(|port| port.mac).collect();
         overlay.remotes.retain(|_, remote| !local.contains(&remote.mac));
+        let broadcasts =
+            |task: &TaskId| matches!(wanted.tasks.get(task), Some(Ok(net)) if net.broadcasts);
+        if overlay.nodes.len() <= FLOODED_NODES_MAX && overlay.ports.keys().any(broadcasts) {
+            overlay.flooded.extend(overlay.remotes.values().map(|remote| remote.node));
+        }
     }
     *cache = views.into_cache();
     wanted
@@ -263,6 +275,7 @@ fn overlay(
         ports: BTreeMap::new(),
         remotes,
         nodes,
+        flooded: BTreeSet::new(),
     }
 }
 
@@ -321,7 +334,11 @@ fn task_net(
         standalone: task.standalone.is_some(),
         own_firewall: super::task::may_have_firewall(task),
         forwards: super::task::may_have_firewall(task) && task.defaults.follows_compose(),
+        broadcasts: task.defaults.follows_compose() && task.standalone.is_none(),
     };
+    if task.stack.is_none() || !task.defaults.follows_compose() {
+        net.services.vips.callers = Arc::default();
+    }
     net.services.names =
         views.with_own_names(task, &net.links, net.services.names).with_links(task.spec.links());
     net

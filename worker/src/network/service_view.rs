@@ -9,6 +9,7 @@ use super::node_networks::{ServiceView, TaskLink};
 use super::task::vip::{TaskVips, Vip, Vips};
 use crate::desired::Desired;
 use crate::network::dns::DnsTable;
+use crate::network::task::vip::Callers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -51,6 +52,8 @@ struct NetworkView {
     names: Names,
     /// The services whose tasks are in more than one slot.
     replicated: BTreeSet<ServiceId>,
+    /// The tasks of the other services.
+    callers: Callers,
 }
 
 /// Everything that the view of a network depends on.
@@ -181,12 +184,14 @@ impl<'a> ServiceViews<'a> {
         };
         let names = parts.iter().map(|part| Arc::clone(&part.names.common)).collect();
         let mut names = Arc::new(DnsTable::in_order(names));
+        let mut callers = Arc::new(parts.iter().flat_map(|part| part.callers.clone()).collect());
         if let Some(earlier) = self.earlier.views.get(&ids) {
+            reuse(&mut callers, &earlier.vips.callers);
             reuse(&mut shared, &earlier.vips.shared);
             reuse(&mut names, &earlier.names);
         }
         let view = ServiceView {
-            vips: TaskVips { shared, own: Vips::new(), subsets: Vips::new() },
+            vips: TaskVips { shared, own: Vips::new(), subsets: Vips::new(), callers },
             names,
         };
         self.known.views.insert(ids, view.clone());
@@ -245,11 +250,21 @@ impl<'a> ServiceViews<'a> {
             }
         }
         let mut slots = BTreeMap::new();
-        let replicated = endpoints_of(desired, network.id)
+        let replicated: BTreeSet<_> = endpoints_of(desired, network.id)
             .filter(|one| *slots.entry(one.service).or_insert(&one.name) != &one.name)
             .map(|one| one.service)
             .collect();
-        NetworkView { source, vips, names, replicated }
+        let callers = endpoints_of(desired, network.id)
+            .filter(|one| !replicated.contains(&one.service))
+            .filter_map(|one| {
+                let service = desired.services.get(&(network.id, one.service))?;
+                Some(
+                    addresses(desired, network, one).zip(virtual_addresses(self.networks, service)),
+                )
+            })
+            .flatten()
+            .collect();
+        NetworkView { source, vips, names, replicated, callers }
     }
 }
 

@@ -59,13 +59,24 @@ impl MachineStop {
             seen.exit().is_none() || self.stopped_earlier.contains(task)
         };
         let tasks = runtime.observe().into_iter().filter(is_stopped);
-        let text: String = tasks.map(|(task, _)| format!("{task}\n")).collect();
+        self.record(tasks.map(|(task, _)| task));
+        self.requested.cancel();
+        self.done.cancelled().await;
+    }
+
+    /// Lets a task that the last shutdown stopped run again.
+    pub(crate) fn resume(&mut self, task: TaskId) {
+        if Arc::make_mut(&mut self.stopped_earlier).remove(&task) {
+            self.record(self.stopped_earlier.iter().copied());
+        }
+    }
+
+    fn record(&self, stopped: impl Iterator<Item = TaskId>) {
+        let text: String = stopped.map(|task| format!("{task}\n")).collect();
         if let Some(Err(error)) = self.file.as_ref().map(|it| durable::replace(it, text.as_bytes()))
         {
             warn!(%error, "cannot record which tasks the shutdown stops");
         }
-        self.requested.cancel();
-        self.done.cancelled().await;
     }
 
     /// Returns the desired state without the tasks that this shutdown stops, or the last one has. There

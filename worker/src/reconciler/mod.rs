@@ -5,6 +5,7 @@
 //! trigger a round; a missed one costs time, not correctness.
 
 mod active_tasks;
+mod local_restart;
 mod machine_stop;
 mod problems;
 mod round_counts;
@@ -22,6 +23,7 @@ use crate::task::{
     TaskView, add_hosts, launch, missing_file, next_step, rejected, set_dns_options, stop_policy,
 };
 use futures::FutureExt;
+use local_restart::LocalRestarts;
 use problems::Problems;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -31,6 +33,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
+use weft_proto::metrics::OpenCount;
 use weft_proto::object::{Task, TaskStatus};
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::{FileRef, HealthCheck};
@@ -86,6 +89,8 @@ pub struct ReconcilerConfig<N> {
     pub applied: watch::Sender<u64>,
     /// Stops all tasks before the machine shuts down.
     pub machine_stop: MachineStop,
+    /// The sessions with managers.
+    pub sessions: OpenCount,
     /// Counts rounds and terminated tasks.
     pub counts: RoundCounts,
     /// Provides timestamps for reports.
@@ -106,6 +111,9 @@ pub struct Reconciler<N> {
     health_checker: HealthChecker,
     port_readiness: PortReadiness,
     tasks: BTreeMap<TaskId, TaskRecord>,
+    local_restarts: LocalRestarts,
+    /// The tasks that the network knows to be dead.
+    dead: BTreeSet<TaskId>,
     problems: Problems,
     /// The last reported progress of tasks that are being prepared.
     progress: BTreeMap<TaskId, String>,
@@ -138,6 +146,20 @@ struct TaskRecord {
     exit_reported: bool,
 }
 
+impl TaskRecord {
+    fn of(task: &Task) -> Self {
+        TaskRecord {
+            reported: task.status.state,
+            shown: task.status.state,
+            stop: stop_policy(task),
+            network_failing_since: None,
+            stopping_since: None,
+            waits_for_file: false,
+            exit_reported: false,
+        }
+    }
+}
+
 impl<N: Network> Reconciler<N> {
     /// Creates a reconciler that has no state yet.
     pub fn new(config: ReconcilerConfig<N>) -> Self {
@@ -151,6 +173,8 @@ impl<N: Network> Reconciler<N> {
             port_readiness: PortReadiness::new(Arc::clone(&config.runtime), config.listen_timeout),
             config,
             tasks: BTreeMap::new(),
+            local_restarts: LocalRestarts::default(),
+            dead: BTreeSet::new(),
             problems: Problems::default(),
             progress: BTreeMap::new(),
             settled: None,
@@ -163,11 +187,12 @@ impl<N: Network> Reconciler<N> {
         let mut hints = self.config.runtime.changes();
         while !shutdown.is_cancelled() {
             hints.mark_unchanged();
-            let desired = Arc::clone(&self.config.desired.borrow_and_update());
+            let assigned = Arc::clone(&self.config.desired.borrow_and_update());
             let machine_stops = self.config.machine_stop.is_requested();
-            let desired = self.config.machine_stop.apply(desired);
+            let desired = self.config.machine_stop.apply(Arc::clone(&assigned));
             let begun = Instant::now();
             let retry = self.round(&desired).await;
+            let retry = retry.into_iter().chain(self.repair_locally(&assigned)).min();
             self.config.counts.rounds.observe(begun.elapsed());
             let retry = async {
                 match retry {
@@ -243,6 +268,37 @@ impl<N: Network> Reconciler<N> {
             .into_iter()
             .flatten()
             .min()
+    }
+
+    /// Withdraws and restarts the tasks whose end no manager records. Returns the time of the next round.
+    fn repair_locally(&mut self, assigned: &Desired) -> Option<Instant> {
+        let (now, has_session) = (Instant::now(), self.config.sessions.now() > 0);
+        let reported = |task| self.tasks.get(&task).map(|record| record.reported);
+        let mut plan = self.local_restarts.plan(assigned, reported, has_session, now);
+        if plan.dead != self.dead {
+            self.config.network.set_dead_tasks(plan.dead.clone());
+            (self.dead, self.settled, plan.next) = (plan.dead, None, Some(now));
+        }
+        if plan.restart.is_empty() || self.config.machine_stop.is_requested() {
+            return plan.next;
+        }
+        let seen = self.config.runtime.observe();
+        for id in plan.restart {
+            let Some((task, record)) = assigned.tasks.get(&id).zip(self.tasks.get_mut(&id)) else {
+                continue;
+            };
+            if seen.contains_key(&id) {
+                self.controller.begin(id, Job::Remove(record.stop));
+            } else if !self.controller.is_busy(id) {
+                warn!(task = %id, name = %task.name(), "no manager replaces the task; restarting it in place");
+                *record = TaskRecord { reported: TaskState::Accepted, ..TaskRecord::of(task) };
+                self.controller.retain(|other| other != id);
+                self.config.machine_stop.resume(id);
+                self.local_restarts.restarted(task, now);
+                plan.next = Some(now);
+            }
+        }
+        plan.next
     }
 
     /// Takes the next steps of all tasks, and sends their status reports. No task starts without the
@@ -339,22 +395,17 @@ impl<N: Network> Reconciler<N> {
         });
         let tasks = &mut self.tasks;
         for task in desired.tasks.values() {
-            let fresh = TaskRecord {
-                reported: task.status.state,
-                shown: task.status.state,
-                stop: stop_policy(task),
-                network_failing_since: None,
-                stopping_since: None,
-                waits_for_file: false,
-                exit_reported: false,
-            };
+            let fresh = TaskRecord::of(task);
             let record = tasks.entry(task.id).or_insert(fresh);
             // A cluster that was restored from a backup has to hear the rest again. The task is never
             // started again, since it still counts as having been started.
-            if task.status.state < std::mem::replace(&mut record.shown, task.status.state) {
+            if task.status.state < record.shown {
                 record.reported = record.reported.min(TaskState::Starting);
             }
-            record.reported = record.reported.max(task.status.state);
+            // Only when it is news, since a task that restarts in place goes through its states again.
+            if std::mem::replace(&mut record.shown, task.status.state) != record.shown {
+                record.reported = record.reported.max(task.status.state);
+            }
             record.stop = fresh.stop;
             record.stopping_since = match task.desired {
                 DesiredState::Running => None,

@@ -125,6 +125,7 @@ impl<R: Runtime + 'static> World<R> {
         let watched = desired_rx.clone();
         tokio::spawn(machine_stop.clone().watch(runtime.clone(), watched, stop.clone()));
         let reconciler = Reconciler::new(ReconcilerConfig {
+            sessions: Default::default(),
             desired: desired_rx,
             node: node_facts(),
             resolv_conf: watch::channel(ResolvConf::default()).1,

@@ -241,6 +241,9 @@ impl Runner {
             Job::Prepare(launch) => self.prepare(*launch).await.map(drop),
             Job::Start(launch) => {
                 if self.prepare(*launch).await? && self.may_start(task).await {
+                    if let Some(logs) = &self.logs {
+                        logs.resume(task).await;
+                    }
                     runtime.start(task).await?;
                 }
                 Ok(())

@@ -61,7 +61,7 @@ pub enum TaskStep {
 }
 
 /// Decides the next step for a task. A task that has terminated, on this node or according to the
-/// cluster, is never started again: a restart is a new task.
+/// cluster, is never started again: a restart is a new task, or the reconciler takes its end back.
 pub fn next_step(view: &TaskView<'_>) -> TaskStep {
     if view.reported.is_terminal() {
         return match view.seen {

@@ -142,7 +142,9 @@ impl NodeData {
             && task.data_mounts(None).iter().any(|mount| {
                 mount.writable && mount.volume.is_some() && is_empty(inventory, &mount.source)
             });
-        let number = if has_new_volume { inventory.next_number() } else { 0 };
+        // Of a task that restarts in place, the managers know that already.
+        let is_first_start = task.status.state < weft_proto::task_state::TaskState::Running;
+        let number = if has_new_volume && is_first_start { inventory.next_number() } else { 0 };
         let saved = inventory.save().await;
         saved.map_err(|error| format!("cannot record which data it uses: {error}"))?;
         self.publish(inventory);

@@ -138,6 +138,7 @@ impl Node {
         let (applied, _) = watch::channel(0);
         let stop = CancellationToken::new();
         let reconciler = Reconciler::new(ReconcilerConfig {
+            sessions: Default::default(),
             desired: desired_rx,
             node: NodeFacts {
                 console_dir: "/run/weft/console".into(),

@@ -323,6 +323,17 @@ pub(super) fn backend(view: &State, task: &Task) -> Option<Ipv4Addr> {
     task.ingress_addr.filter(|_| is_ready(task, node.status.state))
 }
 
+/// Checks whether a task is gone for good without having closed its connections: it was ended while its
+/// node was down, or lost in a reboot.
+pub(super) fn is_lost(view: &State, task: &Task) -> bool {
+    let node = || assigned_node(task).and_then(|id| view.node(id));
+    task.status.state == TaskState::Orphaned
+        || task.desired != DesiredState::Running
+            && !task.status.state.is_terminal()
+            && !task.is_suspended()
+            && node().is_some_and(|node| node.status.state == NodeState::Down)
+}
+
 pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
     let node = view.node(id)?;
     let settings = &view.cluster()?.settings;
@@ -338,6 +349,13 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
         data_ports: settings.data_ports,
         ipv6: node.description.ipv6,
         public_ports: public_ports::of_node(view, id),
+        down: node.status.state == NodeState::Down,
+        no_ingress: !view.is_ingress_node(id),
+        lost_tasks: view
+            .tasks_of_node(id)
+            .filter(|task| is_lost(view, task))
+            .map(|task| (task.id, task.ingress_addr))
+            .collect(),
         ipv6_addrs: node.description.ipv6_addrs.clone(),
         ipv4_addrs: node.description.ipv4_nets.iter().map(Ipv4Net::addr).collect(),
         metrics_clients: settings.strict_access.then(|| settings.metrics_clients.clone()),

@@ -176,7 +176,12 @@ impl DeltaBuilder<'_> {
         if attached(self.old, old) != attached(self.new, new) {
             self.delta.reattached.extend(was.into_iter().chain(is));
         }
-        if old.into_iter().chain(new).any(|task| !task.spec.host_ports.is_empty()) {
+        let is_of_peer = |state, task: Option<&Arc<Task>>| {
+            task.is_some_and(|task| {
+                !task.spec.host_ports.is_empty() || assignment::is_lost(state, task)
+            })
+        };
+        if is_of_peer(self.old, old) || is_of_peer(self.new, new) {
             was.into_iter().chain(is).for_each(|node| self.peer(node));
         }
         self.tasks.insert(id);
@@ -233,7 +238,7 @@ impl DeltaBuilder<'_> {
     }
 
     fn peer(&mut self, id: NodeId) {
-        if peer(self.old, id) != peer(self.new, id) {
+        if !self.delta.peers.contains(&id) && peer(self.old, id) != peer(self.new, id) {
             self.delta.peers.insert(id);
         }
     }

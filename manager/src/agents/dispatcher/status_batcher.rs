@@ -113,7 +113,10 @@ impl Reporter {
         let mut waiting = self.waiting.lock();
         for (key, report) in reports {
             if self.sessions.is_live(key.0, report.session) {
-                keep_newer(&mut waiting, key, report);
+                // What has arrived in the meantime is the later of the two.
+                if let Some(later) = waiting.insert(key, report) {
+                    keep_newer(&mut waiting, key, later);
+                }
             }
         }
     }
@@ -227,9 +230,10 @@ pub(super) fn in_turn(
 }
 
 fn keep_newer(waiting: &mut Reports, key: ReportKey, report: Report) {
-    let newer = waiting
-        .get(&key)
-        .is_none_or(|old| (old.status.state, old.session) <= (report.status.state, report.session));
+    let newer = waiting.get(&key).is_none_or(|old| {
+        old.session <= report.session && report.status.withdraws(&old.status)
+            || (old.status.state, old.session) <= (report.status.state, report.session)
+    });
     if newer {
         waiting.insert(key, report);
     }

@@ -45,6 +45,7 @@ impl VipClient {
                 standalone: false,
                 own_firewall: false,
                 forwards: false,
+                broadcasts: false,
             },
             balancer,
             number,

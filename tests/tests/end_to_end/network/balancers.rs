@@ -88,10 +88,11 @@ fn haproxy_in_front_sends_nothing_to_a_drained_node_and_loses_no_request() -> an
     for node in ["n1", "n4"] {
         assert_eq!(health(&cluster, node, "readyz")?, "ready\n200");
     }
-    let mut config = format!(
-        "{HAPROXY}frontend f\n  bind :{FRONT}\n  default_backend nodes\nbackend nodes\n  \
-         option httpchk GET /readyz\n  default-server check port {HEALTH_PORT} inter 200ms fall 1 rise 1\n"
-    );
+    let manual = include_str!("../../../../docs/guides/published-ports.md");
+    let recipe =
+        manual.split("```").find_map(|it| it.split_once("  server n1 ")).context("no recipe")?.0;
+    let mut config =
+        format!("{HAPROXY}frontend f\n  bind :{FRONT}\n  default_backend nodes{recipe}");
     for node in cluster.nodes() {
         config.push_str(&format!("  server {} {}:8000\n", node.name(), node.addr()));
     }

@@ -189,3 +189,39 @@ fn a_client_that_has_finished_sending_gets_an_answer_after_more_than_a_minute() 
     assert_eq!([inside?, outside?.stdout], ["done\n"; 2]);
     cluster.down()
 }
+
+#[test]
+fn in_a_stack_the_only_replica_connects_from_the_address_of_its_name() -> anyhow::Result<()> {
+    let cluster = start("callers", 1)?;
+    let server =
+        "socat -t9 TCP4-LISTEN:7,fork SYSTEM:'head -c 99999 >/dev/null; echo $SOCAT_PEERADDR'";
+    create(&cluster, "cache --label weft.stack=shop --constraint node.role==worker", server)?;
+    create(&cluster, "web --constraint node.role==manager", "sleep 999")?;
+    let seen = || sh(&cluster, "web.1", "head -c 99999 /dev/zero | socat -t9 - TCP:cache:7").ok();
+    for (change, name) in [("--force", "web"), ("--replicas 2", "web.1"), ("--replicas 1", "web")] {
+        weft(&cluster, &format!("service update {change} web"))?;
+        let address = sh(&cluster, "cache.1", &format!("dig +short {name}"))?;
+        cluster.wait(&format!("a call from {name}"), || seen().filter(|it| *it == address))?;
+    }
+    cluster.down()
+}
+
+#[test]
+fn broadcast_and_multicast_reach_the_tasks_of_all_nodes_once() -> anyhow::Result<()> {
+    let cluster = start("broadcast", 2)?;
+    let server = "socat -t9 UDP4-RECVFROM:7,fork,ip-add-membership=239.1.2.3:0.0.0.0 SYSTEM:'read line; hostname'";
+    create(&cluster, "peer --mode global", server)?;
+    create(&cluster, "caller --constraint node.role==manager", "sleep 999")?;
+    for count in [3, 2] {
+        for to in ["255.255.255.255:7,broadcast", "239.1.2.3:7"] {
+            let answers = cluster.wait(&format!("{count} answers to {to}"), || {
+                let answers =
+                    sh(&cluster, "caller.1", &format!("echo | socat -t2 - UDP4-DATAGRAM:{to}"));
+                answers.ok().filter(|it| distinct(it.lines()).len() == count)
+            })?;
+            assert_eq!(answers.lines().count(), count, "{answers}");
+        }
+        weft(&cluster, "node update --availability drain n3")?;
+    }
+    cluster.down()
+}

@@ -14,3 +14,4 @@ pub(crate) mod secrets;
 pub(crate) mod services;
 pub(crate) mod starting_tasks;
 pub(crate) mod stored_images;
+mod without_quorum;

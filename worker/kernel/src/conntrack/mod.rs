@@ -3,8 +3,10 @@
 //! backend.
 
 mod flush;
+mod mark;
 
 pub use flush::{Translation, Transport, flush_translations};
+pub use mark::mark_connections;
 
 use crate::netns::{Netns, NetnsError};
 use crate::nft::wire;

@@ -32,6 +32,9 @@ impl PortFlags {
         neigh_suppress: true,
     };
 
+    /// The same, but it passes on broadcast and multicast.
+    pub const REMOTE_FLOODING: Self = Self { mcast_flood: true, bcast_flood: true, ..Self::REMOTE };
+
     /// Port of a local endpoint with a static entry: receives broadcasts of its neighbours.
     pub const LOCAL: Self = Self {
         learning: false,

@@ -1,6 +1,10 @@
 //! Manages forwarding entries (FDB) of bridges and VXLAN devices: the port or tunnel endpoint that
 //! frames for an Ethernet address are sent to.
 
+use futures::StreamExt;
+use rtnetlink::packet_core::{
+    NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload,
+};
 use std::net::IpAddr;
 
 use nix::errno::Errno;
@@ -13,11 +17,16 @@ use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 use super::neighbour::{read_ip, read_mac};
 use super::{Device, Mac, NetlinkError, Operation, ignore_errnos};
 
+/// Address of the entries of a VXLAN device that apply to frames without one of their own.
+const DEFAULT: Mac = Mac([0; 6]);
+
 /// Target of a forwarding entry, and its origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum FdbVia {
     /// The VXLAN device sends frames to the tunnel endpoint at this address.
     Tunnel(IpAddr),
+    /// The VXLAN device sends a copy of each broadcast to the tunnel endpoint at this address.
+    Flood(IpAddr),
     /// The bridge sends frames out of this port; static entry.
     Port,
     /// The bridge sends frames out of this port; learned from traffic.
@@ -55,6 +64,36 @@ impl Device {
     /// Fails if the kernel rejects the request.
     pub async fn delete_tunnel_entry(&self, mac: Mac) -> Result<(), NetlinkError> {
         self.delete_entry(mac, NeighbourFlags::Own).await
+    }
+
+    /// Makes this VXLAN device copy broadcast and multicast frames to one more tunnel endpoint.
+    ///
+    /// # Errors
+    /// Fails if the kernel rejects the request.
+    pub async fn add_flood_entry(&self, to: IpAddr) -> Result<(), NetlinkError> {
+        // rtnetlink can only create and replace entries.
+        let mut request =
+            NetlinkMessage::from(RouteNetlinkMessage::NewNeighbour(self.flood_entry(to)));
+        request.header.flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE | NLM_F_APPEND;
+        let mut handle = self.netlink().handle.clone();
+        let response = async {
+            let answer = handle.request(request)?.next().await;
+            if let Some(NetlinkPayload::Error(error)) = answer.map(|it| it.payload) {
+                return Err(rtnetlink::Error::NetlinkError(error));
+            }
+            Ok(())
+        }
+        .await;
+        let operation = || Operation::SetForwarding { link: self.name().clone(), mac: DEFAULT };
+        self.netlink().with_operation(operation, response)
+    }
+
+    /// Deletes such an entry. Idempotent.
+    ///
+    /// # Errors
+    /// Fails if the kernel rejects the request.
+    pub async fn delete_flood_entry(&self, to: IpAddr) -> Result<(), NetlinkError> {
+        self.send_deletion(DEFAULT, self.flood_entry(to)).await
     }
 
     /// Adds a static entry that makes the bridge send frames for `mac` to this port, even if the
@@ -107,8 +146,16 @@ impl Device {
         self.netlink().handle.neighbours().add_bridge(self.index().0, &mac.0)
     }
 
+    fn flood_entry(&self, to: IpAddr) -> NeighbourMessage {
+        std::mem::take(self.entry(DEFAULT).destination(to).flags(NeighbourFlags::Own).message_mut())
+    }
+
     async fn delete_entry(&self, mac: Mac, at: NeighbourFlags) -> Result<(), NetlinkError> {
         let message = std::mem::take(self.entry(mac).flags(at).message_mut());
+        self.send_deletion(mac, message).await
+    }
+
+    async fn send_deletion(&self, mac: Mac, message: NeighbourMessage) -> Result<(), NetlinkError> {
         let response = self.netlink().handle.neighbours().del(message).execute().await;
         let response = ignore_errnos(response, &[Errno::ENOENT, Errno::ENODEV]);
         let operation = || Operation::DeleteForwarding { link: self.name().clone(), mac };
@@ -128,7 +175,7 @@ fn read(message: &NeighbourMessage) -> Option<FdbEntry> {
     }
     let state = message.header.state;
     let via = if let Some(to) = tunnel {
-        FdbVia::Tunnel(to)
+        if mac == Some(DEFAULT) { FdbVia::Flood(to) } else { FdbVia::Tunnel(to) }
     } else if message.header.flags.contains(NeighbourFlags::Own) {
         // The device's own multicast groups, not configured entries.
         return None;

@@ -86,6 +86,7 @@ impl<'a> Compiler<'a> {
                 self.write(*target);
             }
             Expr::Dnat(destination) => self.dnat(destination),
+            Expr::SnatByMap { v6, map } => self.snat(*v6, map),
             Expr::Redirect(port) => {
                 if let Some(port) = port {
                     self.immediate(FIRST, &Value::Port(*port));
@@ -294,6 +295,16 @@ impl<'a> Compiler<'a> {
             if port {
                 wire.number(5, second);
             }
+        });
+    }
+
+    fn snat(&mut self, v6: bool, map: &str) {
+        self.load(&[if v6 { Field::Ip6Source } else { Field::Ip4Source }]);
+        self.lookup(map, None, false, true);
+        self.emit("nat", |wire| {
+            wire.number(1, 0); // source
+            wire.number(2, if v6 { 10 } else { 2 });
+            wire.number(3, FIRST);
         });
     }
 

@@ -52,6 +52,13 @@ pub enum Expr {
     /// Rewrites the destination and ends the rule; without an element in the map the next rule
     /// is tried.
     Dnat(Destination),
+    /// Rewrites the source to the element that a map has for it, if any.
+    SnatByMap {
+        /// True for IPv6.
+        v6: bool,
+        /// The map's name.
+        map: String,
+    },
     /// Rewrites the destination to this host's own address, keeping the port when `None`.
     Redirect(Option<u16>),
     /// Rewrites the source to the address of the outgoing interface.

@@ -41,6 +41,10 @@ pub trait Network: Send {
         active: &BTreeSet<TaskId>,
     ) -> impl Future<Output = ReconcileOutcome> + Send;
 
+    /// Names this node's tasks that do not serve, although the managers say so. From the next round on,
+    /// no node sends them new connections.
+    fn set_dead_tasks(&mut self, _tasks: BTreeSet<TaskId>) {}
+
     /// Returns when another round is needed although the desired state is the same, such as after
     /// drift or the failure of a peer. Cancel-safe.
     fn changed(&mut self) -> impl Future<Output = ()> + Send {

@@ -57,7 +57,7 @@ impl Forwarding {
         let fdb = devices.vxi.fdb().await?;
         let tunnel_entries = fdb.iter().filter_map(|entry| match entry.via {
             FdbVia::Tunnel(to) => Some((entry.mac, to)),
-            FdbVia::Port | FdbVia::Learnt | FdbVia::Own => None,
+            FdbVia::Flood(_) | FdbVia::Port | FdbVia::Learnt | FdbVia::Own => None,
         });
         Ok(Self {
             neighbours: permanent.collect(),

@@ -138,6 +138,7 @@ fn forward(rules: &mut Ruleset, mesh: &Mesh) {
     rules.chain(
         Chain::base("forw", ChainType::Filter, Hook::Forward, 0).dropping(),
         node_access::revoke().into_iter().chain([
+            crate::network::lost_tasks::reset_rule(),
             vec![Expr::established(), Expr::accept()],
             vec![Expr::one_of(Field::InputName, from_others), Expr::oifname(TASKS), Expr::accept()],
             vec![Expr::iifname(HOST0), Expr::oifname(VXI), Expr::accept()],

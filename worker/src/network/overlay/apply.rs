@@ -59,7 +59,9 @@ pub async fn ensure(
         .await
         .map_err(|cause| NetworkError::Rules { of: of(), cause })?;
     let (bridge, tunnel) = specs(wanted).map_err(named)?;
-    ensure_devices(host, netlink, &bridge, &tunnel).await.map_err(failed)
+    let flags =
+        if wanted.flooded.is_empty() { PortFlags::REMOTE } else { PortFlags::REMOTE_FLOODING };
+    ensure_devices(host, netlink, &bridge, &tunnel, flags).await.map_err(failed)
 }
 
 /// Disables `br_netfilter` in the namespace, which another program may have enabled by default.
@@ -94,6 +96,7 @@ async fn ensure_devices(
     netlink: Netlink,
     bridge: &BridgeSpec,
     tunnel: &VxlanSpec,
+    flags: PortFlags,
 ) -> Result<OverlayDevices, NetlinkError> {
     let bridge = netlink.ensure_bridge(bridge).await?;
     // Otherwise the bridge inherits the address of a port, and with each change the kernel flushes
@@ -114,8 +117,8 @@ async fn ensure_devices(
     if seen.master != Some(bridge.index()) {
         tunnel.set_master(&bridge).await?;
     }
-    if seen.port != Some(PortFlags::REMOTE) {
-        tunnel.set_port_flags(PortFlags::REMOTE).await?;
+    if seen.port != Some(flags) {
+        tunnel.set_port_flags(flags).await?;
     }
     for device in [&tunnel, &bridge] {
         if !device.observe().await?.up {
@@ -163,6 +166,8 @@ async fn apply(devices: &OverlayDevices, step: Step) -> Result<(), NetlinkError>
         Step::DeletePortEntry(mac) => devices.tunnel.delete_port_entry(mac).await,
         Step::DeleteTunnelEntry(mac) => devices.tunnel.delete_tunnel_entry(mac).await,
         Step::SetTunnelEntry(mac, node) => devices.tunnel.set_tunnel_entry(mac, node).await,
+        Step::AddFloodEntry(node) => devices.tunnel.add_flood_entry(node).await,
+        Step::DeleteFloodEntry(node) => devices.tunnel.delete_flood_entry(node).await,
         Step::SetPortEntry(mac) => devices.tunnel.set_port_entry(mac).await,
         Step::SetNeighbour(ip, mac) => devices.bridge.set_neighbour(ip, mac).await,
     }

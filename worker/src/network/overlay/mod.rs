@@ -1,6 +1,6 @@
 //! Manages an overlay network on this node: a namespace with a bridge that connects the local
 //! tasks, and a VXLAN device that connects other nodes. Forwarding and neighbour entries are
-//! static, not learned, so nothing is flooded between nodes.
+//! static, not learned, so only broadcast and multicast are flooded between nodes.
 
 pub(super) mod alias;
 mod anti_spoofing;

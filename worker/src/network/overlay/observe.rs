@@ -19,6 +19,8 @@ pub(super) struct ForwardingState {
     pub(super) behind_tunnel: BTreeSet<Mac>,
     /// Neighbour entries from which the bridge answers ARP and neighbour discovery.
     pub(super) neighbours: BTreeMap<IpAddr, Mac>,
+    /// The nodes that get broadcast and multicast.
+    pub(super) flooded: BTreeSet<IpAddr>,
     /// Bridge ports of tasks.
     pub(super) ports: BTreeMap<IfName, TaskId>,
 }
@@ -31,6 +33,7 @@ impl ForwardingState {
             tunnels: remotes.values().map(|remote| (remote.mac, remote.node)).collect(),
             behind_tunnel: remotes.values().map(|remote| remote.mac).collect(),
             neighbours: remotes.iter().map(|(ip, remote)| (*ip, remote.mac)).collect(),
+            flooded: overlay.flooded.clone(),
             ports: BTreeMap::new(),
         }
     }
@@ -47,6 +50,7 @@ pub(super) async fn read_forwarding(
     for entry in devices.tunnel.fdb().await? {
         match entry.via {
             FdbVia::Tunnel(to) => _ = known.tunnels.insert(entry.mac, to),
+            FdbVia::Flood(to) => _ = known.flooded.insert(to),
             FdbVia::Port => _ = known.behind_tunnel.insert(entry.mac),
             FdbVia::Learnt | FdbVia::Own => {}
         }

@@ -23,6 +23,10 @@ pub(super) enum Step {
     SetPortEntry(Mac),
     /// Answer ARP and neighbour discovery for an address.
     SetNeighbour(IpAddr, Mac),
+    /// Send broadcast and multicast to this node too.
+    AddFloodEntry(IpAddr),
+    /// Stop doing so.
+    DeleteFloodEntry(IpAddr),
 }
 
 /// Plans the changes. Removals come first, so that an address can move. The neighbour entry comes
@@ -45,17 +49,20 @@ pub(super) fn plan(known: &ForwardingState, wanted: &Overlay) -> Vec<Step> {
         .map(|(mac, node)| Step::SetTunnelEntry(mac, node))
         .chain(missing.map(Step::SetPortEntry))
         .chain(neighbours.changed.into_iter().map(|(ip, mac)| Step::SetNeighbour(ip, mac)));
-    removals.chain(additions).collect()
+    let left = known.flooded.difference(&wanted.flooded).copied().map(Step::DeleteFloodEntry);
+    let joined = wanted.flooded.difference(&known.flooded).copied().map(Step::AddFloodEntry);
+    removals.chain(left).chain(additions).chain(joined).collect()
 }
 
 /// Returns two states of a network without the endpoints that they have in common; `None` if more
 /// than endpoints differs.
 pub(super) fn differences(before: &Overlay, after: &Overlay) -> Option<[Overlay; 2]> {
     let bare = |overlay: &Overlay| {
-        let (ports, remotes, nodes) = Default::default();
-        Overlay { ports, remotes, nodes, ..*overlay }
+        let (ports, remotes, nodes, flooded) = Default::default();
+        Overlay { ports, remotes, nodes, flooded, ..*overlay }
     };
-    if bare(before) != bare(after) {
+    // The flags of the port to other nodes depend on whether anything is flooded.
+    if bare(before) != bare(after) || before.flooded.is_empty() != after.flooded.is_empty() {
         return None;
     }
     // The addresses of an endpoint share its forwarding entries.
@@ -67,6 +74,7 @@ pub(super) fn differences(before: &Overlay, after: &Overlay) -> Option<[Overlay;
         Overlay {
             ports: unlike(&one.ports, &other.ports).map(|(task, port)| (*task, *port)).collect(),
             remotes: remotes.map(|(ip, remote)| (*ip, *remote)).collect(),
+            flooded: &one.flooded - &other.flooded,
             ..bare(one)
         }
     }))
@@ -116,6 +124,7 @@ mod tests {
                 })
                 .collect(),
             nodes: BTreeSet::new(),
+            flooded: BTreeSet::new(),
         }
     }
 
@@ -126,6 +135,8 @@ mod tests {
                 Step::DeletePortEntry(mac) => _ = known.behind_tunnel.remove(&mac),
                 Step::DeleteTunnelEntry(mac) => _ = known.tunnels.remove(&mac),
                 Step::SetTunnelEntry(mac, node) => _ = known.tunnels.insert(mac, node),
+                Step::AddFloodEntry(node) => _ = known.flooded.insert(node),
+                Step::DeleteFloodEntry(node) => _ = known.flooded.remove(&node),
                 Step::SetPortEntry(mac) => _ = known.behind_tunnel.insert(mac),
                 Step::SetNeighbour(ip, mac) => _ = known.neighbours.insert(ip, mac),
             }
@@ -140,7 +151,8 @@ mod tests {
             overlay(&[("10.5.0.3", "192.168.50.2"), ("10.5.0.4", "192.168.50.3")]),
             overlay(&[]),
         ];
-        for wanted in steps {
+        for mut wanted in steps {
+            wanted.flooded = wanted.remotes.values().map(|remote| remote.node).collect();
             let steps = plan(&known, &wanted);
             apply(&mut known, &steps);
             assert_eq!(plan(&known, &wanted), []);

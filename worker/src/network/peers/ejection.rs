@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use weft_proto::NodeId;
+use weft_proto::{NodeId, TaskId};
 
 /// Lists the nodes that this one may open connections to: those with tasks on its networks, and
 /// those with tasks behind published ports and HTTP routes.
@@ -57,6 +57,52 @@ pub fn eject<'a>(desired: &'a Desired, unresponsive: &BTreeSet<NodeId>) -> Cow<'
         }
     }
     Cow::Owned(next)
+}
+
+/// Returns `desired` without new connections to tasks that their own nodes call dead. They count as
+/// starting, since the members of a database cluster have to reach each other to become ready again.
+pub fn without_dead_tasks<'a>(
+    desired: &'a Desired,
+    dead: &BTreeSet<(NodeId, TaskId)>,
+) -> Cow<'a, Desired> {
+    if dead.is_empty() {
+        return Cow::Borrowed(desired);
+    }
+    let mut next = desired.clone();
+    for endpoint in next.endpoints.values_mut() {
+        if endpoint.ready && dead.contains(&(endpoint.node, endpoint.task)) {
+            (endpoint.ready, endpoint.starting) = (false, true);
+        }
+    }
+    let slices = slices(desired);
+    let is_dead =
+        |task, addr| slices.get(&slice(addr)).is_some_and(|node| dead.contains(&(*node, task)));
+    for port in next.published.values_mut() {
+        port.backends.retain(|to| !is_dead(to.task, to.addr));
+    }
+    for service in next.http_services.values_mut() {
+        if service.backends.iter().any(|to| is_dead(to.task, to.addr)) {
+            Arc::make_mut(service).backends.retain(|to| !is_dead(to.task, to.addr));
+        }
+    }
+    Cow::Owned(next)
+}
+
+/// Checks whether published ports or routes have backends, and none of them can answer this node.
+pub fn reaches_no_backend(desired: &Desired, health: &super::PeerHealth) -> bool {
+    let (slices, unresponsive) = (slices(desired), health.unresponsive());
+    let published = desired.published.values().flat_map(|port| &port.backends);
+    let routed = desired.http_services.values().flat_map(|service| &service.backends);
+    let mut backends = published
+        .map(|to| (to.task, to.addr))
+        .chain(routed.map(|to| (to.task, to.addr)))
+        .peekable();
+    backends.peek().is_some()
+        && backends.all(|(task, addr)| {
+            slices.get(&slice(addr)).is_some_and(|node| {
+                unresponsive.contains(node) || health.news.dead_tasks.contains(&(*node, task))
+            })
+        })
 }
 
 /// Maps the first address of each node's slices of the routing mesh to the node.

@@ -15,6 +15,7 @@
 //!   whose traffic asks for a probe.
 //! - `ejection` (pure): removes backends on unresponsive nodes from the desired state.
 //! - `preference` (pure): then leaves out far backends of services that prefer near ones.
+//! - `notices` (pure): what nodes tell each other where the managers cannot.
 //! - `prober`: the thread that sends the probes.
 //! - `peer_health`: reachability of each peer, for metrics.
 
@@ -23,13 +24,15 @@ mod failure_detector;
 #[cfg(test)]
 mod large_cluster_tests;
 mod neighbors;
+mod notices;
 mod peer_health;
 mod prefer_near;
 mod prober;
 mod traffic;
 
 pub use crate::network::peers::prefer_near::prefer_near;
-pub use ejection::{backend_nodes, eject};
+pub use ejection::{backend_nodes, eject, reaches_no_backend, without_dead_tasks};
 pub use neighbors::{Group, SMALL_CLUSTER, groups};
+pub use notices::{News, Notices};
 pub use peer_health::{PeerHealth, PeerState};
 pub use prober::{Peer, Prober, Targets};

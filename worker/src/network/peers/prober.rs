@@ -5,6 +5,7 @@
 
 use super::failure_detector::{FailureDetector, Others, TICK};
 use super::neighbors::{Group, neighbors};
+use super::notices::{Heard, News, Notices, REPEAT_INTERVAL};
 use super::traffic;
 use super::traffic::Counters;
 use nix::errno::Errno;
@@ -46,6 +47,8 @@ pub struct Targets {
     pub backends: Peers,
     /// In a large cluster, the groups that its neighbors are chosen from.
     pub groups: Option<Vec<Group>>,
+    /// What it tells other nodes.
+    pub notices: Notices,
 }
 
 /// Reads the tunnel's counters; `None` if it has none.
@@ -59,6 +62,7 @@ pub struct Prober {
     thread: Option<ProberThread>,
     unresponsive: watch::Sender<Arc<BTreeSet<NodeId>>>,
     seen: watch::Receiver<Arc<BTreeSet<NodeId>>>,
+    news: (watch::Sender<News>, watch::Receiver<News>),
     /// The last logged error.
     failed: Option<String>,
 }
@@ -74,7 +78,13 @@ struct ProberThread {
 impl Default for Prober {
     fn default() -> Self {
         let (unresponsive, seen) = watch::channel(Arc::default());
-        Self { thread: None, unresponsive, seen, failed: None }
+        Self {
+            thread: None,
+            unresponsive,
+            seen,
+            news: watch::channel(News::default()),
+            failed: None,
+        }
     }
 }
 
@@ -115,13 +125,14 @@ impl Prober {
         let identifier = u16::try_from(std::process::id() & 0xffff).unwrap_or_default();
         let socket = EchoSocket::open(inside, identifier).map_err(|error| error.to_string())?;
         let (sender, updates) = mpsc::channel();
-        let unresponsive = self.unresponsive.clone();
+        let (unresponsive, news) = (self.unresponsive.clone(), self.news.0.clone());
         let watch = Watch::new(Arc::clone(&targets), read, Instant::now());
         let work = move || {
-            if let Err(error) = run(&socket, watch, &updates, &unresponsive) {
+            if let Err(error) = run(&socket, watch, &updates, &unresponsive, &news) {
                 warn!(%error, "stopped probing other nodes");
                 unresponsive.send_replace(Arc::default());
             }
+            publish_news(&news, News::default());
         };
         thread::Builder::new()
             .name("peers".to_owned())
@@ -142,10 +153,17 @@ impl Prober {
         Arc::clone(&self.seen.borrow_and_update())
     }
 
-    /// Returns when the result of [`unresponsive`](Self::unresponsive) has changed. Cancel-safe.
+    /// Returns what peers say now.
+    pub fn news(&mut self) -> News {
+        self.news.1.borrow_and_update().clone()
+    }
+
+    /// Returns when the unresponsive nodes or the news have changed. Cancel-safe.
     pub async fn changed(&mut self) {
-        if self.seen.changed().await.is_err() {
-            std::future::pending::<()>().await;
+        // Neither fails, since this holds both senders.
+        tokio::select! {
+            _ = self.seen.changed() => {}
+            _ = self.news.1.changed() => {}
         }
     }
 }
@@ -170,11 +188,13 @@ impl<R: ReadTraffic> Watch<R> {
     }
 
     fn is_idle(&self) -> bool {
-        self.targets.backends.is_empty() && self.targets.groups.is_none()
+        self.targets.backends.is_empty()
+            && self.targets.groups.is_none()
+            && self.targets.notices.0.is_empty()
     }
 
     fn choose_peers(&mut self, now: Instant) {
-        let Targets { me, backends, groups } = &*self.targets;
+        let Targets { me, backends, groups, .. } = &*self.targets;
         let backends = backends.keys().copied().collect();
         let Some(groups) = groups.as_ref().filter(|_| self.counters.is_some()) else {
             return self.detector.set_peers(&backends, now);
@@ -226,18 +246,25 @@ fn run(
     mut watch: Watch<impl ReadTraffic>,
     updates: &mpsc::Receiver<Arc<Targets>>,
     unresponsive: &watch::Sender<Arc<BTreeSet<NodeId>>>,
+    news: &watch::Sender<News>,
 ) -> Result<(), Errno> {
     let mut next = Instant::now();
+    let (mut heard, mut notices_at) = (Heard::default(), next);
     let mut known = BTreeSet::new();
     loop {
         let update = if watch.is_idle() && known.is_empty() {
+            publish_news(news, News::default());
             updates.recv().map_err(|_| TryRecvError::Disconnected)
         } else {
             updates.try_recv()
         };
         match update {
             Ok(targets) => {
-                watch.targets = updates.try_iter().last().unwrap_or(targets);
+                let targets = updates.try_iter().last().unwrap_or(targets);
+                if targets.notices != watch.targets.notices {
+                    notices_at = Instant::now();
+                }
+                watch.targets = targets;
                 watch.choose_peers(Instant::now());
             }
             Err(TryRecvError::Empty) => {}
@@ -246,12 +273,17 @@ fn run(
         watch.check_traffic(Instant::now());
         let detector = &mut watch.detector;
         wait(socket, next)?;
-        receive(socket, detector)?;
+        receive(socket, detector, &watch.targets.backends, &mut heard)?;
         let now = Instant::now();
         if now < next {
             continue;
         }
         next = now + TICK;
+        if now >= notices_at {
+            notices_at = now + REPEAT_INTERVAL;
+            send_notices(socket, &watch.targets.notices);
+        }
+        publish_news(news, heard.news(now));
         for probe in detector.tick(now) {
             let payload = encode_suspects(&probe.suspects);
             match socket.send_request(probe.to, probe.number, &payload) {
@@ -271,6 +303,21 @@ fn run(
     }
 }
 
+fn send_notices(socket: &EchoSocket, notices: &Notices) {
+    for (text, receivers) in &notices.0 {
+        for to in receivers {
+            // It is repeated anyway.
+            _ = socket.send_request(*to, 0, text.as_bytes());
+        }
+    }
+}
+
+fn publish_news(sender: &watch::Sender<News>, news: News) {
+    if *sender.borrow() != news {
+        sender.send_replace(news);
+    }
+}
+
 /// Waits for a packet or for the next tick.
 fn wait(socket: &EchoSocket, next: Instant) -> Result<(), Errno> {
     // Rounded up, so that the last part of a millisecond does not spin.
@@ -282,12 +329,20 @@ fn wait(socket: &EchoSocket, next: Instant) -> Result<(), Errno> {
     }
 }
 
-fn receive(socket: &EchoSocket, detector: &mut FailureDetector) -> Result<(), Errno> {
+fn receive(
+    socket: &EchoSocket,
+    detector: &mut FailureDetector,
+    backends: &Peers,
+    heard: &mut Heard,
+) -> Result<(), Errno> {
     while let Some((from, echo)) = socket.receive()? {
         let now = Instant::now();
         match echo {
             Echo::Reply(number) => detector.record_reply(from, number, now),
-            Echo::Request(payload) => detector.record_suspects(&decode_suspects(&payload), now),
+            Echo::Request(payload) => {
+                detector.record_suspects(&decode_suspects(&payload), now);
+                heard.record(backends.get(&from).map(|peer| peer.node), &payload, now);
+            }
         }
     }
     Ok(())
@@ -341,7 +396,12 @@ mod tests {
         let group: Group = (1..=2_000).map(Ipv4Addr::from_bits).collect();
         let peer = Peer { node: NodeId::from_entropy(1), hostname: String::new() };
         let backends = group.iter().skip(1).map(|address| (*address, peer.clone())).collect();
-        let targets = Targets { me: Ipv4Addr::from_bits(1), backends, groups: Some(vec![group]) };
+        let targets = Targets {
+            me: Ipv4Addr::from_bits(1),
+            backends,
+            groups: Some(vec![group]),
+            notices: Notices::default(),
+        };
         let mut now = Instant::now();
         let (mut watch, mut probed) = (Watch::new(Arc::new(targets), read, now), BTreeSet::new());
         for _ in 0..240 {

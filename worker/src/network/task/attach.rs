@@ -5,10 +5,13 @@ use super::{bound_servers, subnet_routes, untracked_dns, vip};
 use crate::network::node_networks::{TaskLink, TaskNet};
 use crate::network::overlay::{OverlayDevices, alias, port_name};
 use crate::network::{EXT0, NetnsPaths, NetworkError, kernel_settings};
+use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::time::Duration;
 use weft_kernel::netlink::{
-    AddressOptions, Device, IfName, Link, Netlink, NetlinkError, OperState, PortFlags, VethEnd,
+    AddressOptions, Device, IfName, Link, Netlink, NetlinkError, OperState, PortFlags, Route,
+    VethEnd,
 };
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
@@ -19,6 +22,12 @@ use weft_proto::object::VipBackend;
 /// one second late.
 const CARRIER_POLLS: u32 = 600;
 const CARRIER_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Broadcast and multicast, which would otherwise take the default route out of the cluster.
+const TO_ALL: [Ipv4Net; 2] = [
+    Ipv4Net::new_assert(Ipv4Addr::BROADCAST, 32),
+    Ipv4Net::new_assert(Ipv4Addr::new(224, 0, 0, 0), 4),
+];
 
 /// Creates or adopts a task's namespace. Once that has a link, its sysctls belong to the task.
 ///
@@ -115,6 +124,12 @@ async fn attach_link(
     sync_addresses(&eth, link, net.own_firewall).await.map_err(failed)?;
     if !eth_seen.up {
         eth.set_up().await.map_err(failed)?;
+        // Only now: later on, the task may have chosen another link for them.
+        if net.broadcasts && link.index == 0 && link.port.ip.is_ipv4() {
+            for to in TO_ALL {
+                inside.replace_route(&Route::to(IpNet::V4(to)).by(&eth)).await.map_err(failed)?;
+            }
+        }
     }
     subnet_routes::add(&eth, link).await.map_err(failed)?;
     let were_up = [port_seen, eth_seen].iter().all(|seen| seen.up && seen.oper == OperState::Up);

@@ -69,6 +69,25 @@ impl LogStore {
         self.grown.notify_one();
     }
 
+    /// Continues the log of a task that has run before. Call it between its preparation and its start.
+    pub async fn resume(&self, task: TaskId) {
+        let Some(entry) = self.entry(task) else { return };
+        let Some(end) = entry.end() else { return };
+        let _writing = entry.writing.lock().await;
+        let (target, dir) = (Arc::clone(&entry), self.runtime.log_dir(task));
+        let resumed = blocking(move || {
+            let next = target.begin()?;
+            // A process writes to its newest file, whose number must follow those that are kept.
+            if let Some(dir) = &dir {
+                crate::log::writer::append(dir, next)?;
+            }
+            target.commit(next, dir.is_none().then_some(end.at), None)
+        });
+        if let Err(error) = resumed.await {
+            warn!(%task, %error, "the further output of a task is not kept");
+        }
+    }
+
     async fn watch_tasks(&self) {
         let rotations = Rotations::new()
             .inspect_err(|error| warn!(%error, "no inotify: output is kept only when tasks exit"))

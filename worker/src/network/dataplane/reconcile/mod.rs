@@ -14,6 +14,7 @@ use crate::network::dataplane::{
 use crate::network::dns::{NamesOfTasks, Upstreams};
 use crate::network::drift::DriftMonitor;
 use crate::network::encryption::{Encryption, LocalNode, PathReports, tunnel_mtu, tunnels};
+use crate::network::lost_tasks::LostTasks;
 use crate::network::node_networks::{NodeNetworks, NotReady, TaskNet, ViewCache};
 use crate::network::peers::{PeerHealth, Prober};
 use crate::network::{NetnsPaths, NetworkError, node_networks, overlay, peers, task};
@@ -80,6 +81,8 @@ pub struct DataPlane<I> {
     last_request: Request,
     /// The nodes that were unresponsive in the last round.
     unresponsive: Arc<BTreeSet<NodeId>>,
+    /// This node's tasks that do not serve, although the managers say so.
+    dead_tasks: BTreeSet<TaskId>,
     /// `None` if the next round has to look at more than the routing mesh.
     settled: Option<Settled>,
 }
@@ -129,6 +132,7 @@ impl<I: IngressPlane> DataPlane<I> {
             checks: 0,
             last_request: Request::default(),
             unresponsive: Arc::default(),
+            dead_tasks: BTreeSet::new(),
             settled: None,
         };
         // Every round repeats this, and reports its errors.
@@ -181,7 +185,8 @@ impl<I: IngressPlane> DataPlane<I> {
         if unresponsive != self.unresponsive {
             (self.settled, self.unresponsive) = (None, Arc::clone(&unresponsive));
         }
-        let desired = &*peers::prefer_near(peers::eject(desired, &unresponsive), self.me);
+        let alive = peers::without_dead_tasks(desired, &self.publish_news().dead_tasks);
+        let desired = &*peers::prefer_near(peers::eject(&alive, &unresponsive), self.me);
         self.update_underlay_mtu(&mut problems).await;
         let holds = problems.is_empty() && !self.encryption.needs_round();
         if let Some(settled) = self.settled.take().filter(|_| holds) {
@@ -333,6 +338,16 @@ impl<I: IngressPlane> DataPlane<I> {
         results
     }
 
+    fn reset_connections(&self, lost: LostTasks) {
+        let is_concerned =
+            |net: &TaskNet| net.links.iter().any(|link| lost.networks.contains(&link.network));
+        let tasks =
+            self.tasks.values().filter(|task| task.applied.as_ref().is_none_or(is_concerned));
+        let tasks = tasks.map(|task| task.netns.clone()).collect();
+        let (mesh, balancer) = (self.ingress.netns(), self.vip_backend);
+        tokio::task::spawn_blocking(move || lost.reset(mesh, tasks, balancer));
+    }
+
     /// Creates or adopts a task's network namespace.
     fn ensure_task_netns(&mut self, net: &TaskNet) -> Result<(), NetworkError> {
         let id = net.id;
@@ -394,6 +409,7 @@ impl<I: IngressPlane> Network for DataPlane<I> {
     ) -> ReconcileOutcome {
         let missing = self.drift.begin().await;
         self.invalidate(&missing);
+        let lost = LostTasks::between(&self.last_request.desired, desired, self.me);
         let change = self.last_request.update(desired, active);
         // A deleted filter of the tunnel is restored at once, without waiting for its check.
         if change == Change::Networks || self.drift.is_pending() {
@@ -401,7 +417,14 @@ impl<I: IngressPlane> Network for DataPlane<I> {
         }
         let round = self.round(desired, active).await;
         self.monitor_drift(change != Change::None);
+        if let Some(lost) = lost {
+            self.reset_connections(lost);
+        }
         round
+    }
+
+    fn set_dead_tasks(&mut self, tasks: BTreeSet<TaskId>) {
+        self.dead_tasks = tasks;
     }
 
     async fn changed(&mut self) {

@@ -26,7 +26,7 @@ pub(super) struct Settled {
 /// The arguments of a round.
 #[derive(Debug, Default)]
 pub(super) struct Request {
-    desired: Desired,
+    pub(super) desired: Desired,
     active: BTreeSet<TaskId>,
 }
 

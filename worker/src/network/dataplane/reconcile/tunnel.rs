@@ -6,7 +6,7 @@ use crate::network::NetworkError;
 use crate::network::dataplane::{IngressPlane, MeshUnderlay, TunnelUnderlay};
 use crate::network::encryption::{SharedNetworks, Tunnels};
 use crate::network::node_networks::{NodeNetworks, Overlay, Tunnel};
-use crate::network::peers::{Peer, PeerHealth, PeerState, Targets, groups};
+use crate::network::peers::{News, Notices, Peer, PeerState, Targets, groups};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use weft_kernel::netlink::{Family, Netlink, vxlan_overhead};
@@ -54,6 +54,17 @@ impl<I: IngressPlane> DataPlane<I> {
         }
     }
 
+    /// Publishes and returns what this node and its peers know better than its assignments.
+    pub(super) fn publish_news(&mut self) -> News {
+        let mut news = self.prober.news();
+        news.dead_tasks.extend(self.dead_tasks.iter().map(|task| (self.me, *task)));
+        if self.peers.borrow().news != news {
+            self.settled = None;
+            self.peers.send_modify(|health| health.news = news.clone());
+        }
+        news
+    }
+
     /// Sets the peers to probe, and publishes which of them are unresponsive. Only the
     /// tunnel authenticates replies, so without one the last result stands.
     pub(super) fn probe_peers(
@@ -80,8 +91,9 @@ impl<I: IngressPlane> DataPlane<I> {
             };
             (peer.node, state)
         });
-        self.peers.send_replace(states.collect());
-        let targets = Targets { me: tunnels.local, backends: others, groups };
+        self.peers.send_modify(|health| health.nodes = states.collect());
+        let notices = Notices::of(desired, self.me, &self.dead_tasks, &tunnels.nodes);
+        let targets = Targets { me: tunnels.local, backends: others, groups, notices };
         self.prober.set_peers(inside.netns(), targets, self.encryption.traffic_reader());
     }
 
@@ -132,7 +144,7 @@ impl<I: IngressPlane> DataPlane<I> {
 
     pub(super) async fn remove_encryption(&mut self, problems: &mut Vec<String>) {
         self.prober.stop();
-        self.peers.send_replace(PeerHealth::new());
+        self.peers.send_modify(|health| health.nodes.clear());
         if let Err(error) = self.encryption.clear().await {
             problems.push(error_chain(&error));
         }

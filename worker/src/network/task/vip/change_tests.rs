@@ -53,7 +53,7 @@ fn any_vips() -> impl Strategy<Value = TaskVips> {
         }
         let subsets = vips.get(&ip(100)).and_then(|vip| vip.subset_for(ip(30)));
         let subsets = subsets.into_iter().map(|subset| (ip(100), subset)).collect();
-        TaskVips { shared: Arc::new(vips), own, subsets }
+        TaskVips { shared: Arc::new(vips), own, subsets, ..TaskVips::default() }
     })
 }
 

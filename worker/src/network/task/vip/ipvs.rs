@@ -47,7 +47,8 @@ pub enum IpvsFault {
 /// Builds the rules that mark packets to served addresses and reject packets to the others.
 pub(super) fn rules(vips: &Vips) -> Ruleset {
     let mut rules = Ruleset::new(table());
-    let mut marking = Vec::new();
+    // A reply to a virtual IP goes to the task that it [stands for](super::callers).
+    let mut marking = vec![vec![Expr::tcp(), Expr::reply_direction(), Expr::accept()]];
     let mut echo = Vec::new();
     for v6 in [false, true] {
         let address = destination(v6);

@@ -11,6 +11,7 @@
 mod backend;
 mod balancer;
 mod balancer_status;
+mod callers;
 mod flows;
 mod ipvs;
 mod ipvs_services;
@@ -24,6 +25,7 @@ mod task_vips;
 pub use backend::{NoBackend, VipChoice};
 pub use balancer::{Balancer, update_balancers};
 pub use balancer_status::balancer_status;
+pub use callers::Callers;
 pub use ipvs::IpvsFault;
 pub(super) use ipvs::sync_local_routes;
 pub use task_vips::TaskVips;
@@ -62,6 +64,7 @@ fn rules(backend: VipBackend, vips: &Vips, caller: Caller) -> Ruleset {
         VipBackend::Ipvs => ipvs::rules(vips),
     };
     flows::record_calls(&mut rules);
+    callers::add_rules(&mut rules);
     rules
 }
 
@@ -140,6 +143,7 @@ fn to_vip(v6: bool) -> Expr {
 /// faster than a timeout.
 fn reject_unserved(rules: &mut Ruleset, first: Vec<Vec<Expr>>) {
     let mut refuse = first;
+    refuse.push(crate::network::lost_tasks::reset_rule());
     for v6 in [false, true] {
         rules.set(Set::new(per_family(ALL_VIPS, v6), [destination(v6)]), []);
         let reset = Expr::Reject(Reject::TcpReset);

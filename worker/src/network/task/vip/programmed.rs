@@ -8,7 +8,7 @@ use super::flows::Called;
 use super::ipvs_services::IpvsServices;
 use super::nftables::Reassigned;
 use super::task_vips::SharedDiffs;
-use super::{Caller, IpvsFault, TaskVips, Vips, flows, ipvs, nftables, rules};
+use super::{Caller, IpvsFault, TaskVips, Vips, callers, flows, ipvs, nftables, rules};
 use crate::network::NetworkError;
 use crate::network::rules::{TableChange, sync_table};
 use std::net::IpAddr;
@@ -100,7 +100,8 @@ impl Programmed {
         let mut generation = nft.generation().map_err(failed)?;
         if intact_at != Some(generation) {
             reassigned = Reassigned::default();
-            let wanted = rules(backend, &vips.all(), Caller::of(task));
+            let mut wanted = rules(backend, &vips.all(), Caller::of(task));
+            wanted.fill(callers::contents(vips.callers.iter()));
             if sync_table(&mut nft, &wanted, None).map_err(failed)? != TableChange::None {
                 generation = generation.wrapping_add(1);
             }
@@ -182,8 +183,10 @@ impl Programmed {
                 (VipBackend::Ipvs, ipvs::transaction(&changes, marks))
             }
         };
-        if !batch.is_empty() {
-            self.nft.commit(&batch)?;
+        let callers = (before.callers != self.vips.callers)
+            .then(|| callers::transaction(&before.callers, &self.vips.callers));
+        for batch in callers.iter().chain([&batch]).filter(|batch| !batch.is_empty()) {
+            self.nft.commit(batch)?;
             self.generation = self.generation.wrapping_add(1);
         }
         let stale = changes.iter().filter(|change| flows::may_be_stale(change, backend));

@@ -19,6 +19,8 @@ pub struct TaskVips {
     /// Fewer backends for the addresses of its own service, which do while it does not call them.
     /// They change only together with the other fields.
     pub subsets: Vips,
+    /// The tasks whose connections it sees as coming from their virtual IPs.
+    pub callers: Arc<super::Callers>,
 }
 
 impl TaskVips {
@@ -44,7 +46,9 @@ impl TaskVips {
 
     /// Returns true if both are known to be equal without comparing the shared part.
     pub(super) fn is_same(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.shared, &other.shared) && self.own == other.own
+        Arc::ptr_eq(&self.shared, &other.shared)
+            && self.own == other.own
+            && self.callers == other.callers
     }
 }
 

@@ -1,0 +1,7 @@
+//! Measures failover as clients see it.
+
+mod connected;
+mod without_managers;
+
+pub use connected::through_power_cuts;
+pub use without_managers::without_managers;

@@ -1,0 +1,197 @@
+//! Decides which tasks a node restarts in place, because no manager replaces them. Pure.
+//!
+//! A node cannot ask whether the managers have a quorum. It sees that they do not record a task's end,
+//! and that nothing else changes either. To the cluster, the restarted task has been running all along,
+//! so it is nothing that the managers do not already allow for on a node that is cut off.
+
+use crate::desired::Desired;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+use weft_proto::TaskId;
+use weft_proto::object::Task;
+use weft_proto::spec::RestartCondition;
+use weft_proto::task_state::TaskState;
+
+/// Time for the managers to withdraw a task that has ended, before its node tells the others itself.
+const WITHDRAW_AFTER: Duration = Duration::from_millis(200);
+/// Time without a change of the cluster before a restart: longer than an election.
+const RESTART_AFTER: Duration = Duration::from_secs(5);
+/// Interval at which a node that has rebooted looks for a session.
+const SESSION_POLL: Duration = Duration::from_secs(1);
+
+/// The tasks that run according to the cluster, and have ended at some time.
+#[derive(Debug, Default)]
+pub(super) struct LocalRestarts {
+    revision: u64,
+    tasks: BTreeMap<TaskId, History>,
+}
+
+#[derive(Debug, Default)]
+struct History {
+    /// Since when it does not serve.
+    dead_since: Option<Instant>,
+    /// Since when the managers could have replaced it, and have done nothing.
+    ignored_since: Option<Instant>,
+    /// Only for a policy that limits them.
+    attempts: Vec<Instant>,
+}
+
+/// What to do now.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Plan {
+    /// Tasks that must get no traffic.
+    pub(super) dead: BTreeSet<TaskId>,
+    pub(super) restart: Vec<TaskId>,
+    /// When to plan again.
+    pub(super) next: Option<Instant>,
+}
+
+impl Plan {
+    fn is_due(&mut self, at: Instant, now: Instant) -> bool {
+        if at > now {
+            self.next = Some(self.next.map_or(at, |next| next.min(at)));
+        }
+        at <= now
+    }
+}
+
+impl LocalRestarts {
+    /// Compares the `assigned` tasks with the states that this node has `reported`.
+    pub(super) fn plan(
+        &mut self,
+        assigned: &Desired,
+        reported: impl Fn(TaskId) -> Option<TaskState>,
+        has_session: bool,
+        now: Instant,
+    ) -> Plan {
+        let has_changed =
+            std::mem::replace(&mut self.revision, assigned.revision) != assigned.revision;
+        self.tasks.retain(|id, _| assigned.tasks.get(id).is_some_and(is_running_replica));
+        let mut plan = Plan::default();
+        for task in assigned.tasks.values().filter(|task| is_running_replica(task)) {
+            let Some(state) = reported(task.id).filter(|state| *state != TaskState::Running) else {
+                self.tasks.entry(task.id).and_modify(|history| history.dead_since = None);
+                continue;
+            };
+            let (history, window) =
+                (self.tasks.entry(task.id).or_default(), task.spec.restart.window);
+            // The window ends with the task, so that the decision is stable.
+            if history.dead_since.is_none() && !window.is_zero() {
+                history.attempts.retain(|at| now - *at <= window);
+            }
+            if plan.is_due(*history.dead_since.get_or_insert(now) + WITHDRAW_AFTER, now) {
+                plan.dead.insert(task.id);
+            }
+            if !may_restart(task, state, &history.attempts) {
+                continue;
+            }
+            // The saved assignments may be weeks old, or those of a machine that was cloned.
+            if ended_with_node(state) && !has_session {
+                history.ignored_since = None;
+                plan.is_due(now + SESSION_POLL, now);
+                continue;
+            }
+            let since = history.ignored_since.filter(|_| !has_changed).unwrap_or(now);
+            history.ignored_since = Some(since);
+            let delay =
+                if ended_with_node(state) { Duration::ZERO } else { task.spec.restart.delay };
+            if since.checked_add(delay.max(RESTART_AFTER)).is_some_and(|at| plan.is_due(at, now)) {
+                plan.restart.push(task.id);
+            }
+        }
+        plan
+    }
+
+    /// Records that a task is being restarted.
+    pub(super) fn restarted(&mut self, task: &Task, now: Instant) {
+        let (history, policy) = (self.tasks.entry(task.id).or_default(), &task.spec.restart);
+        history.ignored_since = None;
+
+        history.attempts.extend((policy.max_attempts > 0).then_some(now));
+    }
+}
+
+/// Only the managers count the runs of a job, and a `weft run` belongs to its client.
+fn is_running_replica(task: &Task) -> bool {
+    task.is_wanted()
+        && task.status.state == TaskState::Running
+        && task.iteration == 0
+        && task.spec.options.attached.is_none()
+}
+
+fn ended_with_node(state: TaskState) -> bool {
+    matches!(state, TaskState::Orphaned | TaskState::Shutdown)
+}
+
+fn may_restart(task: &Task, state: TaskState, attempts: &[Instant]) -> bool {
+    let policy = &task.spec.restart;
+    let by_policy = match policy.condition {
+        RestartCondition::None => false,
+        RestartCondition::OnFailure => state != TaskState::Complete,
+        RestartCondition::Any => true,
+    };
+    // While the machine was off, the data may have been restored or promoted elsewhere.
+    let may_be_stale =
+        || ended_with_node(state) && task.data_mounts(None).iter().any(|mount| mount.writable);
+    state.is_terminal()
+        && by_policy
+        && (policy.max_attempts == 0 || attempts.len() < policy.max_attempts as usize)
+        && !may_be_stale()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{desired, task};
+    use TaskState::{Complete, Failed, Orphaned, Running, Starting};
+
+    /// Returns the seconds of the first half minute at which a task is restarted, if it always ends
+    /// in `state` at once.
+    fn restarts(
+        change: fn(&mut Task),
+        state: TaskState,
+        has_session: bool,
+        revision: fn(u64) -> u64,
+    ) -> Vec<u64> {
+        let mut task = task(1);
+        (task.status.state, task.spec.restart) = (Running, weft_proto::defaults::RESTART);
+        change(&mut task);
+        let (mut restarts, start, mut seconds) =
+            (LocalRestarts::default(), Instant::now(), Vec::new());
+        for second in 0..30 {
+            let now = start + Duration::from_secs(second);
+            let assigned = desired(revision(second), [task.clone()]);
+            if !restarts.plan(&assigned, |_| Some(state), has_session, now).restart.is_empty() {
+                restarts.restarted(&task, now);
+                seconds.push(second);
+            }
+        }
+        seconds
+    }
+
+    #[test]
+    fn a_task_is_restarted_by_its_policy() {
+        let of = |change: fn(&mut Task), state| restarts(change, state, false, |_| 1);
+        assert_eq!(of(|_| {}, Complete), [5, 11, 17, 23, 29]);
+        assert_eq!(of(|it| it.spec.restart.max_attempts = 2, Failed), [5, 11]);
+        assert_eq!(of(|it| it.spec.restart.delay = Duration::from_secs(20), Failed), [20]);
+        assert!(of(|it| it.spec.restart.condition = RestartCondition::None, Failed).is_empty());
+        assert!(
+            of(|it| it.spec.restart.condition = RestartCondition::OnFailure, Complete).is_empty()
+        );
+        assert!(of(|it| it.iteration = 1, Failed).is_empty());
+        assert!(of(|_| {}, Starting).is_empty());
+    }
+
+    #[test]
+    fn slow_managers_are_waited_for() {
+        assert!(restarts(|_| {}, Failed, true, |second| 1 + second / 4).is_empty());
+    }
+
+    #[test]
+    fn after_a_reboot_a_restart_needs_a_manager() {
+        assert!(restarts(|_| {}, Orphaned, false, |_| 1).is_empty());
+        assert_eq!(restarts(|_| {}, Orphaned, true, |_| 1)[0], 5);
+    }
+}
