@@ -242,6 +242,9 @@ features! {
     StartInterval = "start-interval", V0_5, Managers,
         "the start interval of health checks",
         harmless: "it is ignored there";
+    /// Public DNS names that follow the nodes.
+    PublicDns = "public-dns", V0_5, Managers,
+        "public DNS names";
 }
 
 impl Feature {

@@ -85,6 +85,8 @@ labels! {
     RouterCluster = "http.cluster",
     /// Of a node: it serves published ports and HTTP routes, if only labeled nodes do.
     Ingress = "weft.ingress",
+    /// Of a node: the addresses by which public DNS names list it.
+    PublicAddr = "weft.public-addr",
 
     /// Of a secret: the registry or repository of a login.
     Login = "weft.registry",

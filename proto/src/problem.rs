@@ -33,6 +33,8 @@ named_enum! {
         Certificate = "certificate",
         /// A receiver of notifications.
         Receiver = "receiver",
+        /// A public DNS name.
+        DnsName = "dns-name",
     }
 }
 

@@ -8,7 +8,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Application commands", &["stack", "service", "route", "run", "exec", "cp", "forward"]),
     (
         "Resource commands",
-        &["volume", "backup", "secret", "config", "network", "image", "registry"],
+        &["volume", "backup", "secret", "config", "network", "dns", "image", "registry"],
     ),
     (
         "Monitoring commands",

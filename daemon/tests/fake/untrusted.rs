@@ -94,6 +94,7 @@ impl Fake {
         self.fill_reports();
         self.fill_backups();
         self.fill_receivers();
+        self.fill_dns_names();
         self.fill_releases();
     }
 
@@ -127,6 +128,29 @@ impl Fake {
             "RollbackStack",
             &wire::RollbackStackResponse { number: 1, ..Default::default() },
         );
+    }
+
+    fn fill_dns_names(&self) {
+        let names = vec![wire::ManagedName {
+            name: text(),
+            pause: text(),
+            served: vec![text()],
+            ..Default::default()
+        }];
+        let nodes = vec![wire::DnsNode {
+            hostname: text(),
+            omission: text(),
+            explanation: text(),
+            ..Default::default()
+        }];
+        self.cluster.set_response("ListDnsNames", &wire::ListDnsNamesResponse { names, nodes });
+        let changes = wire::DnsNameChanges {
+            removed: vec![text()],
+            warnings: vec![text()],
+            ..Default::default()
+        };
+        self.cluster.set_response("AddDnsName", &changes);
+        self.cluster.set_response("ResumeDnsName", &changes);
     }
 
     fn fill_receivers(&self) {

@@ -29,7 +29,7 @@ pub(super) type RpcResult<T> = Result<Response<T>, Status>;
 pub struct ControlService {
     pub(super) proposer: Arc<dyn Proposer>,
     ids: Arc<dyn Entropy>,
-    clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<dyn Clock>,
     pub(super) logs: Arc<dyn LogSource>,
     pub(super) members: Arc<dyn Members>,
     pub(super) replica: Replica,
@@ -119,7 +119,7 @@ impl ControlService {
         self
     }
 
-    /// Adds access to the receivers of notifications, for `weft notify test`.
+    /// Adds access to the receivers of notifications and to the DNS provider.
     #[must_use]
     pub fn with_http_clients(mut self, clients: Arc<dyn AuthorityClients>) -> Self {
         self.http_clients = clients;

@@ -6,6 +6,7 @@ use crate::api::http_routes::route_settings::RouteSettingsError;
 use crate::api::http_routes::{RouteError, SettingsError};
 use crate::api::image::ImageError;
 use crate::api::lookup::TargetError;
+use crate::api::public_dns::error::NameError;
 use crate::api::release::error::ReleaseError;
 use crate::api::secret_or_config::SecretOrConfigError;
 use crate::api::volume::data_choice::ChoiceError;
@@ -250,6 +251,8 @@ pub(super) enum ApiError {
     #[error(transparent)]
     Certificates(#[from] CertificateError),
     #[error(transparent)]
+    DnsName(#[from] NameError),
+    #[error(transparent)]
     RouteSettings(#[from] RouteSettingsError),
     #[error(transparent)]
     Enroll(#[from] CaError),
@@ -361,6 +364,7 @@ impl From<ApiError> for Status {
             ApiError::CreatedButRemoved(_)
             | ApiError::ForeignVolume { .. }
             | ApiError::NoReceiver(_) => Status::not_found(text),
+            ApiError::DnsName(error) => error.into(),
             ApiError::Certificates(error) => error.into(),
             ApiError::Behind { .. } | ApiError::ProgressUnknown => Status::unavailable(text),
             ApiError::Root(_)

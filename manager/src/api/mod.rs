@@ -25,6 +25,7 @@ mod lookup;
 mod network;
 mod node;
 mod problem;
+mod public_dns;
 mod receiver;
 mod redact;
 mod release;

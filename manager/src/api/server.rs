@@ -9,7 +9,7 @@ use crate::api::node::join_token;
 use crate::api::task::access;
 use crate::api::volume::{backup_target, job};
 use crate::api::{
-    audit, cluster, dry_run, explain, image, network, node, problem, receiver, release,
+    audit, cluster, dry_run, explain, image, network, node, problem, public_dns, receiver, release,
     secret_or_config, service, stats, task, user, volume, watch,
 };
 use futures::stream::BoxStream;
@@ -87,6 +87,10 @@ handlers! {
     list_receivers(ListReceiversRequest) -> ListReceiversResponse = receiver::handlers::list;
     remove_receiver(RemoveReceiverRequest) -> RemoveReceiverResponse = receiver::handlers::remove;
     test_receiver(TestReceiverRequest) -> TestReceiverResponse = receiver::handlers::test;
+    add_dns_name(AddDnsNameRequest) -> DnsNameChanges = public_dns::handlers::add;
+    list_dns_names(ListDnsNamesRequest) -> ListDnsNamesResponse = public_dns::handlers::list;
+    remove_dns_name(RemoveDnsNameRequest) -> RemoveDnsNameResponse = public_dns::handlers::remove;
+    resume_dns_name(ResumeDnsNameRequest) -> DnsNameChanges = public_dns::handlers::resume;
     login_registry(LoginRegistryRequest) -> LoginRegistryResponse = registry_login::handlers::log_in;
     submit_release(SubmitReleaseRequest) -> SubmitReleaseResponse = release::handlers::submit;
     rollback_stack(RollbackStackRequest) -> RollbackStackResponse = release::handlers::roll_back;

@@ -121,6 +121,7 @@ pub fn bootstrap(params: BootstrapParams) -> Result<BootstrappedCluster, Bootstr
         recovering: false,
         lost_copies: Vec::new(),
         mutes: Default::default(),
+        public_dns: Default::default(),
     };
     let manager = ManagerStatus { raft_id: FIRST_RAFT_ID, addr: params.advertise_addr };
     let node = new_node(

@@ -1,11 +1,10 @@
 //! Places one order, and proves control of its names: through the routers, or through DNS.
 
-use crate::http_routing::acme::dns::{Dns, DnsError};
+use crate::dns_provider::{Dns, DnsError};
 use crate::http_routing::acme::{Challenge, Failure, Issued, Order, OrderError};
 use crate::http_routing::{acme, find_dns};
 use crate::leader::leadership::LeaderTerm;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_proto::object::{AcmeChallenge, AcmeDnsRecord, AcmeRecord};
@@ -150,13 +149,8 @@ impl LeaderTerm {
         }
     }
 
-    async fn dns(&self) -> Result<Dns, DnsError> {
-        let view = self.loops.store.view();
-        let settings =
-            view.cluster().map(|it| it.settings.certificates.clone()).unwrap_or_default();
-        let credentials = find_dns(&view).and_then(|(secret, _)| secret.data()).cloned();
-        let (clients, clock) = (Arc::clone(&self.loops.authorities), Arc::clone(&self.loops.clock));
-        Dns::new(&settings, &credentials.unwrap_or_default(), clients, clock).await
+    pub(super) async fn dns(&self) -> Result<Dns, DnsError> {
+        Dns::of(&self.loops.store.view(), &self.loops.authorities, &self.loops.clock).await
     }
 
     async fn change_records(&mut self, change: impl Fn(&mut Vec<AcmeDnsRecord>)) -> bool {

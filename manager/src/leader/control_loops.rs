@@ -167,6 +167,7 @@ impl LeaderTerm {
         loops.spawn(self.clone().rotate_keys());
         loops.spawn(self.clone().release_drained_tasks());
         loops.spawn(self.clone().order_certificates());
+        loops.spawn(self.clone().follow_nodes_in_dns());
         loops
     }
 

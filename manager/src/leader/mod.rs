@@ -11,6 +11,7 @@ mod acme_renewal_info;
 mod batch;
 mod clock_skew;
 mod control_loops;
+mod dns_names;
 mod drain_loop;
 mod duplicate_identity;
 mod failing_starts;

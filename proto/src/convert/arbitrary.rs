@@ -239,6 +239,7 @@ pub(super) fn cluster() -> impl Strategy<Value = Cluster> {
             former_stacks: "shop".parse().into_iter().filter(|_| keys_wanted % 2 == 0).collect(),
             recovering: keys_wanted % 2 == 1,
             lost_copies: super::arbitrary_volume_job::lost_copies(keys_wanted),
+            public_dns: super::public_dns::example(),
             mutes: [(
                 "service/1".to_owned(),
                 crate::problem::Mute {

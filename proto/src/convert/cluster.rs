@@ -3,7 +3,7 @@
 use crate::convert::limits::{INGRESS_PREFIXES, KEY_ROTATIONS, SUBNET_PREFIXES_V6};
 use crate::convert::{ConvertError, certificate, data, field, try_from_wire};
 use crate::defaults::AUTO_PORTS;
-use crate::object::{Cluster, ClusterSettings, DataPorts, HttpSettings, IngressNodes};
+use crate::object::{Cluster, ClusterSettings, DataPorts, HttpSettings, IngressNodes, PublicDns};
 use crate::problem::Mute;
 use crate::time::Timestamp;
 use crate::{Generation, defaults, wire};
@@ -30,6 +30,8 @@ impl From<&Cluster> for wire::Cluster {
             recovering: cluster.recovering,
             lost_copies: cluster.lost_copies.iter().map(Into::into).collect(),
             mutes: cluster.mutes.iter().map(|(key, mute)| mute.to_wire(key)).collect(),
+            public_dns: (cluster.public_dns != PublicDns::default())
+                .then(|| (&cluster.public_dns).into()),
             unlock_key: cluster.unlock_key.as_ref().map_or_else(Vec::new, |key| key.to_vec()),
         }
     }
@@ -75,6 +77,8 @@ pub(super) fn read(mut wire: wire::Cluster) -> Result<Cluster, ConvertError> {
                 )
             })
             .collect(),
+        public_dns: super::public_dns::read(wire.public_dns.take().unwrap_or_default())
+            .map_err(|e| e.within("public_dns"))?,
         unlock_key: read_unlock_key(take(&mut wire.unlock_key))?,
     })
 }

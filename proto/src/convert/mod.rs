@@ -38,6 +38,7 @@ mod network;
 mod node;
 mod object;
 pub(crate) mod older_records;
+mod public_dns;
 mod raw_fields;
 mod receiver;
 mod secret_or_config;

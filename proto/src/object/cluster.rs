@@ -51,6 +51,8 @@ pub struct Cluster {
     pub recovering: bool,
     /// The muted problems, by key.
     pub mutes: std::collections::BTreeMap<String, crate::problem::Mute>,
+    /// The public DNS names that follow its nodes.
+    pub public_dns: crate::object::PublicDns,
 }
 
 impl Cluster {

@@ -19,6 +19,7 @@ mod node;
 mod node_condition;
 mod path_problem;
 mod planned_task;
+mod public_dns;
 mod receiver;
 mod recovery;
 mod removed_node;
@@ -68,6 +69,9 @@ pub use node::{
 pub use node_condition::{Impact, NodeCondition};
 pub use path_problem::{
     PathProblem, UnreachablePeer, abbreviate_names, isolated_nodes, path_problems,
+};
+pub use public_dns::{
+    DnsFailure, DnsPause, ManagedName, NodeAbsence, Omission, PublicDns, PublicName,
 };
 pub use receiver::{
     DeliveryFailure, MessageFormat, Notification, NotificationStatus, OpenProblem, Receiver,

@@ -28,6 +28,9 @@ pub(crate) const MANAGER: &[Layer] = &[
             "network::nat",
             "store",
             "consensus::propose",
+            "dns_provider",
+            "public_dns",
+            "public_dns::probe",
             // Only the leader orders certificates for HTTP routes.
             "http_routing::acme",
             "http_routing",
@@ -68,7 +71,10 @@ pub(crate) const MANAGER: &[Layer] = &[
             "agents::trace",
             "agents::access",
             "agents",
-            // When certificates are ordered, and what a DNS provider needs.
+            "dns_provider",
+            "public_dns",
+            "public_dns::probe",
+            // When certificates are ordered.
             "http_routing::acme",
             // Validates the routes of a service.
             "http_routing",
@@ -113,6 +119,11 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer("network::drain", &["store", "http_routing"], PURE),
     // Plans certificates and orders them from the CA.
     layer("http_routing::acme", &["store", "http_routing"], NO_ENGINE),
+    // Reads and changes records, with the HTTP client of `acme`.
+    layer("dns_provider", &["store", "http_routing::acme", "http_routing"], NO_ENGINE),
+    // Which addresses public names list.
+    layer("public_dns", &["store", "dns_provider", "http_routing"], PURE),
+    layer("public_dns::probe", &["store", "public_dns", "http_routing"], NO_ENGINE),
     // Which nodes serve the routes of which services.
     layer("http_routing", &["store"], PURE),
     layer(
@@ -292,6 +303,9 @@ pub(crate) const MANAGER: &[Layer] = &[
         "problems",
         &[
             "store",
+            "public_dns",
+            // Whether a rebalance would move a task.
+            "scheduler",
             "orchestrator",
             "volumes",
             "volumes::jobs",

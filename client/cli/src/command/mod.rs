@@ -7,6 +7,7 @@ mod console;
 mod context;
 mod cp;
 mod dial_stdio;
+mod dns;
 mod docker;
 mod events;
 mod exec;
@@ -104,6 +105,9 @@ pub enum Command {
     /// Manage notifications about problems, for Slack, Discord, ntfy and webhooks
     #[command(subcommand)]
     Notify(notify::NotifyCommand),
+    /// Manage public DNS names that follow the nodes
+    #[command(subcommand)]
+    Dns(dns::DnsCommand),
     /// Show the audit log
     Audit(audit::AuditArgs),
     /// Manage users with remote access to the cluster
@@ -159,6 +163,7 @@ async fn dispatch(context: &CliContext, command: Command) -> anyhow::Result<Exit
         Command::Backup(command) => backup::run(context, command).await?,
         Command::Image(command) => image::run(context, command).await?,
         Command::Registry(command) => registry::run(context, command).await?,
+        Command::Dns(command) => dns::run(context, command).await?,
         Command::Notify(command) => notify::run(context, command).await?,
         Command::Audit(args) => audit::run(context, &args).await?,
         Command::User(command) => user::run(context, command).await?,

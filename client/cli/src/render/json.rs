@@ -10,18 +10,22 @@ use std::io::Write;
 use weft_proto::time::Timestamp;
 
 /// Names of the fields that are times.
-const TIMES: [&str; 32] = [
+const TIMES: [&str; 36] = [
     "asked",
     "at",
     "born",
     "certificate_expires_ms",
+    "claimed_at",
     "created",
     "created_at",
     "data_at",
+    "differs_since",
     "ended",
     "expires",
     "expires_ms",
     "failing_since",
+    "former_ttl_ends",
+    "healthy_since",
     "held_until",
     "modified",
     "muted_until",

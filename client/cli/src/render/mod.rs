@@ -5,6 +5,7 @@ pub(crate) mod backup;
 pub(crate) mod ca;
 pub(crate) mod cluster;
 mod container;
+pub(crate) mod dns;
 pub(crate) mod event;
 pub(crate) mod explain;
 pub mod finding;

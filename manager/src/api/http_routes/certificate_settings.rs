@@ -2,9 +2,11 @@
 
 use crate::api::error::ApiError;
 use crate::api::http_routes::certificates::CertificateError;
-use crate::http_routing::acme::dns::check_credentials;
+use crate::api::public_dns::error::NameError;
+use crate::dns_provider::check_credentials;
 use crate::http_routing::acme::{internal_secret, only_version};
 use crate::http_routing::{certified_by, dns_secret, find_dns, find_secret};
+use crate::public_dns;
 use crate::store::State;
 use weft_proto::command::Change;
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
@@ -40,6 +42,11 @@ pub(in crate::api) fn update(
             .map(|text| text.parse())
             .transpose()
             .map_err(|error| CertificateError::Invalid(format!("invalid DNS provider: {error}")))?;
+    }
+    if new.dns_provider.is_none()
+        && let Some((name, _)) = public_dns::active(state).next()
+    {
+        return Err(NameError::ProviderInUse(name.clone()).into());
     }
     if let Some(text) = &update.dns_resolvers {
         let given = text.split(',').map(str::trim).filter(|text| !text.is_empty());

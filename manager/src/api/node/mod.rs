@@ -44,6 +44,7 @@ impl NodeEdit {
         if add_labels.get(ingress).is_some_and(|value| value.parse::<bool>().is_err()) {
             return Err(ConvertError::at(ingress, "expected true or false").into());
         }
+        crate::public_dns::check_label(&add_labels)?;
         Ok(Self {
             availability,
             role: request.role.map(read_role).transpose()?,

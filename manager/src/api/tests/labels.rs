@@ -52,7 +52,7 @@ fn decide(label: KnownLabel) -> Unreadable {
         L::NodeAccess | L::DockerSocket | L::IgnoreData => OnContainer,
         L::BackupTarget | L::BackupSchedule | L::BackupKeep => OnVolume,
         L::CopyMode | L::CopyMaxPause | L::VolumeStandby => OnVolume,
-        L::Ingress => OnNode,
+        L::Ingress | L::PublicAddr => OnNode,
         L::BackupDump | L::VolumeStandbyNode => AnyText,
         L::Stack | L::DockerStack | L::ContainerName | L::Run | L::Links => AnyText,
         L::RouterCluster | L::BindPath | L::BindFiles | L::Standalone => AnyText,

@@ -137,7 +137,7 @@ fn detail(problem: &Problem) -> String {
 }
 
 /// Makes another server's text fit for display.
-pub(super) fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(MAX_DETAIL_CHARS).collect()
 }
 

@@ -129,7 +129,7 @@ impl HttpClient for Client {
 }
 
 /// Sends a request, and returns the JSON of the response: null if it has none.
-pub(super) async fn request_json(
+pub(crate) async fn request_json(
     client: &dyn HttpClient,
     request: http::request::Builder,
     body: Option<Value>,

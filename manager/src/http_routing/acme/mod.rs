@@ -7,7 +7,6 @@
 //! whose certificate gets a record of its own. The whole set is retried until it succeeds.
 
 mod backoff;
-pub mod dns;
 mod error;
 mod failed_names;
 mod host_certificates;
@@ -27,10 +26,11 @@ mod tests;
 
 pub use crate::http_routing::acme::failed_names::Failure;
 pub use crate::http_routing::acme::rate_limits::count_order;
+pub(crate) use error::printable;
 pub use error::{Challenge, OrderError};
 pub use host_certificates::{ACME_DISABLED, OVER_LIMIT, host_certificates};
 pub use http_client::{AuthorityClients, HttpsClients, NoAuthorities};
-pub(crate) use http_client::{Client, Purpose};
+pub(crate) use http_client::{Client, Purpose, request_json};
 pub use plan::{Plan, awaited, plan};
 pub use protocol::{AcmeClient, Issued, Order};
 pub use record::{

@@ -10,7 +10,8 @@ use crate::volumes;
 use std::net::{IpAddr, SocketAddr};
 use weft_proto::command::{Change, Command, Conflict, StoreSnapshot};
 use weft_proto::object::{
-    Cluster, ManagerStatus, Node, NodeDescription, RecoveryCheck, ReleaseState, StackRelease,
+    Cluster, DnsPause, ManagerStatus, Node, NodeDescription, RecoveryCheck, ReleaseState,
+    StackRelease,
 };
 use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, NodeId, Role};
@@ -158,6 +159,11 @@ fn take_over_without(
     changes.extend(records);
     // The cluster that had this state may still be running, and this one a rehearsal.
     changes.extend(state.backup_targets().map(|target| Change::update(target.unconfirmed())));
+    cluster.public_dns.recovery = Some(CommandId::from_entropy(recovering.id));
+    cluster.public_dns.absences.clear();
+    for managed in cluster.public_dns.names.values_mut() {
+        managed.pause = Some(DnsPause::Recovered);
+    }
     changes.push(Change::update(cluster));
     changes.push(Change::Put {
         object: node(state, recovering, raft_id)?.into(),

@@ -70,5 +70,16 @@ pub(super) fn warnings(before: &State, after: &State, removed: &[Node]) -> Vec<S
          this state without a check"
             .to_owned()
     });
-    of_data.into_values().chain(of_removals).chain(of_older).chain(of_targets).collect()
+    let of_dns = after.uses(Feature::PublicDns).then(|| {
+        "public DNS names stay as they are for now, in case this is a rehearsal; to point them at \
+         this cluster, run `weft dns resume`"
+            .to_owned()
+    });
+    of_data
+        .into_values()
+        .chain(of_removals)
+        .chain(of_older)
+        .chain(of_targets)
+        .chain(of_dns)
+        .collect()
 }

@@ -2,6 +2,7 @@
 
 mod backups;
 mod certificates;
+mod dns_names;
 mod ingress;
 mod jobs;
 mod nodes;
@@ -60,6 +61,7 @@ pub(crate) fn find(state: &State, observations: &Observations, now: Timestamp) -
     }
     let mut found = nodes::problems(state, &stranded, now);
     found.extend(no_ingress);
+    found.extend(dns_names::problems(state, now));
     found.extend(routes::closed_ports(state, observations));
     found.extend(releases::problems(state, &mut of_services, now));
     found.extend(of_certificates);

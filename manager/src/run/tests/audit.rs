@@ -27,6 +27,7 @@ const READS: &[&str] = &[
     "Control/ListBackups",
     "Control/ListBackupTargets",
     "Control/ListReceivers",
+    "Control/ListDnsNames",
     "Control/CheckSession",
     "Control/TestReceiver",
     "Control/ListImages",
@@ -60,7 +61,7 @@ const READS: &[&str] = &[
 ];
 
 /// Calls that need a node with an agent, which this cluster lacks. The API's tests of volume jobs and of
-/// releases, and the end-to-end test of problems, check their records.
+/// releases, and the end-to-end tests of problems and of DNS names, check their records.
 const NEED_AN_AGENT: &[&str] = &[
     "Control/AddBackupTarget",
     "Control/UpdateBackupTarget",
@@ -72,6 +73,9 @@ const NEED_AN_AGENT: &[&str] = &[
     "Control/RollbackStack",
     "Control/UpdateRelease",
     "Control/MuteProblem",
+    "Control/AddDnsName",
+    "Control/RemoveDnsName",
+    "Control/ResumeDnsName",
 ];
 
 /// The calls of this test, in order, and the expected audit entries.

@@ -182,6 +182,7 @@ impl State {
             // An older agent would pull without them, and an older manager would not send them.
             Feature::ScopedLogins => self.secret_records().any(|secret| secret.is_scoped_login()),
             Feature::NodeAccess => self.uses_node_access(),
+            Feature::PublicDns => self.cluster().is_some_and(|it| !it.public_dns.names.is_empty()),
             Feature::IngressNodes => self.has_ingress_nodes(),
             Feature::IngressGrowth => self.uses_extra_slices(),
             Feature::ClusterCertificates => {

@@ -19,7 +19,7 @@ pub(super) struct CertificateArgs {
     /// Redirect plain HTTP to HTTPS on all routes that have a certificate
     #[arg(long, value_name = "true|false")]
     https_only: Option<bool>,
-    /// DNS provider for wildcard certificates, and for names that the CA cannot reach:
+    /// DNS provider for "weft dns", wildcard certificates, and names that the CA cannot reach:
     /// rfc2136:SERVER[:PORT], cloudflare, exec:PATH or off
     #[arg(long, value_name = "PROVIDER", value_parser = provider)]
     acme_dns: Option<String>,

@@ -1,6 +1,7 @@
 //! `weft node drain`, and waiting until drained nodes can be rebooted.
 
 use crate::cli_context::CliContext;
+use crate::command::node::drain_dns::{self, InDns};
 use crate::command::node::move_volumes;
 use crate::convergence::volume_job::JobRunner;
 use crate::error::is_transient;
@@ -20,6 +21,9 @@ use weft_proto::wire;
 
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// How long the DNS provider may fail before the wait does: time for a few of the leader's attempts.
+const DNS_PATIENCE: Duration = Duration::from_secs(20);
 
 /// Maximum number of tasks to list with the reason they are waiting.
 const MAX_LISTED_TASKS: usize = 3;
@@ -60,8 +64,8 @@ pub(crate) struct DrainNodesArgs {
     /// node is drained
     #[arg(long)]
     move_volumes: bool,
-    /// Wait until the nodes are safe to reboot: no tasks remain on them, and enough other managers
-    /// are reachable
+    /// Wait until the nodes are safe to reboot: no tasks remain on them, the names of "weft dns" no
+    /// longer lead to them, and enough other managers are reachable
     #[arg(long)]
     wait: bool,
     /// Maximum time to wait, e.g. 30s or 10m
@@ -122,14 +126,28 @@ async fn drain(context: &CliContext, client: &Client, args: &DrainNodesArgs) -> 
 pub(super) async fn wait(client: &Client, limit: Duration, nodes: &[Node]) -> anyhow::Result<()> {
     let deadline = Instant::now() + limit;
     let mut messages = String::new();
+    let mut dns_worked = Instant::now();
     loop {
-        let reason = match blocker(client, nodes).await {
+        let found = blocker(client, nodes).await;
+        if !matches!(found, Ok(Blocker::Dns { is_stuck: true, .. })) {
+            dns_worked = Instant::now();
+        }
+        let reason = match found {
             Ok(Blocker::None { note }) => {
                 if let Some(note) = note {
                     eprintln!("weft: {note}");
                 }
                 eprintln!("{}: no tasks remain; safe to reboot", names(nodes));
                 return Ok(());
+            }
+            Ok(Blocker::Dns { reason, .. }) => {
+                if dns_worked.elapsed() >= DNS_PATIENCE || Instant::now() >= deadline {
+                    bail!(
+                        "{} cannot be rebooted safely: {reason}; see \"weft dns ls\"",
+                        names(nodes)
+                    );
+                }
+                reason
             }
             Ok(Blocker::Tasks(left) | Blocker::Quorum(left)) => left,
             Err(error) if is_transient(&error) => format!("{error}; trying again"),
@@ -163,6 +181,8 @@ enum Blocker {
     None { note: Option<String> },
     /// Tasks that have not stopped.
     Tasks(String),
+    /// A public name that leads clients to them.
+    Dns { reason: String, is_stuck: bool },
     /// Too few managers would be left.
     Quorum(String),
 }
@@ -174,8 +194,18 @@ async fn blocker(client: &Client, nodes: &[Node]) -> anyhow::Result<Blocker> {
             return Ok(Blocker::Tasks(left(&node.description.hostname, &tasks)));
         }
     }
+    let of_dns = match drain_dns::find(client, nodes).await? {
+        Some(InDns::Leaving(reason)) => return Ok(Blocker::Dns { reason, is_stuck: false }),
+        Some(InDns::Stuck(reason)) => return Ok(Blocker::Dns { reason, is_stuck: true }),
+        Some(InDns::Stays(note)) => Some(note),
+        None => None,
+    };
     let managers = fetch::nodes(client).await?.managers;
-    Ok(quorum(&managers, nodes))
+    let mut blocker = quorum(&managers, nodes);
+    if let Blocker::None { note } = &mut blocker {
+        *note = note.take().into_iter().chain(of_dns).reduce(|a, b| format!("{a}; {b}"));
+    }
+    Ok(blocker)
 }
 
 /// Lists the remaining tasks, with the reason why the first few are waiting.

@@ -2,6 +2,7 @@
 
 mod add;
 mod drain;
+mod drain_dns;
 mod machines;
 mod move_volumes;
 pub(super) mod probe;

@@ -60,7 +60,9 @@ fn decide(label: KnownLabel) -> Decision {
         L::TakeHttpPorts => Own,
         L::Standalone | L::BindPath | L::BindFiles | L::RescheduleDelay | L::Schedule => Own,
         L::MuteProblems => Own,
-        L::TaskId | L::NodeId | L::StandIn | L::RouterCluster | L::Ingress => Internal,
+        L::TaskId | L::NodeId | L::StandIn | L::RouterCluster | L::Ingress | L::PublicAddr => {
+            Internal
+        }
         // They count only on secrets with the name of a login, which no stack has.
         L::Login | L::LoginService | L::LoginHelper => Internal,
         L::BackupTarget | L::BackupSchedule | L::BackupKeep | L::BackupDump => VolumeSetting,

@@ -13,7 +13,7 @@ impl Credentials {
     /// Parses lines of `KEY=VALUE`. Errors do not repeat them.
     pub(super) fn parse(data: &Data) -> Result<Self, DnsError> {
         let text = std::str::from_utf8(data.bytes())
-            .map_err(|_| DnsError("the credentials are not text".to_owned()))?;
+            .map_err(|_| DnsError::new("the credentials are not text".to_owned()))?;
         let mut values = BTreeMap::new();
         for (number, line) in (1..).zip(text.lines().map(str::trim)) {
             if line.is_empty() || line.starts_with('#') {
@@ -27,7 +27,7 @@ impl Credentials {
                 .split_once('=')
                 .filter(|(key, value)| is_name(key) && !value.contains('\0'))
                 .ok_or_else(|| {
-                    DnsError(format!("line {number} of the credentials is not KEY=VALUE"))
+                    DnsError::new(format!("line {number} of the credentials is not KEY=VALUE"))
                 })?;
             let unquoted =
                 ['"', '\''].iter().find_map(|q| value.strip_prefix(*q)?.strip_suffix(*q));
@@ -41,7 +41,7 @@ impl Credentials {
     }
 
     pub(super) fn required(&self, key: &str) -> Result<&str, DnsError> {
-        self.get(key).ok_or_else(|| DnsError(format!("the credentials lack a line {key}=...")))
+        self.get(key).ok_or_else(|| DnsError::new(format!("the credentials lack a line {key}=...")))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {

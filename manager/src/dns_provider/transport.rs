@@ -18,7 +18,8 @@ const TCP_TIMEOUT: Duration = Duration::from_secs(5);
 const UDP_LIMIT: usize = 512;
 
 pub(super) fn name(text: &str) -> Result<Name, DnsError> {
-    Name::from_ascii(text).map_err(|error| DnsError(format!("invalid DNS name {text}: {error}")))
+    Name::from_ascii(text)
+        .map_err(|error| DnsError::new(format!("invalid DNS name {text}: {error}")))
 }
 
 pub(super) async fn query(

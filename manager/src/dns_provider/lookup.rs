@@ -1,4 +1,4 @@
-//! Finds where the record of a challenge belongs, and whether name servers have it.
+//! Finds where a record belongs, and whether name servers have it.
 
 use super::DnsError;
 use super::transport::{name, query};
@@ -43,7 +43,7 @@ impl Resolver {
         Self(servers)
     }
 
-    async fn ask(&self, name: &Name, kind: RecordType) -> Result<Message, DnsError> {
+    pub(super) async fn ask(&self, name: &Name, kind: RecordType) -> Result<Message, DnsError> {
         let mut last = "no server".to_owned();
         for server in &self.0 {
             last = match query(*server, name, kind).await {
@@ -52,7 +52,7 @@ impl Resolver {
                 Err(error) => format!("{server}: {error}"),
             };
         }
-        Err(DnsError(format!("cannot look up the {kind} record of {name} ({last})")))
+        Err(DnsError::new(format!("cannot look up the {kind} record of {name} ({last})")))
     }
 
     /// Follows CNAMEs.
@@ -69,7 +69,7 @@ impl Resolver {
                 None => return plain(&current),
             }
         }
-        Err(DnsError(format!("{start} leads through more than {MAX_ALIASES} CNAME records")))
+        Err(DnsError::new(format!("{start} leads through more than {MAX_ALIASES} CNAME records")))
     }
 
     /// Returns the zone that contains a name.
@@ -85,7 +85,7 @@ impl Resolver {
             }
             current = current.base_name();
         }
-        Err(DnsError(format!("no zone contains {inside}")))
+        Err(DnsError::new(format!("no zone contains {inside}")))
     }
 
     /// Returns the authoritative servers of the zone that contains a name.
@@ -108,39 +108,52 @@ impl Resolver {
         addresses.take(MAX_SERVERS).map(|ip: IpAddr| (ip, DNS_PORT).into()).collect()
     }
 
-    /// Describes a server that lacks a record. Servers that do not respond are passed over, as the
-    /// CA's resolver does. If none responds, as behind a firewall, the resolvers are asked instead.
-    pub(super) async fn lacking(
+    /// Returns the response of each server. Those that do not respond are passed over, as resolvers
+    /// do. If none responds, as behind a firewall, the resolvers are asked instead, which have no name.
+    pub(super) async fn ask_each<'a>(
         &self,
-        servers: &[NameServer],
-        record: &AcmeDnsRecord,
-    ) -> Option<String> {
-        let owner = name(&record.name).ok()?;
-        let has = |response: &Message| {
-            response.answers.iter().any(|found| {
-                matches!(&found.data, RData::TXT(text) if text.txt_data.concat() == record.value.as_bytes())
-            })
-        };
+        servers: &'a [NameServer],
+        owner: &str,
+        kind: RecordType,
+    ) -> Result<Vec<(Option<&'a Name>, Message)>, DnsError> {
+        let owner = name(owner)?;
         let (mut hosts, mut queries) = (Vec::new(), Vec::new());
         for (host, addresses) in servers {
             for address in addresses {
-                hosts.push(host);
-                queries.push(query(*address, &owner, RecordType::TXT));
+                hosts.push(Some(host));
+                queries.push(query(*address, &owner, kind));
             }
         }
-        let responses: Vec<(&Name, Message)> = hosts
+        let mut responses: Vec<_> = hosts
             .into_iter()
             .zip(join_all(queries).await)
             .filter_map(|(host, response)| Some((host, response.ok().filter(is_answer)?)))
             .collect();
         if responses.is_empty() {
-            let found =
-                self.ask(&owner, RecordType::TXT).await.is_ok_and(|response| has(&response));
-            return (!found)
-                .then(|| "no name server of the zone responds, and the resolver".to_owned());
+            responses.push((None, self.ask(&owner, kind).await?));
         }
-        let (host, _) = responses.iter().find(|(_, response)| !has(response))?;
-        Some(format!("the name server {host}"))
+        Ok(responses)
+    }
+
+    /// Describes a server that lacks a record.
+    pub(super) async fn lacking(
+        &self,
+        servers: &[NameServer],
+        record: &AcmeDnsRecord,
+    ) -> Option<String> {
+        let has = |response: &Message| {
+            response.answers.iter().any(|found| {
+                matches!(&found.data, RData::TXT(text) if text.txt_data.concat() == record.value.as_bytes())
+            })
+        };
+        let host = match self.ask_each(servers, &record.name, RecordType::TXT).await {
+            Ok(responses) => responses.iter().find(|(_, response)| !has(response))?.0,
+            Err(_) => None,
+        };
+        Some(match host {
+            Some(host) => format!("the name server {host}"),
+            None => "no name server of the zone responds, and the resolver".to_owned(),
+        })
     }
 }
 
@@ -155,6 +168,6 @@ fn plain(name: &Name) -> Result<String, DnsError> {
     if text.chars().all(allowed) && !text.starts_with(['-', '.']) {
         Ok(text)
     } else {
-        Err(DnsError(format!("a CNAME record leads to {text:?}, which is not a host name")))
+        Err(DnsError::new(format!("a CNAME record leads to {text:?}, which is not a host name")))
     }
 }

@@ -1,19 +1,16 @@
 //! Tests the providers against Debian's `knot`, a mock of Cloudflare's API and a script, all on
 //! loopback.
 
+mod mock_cloudflare;
+mod public_names;
+
 use super::*;
 use crate::http_routing::acme::HttpsClients;
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
-use parking_lot::Mutex;
-use serde_json::{Value, json};
+use mock_cloudflare::Cloudflare;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
 use weft_proto::time::{SystemClock, Timestamp};
 
@@ -95,12 +92,12 @@ async fn a_name_server_takes_signed_updates_at_the_end_of_cnames() {
     assert_eq!([&*apex.name, &wildcard.name], ["_acme-challenge.a.test."; 2]);
     assert_eq!(alias.name, "proof.acme.test.");
     let endless = dns.record(&challenge("loop.a.test", "")).await.unwrap_err();
-    assert!(endless.0.contains("more than 8 CNAME"), "{endless}");
+    assert!(endless.text.contains("more than 8 CNAME"), "{endless}");
 
     let missing = dns.wait_for(&apex, Instant::now()).await.unwrap_err();
-    assert!(missing.0.starts_with("the name server ns.a.test. did not get"), "{missing}");
+    assert!(missing.text.starts_with("the name server ns.a.test. did not get"), "{missing}");
     let refused = with_key("b3RoZXI=").await.present(&apex).await.unwrap_err();
-    assert!(refused.0.contains("check the TSIG key"), "{refused}");
+    assert!(refused.text.contains("check the TSIG key"), "{refused}");
     assert!(dns.present(&record("_acme-challenge.b.test.", "x")).await.is_err());
     for record in [&apex, &wildcard, &alias] {
         dns.present(record).await.unwrap();
@@ -136,53 +133,10 @@ async fn a_wildcard_cname_is_followed_only_into_a_zone_of_the_provider() {
     }
 }
 
-/// Responds as Cloudflare's API does for the zone `a.test`.
-fn cloudflare(records: &mut Vec<Value>, head: &http::request::Parts, body: &[u8]) -> (u16, Value) {
-    if head.headers["authorization"] != "Bearer right" {
-        let errors = json!([{ "code": 9109, "message": "Invalid access token" }]);
-        return (403, json!({ "success": false, "errors": errors }));
-    }
-    let result = match (head.method.as_str(), head.uri.path(), head.uri.query()) {
-        ("GET", "/v4/zones", Some("name=a.test")) => json!([{ "id": "z" }]),
-        ("GET", "/v4/zones", _) => json!([]),
-        ("GET", "/v4/zones/z/dns_records", Some("type=TXT&name=_acme-challenge.x.a.test")) => {
-            json!(records)
-        }
-        ("POST", "/v4/zones/z/dns_records", None) => {
-            let mut record: Value = serde_json::from_slice(body).unwrap();
-            record["id"] = json!(format!("r{}", records.len()));
-            records.push(record.clone());
-            record
-        }
-        ("DELETE", path, None) => {
-            records.retain(|it| it["id"].as_str() != path.strip_prefix("/v4/zones/z/dns_records/"));
-            json!({})
-        }
-        _ => return (404, json!({ "success": false })),
-    };
-    (200, json!({ "success": true, "result": result }))
-}
-
 #[tokio::test]
 async fn cloudflare_gets_each_record_once_and_loses_only_that_one() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let provider = format!("cloudflare:http://{}/v4", listener.local_addr().unwrap());
-    let records = Arc::new(Mutex::new(Vec::new()));
-    let stored = Arc::clone(&records);
-    tokio::spawn(async move {
-        let respond = async |request: http::Request<Incoming>| {
-            let (head, body) = request.into_parts();
-            let body = body.collect().await.unwrap().to_bytes();
-            let (status, body) = cloudflare(&mut stored.lock(), &head, &body);
-            let body = Full::new(bytes::Bytes::from(body.to_string()));
-            http::Response::builder().status(status).body(body)
-        };
-        while let Ok((stream, _)) = listener.accept().await {
-            let server = hyper::server::conn::http1::Builder::new();
-            drop(server.serve_connection(TokioIo::new(stream), service_fn(&respond)).await);
-        }
-    });
-    let contents = || records.lock().iter().map(|it| it["content"].clone()).collect::<Vec<_>>();
+    let (api, provider) = Cloudflare::start().await;
+    let contents = || api.lock().records.iter().map(|it| it["content"].clone()).collect::<Vec<_>>();
     let [one, two] = ["one", "two"].map(|value| record("_acme-challenge.x.a.test.", value));
     let right = dns(&provider, "CF_DNS_API_TOKEN=right", NO_RESOLVER).await;
     for record in [&one, &two, &one] {
@@ -194,10 +148,10 @@ async fn cloudflare_gets_each_record_once_and_loses_only_that_one() {
     }
     assert_eq!(contents(), ["\"two\""]);
     let foreign = right.present(&record("_acme-challenge.b.test.", "x")).await.unwrap_err();
-    assert!(foreign.0.contains("has no zone for"), "{foreign}");
+    assert!(foreign.text.contains("has no zone for"), "{foreign}");
     let wrong = dns(&provider, "CF_DNS_API_TOKEN=wrong", NO_RESOLVER).await;
     let refused = wrong.present(&one).await.unwrap_err();
-    assert!(refused.0.ends_with("403 Forbidden: Invalid access token"), "{refused}");
+    assert!(refused.text.ends_with("403 Forbidden: Invalid access token"), "{refused}");
 }
 
 #[tokio::test]
@@ -215,11 +169,11 @@ async fn a_program_gets_the_record_and_the_credentials_and_has_a_time_limit() {
     let log = fs::read_to_string(path.with_extension("log")).unwrap();
     assert_eq!(log, "present x.test. good a b\ncleanup x.test. good a b\n");
     let failed = dns.present(&record("x.test.", "bad")).await.unwrap_err();
-    assert!(failed.0.contains("exit status: 3"), "{failed}");
+    assert!(failed.text.contains("exit status: 3"), "{failed}");
     let Provider::Exec(program) = &dns.provider else {
         panic!("another provider");
     };
     let slow = record("x.test.", "slow");
     let killed = program.run(Operation::Present, &slow, Duration::from_millis(50)).await;
-    assert!(killed.unwrap_err().0.contains("was killed"));
+    assert!(killed.unwrap_err().text.contains("was killed"));
 }

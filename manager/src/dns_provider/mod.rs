@@ -1,5 +1,7 @@
-//! Publishes the TXT records of DNS-01 challenges (RFC 8555, 8.4).
+//! Changes records at the cluster's DNS provider: the TXT records of DNS-01 challenges (RFC 8555, 8.4),
+//! and the addresses of public names.
 
+mod addresses;
 mod cloudflare;
 mod credentials;
 mod exec;
@@ -10,7 +12,11 @@ mod transport;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use addresses::{Mark, Records, Update};
+
 use crate::http_routing::acme::AuthorityClients;
+use crate::http_routing::find_dns;
+use crate::store::State;
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -20,16 +26,36 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use weft_proto::object::{AcmeChallenge, AcmeDnsRecord, CertificateSettings, Data, DnsProvider};
+use weft_proto::object::{
+    AcmeChallenge, AcmeDnsRecord, CertificateSettings, Data, DnsProvider, PublicName,
+};
 use weft_proto::time::Clock;
 
 /// Poll period while name servers receive a record.
 const POLL: Duration = Duration::from_secs(1);
 
-/// Why a record cannot be published or deleted. The text contains no credentials.
+/// Why a record cannot be read or changed. The text contains no credentials.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct DnsError(String);
+#[error("{text}")]
+pub struct DnsError {
+    text: String,
+    /// The provider does not accept the credentials.
+    pub(crate) refused: bool,
+    /// How long the provider wants to be left alone.
+    pub(crate) retry_after: Duration,
+}
+
+impl DnsError {
+    pub(crate) fn new(text: String) -> Self {
+        Self { text, refused: false, retry_after: Duration::ZERO }
+    }
+
+    fn alias(name: &PublicName) -> Self {
+        Self::new(format!(
+            "a CNAME record answers for {name}: delete it, or add the name that it points to"
+        ))
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Operation {
@@ -81,17 +107,38 @@ impl fmt::Debug for Dns {
 }
 
 impl Dns {
-    /// Prepares the provider of these settings.
+    /// Prepares the cluster's provider.
     ///
     /// # Errors
     /// There is none, or its credentials are unusable.
-    pub async fn new(
+    pub async fn of(
+        state: &State,
+        clients: &Arc<dyn AuthorityClients>,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<Self, DnsError> {
+        let settings =
+            state.cluster().map(|it| it.settings.certificates.clone()).unwrap_or_default();
+        let credentials = find_dns(state).and_then(|(secret, _)| secret.data()).cloned();
+        Self::new(
+            &settings,
+            &credentials.unwrap_or_default(),
+            Arc::clone(clients),
+            Arc::clone(clock),
+        )
+        .await
+    }
+
+    async fn new(
         settings: &CertificateSettings,
         credentials: &Data,
         clients: Arc<dyn AuthorityClients>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, DnsError> {
-        let missing = || DnsError("no DNS provider is set".to_owned());
+        let missing = || {
+            DnsError::new(
+                "no DNS provider is set: see \"weft cluster update --acme-dns\"".to_owned(),
+            )
+        };
         let provider =
             Provider::new(settings.dns_provider.as_ref().ok_or_else(missing)?, credentials)?;
         Ok(Self {
@@ -132,7 +179,7 @@ impl Dns {
     async fn may_change(&self, name: &str) -> bool {
         match &self.provider {
             Provider::Rfc2136(server) => server.zone(name).await.is_ok(),
-            Provider::Cloudflare(api) => api.has_zone(name, &self.clients).await,
+            Provider::Cloudflare(api) => api.zone(name, self).await.is_ok(),
             Provider::Exec(_) => true,
         }
     }
@@ -156,7 +203,9 @@ impl Dns {
     async fn change(&self, operation: Operation, record: &AcmeDnsRecord) -> Result<(), DnsError> {
         match &self.provider {
             Provider::Rfc2136(server) => server.change(operation, record, &*self.clock).await,
-            Provider::Cloudflare(api) => api.change(operation, record, &self.clients).await,
+            Provider::Cloudflare(api) => {
+                api.zone(&record.name, self).await?.change(operation, record).await
+            }
             Provider::Exec(program) => program.run(operation, record, exec::TIME_LIMIT).await,
         }
     }
@@ -175,7 +224,7 @@ impl Dns {
         while let Some(server) = self.resolver.lacking(&servers, record).await {
             if Instant::now() >= deadline {
                 let name = &record.name;
-                return Err(DnsError(format!(
+                return Err(DnsError::new(format!(
                     "{server} did not get the TXT record {name} in time"
                 )));
             }

@@ -1,16 +1,18 @@
-//! Runs the administrator's program as `PROGRAM present|cleanup FQDN VALUE`, as lego does.
+//! Runs the administrator's program as `PROGRAM present|cleanup FQDN VALUE`, as lego does, and as
+//! `PROGRAM set FQDN TTL ADDRESS...`.
 
 use super::credentials::Credentials;
-use super::{DnsError, Operation};
+use super::{DnsError, Operation, Update};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
-use weft_proto::object::AcmeDnsRecord;
+use weft_proto::object::{AcmeDnsRecord, PublicName};
 
 /// Time after which the program is killed.
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(120);
+const NEEDS_SET: &str = "the program must support \"set FQDN TTL ADDRESS...\"";
 
 pub(super) struct Program {
     path: String,
@@ -32,10 +34,31 @@ impl Program {
             Operation::Present => "present",
             Operation::Cleanup => "cleanup",
         };
-        let failed = |what: String| DnsError(format!("\"{} {verb}\" {what}", self.path));
+        self.call(verb, &[record.name.clone(), record.value.clone()], limit).await
+    }
+
+    pub(super) async fn set(&self, name: &PublicName, update: &Update) -> Result<(), DnsError> {
+        let mut args = vec![format!("{name}."), update.ttl.to_string()];
+        args.extend(update.addresses.iter().map(ToString::to_string));
+        let called = self.call("set", &args, TIME_LIMIT).await;
+        called.map_err(|error| DnsError::new(format!("{error}; {NEEDS_SET}")))
+    }
+
+    pub(super) fn without_effect(&self, waited: Duration) -> DnsError {
+        DnsError::new(format!(
+            "\"{} set\" has not changed the name servers within {} s: try again if they are slow; \
+             {NEEDS_SET}",
+            self.path,
+            waited.as_secs()
+        ))
+    }
+
+    async fn call(&self, verb: &str, args: &[String], limit: Duration) -> Result<(), DnsError> {
+        let failed = |what: String| DnsError::new(format!("\"{} {verb}\" {what}", self.path));
         // Its errors may contain credentials, so they go to the daemon's log and not to the state.
         let child = Command::new(&self.path)
-            .args([verb, &record.name, &record.value])
+            .arg(verb)
+            .args(args)
             .envs(self.environment.iter())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -48,7 +71,7 @@ impl Program {
         let mut group = Group(child);
         match timeout(limit, group.0.wait()).await {
             Ok(Ok(status)) if status.success() => Ok(()),
-            Ok(Ok(status)) => Err(failed(format!("failed ({status}): see the leader's log"))),
+            Ok(Ok(status)) => Err(failed(format!("failed ({status}): see the managers' logs"))),
             Ok(Err(error)) => Err(failed(format!("was lost: {error}"))),
             Err(_) => Err(failed(format!("was killed after {} s", limit.as_secs()))),
         }
