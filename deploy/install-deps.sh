@@ -65,6 +65,7 @@ podman        podman
 /usr/lib/postgresql postgresql
 faketime      faketime
 pebble        pebble
+unbound       unbound
 chromedriver  chromium-driver
 /usr/lib/python3/dist-packages/selenium python3-selenium
 sshd          openssh-server

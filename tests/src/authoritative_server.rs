@@ -63,6 +63,20 @@ impl AuthoritativeServer {
         self.host.dir().join("knot/credentials").display().to_string()
     }
 
+    /// Changes the zone as its administrator would, with commands of `nsupdate`, one a line.
+    ///
+    /// # Errors
+    /// It refuses them.
+    pub fn update(&self, commands: &str) -> anyhow::Result<()> {
+        let file = self.host.dir().join("knot/update").display().to_string();
+        fs::write(
+            &file,
+            format!("server {}\nzone example.com\n{commands}\nsend\n", self.host.addr()),
+        )?;
+        self.host.sh_ok(&["nsupdate", "-y", &format!("hmac-sha256:weft:{KEY}"), &file])?;
+        Ok(())
+    }
+
     /// Returns the records of a name, one a line.
     ///
     /// # Errors

@@ -5,6 +5,7 @@
 pub mod applications;
 mod authoritative_server;
 mod busy_registry;
+mod caching_resolver;
 mod certificate_authority;
 mod cluster;
 mod container_tasks;
@@ -24,12 +25,14 @@ pub mod released;
 mod rolling_update;
 mod secret_scan;
 mod self_signed_certificate;
+mod visitor;
 mod websocket;
 mod whoami;
 mod workstation;
 
 pub use authoritative_server::AuthoritativeServer;
 pub use busy_registry::BusyRegistry;
+pub use caching_resolver::CachingResolver;
 pub use certificate_authority::{CertificateAuthority, NameServer};
 pub use cluster::{
     Cluster, GUEST_TIMEOUT, Machines, TIMEOUT, built, distinct, get_from, weft_binary,
@@ -48,6 +51,7 @@ pub use quick_restic::QuickRestic;
 pub use rolling_update::{ROLLING_UPDATE_STEPS, SLOW_TO_LISTEN};
 pub use secret_scan::{SecretPatterns, files, memory, resident};
 pub use self_signed_certificate::self_signed_certificate;
+pub use visitor::{Visit, Visitor};
 pub use websocket::{WEBSOCKET_SERVER, WebSocket};
 pub use whoami::Whoami;
 pub use workstation::Workstation;
