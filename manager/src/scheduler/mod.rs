@@ -19,4 +19,5 @@ mod rebalance;
 mod tests;
 
 pub use plan::{Placement, Scheduler, plan};
+pub(crate) use rebalance::Destinations;
 pub use rebalance::misplaced;

@@ -22,9 +22,41 @@ use weft_proto::time::Timestamp;
 /// spec, which are replaced anyway, and global services and jobs. Tasks already marked to move
 /// count as moved.
 pub fn misplaced(state: &State, service: &Service, now: Timestamp) -> Vec<Arc<Task>> {
+    let mut index = None;
+    let Some(mut spread) = spread(state, service, &mut index, now) else { return Vec::new() };
+    std::iter::from_fn(|| spread.improve()).map(|(task, _)| task).collect()
+}
+
+/// Finds where tasks of the services of one state would move. They share one index of all tasks.
+#[derive(Default)]
+pub(crate) struct Destinations(Option<NodeIndex>);
+
+impl Destinations {
+    /// Returns the new node of the first [`misplaced`] task of a service whose tasks are not moving.
+    pub(crate) fn first(
+        &mut self,
+        state: &State,
+        service: &Service,
+        now: Timestamp,
+    ) -> Option<NodeId> {
+        let mut spread = spread(state, service, &mut self.0, now)?;
+        let (task, moved) = spread.improve()?;
+        spread.index.remove(&moved);
+        spread.index.add(&task);
+        moved.node
+    }
+}
+
+/// Returns `None` if no task of the service may move. Otherwise builds the index if there is none.
+fn spread<'a>(
+    state: &State,
+    service: &Service,
+    index: &'a mut Option<NodeIndex>,
+    now: Timestamp,
+) -> Option<Spread<'a>> {
     match service.spec.mode {
         Mode::Replicated { .. } => {}
-        Mode::Global | Mode::ReplicatedJob { .. } | Mode::GlobalJob => return Vec::new(),
+        Mode::Global | Mode::ReplicatedJob { .. } | Mode::GlobalJob => return None,
     }
     let mut encrypted = state.networks().filter(|network| network.spec.encrypted);
     let spec = &service.spec.task;
@@ -50,7 +82,7 @@ pub fn misplaced(state: &State, service: &Service, now: Timestamp) -> Vec<Arc<Ta
             || !volumes::declared(state, task).is_empty()
     };
     if tasks.any(has_data) {
-        return Vec::new();
+        return None;
     }
     let mut stay: BTreeMap<NodeId, Vec<Arc<Task>>> = BTreeMap::new();
     let (mut leave, mut placed) = (Vec::new(), BTreeSet::new());
@@ -67,27 +99,29 @@ pub fn misplaced(state: &State, service: &Service, now: Timestamp) -> Vec<Arc<Ta
             stay.entry(node).or_default().push(Arc::clone(task));
         }
     }
-    let mut spread = Spread { index: NodeIndex::of(state), wanted, stay };
+    let mut spread =
+        Spread { index: index.get_or_insert_with(|| NodeIndex::of(state)), wanted, stay };
     for task in leave {
         spread.index.remove(&task);
         if !placed.contains(&task.slot) && spread.place(&task).is_none() {
             spread.index.add(&task);
         }
     }
-    std::iter::from_fn(|| spread.improve()).collect()
+    Some(spread)
 }
 
-struct Spread {
+struct Spread<'a> {
     /// Index with the tasks at their new places.
-    index: NodeIndex,
+    index: &'a mut NodeIndex,
     wanted: TaskGroup,
     /// Tasks that stay, by node.
     stay: BTreeMap<NodeId, Vec<Arc<Task>>>,
 }
 
-impl Spread {
-    /// Moves one task to a better node; `None` if no move makes the spread more even.
-    fn improve(&mut self) -> Option<Arc<Task>> {
+impl Spread<'_> {
+    /// Moves one task to a better node, and returns it before and after; `None` if no move makes the
+    /// spread more even.
+    fn improve(&mut self) -> Option<(Arc<Task>, Task)> {
         let mut nodes: Vec<NodeId> = self.stay.keys().copied().collect();
         nodes.sort_by_key(|id| Reverse(self.tasks_on_node(*id)));
         // With preferences, the best task to move may not be on the fullest node.
@@ -96,7 +130,7 @@ impl Spread {
     }
 
     /// Moves the task with the highest slot off a node, if that improves the spread.
-    fn move_from(&mut self, from: NodeId) -> Option<Arc<Task>> {
+    fn move_from(&mut self, from: NodeId) -> Option<(Arc<Task>, Task)> {
         let tasks = self.stay.get(&from)?;
         let task = Arc::clone(tasks.iter().max_by_key(|task| task.slot)?);
         self.index.remove(&task);
@@ -111,13 +145,13 @@ impl Spread {
         }
         let tasks = self.stay.get_mut(&from)?;
         tasks.retain(|other| other.id != task.id);
-        Some(task)
+        Some((task, placed?))
     }
 
     /// Places a task by the current ranking; `None` if no node accepts it.
     fn place(&mut self, task: &Task) -> Option<Task> {
-        let mut ranked = RankedNodes::new(&self.index, self.wanted.clone());
-        ranked.place(&mut self.index, &mut |info| Task {
+        let mut ranked = RankedNodes::new(self.index, self.wanted.clone());
+        ranked.place(self.index, &mut |info| Task {
             node: Some(info.node.id),
             ingress_addr: info.ingress_addr(),
             gpus: info.choose_gpus(&task.spec),

@@ -6,6 +6,7 @@ mod dns_names;
 mod ingress;
 mod jobs;
 mod nodes;
+mod redundancy;
 mod releases;
 mod renamed_nodes;
 mod replicas;
@@ -18,6 +19,7 @@ pub(super) use replicas::{describe, has_failed};
 
 use crate::problems::problem::{object, stack};
 use crate::problems::{Observations, Problem};
+use crate::scheduler::Destinations;
 use crate::store::State;
 use weft_proto::NodeId;
 use weft_proto::convert::ConvertError;
@@ -34,6 +36,7 @@ pub(crate) fn find(state: &State, observations: &Observations, now: Timestamp) -
     let served = routes::served_clusters(state);
     let no_ingress = ingress::problem(state);
     let mut stranded = services::Stranded::new();
+    let mut destinations = Destinations::default();
     let mut of_services = Vec::new();
     // Whoever has started a one-off task sees its outcome.
     let is_one_off = |spec: &ServiceSpec| spec.labels.contains_key(KnownLabel::Run.key());
@@ -50,6 +53,8 @@ pub(crate) fn find(state: &State, observations: &Observations, now: Timestamp) -
             let of_tasks = services::problems(state, service, failing, now, &mut stranded);
             unserved.into_iter().chain(of_tasks).collect()
         };
+        let single_node = redundancy::problem(state, service, &mut destinations, now);
+        own.extend(single_node.map(|it| it.inhibited_if(!own.is_empty())));
         own.extend(services::unfollowed_tag(service, now));
         own.extend(renamed_nodes::problem(state, service));
         if is_muted_by_label(&service.spec).unwrap_or(false) {

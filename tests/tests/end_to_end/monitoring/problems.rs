@@ -1,9 +1,11 @@
 //! Problems, their mutes and their history outlast the leader, and a restart of all managers.
+//! Lost redundancy is one of them.
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
+use std::time::Duration;
 use weft_rig::Host;
-use weft_tests::Cluster;
+use weft_tests::{Cluster, distinct};
 
 /// Returns the exit code of `weft status`, and its problem with this cause.
 fn status(host: &Host, cause: &str) -> Option<(i32, Value)> {
@@ -61,5 +63,41 @@ fn a_problem_and_its_history_outlast_the_leader_and_the_quorum() -> anyhow::Resu
     cluster.wait("the lost quorum", || status(follower, "no-majority"))?;
     assert_eq!(history(follower, "problem").context("no entry")?["at"], problem["since"]);
     assert_eq!(history(follower, "restart").context("no restarts")?["task"], problem["task"]);
+    cluster.down()
+}
+
+#[test]
+fn replicas_on_one_node_are_a_warning_until_its_command_is_run() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start("onenode", 1, 0)?;
+    let manager = cluster.first_manager().clone();
+    let weft = |line: &str| manager.weft_ok(&Vec::from_iter(line.split(' ')));
+    for name in ["held --constraint node.hostname==n1", "data --mount source=db,target=/db", "web"]
+    {
+        weft(&format!(
+            "service create --name {name} --replicas 2 --update-monitor 1s --stop-grace-period 1s \
+             -- sleep 9999"
+        ))?;
+    }
+    // An empty volume holds no task.
+    weft("exec data.1 -- cp /etc/passwd /db")?;
+    cluster.join("n2", "worker", &manager)?;
+
+    // The rule waits for five minutes.
+    let (code, problem) = cluster
+        .rig
+        .wait_for("a warning", Duration::from_secs(420), || status(&manager, "single-node"))?;
+
+    assert_eq!((code, problem["object"]["name"].as_str()), (3, Some("web")));
+    weft(
+        problem["command"]
+            .as_str()
+            .and_then(|it| it.strip_prefix("weft "))
+            .context("no command")?,
+    )?;
+    let nodes = cluster.wait_running("web", 2)?.into_iter().map(|(_, node)| node);
+    assert_eq!(distinct(nodes), ["n1", "n2"]);
+    cluster.wait("the end of the warning", || {
+        status(&manager, "single-node").is_none().then_some(())
+    })?;
     cluster.down()
 }
