@@ -97,9 +97,19 @@ impl Reporter {
                 let rest = self.commit(batch).await;
                 if !rest.is_empty() {
                     self.put_back(rest);
-                    sleep(self.timings.retry).await;
+                    self.wait_for_leader().await;
                 }
             }
+        }
+    }
+
+    /// Proposes nothing meanwhile: a report that is in a proposal when the quorum returns would be
+    /// committed, although its node may have withdrawn it.
+    async fn wait_for_leader(&self) {
+        sleep(self.timings.retry).await;
+        while self.proposer.fresh_view().await.is_err() {
+            self.waiting.lock().retain(|(node, _), it| self.sessions.is_live(*node, it.session));
+            sleep(self.timings.retry).await;
         }
     }
 

@@ -1,7 +1,7 @@
 """Runs clients that keep their connections, with the defaults of their libraries.
 
-Each argument is KIND=HOST:PORT. A request to port 9000 gets, for each, the seconds since its last success and the longest
-time between two of them since the previous request.
+Each argument is KIND=HOST:PORT. A request to port 9000 gets, for each, the seconds since its last success and the
+longest time between two of them since the previous request.
 """
 
 import asyncio

@@ -272,6 +272,17 @@ async fn reports_wait_until_there_is_a_leader() {
 }
 
 #[tokio::test]
+async fn an_end_that_its_node_has_withdrawn_is_not_committed() {
+    let (fake, sessions, reporter) = world(1);
+    let handle = sessions.register(node_id(1), 0);
+    for state in [TaskState::Failed, TaskState::Running] {
+        reporter.report(node_id(1), handle.session, vec![(task_id(1), status(state))]);
+    }
+    tokio::select! { () = reporter.run() => {}, () = until_running(&fake, 1) => {} }
+    assert_eq!(fake.proposals(), 1);
+}
+
+#[tokio::test]
 async fn without_a_leader_reports_of_a_closed_session_are_dropped() {
     let (fake, sessions, reporter) = world(2);
     let handle = sessions.register(node_id(1), 0);
