@@ -10,10 +10,11 @@ use crate::key::{SecretKey, TunnelKey};
 use crate::name::{DnsName, Name};
 use crate::object::{
     AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeRecord, Cluster, ClusterSettings, Data,
-    DataPorts, DataReport, Feature, Fingerprint, HttpSettings, IssuedToken, KeyEpoch, KeyPhase,
-    KeyRing, ManagerStatus, Meta, Network, Node, NodeCertificate, NodeDescription, NodeState,
-    NodeStatus, PendingNode, PreviousRoot, RootRotation, RotationStage, SecretOrConfig,
-    SecretOrConfigVersion, VipBackend, Volume, VolumeCopy, WireguardKind,
+    DataPorts, DataReport, DnsFailure, Feature, Fingerprint, HttpSettings, IssuedToken, KeyEpoch,
+    KeyPhase, KeyRing, ManagedName, ManagerStatus, Meta, Network, Node, NodeAbsence,
+    NodeCertificate, NodeDescription, NodeState, NodeStatus, PendingNode, PreviousRoot, PublicDns,
+    RootRotation, RotationStage, SecretOrConfig, SecretOrConfigVersion, VipBackend, Volume,
+    VolumeCopy, WireguardKind,
 };
 use crate::role::Role;
 use crate::spec::{
@@ -239,7 +240,7 @@ pub(super) fn cluster() -> impl Strategy<Value = Cluster> {
             former_stacks: "shop".parse().into_iter().filter(|_| keys_wanted % 2 == 0).collect(),
             recovering: keys_wanted % 2 == 1,
             lost_copies: super::arbitrary_volume_job::lost_copies(keys_wanted),
-            public_dns: super::public_dns::example(),
+            public_dns: public_dns(),
             mutes: [(
                 "service/1".to_owned(),
                 crate::problem::Mute {
@@ -669,4 +670,25 @@ pub(super) fn files() -> impl Strategy<Value = Vec<FileRef>> {
 
 pub(super) fn generic() -> impl Strategy<Value = GenericResources> {
     btree_map("[a-zA-Z]{1,6}", 1..=u64::MAX, 0..3)
+}
+
+fn public_dns() -> PublicDns {
+    let (at, address) = (Timestamp::from_millis, |n| std::net::IpAddr::from([192, 0, 2, n]));
+    let managed = ManagedName {
+        ttl: 60,
+        claimed_at: at(1),
+        pause: Some(crate::object::DnsPause::OtherOwner),
+        wanted: [address(1)].into(),
+        served: [address(2)].into(),
+        leaving: [(address(2), None), (address(3), Some(at(2)))].into(),
+        former_ttl_ends: at(3),
+        differs_since: Some(at(4)),
+        failure: Some(DnsFailure { error: "refused".to_owned(), refused: true }),
+    };
+    let absence = NodeAbsence { failures: 2, port_closed: true, healthy_since: Some(at(5)) };
+    PublicDns {
+        names: [("*.a.test".parse().unwrap(), managed)].into(),
+        absences: [(NodeId::from_entropy(1), absence)].into(),
+        recovery: Some(crate::id::CommandId::from_entropy(2)),
+    }
 }

@@ -84,26 +84,3 @@ fn read_absence(wire: &wire::NodeAbsence) -> Result<(NodeId, NodeAbsence), Conve
 }
 
 try_from_wire!(ManagedName => ManagedName, read_name, "name");
-
-/// Returns names in which every field is set.
-#[cfg(test)]
-pub(super) fn example() -> PublicDns {
-    let (at, address) = (Timestamp::from_millis, |n| std::net::IpAddr::from([192, 0, 2, n]));
-    let managed = ManagedName {
-        ttl: 60,
-        claimed_at: at(1),
-        pause: Some(crate::object::DnsPause::OtherOwner),
-        wanted: [address(1)].into(),
-        served: [address(2)].into(),
-        leaving: [(address(2), None), (address(3), Some(at(2)))].into(),
-        former_ttl_ends: at(3),
-        differs_since: Some(at(4)),
-        failure: Some(DnsFailure { error: "refused".to_owned(), refused: true }),
-    };
-    let absence = NodeAbsence { failures: 2, port_closed: true, healthy_since: Some(at(5)) };
-    PublicDns {
-        names: [("*.a.test".parse().unwrap(), managed)].into(),
-        absences: [(NodeId::from_entropy(1), absence)].into(),
-        recovery: Some(crate::id::CommandId::from_entropy(2)),
-    }
-}
