@@ -76,7 +76,8 @@ fn expires(host: &Host) -> Option<String> {
 fn calls(cluster: &Cluster, stop: &AtomicBool) -> (usize, Vec<String>) {
     let (mut answered, mut failed) = (0, Vec::new());
     let mut turn = 0_usize;
-    while !stop.load(Ordering::Relaxed) {
+    // A busy machine takes longer for enough of them.
+    while !stop.load(Ordering::Relaxed) || turn < 10 {
         turn += 1;
         for manager in &cluster.managers {
             let label = format!("turn={turn}");

@@ -6,8 +6,9 @@ use weft_rig::contract;
 use weft_tests::Cluster;
 
 /// Counts its starts in its volume and its output, and fails on request.
-const SERVER: &str = "echo x >>/data/starts; echo start $(wc -l </data/starts)
-    weft whoami & until [ -e /tmp/crash ]; do sleep 0.1; done; exit 1";
+const SERVER: &str =
+    "rm -f /data/crash /data/sick; echo x >>/data/starts; echo start $(wc -l </data/starts)
+    weft whoami & until [ -e /data/crash ]; do sleep 0.1; done; exit 1";
 
 #[test]
 fn crashed_and_unhealthy_tasks_restart_in_place_and_stay_when_the_managers_return()
@@ -34,7 +35,7 @@ fn crashed_and_unhealthy_tasks_restart_in_place_and_stay_when_the_managers_retur
     };
     let db = create(
         "db",
-        "-p 8000:8000 --health-cmd test${IFS}!${IFS}-e${IFS}/tmp/sick --health-interval 500ms",
+        "-p 8000:8000 --health-cmd test${IFS}!${IFS}-e${IFS}/data/sick --health-interval 500ms",
     )?;
     let others =
         [create("job", "--mode replicated-job")?, create("once", "--restart-condition none")?];
@@ -43,10 +44,10 @@ fn crashed_and_unhealthy_tasks_restart_in_place_and_stay_when_the_managers_retur
     // A leader keeps what it has accepted, and commits that later.
     cluster.wait("the loss of the quorum", || cluster.command("service ls", "").err())?;
     for id in &others {
-        sh(id, "touch /tmp/crash").context("no process")?;
+        sh(id, "touch /data/crash").context("no process")?;
     }
     for (fault, starts) in [("crash", "2\n"), ("sick", "3\n")] {
-        sh(&db, &format!("touch /tmp/{fault}"));
+        sh(&db, &format!("touch /data/{fault}"));
         cluster.wait(fault, || sh(&db, "wc -l </data/starts").filter(|it| it == starts))?;
         cluster.wait_for_responses([node].into_iter(), 8000)?;
     }
