@@ -166,3 +166,51 @@ impl LostTasks {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::fixture::{Cluster, ip, node};
+
+    /// Returns the state of node 1, and a task of node 2.
+    fn state() -> (Desired, weft_proto::TaskId) {
+        let mut cluster = Cluster::of(&[
+            ("app.1", 1, &[(1, "10.5.1.3")]),
+            ("db.1", 2, &[(1, "10.5.1.4")]),
+            ("agent.1", 2, &[(1, "10.5.1.5")]),
+        ]);
+        cluster.serve("db", 1, Some("10.5.1.2"));
+        cluster.with_ipv6(&[]);
+        let db = cluster.endpoint("db.1").task;
+        (cluster.desired, db)
+    }
+
+    #[test]
+    fn only_a_task_that_was_given_up_is_lost_and_only_once() {
+        let (up, db) = state();
+        let mut down = up.clone();
+        down.peers.get_mut(&node(2)).unwrap().down = true;
+        assert_eq!(LostTasks::between(&up, &down, node(1)), None);
+
+        let mut replaced = down.clone();
+        replaced.peers.get_mut(&node(2)).unwrap().lost_tasks.insert(db, None);
+        let lost = LostTasks::between(&down, &replaced, node(1)).unwrap();
+        assert_eq!((lost.addresses, lost.vips), ([ip("10.5.1.4")].into(), [ip("10.5.1.2")].into()));
+
+        let mut back = replaced.clone();
+        back.peers.get_mut(&node(2)).unwrap().down = false;
+        assert_eq!(LostTasks::between(&replaced, &back, node(1)), None);
+    }
+
+    #[test]
+    fn all_tasks_of_a_node_are_lost_if_it_is_removed_while_down() {
+        let (mut before, _) = state();
+        let mut removed = before.clone();
+        removed.peers.remove(&node(2));
+        assert_eq!(LostTasks::between(&before, &removed, node(1)), None);
+
+        before.peers.get_mut(&node(2)).unwrap().down = true;
+        let lost = LostTasks::between(&before, &removed, node(1)).unwrap();
+        assert_eq!(lost.addresses, [ip("10.5.1.4"), ip("10.5.1.5")].into());
+    }
+}

@@ -366,7 +366,7 @@ impl<N: Network> Reconciler<N> {
             if let Some(check) = &check {
                 let age = at.since((*started_at).into());
                 let started = now.checked_sub(age).unwrap_or(now);
-                self.health_checker.watch(task.id, check, started, served);
+                self.health_checker.watch(task, check, started, served);
             }
             if check.is_none() || *self.health_checker.health(task.id) == TaskHealth::Healthy {
                 self.port_readiness.watch(task, check.is_some(), served, || desired.targets(task));

@@ -2,11 +2,15 @@
 
 use std::time::Duration;
 use tokio::time::Instant;
+use weft_proto::Generation;
 use weft_proto::spec::HealthCheck;
 
 /// Maximum interval of health checks until the first success, so that a task gets traffic as soon
 /// as it is ready; only failures at least a regular interval apart count.
 const STARTUP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Age at which a task that opens no port is taken to have set itself up: Docker's default interval.
+const SETUP_MAX: Duration = Duration::from_secs(30);
 
 /// Docker's default for `start_interval`.
 const DOCKER_START_INTERVAL: Duration = Duration::from_secs(5);
@@ -54,6 +58,17 @@ impl TaskHealth {
     }
 }
 
+/// Whether a starting task is checked sooner than Docker would.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum EarlyChecks {
+    /// It has a `start_interval`.
+    Off,
+    /// A check can harm a program that is setting itself up: RabbitMQ's creates a cookie file as root,
+    /// which the server then cannot read.
+    AfterSetup,
+    On,
+}
+
 /// Tracks the health checks of one task.
 #[derive(Debug)]
 pub(super) struct HealthState {
@@ -63,6 +78,7 @@ pub(super) struct HealthState {
     started: Instant,
     /// When Docker would have seen the first success.
     docker_healthy_at: Instant,
+    early: EarlyChecks,
     failures: u32,
     next: Instant,
     health: TaskHealth,
@@ -71,13 +87,28 @@ pub(super) struct HealthState {
 impl HealthState {
     /// Starts for a task that runs since `started`. `healthy`: the cluster has already seen it
     /// healthy.
-    pub(super) fn new(check: HealthCheck, started: Instant, healthy: bool, now: Instant) -> Self {
+    pub(super) fn new(
+        check: HealthCheck,
+        defaults: Generation,
+        started: Instant,
+        healthy: bool,
+        now: Instant,
+    ) -> Self {
         let counts_at =
             if healthy { now } else { started + check.start_period.max(check.interval) };
-        let delayed = check.start_interval.filter(|_| !healthy);
-        let first = delayed.map_or(now, |_| started + until_docker_checks(&check, Duration::ZERO));
+        let early = match check.start_interval {
+            Some(_) => EarlyChecks::Off,
+            None if defaults.follows_compose() => EarlyChecks::AfterSetup,
+            None => EarlyChecks::On,
+        };
+        let first = if healthy || early == EarlyChecks::On {
+            now
+        } else {
+            started + until_docker_checks(&check, Duration::ZERO)
+        };
         HealthState {
             counts_at,
+            early,
             started,
             docker_healthy_at: now,
             failures: 0,
@@ -107,13 +138,25 @@ impl HealthState {
         (!matches!(self.health, TaskHealth::Unhealthy(_))).then_some(self.next)
     }
 
+    /// Checks whether [`HealthState::observe_ports`] can bring the next check forward.
+    pub(super) fn awaits_port(&self) -> bool {
+        self.early == EarlyChecks::AfterSetup && self.health == TaskHealth::Starting
+    }
+
+    /// Records whether the task has opened a port, while no check is due or running.
+    pub(super) fn observe_ports(&mut self, listens: bool, now: Instant) {
+        if self.awaits_port() && (listens || now - self.started >= SETUP_MAX) {
+            (self.early, self.next) = (EarlyChecks::On, now);
+        }
+    }
+
     /// Records the result of a health check. Returns true if it changed the task's health.
     pub(super) fn step(&mut self, now: Instant, result: Result<(), String>) -> bool {
         let before = self.health.clone();
         let until_docker = until_docker_checks(&self.check, now - self.started);
         match result {
             Ok(()) => {
-                if before == TaskHealth::Starting && self.check.start_interval.is_none() {
+                if before == TaskHealth::Starting && self.early == EarlyChecks::On {
                     self.docker_healthy_at = now + until_docker;
                 }
                 self.failures = 0;
@@ -136,7 +179,7 @@ impl HealthState {
             Err(_) => {}
         }
         let pause = match self.health {
-            TaskHealth::Starting if self.check.start_interval.is_some() => {
+            TaskHealth::Starting if self.early != EarlyChecks::On => {
                 // Failures count only an interval apart, so none may come sooner.
                 if self.failures > 0 { self.check.interval } else { until_docker }
             }
@@ -174,7 +217,7 @@ mod tests {
             start_interval: None,
         };
         let start = Instant::now();
-        let mut checks = HealthState::new(check, start, healthy, start);
+        let mut checks = HealthState::new(check, Generation::FIRST, start, healthy, start);
         let mut news = Vec::new();
         while let Some(due) = checks.due() {
             let second = (due - start).as_secs();
@@ -195,7 +238,7 @@ mod tests {
         // The start period, the first success, and Docker's next check with an interval of 30 s.
         for (period, passes, docker) in [(0, 0, 30), (0, 31, 60), (12, 6, 10), (12, 16, 45)] {
             let check = HealthCheck { start_period: secs(period), ..HealthCheck::off() };
-            let mut checks = HealthState::new(check, start, false, start);
+            let mut checks = HealthState::new(check, Generation::FIRST, start, false, start);
             checks.step(start + secs(passes), Ok(()));
             assert_eq!(checks.dependents_delay(start), secs(docker));
         }
@@ -209,11 +252,32 @@ mod tests {
             start_interval: Some(secs(4)),
             ..HealthCheck::off()
         };
-        let mut checks = HealthState::new(check, start, false, start);
+        let mut checks = HealthState::new(check, Generation::FIRST, start, false, start);
         for at in [4, 8, 38, 68] {
             assert_eq!(checks.due(), Some(start + secs(at)));
             checks.step(start + secs(at), Err(String::new()));
         }
+    }
+
+    #[test]
+    fn early_checks_wait_for_a_port_or_half_a_minute() {
+        let (start, secs) = (Instant::now(), Duration::from_secs);
+        for (age, listens, due) in [(2, false, 600), (2, true, 2), (30, false, 30)] {
+            let check = HealthCheck { interval: secs(600), ..HealthCheck::off() };
+            let mut checks = HealthState::new(check, Generation::LATEST, start, false, start);
+            checks.observe_ports(listens, start + secs(age));
+            assert_eq!(checks.due(), Some(start + secs(due)));
+        }
+    }
+
+    #[test]
+    fn dependents_do_not_wait_again_after_a_check_at_dockers_time() {
+        let start = Instant::now();
+        let mut checks =
+            HealthState::new(HealthCheck::off(), Generation::LATEST, start, false, start);
+        let due = checks.due().unwrap();
+        checks.step(due, Ok(()));
+        assert_eq!(checks.dependents_delay(due), Duration::ZERO);
     }
 
     fn unhealthy() -> TaskHealth {

@@ -13,6 +13,9 @@ use weft_proto::object::Task;
 use weft_proto::spec::HealthCheck;
 use weft_runtime::Runtime;
 
+/// Interval at which the ports of starting tasks are read.
+const PORT_POLL: Duration = Duration::from_millis(200);
+
 /// Runs health checks of tasks. Dropping it cancels those that are running.
 #[derive(Debug)]
 pub struct HealthChecker {
@@ -21,6 +24,7 @@ pub struct HealthChecker {
     tasks: BTreeMap<TaskId, HealthState>,
     running: JoinSet<(TaskId, Result<(), String>)>,
     busy: BTreeSet<TaskId>,
+    next_port_poll: Instant,
 }
 
 impl HealthChecker {
@@ -32,15 +36,16 @@ impl HealthChecker {
             tasks: BTreeMap::new(),
             running: JoinSet::new(),
             busy: BTreeSet::new(),
+            next_port_poll: Instant::now(),
         }
     }
 
     /// Starts checking a task that runs since `started`. `healthy`: the cluster has already seen it
     /// healthy.
-    pub fn watch(&mut self, task: TaskId, check: &HealthCheck, started: Instant, healthy: bool) {
-        self.tasks
-            .entry(task)
-            .or_insert_with(|| HealthState::new(check.clone(), started, healthy, Instant::now()));
+    pub fn watch(&mut self, task: &Task, check: &HealthCheck, started: Instant, healthy: bool) {
+        self.tasks.entry(task.id).or_insert_with(|| {
+            HealthState::new(check.clone(), task.defaults, started, healthy, Instant::now())
+        });
     }
 
     /// Returns the health of a task with a health check.
@@ -81,10 +86,23 @@ impl HealthChecker {
         }
     }
 
+    /// Looks at the ports of the tasks whose checks wait for one, and returns when to look again.
+    fn poll_ports(&mut self, now: Instant) -> Option<Instant> {
+        if self.next_port_poll <= now {
+            self.next_port_poll = now + PORT_POLL;
+            for (task, checks) in &mut self.tasks {
+                if checks.awaits_port() && checks.due() > Some(now) {
+                    checks.observe_ports(!self.runtime.open_ports(*task).is_empty(), now);
+                }
+            }
+        }
+        self.tasks.values().any(HealthState::awaits_port).then_some(self.next_port_poll)
+    }
+
     /// Starts all due health checks, and returns the time of the next one.
     fn begin_due(&mut self) -> Option<Instant> {
         let now = Instant::now();
-        let mut next: Option<Instant> = None;
+        let mut next = self.poll_ports(now);
         for (task, checks) in &self.tasks {
             let Some(due) = checks.due().filter(|_| !self.busy.contains(task)) else {
                 continue;

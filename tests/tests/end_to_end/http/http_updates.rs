@@ -30,7 +30,8 @@ fn a_task_that_binds_loopback_fails_and_a_changed_port_loses_no_request() -> any
 
     // The route follows the target of the published port.
     let moved = "service update web --env-add PORT=8001 --publish-rm 8000 --publish-add 9080:8001";
-    let bad = weft(moved, &["--env-add", "BIND=127.0.0.1", "--health-cmd", "true"])?;
+    let bad =
+        weft(moved, &["--env-add", "BIND=127.0.0.1", "--health-cmd=true", "--health-interval=1s"])?;
     let text = bad.combined();
     ensure!(!bad.success() && text.contains("it listens on 127.0.0.1:8001"), "{text}");
     succeeds("service rollback web", &[])?;

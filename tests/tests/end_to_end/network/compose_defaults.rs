@@ -225,3 +225,15 @@ fn broadcast_and_multicast_reach_the_tasks_of_all_nodes_once() -> anyhow::Result
     }
     cluster.down()
 }
+
+#[test]
+fn a_health_check_does_not_disturb_a_server_that_is_setting_itself_up() -> anyhow::Result<()> {
+    let cluster = start("setup", 0)?;
+    let line = "service create --name broker --network net --update-monitor 1ms \
+                --restart-condition none --health-interval 1h --health-cmd";
+    let server = "sleep 3; mkdir /tmp/cookie; exec weft whoami";
+    let rest = ["touch /tmp/cookie", "--", "sh", "-ec", server];
+    cluster.first_manager().weft_ok(&Vec::from_iter(line.split_whitespace().chain(rest)))?;
+    sh(&cluster, "broker.1", "test -d /tmp/cookie")?;
+    cluster.down()
+}
