@@ -170,6 +170,7 @@ Run it as root, or: apt-get install $missing"
             patroni) systemctl disable -q patroni ;;
             openssh-server) systemctl disable -q ssh ;;
             knot) systemctl disable -q knot ;;
+            keepalived) systemctl disable -q keepalived ;;
             unbound) systemctl disable -q unbound ;;
             docker.io) systemctl disable -q docker.service docker.socket containerd ;;
             ufw) systemctl disable -q ufw ;;

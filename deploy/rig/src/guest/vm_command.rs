@@ -100,7 +100,8 @@ fn in_qemu(dir: &Path, vm: &VmOptions<'_>) -> Command {
     let (init, reported) = (vm.guest.init.display(), vm.dir.display());
     // The virtual machine exits on a kernel panic, such as when the init process exits.
     let more = vm.guest.words.join(" ");
-    let line = format!("console=ttyS0 quiet panic=-1 {more} -- {init} {reported}");
+    // On a busy host, the kernel's test of the emulated timer would fail.
+    let line = format!("console=ttyS0 quiet panic=-1 no_timer_check {more} -- {init} {reported}");
     machine.args(["-append", &line]);
     let console = vm.console.display();
     let console = format!("file,id=console,append=on,path={console}");
