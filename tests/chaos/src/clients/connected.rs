@@ -1,15 +1,20 @@
 //! Cuts the power under servers whose real clients keep their connections, and reports how long each
 //! went without an answer.
 
-use anyhow::{Context, ensure};
+use super::public_name::{self, PublicName};
+use anyhow::{Context, bail, ensure};
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use weft_rig::Host;
 use weft_tests::{Cluster, postgres_dirs};
 
-/// Seconds that a client may go without an answer.
-const GAP_MAX: f64 = 15.0;
+/// Time that a client may go without an answer.
+const GAP_MAX: Duration = Duration::from_secs(15);
+/// Time that a public name may list a dead node.
+const RECORDS_MAX: Duration = Duration::from_secs(30);
+const VISITOR: &str = "visitor";
 /// Time after which a client counts as hanging.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -55,7 +60,8 @@ fn deploy(cluster: &Cluster) -> anyhow::Result<()> {
     create(&format!("redis {moves} -p 6379:6379"), &["sh", "-c", REDIS])?;
     let path = format!("PATH={}/bin:/usr/bin", postgres_dirs()?.0.display());
     create(&format!("db {moves} --user postgres -e {path}"), &["sh", "-ec", POSTGRES])?;
-    create(&format!("web {moves} -p 8000:8000"), &["weft", "whoami"])?;
+    let route = format!("--label weft.http.host={} --label weft.http.port=8000", public_name::NAME);
+    create(&format!("web {moves} -p 8000:8000 {route}"), &["weft", "whoami"])?;
     create(&format!("nginx {stays}"), &["sh", "-c", NGINX])?;
     cluster.command("node update --availability active n3", "")?;
 
@@ -103,40 +109,60 @@ fn gaps(cluster: &Cluster) -> anyhow::Result<BTreeMap<String, f64>> {
     }
 }
 
-/// Makes `cuts` power cuts, each of the manager that has all servers.
+/// Restarts leaders until a node `leads` or does not.
+fn arrange_leader(cluster: &Cluster, node: &Host, leads: bool) -> anyhow::Result<()> {
+    for _ in 0..20 {
+        let leader = cluster.leader()?;
+        if (leader.name() == node.name()) == leads {
+            return Ok(());
+        }
+        cluster.restart(leader)?;
+        cluster.wait_for_nodes(3)?;
+    }
+    bail!("the leadership does not come to {}", node.name())
+}
+
+/// Makes `cuts` power cuts, each of the manager that has all servers. Every third time it is the leader.
 ///
 /// # Errors
 /// A client waits for too long, or the cluster does not recover.
 pub fn through_power_cuts(cuts: u64) -> anyhow::Result<()> {
     let cluster = Cluster::start("clients", 3, 0)?;
     deploy(&cluster)?;
-    let names = Vec::from_iter(gaps(&cluster)?.into_keys());
-    println!("seconds without an answer: {}", names.join(" "));
-    let mut all = vec![Vec::new(); names.len()];
+    let public = PublicName::start(&cluster)?;
+    let clients = Vec::from_iter(gaps(&cluster)?.into_keys());
+    println!("seconds without an answer: {} {VISITOR}", clients.join(" "));
+    let mut all: BTreeMap<String, Vec<Duration>> = BTreeMap::new();
     for cut in 1..=cuts {
         let (_, name) = cluster.wait_running("db", 1)?.remove(0);
-        let node = cluster.node(&name)?;
-        let role = if cluster.leader()?.name() == name { "leader" } else { "follower" };
+        let (node, leads) = (cluster.node(&name)?, cut % 3 == 0);
+        arrange_leader(&cluster, node, leads)?;
+        public.wait_for_visit(node)?;
+        gaps(&cluster)?;
+
+        let cut_at = Instant::now();
         cluster.power_off(node)?;
-        let gaps =
-            Vec::from_iter(gaps(&cluster).with_context(|| format!("cut {cut}"))?.into_values());
-        println!("cut {cut}, {name}, {role}: {gaps:.1?}");
-        all.iter_mut().zip(gaps).for_each(|(of_client, gap)| of_client.push(gap));
+        let mut gaps = Vec::from_iter(gaps(&cluster).with_context(|| format!("cut {cut}"))?);
+        gaps.push((VISITOR.to_owned(), public.outage(cut_at)?.as_secs_f64()));
+        let role = if leads { "leader" } else { "follower" };
+        println!("cut {cut}, {name}, {role}: {:.1?}", Vec::from_iter(gaps.iter().map(|it| it.1)));
+        for (client, gap) in gaps {
+            all.entry(client).or_default().push(Duration::from_secs_f64(gap));
+        }
+
+        public_name::unpublish(&cluster, node)?;
         cluster.power_on(node)?;
         cluster.wait_for_nodes(3)?;
         cluster.wait_for_responses([node].into_iter(), 8000)?;
+        public_name::publish(&cluster, node)?;
     }
-    for (name, gaps) in names.iter().zip(&all) {
-        println!(
-            "{name}, {}",
-            crate::report::spread(&Vec::from_iter(
-                gaps.iter().copied().map(Duration::from_secs_f64)
-            ))
-        );
+    for (client, gaps) in &all {
+        println!("{client}, {}", crate::report::spread(gaps));
     }
-    ensure!(
-        all.iter().flatten().all(|gap| *gap <= GAP_MAX),
-        "a client waited for over {GAP_MAX} s"
-    );
+    for (client, gaps) in &all {
+        let limit = if client == VISITOR { RECORDS_MAX + public_name::TTL } else { GAP_MAX };
+        ensure!(gaps.iter().all(|gap| *gap <= limit), "{client} waited for over {limit:?}");
+    }
+    drop(public);
     cluster.down()
 }

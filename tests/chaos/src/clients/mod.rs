@@ -1,6 +1,7 @@
 //! Measures failover as clients see it.
 
 mod connected;
+mod public_name;
 mod without_managers;
 
 pub use connected::through_power_cuts;
