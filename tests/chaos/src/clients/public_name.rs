@@ -21,10 +21,13 @@ impl<'a> PublicName<'a> {
     pub(super) fn start(cluster: &'a Cluster) -> anyhow::Result<Self> {
         let server = AuthoritativeServer::start(&cluster.rig, &cluster.rig.host("ns")?)?;
         let resolver = CachingResolver::start(&cluster.rig, &cluster.client, &server)?;
+        // A guest sees only its own directory.
+        let credentials = cluster.first_manager().dir().join("dns-credentials");
+        std::fs::copy(server.credentials(), &credentials)?;
         let provider = format!(
             "cluster update --acme-dns rfc2136:{} --acme-dns-credentials {} --acme-dns-resolvers {}",
             server.addr(),
-            server.credentials(),
+            credentials.display(),
             resolver.addr()
         );
         cluster.command(&provider, "")?;
