@@ -117,6 +117,15 @@ fn haproxy_in_front_sends_nothing_to_a_drained_node_and_loses_no_request() -> an
     assert_eq!(drained, "this node should get no traffic: it is drained\n503");
     assert_eq!(health(&cluster, "n4", "healthz")?, "ok\n200");
     assert_eq!(health(&cluster, "n1", "readyz")?, "ready\n200");
+
+    // A node without tasks is drained at once, sooner than HAProxy checks it again.
+    cluster.command("node update --availability active n4", "")?;
+    let (load, checks) = (cluster.load(&[front])?, std::time::Duration::from_secs(3));
+    std::thread::sleep(checks);
+    cluster.command("node drain n4 --wait", "")?;
+    cluster.power_off(cluster.node("n4")?)?;
+    std::thread::sleep(checks);
+    assert_eq!(load.stop()?.failed, Vec::<String>::new());
     drop(haproxy);
     cluster.down()
 }

@@ -13,7 +13,7 @@ use anyhow::bail;
 use clap::Args;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 use weft_client::drain::set_availability;
 use weft_client::{Client, RequestError};
 use weft_proto::object::{Node, Task};
@@ -24,6 +24,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// How long the DNS provider may fail before the wait does: time for a few of the leader's attempts.
 const DNS_PATIENCE: Duration = Duration::from_secs(20);
+
+/// Time for a load balancer to see `/readyz` fail: two checks, two seconds apart. A node without tasks
+/// still forwards its requests.
+const BALANCER_DELAY: Duration = Duration::from_secs(5);
 
 /// Maximum number of tasks to list with the reason they are waiting.
 const MAX_LISTED_TASKS: usize = 3;
@@ -125,6 +129,7 @@ async fn drain(context: &CliContext, client: &Client, args: &DrainNodesArgs) -> 
 /// The nodes are not safe to reboot before the timeout. Transient errors are printed and retried.
 pub(super) async fn wait(client: &Client, limit: Duration, nodes: &[Node]) -> anyhow::Result<()> {
     let deadline = Instant::now() + limit;
+    let noticed_at = deadline.min(Instant::now() + BALANCER_DELAY);
     let mut messages = String::new();
     let mut dns_worked = Instant::now();
     loop {
@@ -133,6 +138,10 @@ pub(super) async fn wait(client: &Client, limit: Duration, nodes: &[Node]) -> an
             dns_worked = Instant::now();
         }
         let reason = match found {
+            Ok(Blocker::None { .. }) if Instant::now() < noticed_at => {
+                sleep_until(noticed_at).await;
+                continue;
+            }
             Ok(Blocker::None { note }) => {
                 if let Some(note) = note {
                     eprintln!("weft: {note}");
