@@ -198,7 +198,8 @@ pub async fn run(
         &counts,
         &sessions,
     );
-    serve_health(&mut components, &config, &applied_rx, &desired_rx, &sessions, &end);
+    let synced_sessions = OpenCount::default();
+    serve_health(&mut components, &config, &applied_rx, &desired_rx, &synced_sessions, &end);
     let volumes = VolumeLink::default();
     let logs = keep_logs(&mut components, &config, &runtime, desired_rx.clone(), &end);
     let data = open_data(&config, &runtime, desired_rx.clone(), &volumes, &logs);
@@ -211,7 +212,7 @@ pub async fn run(
         Some(live) => {
             let (mut agent, renewal) =
                 build_agent(&config, live, channels, desired_rx.clone(), &runtime, &volumes, &logs);
-            agent.sessions = sessions.clone();
+            (agent.sessions, agent.synced_sessions) = (sessions.clone(), synced_sessions);
             let sampler = Arc::clone(&agent.sampler).run(desired_rx.clone(), end.clone());
             spawn(&mut components, "sampler", sampler);
             spawn(&mut components, "agent", agent.run(end.clone()));
@@ -535,6 +536,7 @@ fn build_agent(
         policy: policy.clone(),
         logs: Arc::clone(logs),
         sessions: OpenCount::default(),
+        synced_sessions: OpenCount::default(),
         runtime: Arc::clone(runtime),
         tracer: Arc::new(KernelTracer {
             run_dir: config.run_dir.clone(),

@@ -118,6 +118,9 @@ pub struct Agent {
     pub policy: watch::Sender<Option<Policy>>,
     /// Counts sessions.
     pub sessions: OpenCount,
+    /// Counts those that keep the assignments up to date. A manager that has lost the leader asks its
+    /// agents to move, and keeps those that cannot.
+    pub synced_sessions: OpenCount,
     /// Provides the logs of tasks.
     pub runtime: Arc<dyn Runtime>,
     /// The output of tasks.

@@ -130,6 +130,7 @@ impl Node {
             certificate_validity: Arc::new(move || certificate_validity),
             policy: watch::Sender::new(None),
             sessions: OpenCount::default(),
+            synced_sessions: OpenCount::default(),
             // Not run, so it writes nothing.
             logs: LogStore::open(
                 "/nonexistent/logs".into(),

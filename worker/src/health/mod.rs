@@ -36,7 +36,7 @@ pub struct Health {
     pub desired: watch::Receiver<Arc<Desired>>,
     /// What it knows from other nodes.
     pub peers: watch::Receiver<PeerHealth>,
-    /// Its sessions with managers.
+    /// Its sessions with managers that are in touch with the leader.
     pub sessions: OpenCount,
     /// The revision applied to the kernel; 0 before the first one.
     pub applied: watch::Receiver<u64>,
@@ -80,10 +80,10 @@ pub enum NotReady {
     #[error("it is no ingress node")]
     NoIngress,
     /// Its backends may have been replaced.
-    #[error("it reaches no manager, and other nodes have a newer state")]
+    #[error("it reaches no manager with a quorum, and other nodes have a newer state")]
     Outdated,
     /// As after a reboot, since only managers have the keys of its tunnel.
-    #[error("it reaches no manager, and no task behind a published port or route")]
+    #[error("it reaches no manager with a quorum, and no task behind a published port or route")]
     NoBackend,
     /// A user has drained the node.
     #[error("it is drained")]

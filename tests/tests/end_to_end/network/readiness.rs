@@ -55,6 +55,26 @@ fn a_node_that_cannot_serve_is_not_ready_and_the_others_need_no_manager() -> any
 }
 
 #[test]
+fn a_manager_that_is_cut_off_is_not_ready_although_its_own_agent_reaches_it() -> anyhow::Result<()>
+{
+    let cluster = start("cutoff", 3, 0, "--constraint node.hostname==n1")?;
+    let [n1, n2, n3] = [cluster.node("n1")?, cluster.node("n2")?, cluster.node("n3")?];
+    let others = format!("ip daddr {{ {}, {} }}", n1.addr(), n2.addr());
+    for (traffic, reason) in [("", "port or route\n503"), ("ip protocol tcp", "a newer state\n503")]
+    {
+        let chain = format!("type filter hook output priority 0; {others} {traffic} drop;");
+        n3.sh_ok(&["nft", &format!("table inet cut {{ chain out {{ {chain} }}; }}")])?;
+        wait_for(&cluster, n3, reason)?;
+        assert_eq!(readyz(&cluster, n2), "ready\n200");
+        n3.sh_ok(&["nft", "delete table inet cut"])?;
+        cluster.wait_for_nodes(3)?;
+        cluster.wait_for_responses(cluster.nodes(), 8000)?;
+        wait_for(&cluster, n3, "200")?;
+    }
+    cluster.down()
+}
+
+#[test]
 fn after_a_reboot_a_manager_without_a_quorum_is_enough_for_tasks_without_data() -> anyhow::Result<()>
 {
     let there = "--constraint node.role==worker";
