@@ -2,12 +2,13 @@
 //! went without an answer.
 
 use super::public_name::{self, PublicName};
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use weft_rig::Host;
+use tempfile::TempDir;
 use weft_tests::{Cluster, postgres_dirs};
 
 /// Time that a client may go without an answer.
@@ -26,10 +27,9 @@ const REDIS: &str =
     "until redis-cli -r -1 -i 0.2 publish news hello >/dev/null; do sleep 0.2; done &
     exec redis-server --save '' --protected-mode no";
 
-/// Without data, so that it can move.
-const POSTGRES: &str = "initdb -D /tmp/db -U postgres -A trust --locale C --no-sync
-    echo 'host all all all trust' >>/tmp/db/pg_hba.conf
-    exec postgres -D /tmp/db -h '*' -k '' -c dynamic_shared_memory_type=mmap";
+const INITDB: &str = r#"chown postgres "$1"
+    runuser -u postgres -- "$0/bin/initdb" -D "$1" -A trust --locale C --no-sync --wal-segsize 1
+    echo 'host all all all trust' >>"$1/pg_hba.conf""#;
 
 const NGINX: &str = r#"echo 'daemon off; pid /tmp/pid; error_log stderr; events {}
     http {
@@ -39,8 +39,18 @@ const NGINX: &str = r#"echo 'daemon off; pid /tmp/pid; error_log stderr; events 
         server { location / { proxy_pass http://kept; proxy_http_version 1.1; proxy_set_header Connection ""; } }
     }' >/tmp/nginx.conf; exec nginx -c /tmp/nginx.conf"#;
 
+/// Creates a database of which every task gets a copy, as from an image: one on a volume could not move.
+fn create_database() -> anyhow::Result<TempDir> {
+    // Tasks and guests have temporary directories of their own.
+    let dir = TempDir::with_prefix_in("weft-database-", "/var/cache")?;
+    let mut initdb = Command::new("sh");
+    let output = initdb.args(["-ec", INITDB]).arg(postgres_dirs()?.0).arg(dir.path()).output()?;
+    ensure!(output.status.success(), "initdb: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(dir)
+}
+
 /// Starts the servers on the second node, and their clients on the first and outside.
-fn deploy(cluster: &Cluster) -> anyhow::Result<()> {
+fn deploy(cluster: &Cluster, database: &Path) -> anyhow::Result<()> {
     let create = |options: &str, command: &[&str]| {
         let line = format!(
             "service create --network net --update-monitor 1ms --stop-grace-period 1s --name {options} --"
@@ -58,8 +68,12 @@ fn deploy(cluster: &Cluster) -> anyhow::Result<()> {
         &[PYTHON, "-c", include_str!("servers.py")],
     )?;
     create(&format!("redis {moves} -p 6379:6379"), &["sh", "-c", REDIS])?;
-    let path = format!("PATH={}/bin:/usr/bin", postgres_dirs()?.0.display());
-    create(&format!("db {moves} --user postgres -e {path}"), &["sh", "-ec", POSTGRES])?;
+    let postgres = format!(
+        "{}/bin/postgres -D {} -h * -k /tmp -c dynamic_shared_memory_type=mmap",
+        postgres_dirs()?.0.display(),
+        database.display()
+    );
+    create(&format!("db {moves} --user postgres"), &Vec::from_iter(postgres.split(' ')))?;
     let route = format!("--label weft.http.host={} --label weft.http.port=8000", public_name::NAME);
     create(&format!("web {moves} -p 8000:8000 {route}"), &["weft", "whoami"])?;
     create(&format!("nginx {stays}"), &["sh", "-c", NGINX])?;
@@ -109,42 +123,35 @@ fn gaps(cluster: &Cluster) -> anyhow::Result<BTreeMap<String, f64>> {
     }
 }
 
-/// Restarts leaders until a node `leads` or does not.
-fn arrange_leader(cluster: &Cluster, node: &Host, leads: bool) -> anyhow::Result<()> {
-    for _ in 0..20 {
-        let leader = cluster.leader()?;
-        if (leader.name() == node.name()) == leads {
-            return Ok(());
-        }
-        cluster.restart(leader)?;
-        cluster.wait_for_nodes(3)?;
-    }
-    bail!("the leadership does not come to {}", node.name())
-}
-
-/// Makes `cuts` power cuts, each of the manager that has all servers. Every third time it is the leader.
+/// Makes `cuts` power cuts, each of the manager that has all servers.
 ///
 /// # Errors
 /// A client waits for too long, or the cluster does not recover.
 pub fn through_power_cuts(cuts: u64) -> anyhow::Result<()> {
+    let database = create_database()?;
     let cluster = Cluster::start("clients", 3, 0)?;
-    deploy(&cluster)?;
+    deploy(&cluster, database.path())?;
     let public = PublicName::start(&cluster)?;
     let clients = Vec::from_iter(gaps(&cluster)?.into_keys());
     println!("seconds without an answer: {} {VISITOR}", clients.join(" "));
     let mut all: BTreeMap<String, Vec<Duration>> = BTreeMap::new();
     for cut in 1..=cuts {
         let (_, name) = cluster.wait_running("db", 1)?.remove(0);
-        let (node, leads) = (cluster.node(&name)?, cut % 3 == 0);
-        arrange_leader(&cluster, node, leads)?;
+        let node = cluster.node(&name)?;
+        // The clients' node is never cut, and would lead for ever.
+        if cut % 3 == 0 && cluster.leader()?.name() == cluster.first_manager().name() {
+            cluster.restart(cluster.first_manager())?;
+            cluster.wait_for_nodes(3)?;
+        }
         public.wait_for_visit(node)?;
         gaps(&cluster)?;
 
+        let role = if cluster.leader()?.name() == name { "leader" } else { "follower" };
         let cut_at = Instant::now();
         cluster.power_off(node)?;
         let mut gaps = Vec::from_iter(gaps(&cluster).with_context(|| format!("cut {cut}"))?);
         gaps.push((VISITOR.to_owned(), public.outage(cut_at)?.as_secs_f64()));
-        let role = if leads { "leader" } else { "follower" };
+
         println!("cut {cut}, {name}, {role}: {:.1?}", Vec::from_iter(gaps.iter().map(|it| it.1)));
         for (client, gap) in gaps {
             all.entry(client).or_default().push(Duration::from_secs_f64(gap));
