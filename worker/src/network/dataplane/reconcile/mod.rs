@@ -14,7 +14,7 @@ use crate::network::dataplane::{
 use crate::network::dns::{NamesOfTasks, Upstreams};
 use crate::network::drift::DriftMonitor;
 use crate::network::encryption::{Encryption, LocalNode, PathReports, tunnel_mtu, tunnels};
-use crate::network::lost_tasks::LostTasks;
+use crate::network::lost_tasks::{LostTasks, PendingResets};
 use crate::network::node_networks::{NodeNetworks, NotReady, TaskNet, ViewCache};
 use crate::network::peers::{PeerHealth, Prober};
 use crate::network::{NetnsPaths, NetworkError, node_networks, overlay, peers, task};
@@ -83,6 +83,7 @@ pub struct DataPlane<I> {
     unresponsive: Arc<BTreeSet<NodeId>>,
     /// This node's tasks that do not serve, although the managers say so.
     dead_tasks: BTreeSet<TaskId>,
+    resets: PendingResets,
     /// `None` if the next round has to look at more than the routing mesh.
     settled: Option<Settled>,
 }
@@ -133,6 +134,7 @@ impl<I: IngressPlane> DataPlane<I> {
             last_request: Request::default(),
             unresponsive: Arc::default(),
             dead_tasks: BTreeSet::new(),
+            resets: PendingResets::default(),
             settled: None,
         };
         // Every round repeats this, and reports its errors.
@@ -409,7 +411,12 @@ impl<I: IngressPlane> Network for DataPlane<I> {
     ) -> ReconcileOutcome {
         let missing = self.drift.begin().await;
         self.invalidate(&missing);
-        let lost = LostTasks::between(&self.last_request.desired, desired, self.me);
+        let lost = self.resets.update(
+            &self.last_request.desired,
+            desired,
+            self.me,
+            tokio::time::Instant::now(),
+        );
         let change = self.last_request.update(desired, active);
         // A deleted filter of the tunnel is restored at once, without waiting for its check.
         if change == Change::Networks || self.drift.is_pending() {
@@ -428,7 +435,7 @@ impl<I: IngressPlane> Network for DataPlane<I> {
     }
 
     async fn changed(&mut self) {
-        let check_at = self.check_at;
+        let check_at = self.check_at.into_iter().chain(self.resets.deadline()).min();
         let check = async {
             match check_at {
                 Some(at) => tokio::time::sleep_until(at).await,

@@ -4,9 +4,10 @@
 //! Each connection gets a mark, and a rule answers its next segment with a reset. So a later task may
 //! take the address at once. A [challenge](tcp_challenge) gets that segment from an end that only waits.
 
-use super::diff::unlike;
-use super::service_view::{addresses, virtual_addresses};
-use crate::desired::Desired;
+mod pending;
+
+pub(super) use pending::PendingResets;
+
 use ipnet::Ipv4Net;
 use std::collections::BTreeSet;
 use std::io;
@@ -19,10 +20,10 @@ use weft_kernel::netns::Netns;
 use weft_kernel::nft::{Base, Expr, Field, Reject, Value};
 use weft_kernel::tcp_challenge::{self, Connection};
 use weft_kernel::tcp_listeners;
+use weft_proto::NetworkId;
 use weft_proto::error_chain::error_chain;
 use weft_proto::ipv6::of_mesh;
 use weft_proto::object::VipBackend;
-use weft_proto::{NetworkId, NodeId};
 
 /// Mark of the connections to reset. It has no bit in common with those of the routing mesh.
 const MARK: u32 = 0x5740_0000;
@@ -62,39 +63,6 @@ pub(super) struct LostTasks {
 }
 
 impl LostTasks {
-    /// Finds the tasks of other nodes that the managers have given up between two states, or whose
-    /// node they have removed while it was down. Pure.
-    pub(super) fn between(before: &Desired, now: &Desired, me: NodeId) -> Option<Self> {
-        if before.peers == now.peers {
-            return None;
-        }
-        let (mut lost, mut tasks, mut nodes) = (Self::default(), BTreeSet::new(), BTreeSet::new());
-        for was in before.peers.values().filter(|peer| peer.node != me) {
-            if let Some(peer) = now.peers.get(&was.node) {
-                for (task, addr) in unlike(&peer.lost_tasks, &was.lost_tasks) {
-                    tasks.insert(*task);
-                    lost.ingress.extend(addr.map(Ipv4Net::from));
-                }
-            } else if was.down {
-                nodes.insert(was.node);
-                lost.ingress.extend(was.slices().map(|slice| slice.net()));
-            }
-        }
-        for endpoint in before.endpoints.values() {
-            if (tasks.contains(&endpoint.task) || nodes.contains(&endpoint.node))
-                && let Some(network) = before.networks.get(&endpoint.network)
-            {
-                lost.networks.insert(network.id);
-                lost.addresses.extend(addresses(before, network, endpoint));
-                let service = before.services.get(&(network.id, endpoint.service));
-                lost.vips.extend(
-                    service.into_iter().flat_map(|it| virtual_addresses(&before.networks, it)),
-                );
-            }
-        }
-        (lost != Self::default()).then_some(lost)
-    }
-
     /// Resets the connections that pass the `mesh`, and those of local `tasks`. New ones must lead
     /// elsewhere by now. Blocks for over a second.
     pub(super) fn reset(&self, mesh: Option<Netns>, tasks: Vec<Netns>, balancer: VipBackend) {
@@ -164,53 +132,5 @@ impl LostTasks {
             }
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::network::fixture::{Cluster, ip, node};
-
-    /// Returns the state of node 1, and a task of node 2.
-    fn state() -> (Desired, weft_proto::TaskId) {
-        let mut cluster = Cluster::of(&[
-            ("app.1", 1, &[(1, "10.5.1.3")]),
-            ("db.1", 2, &[(1, "10.5.1.4")]),
-            ("agent.1", 2, &[(1, "10.5.1.5")]),
-        ]);
-        cluster.serve("db", 1, Some("10.5.1.2"));
-        cluster.with_ipv6(&[]);
-        let db = cluster.endpoint("db.1").task;
-        (cluster.desired, db)
-    }
-
-    #[test]
-    fn only_a_task_that_was_given_up_is_lost_and_only_once() {
-        let (up, db) = state();
-        let mut down = up.clone();
-        down.peers.get_mut(&node(2)).unwrap().down = true;
-        assert_eq!(LostTasks::between(&up, &down, node(1)), None);
-
-        let mut replaced = down.clone();
-        replaced.peers.get_mut(&node(2)).unwrap().lost_tasks.insert(db, None);
-        let lost = LostTasks::between(&down, &replaced, node(1)).unwrap();
-        assert_eq!((lost.addresses, lost.vips), ([ip("10.5.1.4")].into(), [ip("10.5.1.2")].into()));
-
-        let mut back = replaced.clone();
-        back.peers.get_mut(&node(2)).unwrap().down = false;
-        assert_eq!(LostTasks::between(&replaced, &back, node(1)), None);
-    }
-
-    #[test]
-    fn all_tasks_of_a_node_are_lost_if_it_is_removed_while_down() {
-        let (mut before, _) = state();
-        let mut removed = before.clone();
-        removed.peers.remove(&node(2));
-        assert_eq!(LostTasks::between(&before, &removed, node(1)), None);
-
-        before.peers.get_mut(&node(2)).unwrap().down = true;
-        let lost = LostTasks::between(&before, &removed, node(1)).unwrap();
-        assert_eq!(lost.addresses, [ip("10.5.1.4"), ip("10.5.1.5")].into());
     }
 }
