@@ -212,7 +212,7 @@ pub async fn run(
         Some(live) => {
             let (mut agent, renewal) =
                 build_agent(&config, live, channels, desired_rx.clone(), &runtime, &volumes, &logs);
-            (agent.sessions, agent.synced_sessions) = (sessions.clone(), synced_sessions);
+            (agent.sessions, agent.synced_sessions) = (sessions, synced_sessions.clone());
             let sampler = Arc::clone(&agent.sampler).run(desired_rx.clone(), end.clone());
             spawn(&mut components, "sampler", sampler);
             spawn(&mut components, "agent", agent.run(end.clone()));
@@ -238,7 +238,7 @@ pub async fn run(
         reports,
         applied: by_kernel,
         machine_stop: config.machine_stop,
-        sessions,
+        sessions: synced_sessions,
         counts,
         clock: config.clock,
         network_timeout: NETWORK_TIMEOUT,

@@ -194,7 +194,7 @@ impl<'a> Session<'a> {
         let period = heartbeat_period(&welcome);
         info!(manager = %addr, ?period, "session with manager established");
         let _open = self.agent.sessions.open();
-        let mut synced = Some(self.agent.synced_sessions.open());
+        let mut synced = None;
         // The manager sends pending volume removals only if there are any, and those of an earlier
         // manager may be outdated.
         let removals = &self.agent.volumes.removals;
@@ -230,16 +230,18 @@ impl<'a> Session<'a> {
                 message = down.message() => {
                     heard = Instant::now();
                     let message = message?.ok_or(SessionEnd::Closed)?;
-                    if let Some(Down::Move(_)) = message.kind {
-                        synced = None;
-                    } else if let Some(Down::Assignments(_)) = message.kind {
-                        synced.get_or_insert_with(|| agent.synced_sessions.open());
-                    }
                     if let Some(Down::Access(request)) = message.kind {
                         self.control.access.begin(addr, request);
                         continue;
                     }
+                    if let Some(Down::Move(_)) = message.kind {
+                        synced = None;
+                    }
+                    let has_assignments = matches!(message.kind, Some(Down::Assignments(_)));
                     self.handle(message, &mut logs, &mut traces)?;
+                    if has_assignments && self.synced {
+                        synced.get_or_insert_with(|| agent.synced_sessions.open());
+                    }
                     self.report_keys_held(&up).await?;
                 }
                 _ = beat.tick() => send(&up, heartbeat(agent)).await?,

@@ -119,7 +119,7 @@ pub struct Agent {
     /// Counts sessions.
     pub sessions: OpenCount,
     /// Counts those that keep the assignments up to date. A manager that has lost the leader asks its
-    /// agents to move, and keeps those that cannot.
+    /// agents to move, and keeps those that cannot. A machine that may be a clone gets no assignments.
     pub synced_sessions: OpenCount,
     /// Provides the logs of tasks.
     pub runtime: Arc<dyn Runtime>,

@@ -57,12 +57,13 @@ impl Plan {
 }
 
 impl LocalRestarts {
-    /// Compares the `assigned` tasks with the states that this node has `reported`.
+    /// Compares the `assigned` tasks with the states that this node has `reported`. `is_confirmed`: a manager
+    /// has sent them since the daemon started.
     pub(super) fn plan(
         &mut self,
         assigned: &Desired,
         reported: impl Fn(TaskId) -> Option<TaskState>,
-        has_session: bool,
+        is_confirmed: bool,
         now: Instant,
     ) -> Plan {
         let has_changed =
@@ -87,7 +88,7 @@ impl LocalRestarts {
                 continue;
             }
             // The saved assignments may be weeks old, or those of a machine that was cloned.
-            if ended_with_node(state) && !has_session {
+            if ended_with_node(state) && !is_confirmed {
                 history.ignored_since = None;
                 plan.is_due(now + SESSION_POLL, now);
                 continue;
@@ -151,7 +152,7 @@ mod tests {
     fn restarts(
         change: fn(&mut Task),
         state: TaskState,
-        has_session: bool,
+        is_confirmed: bool,
         revision: fn(u64) -> u64,
     ) -> Vec<u64> {
         let mut task = task(1);
@@ -162,7 +163,7 @@ mod tests {
         for second in 0..30 {
             let now = start + Duration::from_secs(second);
             let assigned = desired(revision(second), [task.clone()]);
-            if !restarts.plan(&assigned, |_| Some(state), has_session, now).restart.is_empty() {
+            if !restarts.plan(&assigned, |_| Some(state), is_confirmed, now).restart.is_empty() {
                 restarts.restarted(&task, now);
                 seconds.push(second);
             }

@@ -89,7 +89,7 @@ pub struct ReconcilerConfig<N> {
     pub applied: watch::Sender<u64>,
     /// Stops all tasks before the machine shuts down.
     pub machine_stop: MachineStop,
-    /// The sessions with managers.
+    /// The sessions in which a manager has confirmed the assignments.
     pub sessions: OpenCount,
     /// Counts rounds and terminated tasks.
     pub counts: RoundCounts,
@@ -272,9 +272,9 @@ impl<N: Network> Reconciler<N> {
 
     /// Withdraws and restarts the tasks whose end no manager records. Returns the time of the next round.
     fn repair_locally(&mut self, assigned: &Desired) -> Option<Instant> {
-        let (now, has_session) = (Instant::now(), self.config.sessions.now() > 0);
+        let (now, is_confirmed) = (Instant::now(), self.config.sessions.ever() > 0);
         let reported = |task| self.tasks.get(&task).map(|record| record.reported);
-        let mut plan = self.local_restarts.plan(assigned, reported, has_session, now);
+        let mut plan = self.local_restarts.plan(assigned, reported, is_confirmed, now);
         if plan.dead != self.dead {
             self.config.network.set_dead_tasks(plan.dead.clone());
             (self.dead, self.settled, plan.next) = (plan.dead, None, Some(now));

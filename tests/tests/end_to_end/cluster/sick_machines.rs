@@ -157,6 +157,27 @@ fn a_copy_of_a_worker_at_another_manager_does_not_touch_its_tasks() -> anyhow::R
 }
 
 #[test]
+fn a_copy_of_a_manager_does_not_take_itself_for_a_rebooted_node_without_a_quorum()
+-> anyhow::Result<()> {
+    let cluster = Cluster::start("cloned", 3, 0)?;
+    let (original, copy) = (cluster.node("n3")?, cluster.rig.host("copy")?);
+    create_on(&cluster, original, "--name web -- sleep 1000")?;
+    original.stop_daemon()?;
+    copy_dir(&original.state_dir(), &copy.state_dir())?;
+    // On one kernel, the copy would find the original's process.
+    cluster.power_off(original)?;
+    for node in cluster.nodes() {
+        drop_incoming(&copy, &format!("ip saddr {}", node.addr()))?;
+    }
+    copy.start_daemon()?;
+    cluster.wait("the copy's own manager", || copy.log().find("checking that it is no copy"))?;
+    // Twice the time after which a node restarts its tasks.
+    std::thread::sleep(std::time::Duration::from_secs(10));
+    anyhow::ensure!(!copy.log().contains("task runs"), "{}", copy.log());
+    cluster.down()
+}
+
+#[test]
 fn replicas_with_volumes_keep_their_addresses_through_a_power_cut_and_an_update()
 -> anyhow::Result<()> {
     let cluster = Cluster::start("addresses", 1, 1)?;
