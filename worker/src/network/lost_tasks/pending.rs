@@ -13,8 +13,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 use weft_proto::assignment::{EndpointRecord, PeerRecord};
+use weft_proto::spec::Protocol;
 use weft_proto::{NodeId, ServiceId, TaskId};
-use weft_runtime::Port;
+
+type Port = (Protocol, u16);
 
 /// The replacement may itself wait for a lock that a connection of the lost task holds.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -148,7 +150,6 @@ mod tests {
     use super::*;
     use crate::network::fixture::{Cluster, ip, node};
     use weft_proto::assignment::{Backend, PublishedRecord};
-    use weft_proto::spec::Protocol;
 
     /// Node 1, where `db.2` is starting while `db.1` runs on node 2.
     struct Node {
