@@ -1,56 +1,81 @@
 //! Maps internal errors to gRPC status codes.
 
-use crate::allocator::AllocateError;
+use crate::api::error::ApiError;
+use crate::ca::CaError;
 use crate::consensus::propose::ProposeError;
-use tonic::Status;
-use weft_proto::command::{Conflict, ConflictKind};
+use crate::error_kind::{Classify, ErrorKind};
+use tonic::{Code, Status};
 
-impl From<ProposeError> for Status {
-    fn from(error: ProposeError) -> Status {
-        let text = error.to_string();
-        match error {
-            ProposeError::Conflict(conflict) => of_conflict(&conflict),
+impl Classify for ProposeError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            ProposeError::Conflict(conflict) => conflict.kind(),
             ProposeError::NoLeader(_)
             | ProposeError::Unseen
             | ProposeError::Behind
-            | ProposeError::Stopping => Status::unavailable(text),
-            ProposeError::TooLarge(_) => Status::invalid_argument(text),
+            | ProposeError::Stopping => ErrorKind::Unavailable,
+            ProposeError::TooLarge(_) => ErrorKind::InvalidArgument,
+        }
+    }
+
+    fn message(&self) -> String {
+        if let ProposeError::Conflict(conflict) = self {
+            conflict.message()
+        } else {
+            self.to_string()
         }
     }
 }
 
-fn of_conflict(conflict: &Conflict) -> Status {
-    match conflict.kind {
-        ConflictKind::Version => {
-            Status::aborted(format!("{conflict}; it keeps changing, try again"))
-        }
-        ConflictKind::Exists | ConflictKind::Taken => Status::already_exists(conflict.to_string()),
-        ConflictKind::Missing => Status::not_found(conflict.to_string()),
-        ConflictKind::Invalid => Status::failed_precondition(conflict.to_string()),
+impl From<ProposeError> for CaError {
+    fn from(error: ProposeError) -> Self {
+        CaError::Commit(Box::new(error))
     }
 }
 
-impl From<AllocateError> for Status {
-    fn from(error: AllocateError) -> Status {
-        let text = error.to_string();
-        match error {
-            AllocateError::Addresses { .. }
-            | AllocateError::Subnets6
-            | AllocateError::Subnets { .. }
-            | AllocateError::Vnis
-            | AllocateError::Ports
-            | AllocateError::NodesOfOlderRelease { .. }
-            | AllocateError::Nodes => Status::resource_exhausted(text),
-            AllocateError::NoSuchAddress { .. }
-            | AllocateError::AddressReserved { .. }
-            | AllocateError::NoVirtualAddress { .. }
-            | AllocateError::SubnetTooSmall { .. }
-            | AllocateError::SubnetHoldsNode { .. }
-            | AllocateError::SubnetInIngress { .. } => Status::invalid_argument(text),
-            AllocateError::PortTaken { .. } | AllocateError::AddressTaken { .. } => {
-                Status::already_exists(text)
-            }
-            AllocateError::NoCluster => Status::failed_precondition(text),
-        }
+impl From<ProposeError> for Status {
+    fn from(error: ProposeError) -> Self {
+        status(error)
+    }
+}
+
+/// Returns the status for an error.
+pub(crate) fn status(error: impl Into<ApiError>) -> Status {
+    let error = error.into();
+    let code = match error.kind() {
+        ErrorKind::InvalidArgument => Code::InvalidArgument,
+        ErrorKind::NotFound => Code::NotFound,
+        ErrorKind::AlreadyExists => Code::AlreadyExists,
+        ErrorKind::PermissionDenied => Code::PermissionDenied,
+        ErrorKind::Unauthenticated => Code::Unauthenticated,
+        ErrorKind::ResourceExhausted => Code::ResourceExhausted,
+        ErrorKind::FailedPrecondition => Code::FailedPrecondition,
+        ErrorKind::Aborted => Code::Aborted,
+        ErrorKind::Unavailable => Code::Unavailable,
+        ErrorKind::Internal => Code::Internal,
+        ErrorKind::InUse(by) => return by.status(error.message()),
+    };
+    Status::new(code, error.message())
+}
+
+/// The error of a handler. `?` cannot convert the errors of other crates to a [`Status`] directly.
+#[derive(Debug)]
+pub(crate) struct RpcError(Status);
+
+impl From<Status> for RpcError {
+    fn from(status: Status) -> Self {
+        RpcError(status)
+    }
+}
+
+impl From<RpcError> for Status {
+    fn from(error: RpcError) -> Self {
+        error.0
+    }
+}
+
+impl From<ApiError> for RpcError {
+    fn from(error: ApiError) -> Self {
+        RpcError(status(error))
     }
 }

@@ -11,6 +11,7 @@ mod compat;
 pub mod consensus;
 pub mod dns_provider;
 pub mod entropy;
+mod error_kind;
 mod grpc_status;
 pub mod http_routing;
 pub mod images;

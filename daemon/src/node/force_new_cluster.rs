@@ -134,6 +134,7 @@ impl NodeHandle {
         };
         let state = read_offline_state(survivor, &spare, &self.vault).await?;
         let founder = RecoveringNode {
+            actor: request_context::current_actor,
             node: node.identity.node,
             description: self.description(file),
             data_addr: file.data_addr,

@@ -60,6 +60,7 @@ impl NodeHandle {
         let advertise = own.advertise_addr;
         let now = self.clock.now();
         let founder = RecoveringNode {
+            actor: request_context::current_actor,
             node: NodeId::from_entropy(rand::random()),
             description: self.description(&own),
             data_addr: own.data_addr,

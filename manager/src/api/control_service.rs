@@ -6,12 +6,14 @@ use crate::agents::trace::ClusterTraces;
 use crate::api::error::ApiError;
 use crate::api::image::registry_timeout::RegistryTimeouts;
 use crate::api::{ImageRegistries, ManagerLocks, Members, Replica, lookup};
+use crate::auth::request_context::Scope;
 use crate::auth::users::UserService;
 use crate::consensus::propose::Proposer;
 use crate::consensus::propose::retry::{
     Committed, Consistency, Decision, Idempotent, transact, transact_idempotent,
 };
 use crate::entropy::Entropy;
+use crate::grpc_status::RpcError;
 use crate::http_routing::acme::{AuthorityClients, NoAuthorities};
 use crate::images::blobs::Blobs;
 use crate::problems::Judge;
@@ -19,11 +21,19 @@ use crate::store::{State, View};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use tonic::{Response, Status};
+use tonic::{Request, Status};
 use weft_proto::time::{Clock, Timestamp};
 use weft_proto::{CommandId, NodeId, ServiceId, wire};
 
-pub(super) type RpcResult<T> = Result<Response<T>, Status>;
+pub(super) type RpcResult<T> = Result<T, RpcError>;
+
+/// Returns the caller that the authorization has added to a request, and the message.
+pub(super) fn with_scope<T>(mut request: Request<T>) -> Result<(Scope, T), Status> {
+    match request.extensions_mut().remove() {
+        Some(scope) => Ok((scope, request.into_inner())),
+        None => Err(Status::unauthenticated("the caller of this request is unknown")),
+    }
+}
 
 /// Implements the gRPC service `weft.v1.Control`, the same on every manager.
 pub struct ControlService {

@@ -1,25 +1,14 @@
-//! Defines the errors of the API and maps them to gRPC status codes.
+//! Defines the errors of requests.
 
-use crate::allocator::{AllocateError, Shortage};
-use crate::api::http_routes::certificates::CertificateError;
-use crate::api::http_routes::route_settings::RouteSettingsError;
-use crate::api::http_routes::{RouteError, SettingsError};
-use crate::api::image::ImageError;
-use crate::api::lookup::TargetError;
-use crate::api::public_dns::error::NameError;
-use crate::api::release::error::ReleaseError;
-use crate::api::secret_or_config::SecretOrConfigError;
-use crate::api::volume::data_choice::ChoiceError;
+use crate::allocator::Shortage;
 use crate::auth::admission::Refusal;
-use crate::ca::CaError;
 use crate::compat::TooNew;
-use crate::consensus::propose::ProposeError;
+use crate::error_kind::{Classify, ErrorKind};
 use crate::membership::quorum::QuorumLoss;
 use crate::volumes::jobs::JobError;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tonic::Status;
 use weft_pki::root_rotation_stages::RotationError;
 use weft_proto::convert::{ConvertError, MAX_SPEC_BYTES};
 use weft_proto::object::NodeState;
@@ -57,21 +46,16 @@ fn node_has_volumes(
 /// Describes a rejected request. Nothing has changed, except after [`ProposeError::NoLeader`], when
 /// the outcome is unknown, and after [`ProposeError::Unseen`].
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ApiError {
+pub(crate) enum ApiError {
+    /// The error of one subject, such as images or releases.
+    #[error("{0}")]
+    Subject(Box<dyn Classify>),
     #[error(transparent)]
     Job(#[from] JobError),
     #[error("the request has no {0}")]
     Incomplete(&'static str),
     #[error(transparent)]
     Field(#[from] ConvertError),
-    #[error(transparent)]
-    Target(#[from] TargetError),
-    #[error(transparent)]
-    SecretOrConfig(#[from] SecretOrConfigError),
-    #[error(transparent)]
-    Allocate(#[from] AllocateError),
-    #[error(transparent)]
-    Propose(#[from] ProposeError),
     #[error("this manager does not know the progress of the nodes yet: try again in a second")]
     ProgressUnknown,
     #[error(
@@ -177,10 +161,6 @@ pub(super) enum ApiError {
          run \"docker volume rm {volume}\" on {nodes}"
     )]
     ForeignVolume { volume: String, nodes: String },
-    #[error(transparent)]
-    Choice(#[from] ChoiceError),
-    #[error(transparent)]
-    Image(#[from] ImageError),
     #[error("{}", node_has_volumes(node, volumes, ways_back, unused))]
     NodeHasVolumes {
         node: String,
@@ -244,20 +224,6 @@ pub(super) enum ApiError {
     DemotionPending { node: String },
     #[error(transparent)]
     Infeasible(#[from] InfeasibleError),
-    #[error(transparent)]
-    Routes(#[from] RouteError),
-    #[error(transparent)]
-    HttpSettings(#[from] SettingsError),
-    #[error(transparent)]
-    Certificates(#[from] CertificateError),
-    #[error(transparent)]
-    DnsName(#[from] NameError),
-    #[error(transparent)]
-    RouteSettings(#[from] RouteSettingsError),
-    #[error(transparent)]
-    Enroll(#[from] CaError),
-    #[error(transparent)]
-    Release(#[from] ReleaseError),
     #[error(
         "there are {0} join tokens already: remove some first (weft cluster join-token ls, weft cluster \
          join-token rm)"
@@ -289,18 +255,34 @@ fn shown(ttl: Duration) -> String {
     format!("{} s", ttl.as_secs_f64())
 }
 
-impl From<ApiError> for Status {
-    fn from(error: ApiError) -> Status {
-        let text = error.to_string();
-        match error {
+impl<E: Classify> From<E> for ApiError {
+    fn from(error: E) -> Self {
+        ApiError::Subject(Box::new(error))
+    }
+}
+
+impl ApiError {
+    /// Returns the error of a subject, if it has this type.
+    pub fn downcast_ref<E: Classify>(&self) -> Option<&E> {
+        let ApiError::Subject(error) = self else { return None };
+        <dyn std::error::Error>::downcast_ref(&**error)
+    }
+
+    /// Returns the text for the client.
+    pub fn message(&self) -> String {
+        if let ApiError::Subject(error) = self { error.message() } else { self.to_string() }
+    }
+
+    /// Returns its kind.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            ApiError::Subject(error) => error.kind(),
             ApiError::Incomplete(_)
             | ApiError::Field(_)
             | ApiError::TooLarge { .. }
             | ApiError::SubnetOverlaps { .. }
             | ApiError::SubnetQuarantined { .. }
             | ApiError::Infeasible(_)
-            | ApiError::HttpSettings(_)
-            | ApiError::RouteSettings(_)
             | ApiError::PortReserved { .. }
             | ApiError::SshPort
             | ApiError::PortInBothModes { .. }
@@ -315,26 +297,17 @@ impl From<ApiError> for Status {
                 | RotationError::NotAnAuthority
                 | RotationError::Dates
                 | RotationError::Unusable(_),
-            ) => Status::invalid_argument(text),
-            ApiError::Target(error) => error.into(),
-            ApiError::Choice(error) => error.into(),
-            ApiError::Job(JobError::Busy(_)) => Status::aborted(text),
-            ApiError::Job(JobError::Invalid(_)) => Status::invalid_argument(text),
-            ApiError::Job(JobError::NotFound(_)) => Status::not_found(text),
-            ApiError::Job(JobError::Refused(_)) => Status::failed_precondition(text),
-            ApiError::Image(error) => error.into(),
-            ApiError::Routes(error) => error.into(),
-            ApiError::SecretOrConfig(error) => error.into(),
-            ApiError::Allocate(error) => error.into(),
-            ApiError::Propose(error) => error.into(),
-            ApiError::Release(error) => error.into(),
-            ApiError::Enroll(error) => error.into(),
+            ) => ErrorKind::InvalidArgument,
+            ApiError::Job(JobError::Busy(_)) => ErrorKind::Aborted,
+            ApiError::Job(JobError::Invalid(_)) => ErrorKind::InvalidArgument,
+            ApiError::Job(JobError::NotFound(_)) => ErrorKind::NotFound,
+            ApiError::Job(JobError::Refused(_)) => ErrorKind::FailedPrecondition,
             ApiError::NameTaken { .. }
             | ApiError::VolumeTaken(_)
             | ApiError::Refused(
                 Refusal::ForeignHost(_) | Refusal::AnyHost(_) | Refusal::VolumeTaken { .. },
-            ) => Status::already_exists(text),
-            ApiError::NetworkUsed { by, .. } => by.status(text),
+            ) => ErrorKind::AlreadyExists,
+            ApiError::NetworkUsed { by, .. } => ErrorKind::InUse(*by),
             ApiError::CannotGrow { .. }
             | ApiError::TooNew(_)
             | ApiError::LoginRefused { .. }
@@ -356,17 +329,15 @@ impl From<ApiError> for Status {
             | ApiError::TooManyTokens(_)
             | ApiError::TooManyReceivers(_)
             | ApiError::NotAutolocked
-            | ApiError::QuorumLoss(_) => Status::failed_precondition(text),
+            | ApiError::QuorumLoss(_) => ErrorKind::FailedPrecondition,
             ApiError::Refused(_) | ApiError::RootOnNode { .. } | ApiError::RoleChangeNeedsAdmin => {
-                Status::permission_denied(text)
+                ErrorKind::PermissionDenied
             }
-            ApiError::Outdated { .. } | ApiError::ChangedMeanwhile { .. } => Status::aborted(text),
+            ApiError::Outdated { .. } | ApiError::ChangedMeanwhile { .. } => ErrorKind::Aborted,
             ApiError::CreatedButRemoved(_)
             | ApiError::ForeignVolume { .. }
-            | ApiError::NoReceiver(_) => Status::not_found(text),
-            ApiError::DnsName(error) => error.into(),
-            ApiError::Certificates(error) => error.into(),
-            ApiError::Behind { .. } | ApiError::ProgressUnknown => Status::unavailable(text),
+            | ApiError::NoReceiver(_) => ErrorKind::NotFound,
+            ApiError::Behind { .. } | ApiError::ProgressUnknown => ErrorKind::Unavailable,
             ApiError::Root(_)
             | ApiError::Token(_)
             | ApiError::NewRoot(_)
@@ -375,7 +346,7 @@ impl From<ApiError> for Status {
                 | RotationError::Sign(_)
                 | RotationError::Key(_)
                 | RotationError::Request(_),
-            ) => Status::internal(text),
+            ) => ErrorKind::Internal,
         }
     }
 }

@@ -3,10 +3,10 @@
 use crate::api::error::ApiError;
 use crate::auth::admission::Refusal;
 use crate::auth::request_context::Scope;
+use crate::error_kind::{Classify, ErrorKind};
 use crate::store::{Claim, State};
 use std::fmt::Display;
 use std::sync::Arc;
-use tonic::Status;
 use weft_proto::object::{Network, Node, ObjectKey, SecretOrConfig, Service, Volume};
 use weft_proto::spec::{Labels, SecretOrConfigKind};
 
@@ -29,14 +29,13 @@ pub(super) enum TargetError {
     SameHostname { hostname: String, nodes: String },
 }
 
-impl From<TargetError> for Status {
-    fn from(error: TargetError) -> Status {
-        let text = error.to_string();
-        match error {
-            TargetError::NotFound { .. } => Status::not_found(text),
+impl Classify for TargetError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            TargetError::NotFound { .. } => ErrorKind::NotFound,
             TargetError::Empty { .. }
             | TargetError::Ambiguous { .. }
-            | TargetError::SameHostname { .. } => Status::invalid_argument(text),
+            | TargetError::SameHostname { .. } => ErrorKind::InvalidArgument,
         }
     }
 }

@@ -14,7 +14,7 @@ mod blocking;
 mod cluster;
 mod control_service;
 mod dry_run;
-mod error;
+pub(crate) mod error;
 mod explain;
 mod feature_gate;
 mod flow_control;

@@ -2,7 +2,7 @@
 
 use crate::agents::access::Frames;
 use crate::api::cluster::{autolock, ca_rotation, key_rotation};
-use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::control_service::{ControlService, RpcResult, with_scope};
 use crate::api::http_routes::certificates;
 use crate::api::image::registry_login;
 use crate::api::node::join_token;
@@ -13,15 +13,19 @@ use crate::api::{
     secret_or_config, service, stats, task, user, volume, watch,
 };
 use futures::stream::BoxStream;
-use tonic::{Request, Status, Streaming};
+use tonic::metadata::MetadataValue;
+use tonic::{Request, Response, Status, Streaming};
+use weft_proto::log_pattern::SEARCH_HEADER;
 use weft_proto::spec::SecretOrConfigKind::{Config, Secret};
 use weft_proto::wire::control_server::Control;
 use weft_proto::wire::*;
 
-/// Each row is an RPC and its handler, which gets the service, the argument in parentheses if there
-/// is one, and the request.
+/// Each row is an RPC and its handler, which gets the service, the caller, the argument in
+/// parentheses if there is one, and the message. Those in brackets need the caller's credentials, or
+/// have no caller yet, and get the whole request.
 macro_rules! handlers {
-    ($($rpc:ident($request:ty) -> $response:ty = $($handler:ident)::+ $(($argument:expr))?;)*) => {
+    ([$($raw:ident($in:ty) -> $out:ty = $raw_handler:path;)*]
+     $($rpc:ident($request:ty) -> $response:ty = $($handler:ident)::+ $(($argument:expr))?;)*) => {
         #[tonic::async_trait]
         impl Control for ControlService {
             type AccessStream = Frames;
@@ -30,15 +34,36 @@ macro_rules! handlers {
             type ServiceLogsStream = BoxStream<'static, Result<LogLine, Status>>;
             type WatchStream = BoxStream<'static, Result<WatchEvent, Status>>;
 
-            $(async fn $rpc(&self, request: Request<$request>) -> RpcResult<$response> {
-                $($handler)::+(self, $($argument,)? request).await
+            async fn service_logs(
+                &self,
+                request: Request<ServiceLogsRequest>,
+            ) -> Result<Response<Self::ServiceLogsStream>, Status> {
+                let (scope, message) = with_scope(request)?;
+                let mut response = Response::new(task::handlers::logs(self, &scope, message).await?);
+                response.metadata_mut().insert(SEARCH_HEADER, MetadataValue::from_static("1"));
+                Ok(response)
+            }
+
+            $(async fn $raw(&self, request: Request<$in>) -> Result<Response<$out>, Status> {
+                Ok(Response::new($raw_handler(self, request).await?))
+            })*
+
+            $(async fn $rpc(&self, request: Request<$request>) -> Result<Response<$response>, Status> {
+                let (scope, message) = with_scope(request)?;
+                Ok(Response::new($($handler)::+(self, &scope, $($argument,)? message).await?))
             })*
         }
     };
 }
 
 handlers! {
-    access(Streaming<AccessFrame>) -> Self::AccessStream = access::open;
+    [
+        access(Streaming<AccessFrame>) -> Self::AccessStream = access::open;
+        sign_in(SignInRequest) -> SignInResponse = user::sign_in;
+        sign_out(SignOutRequest) -> SignOutResponse = user::sign_out;
+        renew_user(RenewUserRequest) -> RenewUserResponse = user::renew;
+        check_session(CheckSessionRequest) -> CheckSessionResponse = check_session;
+    ]
     list_audit(ListAuditRequest) -> ListAuditResponse = audit::handlers::list;
     set_autolock(SetAutolockRequest) -> SetAutolockResponse = autolock::handlers::set;
     get_unlock_key(GetUnlockKeyRequest) -> GetUnlockKeyResponse = autolock::handlers::unlock_key;
@@ -54,7 +79,6 @@ handlers! {
     rotate_ca(RotateCaRequest) -> RotateCaResponse = ca_rotation::handlers::rotate;
     list_certificates(ListCertificatesRequest) -> ListCertificatesResponse = certificates::handlers::list;
     renew_certificates(RenewCertificatesRequest) -> RenewCertificatesResponse = certificates::handlers::renew;
-    check_session(CheckSessionRequest) -> CheckSessionResponse = check_session;
     get_cluster(GetClusterRequest) -> GetClusterResponse = cluster::handlers::get;
     state_hash(StateHashRequest) -> StateHashResponse = cluster::handlers::state_hash;
     backup(BackupRequest) -> Self::BackupStream = cluster::handlers::backup;
@@ -120,14 +144,10 @@ handlers! {
     get_programmed(GetProgrammedRequest) -> GetProgrammedResponse = service::handlers::programmed;
     get_stats(GetStatsRequest) -> GetStatsResponse = stats::handlers::get;
     list_tasks(ListTasksRequest) -> ListTasksResponse = task::handlers::list;
-    service_logs(ServiceLogsRequest) -> Self::ServiceLogsStream = task::handlers::logs;
-    sign_in(SignInRequest) -> SignInResponse = user::sign_in;
-    sign_out(SignOutRequest) -> SignOutResponse = user::sign_out;
     create_user(CreateUserRequest) -> CreateUserResponse = user::create;
     list_users(ListUsersRequest) -> ListUsersResponse = user::list;
     update_user(UpdateUserRequest) -> UpdateUserResponse = user::update;
     remove_user(RemoveUserRequest) -> RemoveUserResponse = user::remove;
-    renew_user(RenewUserRequest) -> RenewUserResponse = user::renew;
     create_volume(CreateVolumeRequest) -> CreateVolumeResponse = volume::handlers::create;
     list_volumes(ListVolumesRequest) -> ListVolumesResponse = volume::handlers::list;
     remove_volume(RemoveVolumeRequest) -> RemoveVolumeResponse = volume::handlers::remove;
@@ -141,5 +161,5 @@ async fn check_session(
     _: &ControlService,
     _: Request<CheckSessionRequest>,
 ) -> RpcResult<CheckSessionResponse> {
-    Ok(tonic::Response::new(CheckSessionResponse {}))
+    Ok(CheckSessionResponse {})
 }

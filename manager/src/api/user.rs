@@ -2,49 +2,51 @@
 
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::idempotency::RequestId;
+use crate::auth::request_context::Scope;
 use crate::auth::users::UserService;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 use weft_pki::peer_of;
 use weft_proto::console_caller::ConsoleCaller;
 use weft_proto::wire;
 
 pub(in crate::api) async fn create(
     api: &ControlService,
-    request: Request<wire::CreateUserRequest>,
+    _: &Scope,
+    request: wire::CreateUserRequest,
 ) -> RpcResult<wire::CreateUserResponse> {
-    let request = request.into_inner();
     let name = RequestId::read(&request.request_id)?;
     let call = "create user";
     let named = name.command(call).map(|id| (id, name.object(call, || 0)));
-    Ok(Response::new(api.users()?.create(&request, named).await?))
+    Ok(api.users()?.create(&request, named).await?)
 }
 
 pub(in crate::api) async fn list(
     api: &ControlService,
-    request: Request<wire::ListUsersRequest>,
+    _: &Scope,
+    request: wire::ListUsersRequest,
 ) -> RpcResult<wire::ListUsersResponse> {
-    let request = request.into_inner();
     let stale = request.stale;
     let view = api.read(Some(wire::ReadOptions { stale, min_revision: 0 })).await?;
     let users = UserService::list(&view, &request.target)?;
-    Ok(Response::new(wire::ListUsersResponse { users }))
+    Ok(wire::ListUsersResponse { users })
 }
 
 pub(in crate::api) async fn update(
     api: &ControlService,
-    request: Request<wire::UpdateUserRequest>,
+    _: &Scope,
+    request: wire::UpdateUserRequest,
 ) -> RpcResult<wire::UpdateUserResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update user");
-    Ok(Response::new(api.users()?.update(&request, id).await?))
+    Ok(api.users()?.update(&request, id).await?)
 }
 
 pub(in crate::api) async fn remove(
     api: &ControlService,
-    request: Request<wire::RemoveUserRequest>,
+    _: &Scope,
+    request: wire::RemoveUserRequest,
 ) -> RpcResult<wire::RemoveUserResponse> {
-    let target = request.into_inner().target;
-    Ok(Response::new(api.users()?.remove(&target).await?))
+    let target = request.target;
+    Ok(api.users()?.remove(&target).await?)
 }
 
 pub(in crate::api) async fn renew(
@@ -56,7 +58,7 @@ pub(in crate::api) async fn renew(
         .ok_or_else(|| Status::unauthenticated("only users can renew their certificate"))?;
     let request = request.into_inner();
     let response = api.users()?.renew(&caller, &request.csr_der).await?;
-    Ok(Response::new(response))
+    Ok(response)
 }
 
 pub(in crate::api) async fn sign_in(
@@ -65,7 +67,7 @@ pub(in crate::api) async fn sign_in(
 ) -> RpcResult<wire::SignInResponse> {
     let local = api.read(Some(wire::ReadOptions { stale: true, min_revision: 0 })).await?;
     api.users()?.sign_in(&local, request.get_ref()).await?;
-    Ok(Response::new(wire::SignInResponse {}))
+    Ok(wire::SignInResponse {})
 }
 
 pub(in crate::api) async fn sign_out(
@@ -75,5 +77,5 @@ pub(in crate::api) async fn sign_out(
     if let Some(token) = ConsoleCaller::of(request.metadata().as_ref()).session {
         api.users()?.sign_out(&token).await?;
     }
-    Ok(Response::new(wire::SignOutResponse {}))
+    Ok(wire::SignOutResponse {})
 }

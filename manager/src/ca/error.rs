@@ -1,11 +1,11 @@
-//! Defines the errors of joining and renewing, and maps them to gRPC status codes.
+//! Defines the errors of joining and renewing.
 
 use crate::allocator::AllocateError;
-use crate::consensus::propose::ProposeError;
+
+use crate::error_kind::{Classify, ErrorKind};
 use ipnet::IpNet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
-use tonic::Status;
 use weft_pki::proof::ProofError;
 use weft_pki::{AuthorityError, IssueError, ParseTokenError};
 use weft_proto::defaults::CONTROL_PORT;
@@ -182,8 +182,8 @@ pub(crate) enum CaError {
     NeedsToken { node: NodeId, refusal: &'static str },
     #[error(transparent)]
     Allocate(#[from] AllocateError),
-    #[error(transparent)]
-    Propose(#[from] ProposeError),
+    #[error("{}", .0.message())]
+    Commit(Box<dyn Classify>),
 }
 
 /// Formats a value of `--advertise-addr`, with the port only if it is not the default.
@@ -191,13 +191,12 @@ fn advertised(addr: IpAddr, port: u16) -> String {
     if port == CONTROL_PORT { addr.to_string() } else { SocketAddr::new(addr, port).to_string() }
 }
 
-impl From<CaError> for Status {
-    fn from(error: CaError) -> Status {
-        let text = error.to_string();
-        match error {
-            CaError::TokenText(_) | CaError::Incomplete(_) => Status::invalid_argument(text),
-            CaError::Address(AddressError::Taken { .. }) => Status::already_exists(text),
-            CaError::Address(_) => Status::invalid_argument(text),
+impl Classify for CaError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            CaError::TokenText(_) | CaError::Incomplete(_) => ErrorKind::InvalidArgument,
+            CaError::Address(AddressError::Taken { .. }) => ErrorKind::AlreadyExists,
+            CaError::Address(_) => ErrorKind::InvalidArgument,
             CaError::OtherCluster { .. }
             | CaError::TokenRefused { .. }
             | CaError::TokenExpired(_)
@@ -207,20 +206,20 @@ impl From<CaError> for Status {
             | CaError::Proof(_)
             | CaError::OtherRole { .. }
             | CaError::NeedsToken { .. }
-            | CaError::Removed(_) => Status::permission_denied(text),
+            | CaError::Removed(_) => ErrorKind::PermissionDenied,
             CaError::Busy(_) | CaError::Crowded(_) | CaError::TooOften(_) => {
-                Status::resource_exhausted(text)
+                ErrorKind::ResourceExhausted
             }
-            CaError::NoIdentity => Status::unauthenticated(text),
+            CaError::NoIdentity => ErrorKind::Unauthenticated,
             CaError::NoCluster
             | CaError::TooOld { .. }
             | CaError::ManagerBehindNat { .. }
-            | CaError::MeshAcrossNat { .. } => Status::failed_precondition(text),
+            | CaError::MeshAcrossNat { .. } => ErrorKind::FailedPrecondition,
             CaError::Issue(
                 IssueError::RequestTooLong { .. }
                 | IssueError::BadRequest(_)
                 | IssueError::UnsupportedKey,
-            ) => Status::invalid_argument(text),
+            ) => ErrorKind::InvalidArgument,
             CaError::Issue(
                 IssueError::OtherCluster { .. }
                 | IssueError::Dates
@@ -228,9 +227,9 @@ impl From<CaError> for Status {
                 | IssueError::Sign(_),
             )
             | CaError::Root(_)
-            | CaError::StoredToken { .. } => Status::internal(text),
-            CaError::Allocate(error) => error.into(),
-            CaError::Propose(error) => error.into(),
+            | CaError::StoredToken { .. } => ErrorKind::Internal,
+            CaError::Allocate(error) => error.kind(),
+            CaError::Commit(error) => error.kind(),
         }
     }
 }

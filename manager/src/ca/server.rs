@@ -12,6 +12,7 @@ use crate::ca::{enroll, join_approval, nat_check};
 use crate::consensus::propose::Proposer;
 use crate::consensus::propose::retry::{Decision, transact};
 use crate::entropy::Entropy;
+use crate::grpc_status::status;
 use crate::membership::managers::manager_addrs;
 use crate::store::State;
 use futures::future::BoxFuture;
@@ -434,7 +435,7 @@ impl Ca for CaService {
                 if let Some(skipped) = self.refusals.allow(Instant::now()) {
                     tracing::warn!(?from, skipped, %error, "join refused");
                 }
-                Err(error.into())
+                Err(status(error))
             }
         }
     }
@@ -444,7 +445,7 @@ impl Ca for CaService {
         request: Request<wire::RenewRequest>,
     ) -> Result<Response<wire::RenewResponse>, Status> {
         let caller = peer_of(request.extensions()).and_then(|peer| peer.node);
-        let response = self.renew(caller, &request.get_ref().csr_der).await?;
+        let response = self.renew(caller, &request.get_ref().csr_der).await.map_err(status)?;
         Ok(Response::new(response))
     }
 
@@ -453,6 +454,6 @@ impl Ca for CaService {
         request: Request<wire::RenewExpiredRequest>,
     ) -> Result<Response<wire::RenewResponse>, Status> {
         let from = peer_of(request.extensions()).map(|peer| peer.remote.ip());
-        Ok(Response::new(self.renew_expired(from, request.get_ref()).await?))
+        Ok(Response::new(self.renew_expired(from, request.get_ref()).await.map_err(status)?))
     }
 }

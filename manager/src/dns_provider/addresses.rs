@@ -59,32 +59,30 @@ pub(crate) struct Records {
     pub(crate) may_lag: bool,
 }
 
-impl Records {
-    /// Reads them with a function that returns the responses of one or more servers.
-    pub(super) async fn ask<F: Future<Output = Result<Vec<Message>, DnsError>>>(
-        name: &PublicName,
-        ask: impl Fn(String, RecordType) -> F,
-    ) -> Result<Self, DnsError> {
-        let (v4, v6, texts) = tokio::try_join!(
-            ask(format!("{name}."), RecordType::A),
-            ask(format!("{name}."), RecordType::AAAA),
-            ask(Mark::name_for(name), RecordType::TXT),
-        )?;
-        let mut found = Self::default();
-        for record in v4.iter().chain(&v6).flat_map(|response| &response.answers) {
-            if record.record_type() == RecordType::CNAME {
-                return Err(DnsError::alias(name));
-            }
-            found.addresses.extend(record.data.ip_addr());
-            found.ttl = found.ttl.max(record.ttl);
+/// Reads them with a function that returns the responses of one or more servers.
+pub(super) async fn ask_records<F: Future<Output = Result<Vec<Message>, DnsError>>>(
+    name: &PublicName,
+    ask: impl Fn(String, RecordType) -> F,
+) -> Result<Records, DnsError> {
+    let (v4, v6, texts) = tokio::try_join!(
+        ask(format!("{name}."), RecordType::A),
+        ask(format!("{name}."), RecordType::AAAA),
+        ask(Mark::name_for(name), RecordType::TXT),
+    )?;
+    let mut found = Records::default();
+    for record in v4.iter().chain(&v6).flat_map(|response| &response.answers) {
+        if record.record_type() == RecordType::CNAME {
+            return Err(DnsError::alias(name));
         }
-        for record in texts.iter().flat_map(|response| &response.answers) {
-            if let RData::TXT(text) = &record.data {
-                found.marks.extend(Mark::parse(&String::from_utf8_lossy(&text.txt_data.concat())));
-            }
-        }
-        Ok(found)
+        found.addresses.extend(record.data.ip_addr());
+        found.ttl = found.ttl.max(record.ttl);
     }
+    for record in texts.iter().flat_map(|response| &response.answers) {
+        if let RData::TXT(text) = &record.data {
+            found.marks.extend(Mark::parse(&String::from_utf8_lossy(&text.txt_data.concat())));
+        }
+    }
+    Ok(found)
 }
 
 /// What a name is to have.
@@ -115,7 +113,7 @@ impl Dns {
             let responses = self.resolver.ask_each(servers, &name, kind).await?;
             Ok(responses.into_iter().map(|(_, response)| response).collect())
         };
-        Ok(Records { may_lag: true, ..Records::ask(name, ask).await? })
+        Ok(Records { may_lag: true, ..ask_records(name, ask).await? })
     }
 
     /// Replaces the records that were `found`. The name has an address at every moment.

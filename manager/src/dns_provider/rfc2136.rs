@@ -4,6 +4,7 @@ use super::credentials::Credentials;
 use super::lookup::Resolver;
 use super::transport::{name, over_tcp};
 use super::{DnsError, Mark, Operation, Records, Update};
+use crate::dns_provider::addresses::ask_records;
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -99,7 +100,7 @@ impl Server {
             }
             Ok(vec![response])
         };
-        Records::ask(public, ask).await
+        ask_records(public, ask).await
     }
 
     /// Replaces the addresses and the mark at once, if the mark is still the one that was found.

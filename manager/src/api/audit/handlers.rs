@@ -2,19 +2,19 @@
 
 use crate::api::audit;
 use crate::api::control_service::{ControlService, RpcResult};
-use tonic::{Request, Response};
+use crate::auth::request_context::Scope;
 use weft_proto::wire;
 
 pub(in crate::api) async fn list(
     api: &ControlService,
-    request: Request<wire::ListAuditRequest>,
+    _: &Scope,
+    request: wire::ListAuditRequest,
 ) -> RpcResult<wire::ListAuditResponse> {
-    let request = request.into_inner();
     let stale = request.stale;
     let view = api.read(Some(wire::ReadOptions { stale, min_revision: 0 })).await?;
     let records = audit::list(&view, &request);
-    Ok(Response::new(wire::ListAuditResponse {
+    Ok(wire::ListAuditResponse {
         records: records.iter().map(|record| (&**record).into()).collect(),
         revision: view.revision(),
-    }))
+    })
 }

@@ -8,52 +8,55 @@ use crate::api::idempotency::RequestId;
 use crate::auth::request_context;
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::{Consistency, Decision};
+use crate::dns_provider::check_credentials;
 use crate::membership::recovery_check;
 use crate::store::State;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
-use tonic::{Request, Response, Status};
+use tonic::Status;
 use weft_proto::time::Timestamp;
 use weft_proto::{Hex, wire};
 
 pub(in crate::api) async fn get(
     api: &ControlService,
-    request: Request<wire::GetClusterRequest>,
+    scope: &Scope,
+    request: wire::GetClusterRequest,
 ) -> RpcResult<wire::GetClusterResponse> {
-    let view = api.read(request.into_inner().read).await?;
+    let view = api.read(request.read).await?;
     let cluster = cluster::get(&view)?;
-    Ok(Response::new(wire::GetClusterResponse {
+    Ok(wire::GetClusterResponse {
         id: cluster.id.to_string(),
         root_digest: cluster::root(&cluster)?.digest().to_string(),
-        settings: Some(contexts::settings_for_caller(&cluster.settings)),
+        settings: Some(contexts::settings_for_caller(scope, &cluster.settings)),
         leader_node_id: api.leader(),
         revision: view.revision(),
         members: api.members.members(),
         autolock: cluster.unlock_key.is_some(),
         meta: Some(cluster.meta.into()),
         shown: api.shown(&view),
-    }))
+    })
 }
 
 /// Changes cluster settings.
 pub(in crate::api) async fn update(
     api: &ControlService,
-    request: Request<wire::UpdateClusterRequest>,
+    scope: &Scope,
+    request: wire::UpdateClusterRequest,
 ) -> RpcResult<wire::UpdateClusterResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update cluster");
     if request.resume {
         return resume(api, &request).await;
     }
     request_context::set_summary(settings::summary(&request));
     let mut before = None;
-    let decide = |state: &State| settings::update(before.insert(state.clone()), &request);
+    let decide =
+        |state: &State| settings::update(before.insert(state.clone()), &request, check_credentials);
     let (_, view) = api.transact_idempotent(id, Consistency::Linearizable, decide).await?.parts();
     tracing::info!(ttl_ms = request.certificate_ttl_ms, "cluster updated");
-    Ok(Response::new(wire::UpdateClusterResponse {
+    Ok(wire::UpdateClusterResponse {
         routes_applied: request.routes.is_some(),
-        warnings: dependents::warnings(before.as_ref(), view.as_deref(), &Scope::current(), None),
-    }))
+        warnings: dependents::warnings(before.as_ref(), view.as_deref(), scope, None),
+    })
 }
 
 async fn resume(
@@ -75,32 +78,34 @@ async fn resume(
         )
     };
     let warnings = stopped.iter().map(warning).collect();
-    Ok(Response::new(wire::UpdateClusterResponse { routes_applied: false, warnings }))
+    Ok(wire::UpdateClusterResponse { routes_applied: false, warnings })
 }
 
 pub(in crate::api) async fn state_hash(
     api: &ControlService,
-    request: Request<wire::StateHashRequest>,
+    _: &Scope,
+    request: wire::StateHashRequest,
 ) -> RpcResult<wire::StateHashResponse> {
-    let view = api.replica.wait_for_revision(request.get_ref().revision).await?;
+    let view = api.replica.wait_for_revision(request.revision).await?;
     let revision = view.revision();
     let hash = tokio::task::spawn_blocking(move || view.hash())
         .await
         .map_err(|error| Status::internal(error.to_string()))?;
-    Ok(Response::new(wire::StateHashResponse {
+    Ok(wire::StateHashResponse {
         revision,
         sha256: Hex(&hash).to_string(),
         node_id: api.members.this_node().to_string(),
-    }))
+    })
 }
 
 pub(in crate::api) async fn backup(
     api: &ControlService,
-    request: Request<wire::BackupRequest>,
+    _: &Scope,
+    request: wire::BackupRequest,
 ) -> RpcResult<BoxStream<'static, Result<wire::BackupPart, Status>>> {
-    let taken_at = Timestamp::from_millis(request.get_ref().at_ms);
+    let taken_at = Timestamp::from_millis(request.at_ms);
     let view = api.view().await?;
     tracing::info!(revision = view.revision(), "backup started");
     let parts = backup::parts(view, taken_at).await?;
-    Ok(Response::new(stream::iter(parts).boxed()))
+    Ok(stream::iter(parts).boxed())
 }

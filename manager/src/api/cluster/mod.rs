@@ -21,7 +21,7 @@ use weft_proto::{Role, SecretText};
 
 /// Returns the cluster object.
 pub(super) fn get(state: &State) -> Result<Arc<Cluster>, ApiError> {
-    state.cluster().cloned().ok_or(ApiError::Allocate(AllocateError::NoCluster))
+    state.cluster().cloned().ok_or_else(|| AllocateError::NoCluster.into())
 }
 
 /// Replaces the cluster object, unless it is unchanged.

@@ -21,6 +21,7 @@ const MAX_METRICS_CLIENTS: usize = 32;
 pub(in crate::api) fn update(
     state: &State,
     request: &wire::UpdateClusterRequest,
+    check_credentials: certificate_settings::CredentialCheck,
 ) -> Result<Decision<()>, ApiError> {
     let old = cluster::get(state)?;
     if request.version != 0 && request.version != old.meta.version {
@@ -110,7 +111,9 @@ pub(in crate::api) fn update(
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
     }
     let certificates = request.certificates.as_ref();
-    let dns = certificates.map(|it| certificate_settings::update(state, &mut cluster.settings, it));
+    let dns = certificates.map(|it| {
+        certificate_settings::update(state, &mut cluster.settings, it, check_credentials)
+    });
     let dns = dns.transpose()?.flatten();
     let mut decision = cluster::replace(&old, cluster);
     decision.changes.extend(dns);

@@ -5,7 +5,7 @@ use crate::api::dry_run::DryRun;
 use crate::auth::request_context::Scope;
 use crate::store::State;
 use prost::Message;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Status, Streaming};
 use weft_proto::wire;
 
 /// Maximum number of requests, and their total size. The copy of the state holds them in memory.
@@ -14,11 +14,11 @@ const MAX_BYTES: usize = 256 << 20;
 
 pub(in crate::api) async fn check_deployment(
     api: &ControlService,
-    requests: Request<Streaming<wire::DeploymentRequest>>,
+    scope: &Scope,
+    mut requests: Streaming<wire::DeploymentRequest>,
 ) -> RpcResult<wire::CheckDeploymentResponse> {
-    let mut requests = requests.into_inner();
     let state = State::clone(&*api.view().await?);
-    let mut dry_run = DryRun::new(state, Scope::current(), api.now());
+    let mut dry_run = DryRun::new(state, scope.clone(), api.now());
     let mut refusals = Vec::new();
     let mut bytes = 0;
     while let Some(request) = requests.message().await? {
@@ -28,12 +28,13 @@ pub(in crate::api) async fn check_deployment(
                 "the deployment has more than {MAX_REQUESTS} changes or {} MiB: split it into \
                  several stacks",
                 MAX_BYTES >> 20
-            )));
+            ))
+            .into());
         }
         let refusal = dry_run.apply(request, api.bits()).err();
-        refusals.push(refusal.map(|status| status.message().to_owned()).unwrap_or_default());
+        refusals.push(refusal.map(|error| error.message()).unwrap_or_default());
         // Thousands of buffered requests must not keep the thread from other work.
         tokio::task::yield_now().await;
     }
-    Ok(Response::new(wire::CheckDeploymentResponse { refusals, warnings: dry_run.warnings() }))
+    Ok(wire::CheckDeploymentResponse { refusals, warnings: dry_run.warnings() })
 }

@@ -9,8 +9,8 @@ use crate::api::image::registry_login;
 use crate::api::service::data_check;
 use crate::api::{network, secret_or_config, service};
 use crate::auth::request_context::Scope;
+use crate::error_kind::{ErrorKind, Rejection};
 use crate::store::{self, State};
-use tonic::Status;
 use weft_proto::command::{Change, Command};
 use weft_proto::object::{Data, Service};
 use weft_proto::spec::{SecretOrConfigKind, SecretOrConfigSpec};
@@ -46,13 +46,13 @@ impl DryRun {
         &mut self,
         request: wire::DeploymentRequest,
         bits: u128,
-    ) -> Result<(), Status> {
+    ) -> Result<(), ApiError> {
         let request = request.request.ok_or(ApiError::Incomplete("request"))?;
         let (changes, written) = self.decide(request, bits)?;
         let id = CommandId::from_entropy(bits);
         let command = Command { id, at: self.now, changes, actor: None };
         let applied = store::apply(&self.state, self.state.index() + 1, &command);
-        applied.result.map_err(|conflict| Status::failed_precondition(conflict.message))?;
+        applied.result.map_err(|conflict| ErrorKind::FailedPrecondition.with(conflict.message))?;
         if let Some(service) = written {
             check_addresses(&self.state, &applied.state, &service)?;
             self.written.push(service);
@@ -134,13 +134,13 @@ impl DryRun {
 
 /// Refuses a service that asks for more addresses than its networks have left or can grow by.
 /// The copy of the state gets no tasks, which in the real one take addresses between two requests.
-fn check_addresses(before: &State, after: &State, service: &Service) -> Result<(), Status> {
+fn check_addresses(before: &State, after: &State, service: &Service) -> Result<(), Rejection> {
     for attachment in &service.spec.task.networks {
         let Some(network) = after.network(attachment.id) else { continue };
         let needed = network_demand(after, network);
         let short = shortage(after, network, needed);
         if let Some(short) = short.filter(|_| needed > network_demand(before, network)) {
-            return Err(Status::resource_exhausted(format!(
+            return Err(ErrorKind::ResourceExhausted.with(format!(
                 "network {} has {} addresses, and its services would need {needed} for their tasks \
                  and virtual IPs: {}",
                 short.network, short.room, short.why

@@ -26,7 +26,6 @@ use diagnose::{Facts, diagnose};
 use resolve::{ResolvedTarget, resolve};
 use std::time::Duration;
 use tokio::time::timeout;
-use tonic::{Request, Response};
 use weft_proto::convert::ConvertError;
 use weft_proto::object::Task;
 use weft_proto::trace::{ConnectionQuery, Trace};
@@ -39,12 +38,11 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Traces the connection on the task's node, and diagnoses the result.
 pub(super) async fn connection(
     api: &ControlService,
-    request: Request<wire::ExplainRequest>,
+    scope: &Scope,
+    request: wire::ExplainRequest,
 ) -> RpcResult<wire::ExplainResponse> {
-    let request = request.into_inner();
     let (view, leaderless) = api.newest_view().await;
-    let scope = Scope::current();
-    let source = find_task(&view, &scope, &request.task).map_err(ApiError::from)?;
+    let source = find_task(&view, scope, &request.task).map_err(ApiError::from)?;
     let source = view.task(source).ok_or(ApiError::CreatedButRemoved("task"))?;
     let query = wire::TraceRequest {
         task_id: source.id.to_string(),
@@ -61,7 +59,7 @@ pub(super) async fn connection(
     {
         query.name = addr.to_string();
     }
-    let target = resolve(&view, &scope, source, &query.name);
+    let target = resolve(&view, scope, source, &query.name);
     // A user limited to a stack must learn nothing outside it, not even that a name exists.
     if let (Some(stack), ResolvedTarget::Nothing) = (scope.only(), &target) {
         let problem = format!("is not a service or task of stack {stack}");
@@ -76,11 +74,11 @@ pub(super) async fn connection(
         leaderless,
     };
     let (findings, backends) = diagnose(&facts);
-    Ok(Response::new(wire::ExplainResponse {
+    Ok(wire::ExplainResponse {
         task: source.name(),
         findings: findings.iter().map(Into::into).collect(),
         backends,
-    }))
+    })
 }
 
 impl ControlService {

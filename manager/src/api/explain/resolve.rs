@@ -213,7 +213,7 @@ mod tests {
         ];
         objects.extend(tasks.map(Object::from));
         let state = fixture::state(objects);
-        resolve(&state, &Scope::default(), &source, name).name()
+        resolve(&state, &Scope::Root, &source, name).name()
     }
 
     #[test]

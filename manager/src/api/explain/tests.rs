@@ -109,7 +109,7 @@ impl World {
             state: &state,
             source,
             query: &self.query,
-            target: resolve(&state, &Scope::default(), source, &self.query.name),
+            target: resolve(&state, &Scope::Root, source, &self.query.name),
             seen: self.seen.clone(),
             leaderless: false,
         };

@@ -3,7 +3,7 @@
 use crate::api::error::ApiError;
 use crate::api::http_routes::certificates::CertificateError;
 use crate::api::public_dns::error::NameError;
-use crate::dns_provider::check_credentials;
+use crate::dns_provider::DnsError;
 use crate::http_routing::acme::{internal_secret, only_version};
 use crate::http_routing::{certified_by, dns_secret, find_dns, find_secret};
 use crate::public_dns;
@@ -17,6 +17,9 @@ use weft_proto::object::{
 use weft_proto::spec::{Labels, stack_of};
 use weft_proto::{SecretOrConfigId, wire};
 
+/// Checks that credentials have the form that a DNS provider needs.
+pub(in crate::api) type CredentialCheck = fn(&DnsProvider, &Data) -> Result<(), DnsError>;
+
 /// Maximum number of resolvers, each of which may cost a timeout per lookup.
 const MAX_RESOLVERS: usize = 3;
 /// There is one secret of the DNS provider, so it needs no random ID.
@@ -27,6 +30,7 @@ pub(in crate::api) fn update(
     state: &State,
     settings: &mut ClusterSettings,
     update: &wire::CertificateSettingsUpdate,
+    check_credentials: CredentialCheck,
 ) -> Result<Option<Change>, ApiError> {
     let before = settings.certificates.clone();
     if let Some(text) = &update.default_certificate {
@@ -66,7 +70,7 @@ pub(in crate::api) fn update(
         return Err(CertificateError::OlderNode(older.description.hostname.clone()).into());
     }
     let credentials = update.dns_credentials.as_ref().map(|given| Data::new(given.data.clone()));
-    Ok(dns_change(state, new.dns_provider.as_ref(), credentials)?)
+    Ok(dns_change(state, check_credentials, new.dns_provider.as_ref(), credentials)?)
 }
 
 fn check_default(
@@ -101,6 +105,7 @@ fn check_default(
 /// The credentials are in an internal secret, which no user can read, change or mount.
 fn dns_change(
     state: &State,
+    check_credentials: CredentialCheck,
     provider: Option<&DnsProvider>,
     credentials: Option<Data>,
 ) -> Result<Option<Change>, CertificateError> {

@@ -1,9 +1,8 @@
 //! Tells clients the contexts of route labels, so that they see the routes that routers see. Pure.
 
 use crate::auth::request_context::Scope;
-use crate::auth::users::caller_role;
 use crate::store::State;
-use weft_proto::object::{ClusterSettings, UserRole};
+use weft_proto::object::ClusterSettings;
 use weft_proto::wire;
 use weft_routes::shared::hide_secrets;
 use weft_routes::{Context, Problem};
@@ -11,27 +10,35 @@ use weft_routes::{Context, Problem};
 /// Returns the contexts of those listed services that have route labels.
 pub(in crate::api) fn of_services(
     state: &State,
+    scope: &Scope,
     listed: &[wire::ServiceListing],
 ) -> Vec<wire::RouteContext> {
     let context = |listing: &wire::ServiceListing| {
         let id = &listing.service.as_ref()?.id;
         let routes = state.service_routes(id.parse().ok()?)?;
-        let shown = shown(routes.context().clone(), routes.unresolved());
+        let shown = shown(scope, routes.context().clone(), routes.unresolved());
         Some(wire::RouteContext { service_id: id.clone(), ..shown })
     };
     listed.iter().filter_map(context).collect()
 }
 
 /// Returns what the cluster offers to any service, with all of its middlewares.
-pub(in crate::api) fn of_cluster(state: &State) -> wire::RouteContext {
+pub(in crate::api) fn of_cluster(state: &State, scope: &Scope) -> wire::RouteContext {
     let options = state.cluster().into_iter().flat_map(|one| &one.settings.routes.middlewares);
     let middlewares = options.map(|(key, value)| (key.replacen('.', "@file.", 1), value.clone()));
-    shown(Context { middlewares: middlewares.collect(), ..state.cluster_route_context() }, &[])
+    shown(
+        scope,
+        Context { middlewares: middlewares.collect(), ..state.cluster_route_context() },
+        &[],
+    )
 }
 
 /// Converts the settings of the cluster for the current caller.
-pub(in crate::api) fn settings_for_caller(settings: &ClusterSettings) -> wire::ClusterSettings {
-    if sees_secrets() { settings.into() } else { settings_without_secrets(settings) }
+pub(in crate::api) fn settings_for_caller(
+    scope: &Scope,
+    settings: &ClusterSettings,
+) -> wire::ClusterSettings {
+    if sees_secrets(scope) { settings.into() } else { settings_without_secrets(settings) }
 }
 
 /// Converts the settings of the cluster for anyone who may read them.
@@ -44,12 +51,12 @@ pub(in crate::api) fn settings_without_secrets(
 }
 
 /// Checks whether the current caller may read the secrets in middlewares.
-fn sees_secrets() -> bool {
-    caller_role() == UserRole::Admin && Scope::current().only().is_none()
+fn sees_secrets(scope: &Scope) -> bool {
+    scope.is_admin() && scope.only().is_none()
 }
 
-fn shown(mut context: Context, problems: &[Problem]) -> wire::RouteContext {
-    if !sees_secrets() {
+fn shown(scope: &Scope, mut context: Context, problems: &[Problem]) -> wire::RouteContext {
+    if !sees_secrets(scope) {
         hide_secrets(&mut context.middlewares);
     }
     let label = |(key, value)| wire::Label { key, value };

@@ -11,15 +11,15 @@ pub(super) mod router_ports;
 mod settings;
 mod warnings;
 
-pub(super) use settings::{SettingsError, read as read_settings};
+pub(super) use settings::read as read_settings;
 pub(super) use warnings::{may_have_changed, warnings};
 
 use crate::api::feature_gate;
 use crate::auth::request_context::Scope;
+use crate::error_kind::{Classify, ErrorKind};
 use crate::http_routing::{find_certificate, find_secret, named_secrets, ordered_by};
 use crate::store::{ServiceRoutes, State};
 use std::collections::BTreeSet;
-use tonic::Status;
 use weft_proto::object::{RoutesChange, Service};
 use weft_proto::spec::ServiceSpec;
 use weft_proto::{Name, ServiceId, wire};
@@ -56,14 +56,13 @@ pub(super) enum RouteError {
     RouterPort { service: Name, port: u16, target: u16, whose: String },
 }
 
-impl From<RouteError> for Status {
-    fn from(error: RouteError) -> Status {
-        let text = error.to_string();
-        match error {
-            RouteError::Labels(_) | RouteError::NoOrders(_) => Status::invalid_argument(text),
-            RouteError::Taken(_) => Status::already_exists(text),
-            RouteError::RouterPort { .. } => Status::failed_precondition(text),
-            RouteError::NoSecret { .. } => Status::not_found(text),
+impl Classify for RouteError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            RouteError::Labels(_) | RouteError::NoOrders(_) => ErrorKind::InvalidArgument,
+            RouteError::Taken(_) => ErrorKind::AlreadyExists,
+            RouteError::RouterPort { .. } => ErrorKind::FailedPrecondition,
+            RouteError::NoSecret { .. } => ErrorKind::NotFound,
         }
     }
 }

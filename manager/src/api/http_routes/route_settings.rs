@@ -2,6 +2,7 @@
 
 use crate::api::error::ApiError;
 use crate::api::feature_gate;
+use crate::error_kind::{Classify, ErrorKind};
 use crate::store::State;
 use std::collections::BTreeSet;
 use weft_proto::object::{Feature, RouteSettings};
@@ -37,6 +38,12 @@ pub(in crate::api) enum RouteSettingsError {
     TooManyEntryPoints,
     #[error("the cluster's middlewares can have {} KiB in all: remove some", MAX_BYTES >> 10)]
     TooLarge,
+}
+
+impl Classify for RouteSettingsError {
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::InvalidArgument
+    }
 }
 
 /// Returns the settings after a change.

@@ -128,7 +128,7 @@ mod tests {
             let mut cluster = cluster();
             cluster.settings.safe_deploys = safe_deploys;
             let state = state(vec![cluster.into(), node(1).into(), site.clone().into()]);
-            check(&state, &Scope::default(), old.as_ref(), &new).is_ok()
+            check(&state, &Scope::Root, old.as_ref(), &new).is_ok()
         };
         for port in [80, 443] {
             let app = || on(port, "traefik/whoami");

@@ -3,6 +3,7 @@
 use crate::api::error::ApiError;
 use crate::api::feature_gate;
 use crate::api::service::port_validation;
+use crate::error_kind::{Classify, ErrorKind};
 use crate::http_routing::publisher;
 use crate::store::State;
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -26,6 +27,12 @@ pub(in crate::api) enum SettingsError {
     Directory(String),
     #[error("invalid ACME root: expected a certificate in PEM form")]
     Root,
+}
+
+impl Classify for SettingsError {
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::InvalidArgument
+    }
 }
 
 /// Parses and validates the settings that replace `old`.

@@ -105,6 +105,7 @@ impl ControlService {
     /// is the login that came with the request.
     pub(in crate::api) async fn pin_image(
         &self,
+        scope: &Scope,
         spec: &mut wire::ServiceSpec,
         target: Option<&str>,
         again: bool,
@@ -112,8 +113,7 @@ impl ControlService {
     ) -> Option<String> {
         let (_, reference) = unresolved(spec)?;
         let view = self.view().await.ok()?;
-        let scope = Scope::current();
-        let old = registry_login::predecessor(&view, &scope, target, spec);
+        let old = registry_login::predecessor(&view, scope, target, spec);
         let before = old.as_ref().and_then(|old| old.spec.task.image.as_ref());
         let (image, _) = unresolved(spec)?;
         // The previous image's architectures say nothing about this one. Others were asked for.
@@ -130,7 +130,7 @@ impl ControlService {
         if keeps_image {
             return None;
         }
-        let may_share = admission::may_use_shared_logins(&view, &scope, old.as_deref(), &reference);
+        let may_share = admission::may_use_shared_logins(&view, scope, old.as_deref(), &reference);
         let labels = spec.labels.iter().map(|it| (it.key.clone(), it.value.clone())).collect();
         let stack = scope.only().map_or_else(|| stack_of(&labels), |own| Some(own.as_str()));
         if let Some(pushed) = (Visible { stack, shared: may_share }).current(&view, &reference) {
@@ -139,9 +139,8 @@ impl ControlService {
                 (pushed.digest.to_string(), pushed.processors.clone());
             return None;
         }
-        let own = sent
-            .cloned()
-            .or_else(|| registry_login::kept(&view, &scope, old.as_ref()?, &reference));
+        let own =
+            sent.cloned().or_else(|| registry_login::kept(&view, scope, old.as_ref()?, &reference));
         let own = own.map(|data| Login { owner: LoginOwner::Service, data });
         let mut logins = Vec::from_iter(own);
         if may_share {
@@ -157,7 +156,7 @@ impl ControlService {
                 }
                 None
             }
-            _ if let Some(warning) = pushed_for_others(&view, &scope, &reference) => Some(warning),
+            _ if let Some(warning) = pushed_for_others(&view, scope, &reference) => Some(warning),
             Some(Err(RegistryError::Rejected(why))) if !may_share => Some(format!(
                 "{why}; an image that the user of a stack chooses is pulled with no login but the \
                  service's own: add --with-registry-auth, or ask an admin for \"weft user update \

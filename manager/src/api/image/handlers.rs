@@ -13,7 +13,7 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use std::time::Duration;
 use tokio::time::timeout;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 use weft_proto::object::{Blob, Feature};
 use weft_proto::wire;
 
@@ -22,14 +22,15 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(in crate::api) async fn put(
     api: &ControlService,
-    request: Request<wire::PutImageRequest>,
+    scope: &Scope,
+    request: wire::PutImageRequest,
 ) -> RpcResult<wire::PutImageResponse> {
     let (blobs, view) = (api.blobs()?, api.view().await?);
-    let push = Push::read(&view, &Scope::current(), request.into_inner())?;
+    let push = Push::read(&view, scope, request)?;
     let (layers, uploads) = find_layers(blobs, &view, &push).await.map_err(api.disk_error())?;
     let Some((image, documents)) = push.assemble(&layers) else {
         let missing = missing_layers(&push, &layers, &uploads);
-        return Ok(Response::new(wire::PutImageResponse { missing, ..Default::default() }));
+        return Ok(wire::PutImageResponse { missing, ..Default::default() });
     };
     let (id, listed) = (image.id, image.blobs.clone());
     let written = blobs.on_disk(move |store| {
@@ -40,10 +41,10 @@ pub(in crate::api) async fn put(
     });
     let is_whole = written.await.map_err(api.disk_error())?;
     if let Some(source) = push.source.as_ref().filter(|_| !is_whole) {
-        return Err(image::ImageError::NoData(source.name.clone()).into());
+        return Err(ApiError::from(image::ImageError::NoData(source.name.clone())).into());
     }
     if !is_whole || !blobs.replicate(id, &image.blobs).await? {
-        return Ok(Response::new(wire::PutImageResponse::default()));
+        return Ok(wire::PutImageResponse::default());
     }
     let stack = image.stack.as_ref().map(|stack| format!(" for stack {stack}")).unwrap_or_default();
     request_context::set_summary(format!(
@@ -57,14 +58,14 @@ pub(in crate::api) async fn put(
         store.remove_receipts(&uploader, &listed);
         Ok(())
     });
-    tidy.await?;
+    tidy.await.map_err(Status::from)?;
     let record = stored.view.as_ref().and_then(|view| view.image(id));
-    Ok(Response::new(wire::PutImageResponse {
+    Ok(wire::PutImageResponse {
         missing: Vec::new(),
         image: Some(record.map_or(&image, |record| record).into()),
         unchanged: stored.outcome,
         warnings: push::warnings(&view, &image),
-    }))
+    })
 }
 
 /// Finds the layers of a push on this manager's disk. Also returns what its uploader has sent.
@@ -112,17 +113,15 @@ fn missing_layers(push: &Push, layers: &Layers, uploads: &[Upload]) -> Vec<wire:
 /// so it needs another sign that the manager is alive.
 pub(in crate::api) async fn put_layer(
     api: &ControlService,
-    request: Request<
-        impl Stream<Item = Result<wire::PutLayerRequest, Status>> + Send + Unpin + 'static,
-    >,
+    scope: &Scope,
+    mut chunks: impl Stream<Item = Result<wire::PutLayerRequest, Status>> + Send + Unpin + 'static,
 ) -> RpcResult<BoxStream<'static, Result<wire::PutLayerResponse, Status>>> {
-    let mut chunks = request.into_inner();
     feature_gate::check(&api.proposer.local_view(), Feature::StoredImages)?;
     let head = next(&mut chunks).await?;
     let layer = head.layer.ok_or(ApiError::Incomplete("layer"))?;
     let layer = Blob::try_from(layer).map_err(ApiError::Field)?;
     layer.diff_id.as_ref().ok_or(ApiError::Incomplete("diff_id"))?;
-    let uploader = Uploader(Scope::current().only().cloned());
+    let uploader = Uploader(scope.only().cloned());
     let disk_error = api.disk_error();
     let writer = api.blobs()?.upload(uploader, layer, head.offset).await.map_err(&disk_error)?;
     let start = (Some(writer), chunks, disk_error);
@@ -143,7 +142,7 @@ pub(in crate::api) async fn put_layer(
             let response = wire::PutLayerResponse { received, stored: writer.is_none() };
             Ok(Some((response, (writer, chunks, disk_error))))
         });
-    Ok(Response::new(acknowledgments.boxed()))
+    Ok(acknowledgments.boxed())
 }
 
 async fn next(
@@ -155,26 +154,27 @@ async fn next(
 
 pub(in crate::api) async fn list(
     api: &ControlService,
-    _: Request<wire::ListImagesRequest>,
+    scope: &Scope,
+    _: wire::ListImagesRequest,
 ) -> RpcResult<wire::ListImagesResponse> {
     let view = api.view().await?;
     feature_gate::check(&view, Feature::StoredImages)?;
     let (copies, managers) = api.blobs()?.copies().await;
-    Ok(Response::new(wire::ListImagesResponse {
-        images: image::listings(&view, &Scope::current(), &copies),
+    Ok(wire::ListImagesResponse {
+        images: image::listings(&view, scope, &copies),
         managers: u32::try_from(managers).unwrap_or(u32::MAX),
         architectures: push::architectures(&view),
-        surplus_ids: image::surplus_ids(&view, &Scope::current()),
-    }))
+        surplus_ids: image::surplus_ids(&view, scope),
+    })
 }
 
 pub(in crate::api) async fn remove(
     api: &ControlService,
-    request: Request<wire::RemoveImageRequest>,
+    scope: &Scope,
+    request: wire::RemoveImageRequest,
 ) -> RpcResult<wire::RemoveImageResponse> {
-    let (request, scope) = (request.into_inner(), Scope::current());
-    let removed = api.transact(|state| image::remove(state, &scope, &request, api.now())).await?;
-    Ok(Response::new(removed.outcome))
+    let removed = api.transact(|state| image::remove(state, scope, &request, api.now())).await?;
+    Ok(removed.outcome)
 }
 
 impl ControlService {

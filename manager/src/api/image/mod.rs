@@ -10,11 +10,11 @@ use crate::api::error::ApiError;
 use crate::api::image::push::MAX_IMAGES;
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Decision;
+use crate::error_kind::{Classify, ErrorKind};
 use crate::images::lookup_and_expiry;
 use crate::store::{State, task_specs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use tonic::Status;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{ImageOrigin, StoredImage};
@@ -53,17 +53,16 @@ pub(super) enum ImageError {
     Used { image: ImageRef, users: String },
 }
 
-impl From<ImageError> for Status {
-    fn from(error: ImageError) -> Status {
-        let text = error.to_string();
-        match error {
+impl Classify for ImageError {
+    fn kind(&self) -> ErrorKind {
+        match self {
             ImageError::Name(_) | ImageError::NotLinux(_) | ImageError::Ambiguous(_) => {
-                Status::invalid_argument(text)
+                ErrorKind::InvalidArgument
             }
-            ImageError::TooMany => Status::resource_exhausted(text),
-            ImageError::OtherStack(_) => Status::permission_denied(text),
-            ImageError::NotFound(_) => Status::not_found(text),
-            ImageError::Used { .. } | ImageError::NoData(_) => Status::failed_precondition(text),
+            ImageError::TooMany => ErrorKind::ResourceExhausted,
+            ImageError::OtherStack(_) => ErrorKind::PermissionDenied,
+            ImageError::NotFound(_) => ErrorKind::NotFound,
+            ImageError::Used { .. } | ImageError::NoData(_) => ErrorKind::FailedPrecondition,
         }
     }
 }

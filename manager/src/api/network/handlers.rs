@@ -8,22 +8,20 @@ use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::{Consistency, Idempotent};
 use crate::store::State;
 use std::sync::Arc;
-use tonic::{Request, Response};
 use weft_proto::{NetworkId, convert, wire};
 
 /// Creates a network.
 pub(in crate::api) async fn create(
     api: &ControlService,
-    request: Request<wire::CreateNetworkRequest>,
+    scope: &Scope,
+    request: wire::CreateNetworkRequest,
 ) -> RpcResult<wire::CreateNetworkResponse> {
-    let request = request.into_inner();
     let name = RequestId::read(&request.request_id)?;
     let spec = request.spec.ok_or(ApiError::Incomplete("network spec"))?;
     let call = "create network";
     let id = NetworkId::from_entropy(name.object(call, || api.bits()));
-    let scope = Scope::current();
     let create =
-        |state: &State| network::create(state, &scope, id, &network::read(state, spec.clone())?);
+        |state: &State| network::create(state, scope, id, &network::read(state, spec.clone())?);
     let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
     let (decided, view) = done.parts();
     if let Some(network) = &decided {
@@ -33,48 +31,48 @@ pub(in crate::api) async fn create(
         .and_then(|view| view.network(id).cloned())
         .or(decided.map(Arc::new))
         .ok_or(ApiError::CreatedButRemoved("network"))?;
-    Ok(Response::new(wire::CreateNetworkResponse { network: Some((&*network).into()) }))
+    Ok(wire::CreateNetworkResponse { network: Some((&*network).into()) })
 }
 
 pub(in crate::api) async fn list(
     api: &ControlService,
-    request: Request<wire::ListNetworksRequest>,
+    scope: &Scope,
+    request: wire::ListNetworksRequest,
 ) -> RpcResult<wire::ListNetworksResponse> {
-    let request = request.into_inner();
     let view = api.read(request.read).await?;
-    let networks = network::list(&view, &Scope::current(), &request.target)?;
-    Ok(Response::new(wire::ListNetworksResponse {
+    let networks = network::list(&view, scope, &request.target)?;
+    Ok(wire::ListNetworksResponse {
         shown: api.shown(&view),
         networks: networks.iter().map(|network| (&**network).into()).collect(),
-    }))
+    })
 }
 
 /// Adds subnets to a network.
 pub(in crate::api) async fn update(
     api: &ControlService,
-    request: Request<wire::UpdateNetworkRequest>,
+    scope: &Scope,
+    request: wire::UpdateNetworkRequest,
 ) -> RpcResult<wire::UpdateNetworkResponse> {
-    let wire::UpdateNetworkRequest { target, add_subnets } = request.into_inner();
+    let wire::UpdateNetworkRequest { target, add_subnets } = request;
     let subnets = convert::added_subnets("add_subnets", &add_subnets).map_err(ApiError::Field)?;
-    let scope = Scope::current();
-    let update = |state: &State| network::add_subnets(state, &scope, &target, &subnets);
+    let update = |state: &State| network::add_subnets(state, scope, &target, &subnets);
     let done = api.transact(update).await?;
     let stored = done.view.as_ref().and_then(|view| view.network(done.outcome.id));
     let network = stored.map_or(&done.outcome, |stored| stored);
-    Ok(Response::new(wire::UpdateNetworkResponse { network: Some(network.into()) }))
+    Ok(wire::UpdateNetworkResponse { network: Some(network.into()) })
 }
 
 /// Removes a network that is not in use.
 pub(in crate::api) async fn remove(
     api: &ControlService,
-    request: Request<wire::RemoveNetworkRequest>,
+    scope: &Scope,
+    request: wire::RemoveNetworkRequest,
 ) -> RpcResult<wire::RemoveNetworkResponse> {
-    let wire::RemoveNetworkRequest { target, request_id } = request.into_inner();
+    let wire::RemoveNetworkRequest { target, request_id } = request;
     let id = RequestId::read(&request_id)?.command("remove network");
-    let scope = Scope::current();
     let mut before = None;
     let remove = |state: &State| {
-        let decision = network::remove(state, &scope, &target)?;
+        let decision = network::remove(state, scope, &target)?;
         before = state.network(decision.outcome).cloned();
         Ok(decision)
     };
@@ -83,12 +81,10 @@ pub(in crate::api) async fn remove(
         && let Idempotent::Applied(done) = &removed
         && done.view.as_ref().is_none_or(|view| view.network(before.id).is_some())
     {
-        let restore = |state: &State| network::restore(state, &before);
+        let restore = |state: &State| network::restore(state, scope, &before);
         if let Some(refused) = api.transact(restore).await?.outcome {
             return Err(refused.into());
         }
     }
-    Ok(Response::new(wire::RemoveNetworkResponse {
-        network_id: removed_id(removed, "network", &target),
-    }))
+    Ok(wire::RemoveNetworkResponse { network_id: removed_id(removed, "network", &target) })
 }

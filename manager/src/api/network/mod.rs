@@ -163,11 +163,11 @@ pub(super) fn remove(
 /// removal; the outcome is the error for the caller.
 pub(super) fn restore(
     state: &State,
+    scope: &Scope,
     network: &Network,
 ) -> Result<Decision<Option<ApiError>>, ApiError> {
     let hidden = state.network(network.id).filter(|found| found.is_removed());
-    let used =
-        hidden.and_then(|hidden| Some((hidden, service_on(state, &Scope::current(), network.id)?)));
+    let used = hidden.and_then(|hidden| Some((hidden, service_on(state, scope, network.id)?)));
     let Some((hidden, (user, remedy))) = used else {
         return Ok(Decision { changes: Vec::new(), outcome: None });
     };

@@ -7,23 +7,23 @@ use crate::api::idempotency::RequestId;
 use crate::api::node;
 use crate::api::node::join_token;
 use crate::auth::request_context;
-use crate::auth::users::may_change_members;
+use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Consistency;
 use crate::store::State;
 use crate::volumes;
 use std::sync::Arc;
-use tonic::{Request, Response};
 use weft_proto::wire;
 
 pub(in crate::api) async fn list(
     api: &ControlService,
-    request: Request<wire::ListNodesRequest>,
+    _: &Scope,
+    request: wire::ListNodesRequest,
 ) -> RpcResult<wire::ListNodesResponse> {
-    let view = api.read(request.into_inner().read).await?;
+    let view = api.read(request.read).await?;
     let nodes: Vec<wire::Node> = block_in_place_if_large(&view, || {
         node::list(&view).iter().map(|node| (&**node).into()).collect()
     });
-    Ok(Response::new(wire::ListNodesResponse {
+    Ok(wire::ListNodesResponse {
         nodes,
         leader_node_id: api.leader(),
         self_node_id: api.members.this_node().to_string(),
@@ -31,15 +31,15 @@ pub(in crate::api) async fn list(
         shown: api.shown(&view),
         waiting: join_token::waiting(&view),
         data_ports: Some(view.data_ports().into()),
-    }))
+    })
 }
 
 pub(in crate::api) async fn update(
     api: &ControlService,
-    request: Request<wire::UpdateNodeRequest>,
+    scope: &Scope,
+    request: wire::UpdateNodeRequest,
 ) -> RpcResult<wire::UpdateNodeResponse> {
-    let request = request.into_inner();
-    if request.role.is_some() && !may_change_members() {
+    if request.role.is_some() && !scope.is_admin() {
         return Err(ApiError::RoleChangeNeedsAdmin.into());
     }
     let edit = node::NodeEdit::read(&request)?;
@@ -75,18 +75,14 @@ pub(in crate::api) async fn update(
         (None, Some(view)) => node::find(&view, &request.target, this)?,
         (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
-    Ok(Response::new(wire::UpdateNodeResponse {
-        node: Some((&*node).into()),
-        notes,
-        volumes_can_move,
-    }))
+    Ok(wire::UpdateNodeResponse { node: Some((&*node).into()), notes, volumes_can_move })
 }
 
 pub(in crate::api) async fn remove(
     api: &ControlService,
-    request: Request<wire::RemoveNodeRequest>,
+    _: &Scope,
+    request: wire::RemoveNodeRequest,
 ) -> RpcResult<wire::RemoveNodeResponse> {
-    let request = request.into_inner();
     let this = api.members.this_node();
     let id = RequestId::read(&request.request_id)?.command("remove node");
     let mut loss = volumes::Loss::default();
@@ -102,9 +98,9 @@ pub(in crate::api) async fn remove(
     };
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
     let (lost_volumes, warnings) = loss.effects();
-    Ok(Response::new(wire::RemoveNodeResponse {
+    Ok(wire::RemoveNodeResponse {
         node_id: removed_id(removed, "node", &request.target),
         lost_volumes,
         warnings,
-    }))
+    })
 }

@@ -1,10 +1,10 @@
 //! Defines why a request about a public DNS name fails.
 
 use crate::dns_provider::DnsError;
+use crate::error_kind::{Classify, ErrorKind};
 use crate::public_dns::listed;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use tonic::Status;
 use weft_proto::object::PublicName;
 
 /// Why a name cannot be added, resumed or removed.
@@ -41,12 +41,12 @@ pub(in crate::api) enum NameError {
     ProviderInUse(PublicName),
 }
 
-impl From<NameError> for Status {
-    fn from(error: NameError) -> Self {
-        if matches!(error, NameError::Unknown(_)) {
-            Status::not_found(error.to_string())
+impl Classify for NameError {
+    fn kind(&self) -> ErrorKind {
+        if matches!(self, NameError::Unknown(_)) {
+            ErrorKind::NotFound
         } else {
-            Status::failed_precondition(error.to_string())
+            ErrorKind::FailedPrecondition
         }
     }
 }

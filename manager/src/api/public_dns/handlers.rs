@@ -1,23 +1,25 @@
 //! Handles the RPCs about public DNS names.
 
 use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::public_dns::error::NameError;
 use crate::api::public_dns::{self, Claim, describe, read_name, read_ttl};
 use crate::auth::request_context;
+use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Consistency;
 use crate::dns_provider::Dns;
 use crate::public_dns::{Choice, listed, probe};
 use crate::store::State;
-use tonic::{Request, Response};
 use weft_proto::wire;
 
 /// Adds a name, or changes its TTL.
 pub(in crate::api) async fn add(
     api: &ControlService,
-    request: Request<wire::AddDnsNameRequest>,
+    _: &Scope,
+    request: wire::AddDnsNameRequest,
 ) -> RpcResult<wire::DnsNameChanges> {
-    let wire::AddDnsNameRequest { name, ttl_ms, take_over, dry_run } = request.into_inner();
+    let wire::AddDnsNameRequest { name, ttl_ms, take_over, dry_run } = request;
     let (name, ttl) = (read_name(&name)?, ttl_ms.map(read_ttl).transpose()?);
     claim(api, &Claim { name, ttl, take_over, resumes: false }, dry_run).await
 }
@@ -25,9 +27,10 @@ pub(in crate::api) async fn add(
 /// Resumes a name.
 pub(in crate::api) async fn resume(
     api: &ControlService,
-    request: Request<wire::ResumeDnsNameRequest>,
+    _: &Scope,
+    request: wire::ResumeDnsNameRequest,
 ) -> RpcResult<wire::DnsNameChanges> {
-    let wire::ResumeDnsNameRequest { name, take_over, dry_run } = request.into_inner();
+    let wire::ResumeDnsNameRequest { name, take_over, dry_run } = request;
     let name = read_name(&name)?;
     claim(api, &Claim { name, ttl: None, take_over, resumes: true }, dry_run).await
 }
@@ -40,14 +43,14 @@ async fn claim(
 ) -> RpcResult<wire::DnsNameChanges> {
     let (view, name) = (api.view().await?, &claim.name);
     claim.check(&view)?;
-    let failed = |error| NameError::Provider(name.clone(), error);
+    let failed = |error| ApiError::from(NameError::Provider(name.clone(), error));
     let dns = Dns::of(&view, &api.http_clients, &api.clock).await.map_err(failed)?;
     let closed = probe::closed_nodes(&view, api.members.this_node(), api.now()).await;
     let found = dns.read(name).await.map_err(failed)?;
     // Both may have taken seconds.
     let view = api.view().await?;
     let choice = Choice::new(&view, &closed, api.now());
-    let update = claim.plan(&view, &choice, &found)?;
+    let update = claim.plan(&view, &choice, &found).map_err(ApiError::from)?;
     let changes = describe(&view, &choice, &found, &update);
     if !dry_run {
         dns.write(name, &found, &update).await.map_err(failed)?;
@@ -56,27 +59,29 @@ async fn claim(
         request_context::set_summary(format!("{verb} DNS name {name}, which pointed to {former}"));
         api.transact(|state: &State| claim.store(state, &found, &update, api.now())).await?;
     }
-    Ok(Response::new(changes))
+    Ok(changes)
 }
 
 /// Lists the names and the nodes.
 pub(in crate::api) async fn list(
     api: &ControlService,
-    _: Request<wire::ListDnsNamesRequest>,
+    _: &Scope,
+    _: wire::ListDnsNamesRequest,
 ) -> RpcResult<wire::ListDnsNamesResponse> {
     let view = api.view().await?;
-    Ok(Response::new(public_dns::list(&view, api.now())))
+    Ok(public_dns::list(&view, api.now()))
 }
 
 /// Stops managing a name.
 pub(in crate::api) async fn remove(
     api: &ControlService,
-    request: Request<wire::RemoveDnsNameRequest>,
+    _: &Scope,
+    request: wire::RemoveDnsNameRequest,
 ) -> RpcResult<wire::RemoveDnsNameResponse> {
-    let wire::RemoveDnsNameRequest { name, request_id } = request.into_inner();
+    let wire::RemoveDnsNameRequest { name, request_id } = request;
     let (name, id) = (read_name(&name)?, RequestId::read(&request_id)?.command("remove DNS name"));
     request_context::set_summary(format!("removed DNS name {name}"));
     let remove = |state: &State| public_dns::remove(state, &name);
     api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
-    Ok(Response::new(wire::RemoveDnsNameResponse {}))
+    Ok(wire::RemoveDnsNameResponse {})
 }

@@ -34,8 +34,8 @@ fn a_paused_name_and_a_twenty_first_are_refused() {
     world.cluster.public_dns.names.extend(more);
     world.managed().pause = Some(DnsPause::Recovered);
     let check = |name| add(name).check(&world.state());
-    assert!(matches!(check("a.test"), Err(ApiError::DnsName(NameError::Paused(_)))));
-    assert!(matches!(check("b.test"), Err(ApiError::DnsName(NameError::TooMany(_)))));
+    assert!(matches!(check("a.test").unwrap_err().downcast_ref(), Some(NameError::Paused(_))));
+    assert!(matches!(check("b.test").unwrap_err().downcast_ref(), Some(NameError::TooMany(_))));
     check("1.test").unwrap();
 }
 

@@ -4,59 +4,60 @@ use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::idempotency::RequestId;
 use crate::api::receiver;
 use crate::auth::request_context;
+use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Consistency;
 use crate::notifications::{Destination, Message, sender};
 use crate::store::State;
-use tonic::{Request, Response, Status};
+use tonic::Status;
 use weft_proto::object::{Notification, NotificationStatus};
 use weft_proto::{CommandId, SecretOrConfigId, wire};
 
 /// Adds a receiver.
 pub(in crate::api) async fn add(
     api: &ControlService,
-    request: Request<wire::AddReceiverRequest>,
+    _: &Scope,
+    request: wire::AddReceiverRequest,
 ) -> RpcResult<wire::AddReceiverResponse> {
-    let request = request.into_inner();
     let bits = RequestId::read(&request.request_id)?.object("add receiver", || api.bits());
     let view = api.view().await?;
     let secret = receiver::read(&view, SecretOrConfigId::from_entropy(bits), &request)?;
     let logs = if request.logs { ", which gets the last lines of logs" } else { "" };
     request_context::set_summary(format!("added receiver {}{logs}", request.name));
     api.transact(|state: &State| receiver::add(state, &secret)).await?;
-    Ok(Response::new(wire::AddReceiverResponse {}))
+    Ok(wire::AddReceiverResponse {})
 }
 
 /// Lists the receivers.
 pub(in crate::api) async fn list(
     api: &ControlService,
-    _: Request<wire::ListReceiversRequest>,
+    _: &Scope,
+    _: wire::ListReceiversRequest,
 ) -> RpcResult<wire::ListReceiversResponse> {
     let view = api.view().await?;
-    Ok(Response::new(wire::ListReceiversResponse {
-        receivers: receiver::list(&view),
-        knows_options: true,
-    }))
+    Ok(wire::ListReceiversResponse { receivers: receiver::list(&view), knows_options: true })
 }
 
 /// Removes a receiver.
 pub(in crate::api) async fn remove(
     api: &ControlService,
-    request: Request<wire::RemoveReceiverRequest>,
+    _: &Scope,
+    request: wire::RemoveReceiverRequest,
 ) -> RpcResult<wire::RemoveReceiverResponse> {
-    let wire::RemoveReceiverRequest { name, request_id } = request.into_inner();
+    let wire::RemoveReceiverRequest { name, request_id } = request;
     let id = RequestId::read(&request_id)?.command("remove receiver");
     request_context::set_summary(format!("removed receiver {name}"));
     let remove = |state: &State| receiver::remove(state, &name);
     api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
-    Ok(Response::new(wire::RemoveReceiverResponse {}))
+    Ok(wire::RemoveReceiverResponse {})
 }
 
 /// Sends a test message, past those that wait.
 pub(in crate::api) async fn test(
     api: &ControlService,
-    request: Request<wire::TestReceiverRequest>,
+    _: &Scope,
+    request: wire::TestReceiverRequest,
 ) -> RpcResult<wire::TestReceiverResponse> {
-    let name = request.into_inner().name;
+    let name = request.name;
     let view = api.view().await?;
     let secret = receiver::find(&view, &name)?;
     let destination =
@@ -71,5 +72,5 @@ pub(in crate::api) async fn test(
             Status::failed_precondition(format!("cannot send to receiver {name}: {error}"))
         },
     )?;
-    Ok(Response::new(wire::TestReceiverResponse {}))
+    Ok(wire::TestReceiverResponse {})
 }

@@ -186,7 +186,7 @@ mod tests {
         let state = fixture::state(vec![ops(1).into()]);
         let listed = format!("{:?} {:?} {:?}", list(&state), ops(1), request("ops", URL));
         assert!(listed.contains("slack") && !listed.contains("hunter2"), "{listed}");
-        let (scope, kind) = (Scope::default(), SecretOrConfigKind::Secret);
+        let (scope, kind) = (Scope::Root, SecretOrConfigKind::Secret);
         assert!(lookup::secret_or_config(&state, &scope, kind, "weft.notify.ops").is_err());
     }
 

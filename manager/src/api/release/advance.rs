@@ -384,8 +384,8 @@ pub(super) fn superseded_by(next: &StackRelease) -> String {
 /// Returns the rights that the author of a release has now.
 fn author_scope(state: &State, release: &StackRelease) -> Result<Scope, ReleaseError> {
     let scope = release.source.author.and_then(|author| match author {
-        Author::Root => Some(Scope::default()),
-        Author::User(id) => state.user(id).map(|user| Scope::of(Grant::of(user))),
+        Author::Root => Some(Scope::Root),
+        Author::User(id) => state.user(id).map(|user| Scope::User(Grant::of(user))),
     });
     scope
         .filter(|it| !it.is_viewer() && it.only().is_none_or(|own| *own == release.stack))

@@ -1,6 +1,6 @@
 //! Explains why a request about a release is refused.
 
-use tonic::Status;
+use crate::error_kind::{Classify, ErrorKind, Rejection};
 use weft_proto::Name;
 
 #[derive(Debug, thiserror::Error)]
@@ -39,19 +39,18 @@ pub(in crate::api) enum ReleaseError {
     Current(u64),
     #[error("its author {0} may no longer deploy this stack")]
     AuthorGone(String),
-    #[error("service {service}: {}", refusal.message())]
-    Refused { service: String, refusal: Box<Status> },
+    #[error("service {service}: {refusal}")]
+    Refused { service: String, refusal: Rejection },
 }
 
-impl From<ReleaseError> for Status {
-    fn from(error: ReleaseError) -> Status {
-        let text = error.to_string();
-        match error {
+impl Classify for ReleaseError {
+    fn kind(&self) -> ErrorKind {
+        match self {
             ReleaseError::OtherStack { .. } | ReleaseError::AuthorGone(_) => {
-                Status::permission_denied(text)
+                ErrorKind::PermissionDenied
             }
-            ReleaseError::Unknown { .. } | ReleaseError::NotRunning(_) => Status::not_found(text),
-            ReleaseError::Refused { refusal, .. } => Status::new(refusal.code(), text),
+            ReleaseError::Unknown { .. } | ReleaseError::NotRunning(_) => ErrorKind::NotFound,
+            ReleaseError::Refused { refusal, .. } => refusal.kind,
             ReleaseError::ForeignService { .. }
             | ReleaseError::NoEarlier(_)
             | ReleaseError::CannotReturn { .. }
@@ -60,7 +59,7 @@ impl From<ReleaseError> for Status {
             | ReleaseError::TooLarge(_)
             | ReleaseError::NotStarted(_)
             | ReleaseError::NoCanary(_)
-            | ReleaseError::Current(_) => Status::failed_precondition(text),
+            | ReleaseError::Current(_) => ErrorKind::FailedPrecondition,
         }
     }
 }

@@ -16,7 +16,6 @@ use crate::store::State;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tonic::{Request, Response};
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{Author, Feature, ReleaseSource, ReleaseStep, StackRelease};
 use weft_proto::wire::update_release_request::Action;
@@ -82,11 +81,10 @@ fn submitted_by<'a>(
 
 pub(in crate::api) async fn submit(
     api: &ControlService,
-    request: Request<wire::SubmitReleaseRequest>,
+    scope: &Scope,
+    mut request: wire::SubmitReleaseRequest,
 ) -> RpcResult<wire::SubmitReleaseResponse> {
-    let mut request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("submit release");
-    let scope = &Scope::current();
     let stack = stack(&request.stack, scope)?;
     let mut source = api.release_source(scope, &request.message, &request.request_id).await?;
     source.at = source.at.before(Duration::from_millis(request.age_ms));
@@ -96,7 +94,9 @@ pub(in crate::api) async fn submit(
     for sent in &mut request.services {
         let spec = sent.spec.as_mut().ok_or(ApiError::Incomplete("service spec"))?;
         let (name, login) = (spec.name.clone(), registry_login::take_sent(spec, scope)?);
-        warnings.extend(api.pin_image(spec, Some(&name), sent.resolve_image, login.as_ref()).await);
+        warnings.extend(
+            api.pin_image(scope, spec, Some(&name), sent.resolve_image, login.as_ref()).await,
+        );
         logins.push(login);
     }
     let decide = |state: &State| {
@@ -125,26 +125,22 @@ pub(in crate::api) async fn submit(
         Ok(Idempotent::Duplicate(view)) => {
             (submitted_by(&view, &stack, &request.request_id).map_or(0, |it| it.number), Vec::new())
         }
-        Err(ApiError::Release(ReleaseError::TooLarge(_))) => {
-            return Ok(Response::new(wire::SubmitReleaseResponse {
-                too_large: true,
-                ..Default::default()
-            }));
+        Err(error) if matches!(error.downcast_ref(), Some(ReleaseError::TooLarge(_))) => {
+            return Ok(wire::SubmitReleaseResponse { too_large: true, ..Default::default() });
         }
         Err(error) => return Err(error.into()),
     };
     warnings.extend(more);
     warnings.dedup();
-    Ok(Response::new(wire::SubmitReleaseResponse { number, too_large: false, warnings }))
+    Ok(wire::SubmitReleaseResponse { number, too_large: false, warnings })
 }
 
 pub(in crate::api) async fn roll_back(
     api: &ControlService,
-    request: Request<wire::RollbackStackRequest>,
+    scope: &Scope,
+    request: wire::RollbackStackRequest,
 ) -> RpcResult<wire::RollbackStackResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("roll back stack");
-    let scope = &Scope::current();
     let stack = stack(&request.stack, scope)?;
     let source = api.release_source(scope, &request.message, &request.request_id).await?;
     let decide = |state: &State| {
@@ -170,26 +166,23 @@ pub(in crate::api) async fn roll_back(
         };
         Ok(Decision { changes: queued.changes, outcome })
     };
-    Ok(Response::new(
-        match api.transact_idempotent(id, Consistency::Linearizable, decide).await? {
-            Idempotent::Applied(committed) => committed.outcome,
-            Idempotent::Duplicate(view) => {
-                let release = submitted_by(&view, &stack, &request.request_id)
-                    .ok_or(ApiError::CreatedButRemoved("release"))?;
-                let to = release.restores.unwrap_or_default();
-                wire::RollbackStackResponse { number: release.number, to, ..Default::default() }
-            }
-        },
-    ))
+    Ok(match api.transact_idempotent(id, Consistency::Linearizable, decide).await? {
+        Idempotent::Applied(committed) => committed.outcome,
+        Idempotent::Duplicate(view) => {
+            let release = submitted_by(&view, &stack, &request.request_id)
+                .ok_or(ApiError::CreatedButRemoved("release"))?;
+            let to = release.restores.unwrap_or_default();
+            wire::RollbackStackResponse { number: release.number, to, ..Default::default() }
+        }
+    })
 }
 
 pub(in crate::api) async fn update(
     api: &ControlService,
-    request: Request<wire::UpdateReleaseRequest>,
+    scope: &Scope,
+    request: wire::UpdateReleaseRequest,
 ) -> RpcResult<wire::UpdateReleaseResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update release");
-    let scope = &Scope::current();
     let stack = stack(&request.stack, scope)?;
     let decide = |state: &State| {
         feature_gate::check(state, Feature::Releases)?;
@@ -218,15 +211,15 @@ pub(in crate::api) async fn update(
             History::of(&view, &stack, api.now()).current().map_or(0, |it| it.number)
         }
     };
-    Ok(Response::new(wire::UpdateReleaseResponse { number }))
+    Ok(wire::UpdateReleaseResponse { number })
 }
 
 pub(in crate::api) async fn list(
     api: &ControlService,
-    request: Request<wire::ListReleasesRequest>,
+    scope: &Scope,
+    request: wire::ListReleasesRequest,
 ) -> RpcResult<wire::ListReleasesResponse> {
-    let request = request.into_inner();
-    let stack = stack(&request.stack, &Scope::current())?;
+    let stack = stack(&request.stack, scope)?;
     let (view, seen) = (api.view().await?, api.observed());
     let history = History::of(&view, &stack, seen.now);
     let releases = match request.number {
@@ -236,25 +229,25 @@ pub(in crate::api) async fn list(
     let specs = releases.iter().flat_map(|release| release.specs());
     let files: BTreeSet<String> =
         specs.flat_map(|(_, spec)| &spec.task.files).map(|it| it.name.to_string()).collect();
-    Ok(Response::new(wire::ListReleasesResponse {
+    Ok(wire::ListReleasesResponse {
         releases: releases.iter().map(|it| listing::release(&view, &history, it, &seen)).collect(),
         supported: feature_gate::check(&view, Feature::Releases).is_ok(),
         files: files.into_iter().collect(),
-    }))
+    })
 }
 
 pub(in crate::api) async fn diff(
     api: &ControlService,
-    request: Request<wire::DiffReleasesRequest>,
+    scope: &Scope,
+    request: wire::DiffReleasesRequest,
 ) -> RpcResult<wire::DiffReleasesResponse> {
-    let request = request.into_inner();
-    let stack = stack(&request.stack, &Scope::current())?;
+    let stack = stack(&request.stack, scope)?;
     let view = api.view().await?;
     let history = History::of(&view, &stack, api.now());
     let content = |number| {
         let release = rollback::target(&history, number)?;
         if !release.started {
-            return Err(ReleaseError::NotStarted(number));
+            return Err(ApiError::from(ReleaseError::NotStarted(number)));
         }
         Ok((
             release.number,
@@ -266,8 +259,5 @@ pub(in crate::api) async fn diff(
         0 => members::of_stack(&view, &stack).into_iter().map(|service| &service.spec).collect(),
         number => content(number)?.1,
     };
-    Ok(Response::new(wire::DiffReleasesResponse {
-        from,
-        changes: listing::differences(&before, &after),
-    }))
+    Ok(wire::DiffReleasesResponse { from, changes: listing::differences(&before, &after) })
 }

@@ -6,7 +6,7 @@ use crate::api::release::{members, verdict};
 use crate::api::service;
 use crate::auth::admission;
 use crate::auth::request_context::Scope;
-use crate::consensus::propose::ProposeError;
+
 use crate::consensus::propose::retry::Decision;
 use crate::images::registry_logins;
 use crate::orchestrator;
@@ -68,7 +68,7 @@ impl Writer<'_> {
         let id = CommandId::from_entropy((self.new_id)());
         let command = Command { id, at: self.now, changes: changes.to_vec(), actor: None };
         let applied = store::apply(state, state.index() + 1, &command);
-        applied.result.map_err(ProposeError::Conflict)?;
+        applied.result?;
         Ok(applied.state)
     }
 

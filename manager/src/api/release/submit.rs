@@ -10,10 +10,11 @@ use crate::api::release::{advance, members, start};
 use crate::api::secret_or_config::SecretOrConfigError;
 use crate::api::service;
 use crate::consensus::propose::retry::Decision;
+use crate::error_kind::ErrorKind;
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tonic::Status;
+
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{
@@ -92,14 +93,13 @@ fn read_step(
 }
 
 fn refused(service: &str, error: ApiError) -> ApiError {
-    let refusal =
-        if matches!(error, ApiError::SecretOrConfig(SecretOrConfigError::VersionGone { .. })) {
-            // A concurrent deployment has replaced it, so the client writes it again.
-            Status::aborted(error.to_string())
-        } else {
-            error.into()
-        };
-    ReleaseError::Refused { service: service.to_owned(), refusal: Box::new(refusal) }.into()
+    let kind = match error.downcast_ref() {
+        // A concurrent deployment has replaced it, so the client writes it again.
+        Some(SecretOrConfigError::VersionGone { .. }) => ErrorKind::Aborted,
+        _ => error.kind(),
+    };
+    ReleaseError::Refused { service: service.to_owned(), refusal: kind.with(error.message()) }
+        .into()
 }
 
 /// What a release would do if its turn came now.

@@ -116,8 +116,7 @@ pub(super) fn judge(
     }
     if step.has_acted() && !progress.is_job {
         let id = service.id.as_str();
-        let behind =
-            |applied| applied_endpoints::behind(state, &Scope::default(), id, applied).ok();
+        let behind = |applied| applied_endpoints::behind(state, &Scope::Root, id, applied).ok();
         let Some(behind) = seen.applied.as_ref().and_then(behind) else {
             return (Verdict::Converging, progress);
         };

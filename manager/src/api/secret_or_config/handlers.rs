@@ -8,7 +8,7 @@ use crate::api::{lookup, secret_or_config};
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Consistency;
 use crate::store::State;
-use tonic::{Request, Response};
+use tonic::Request;
 use weft_proto::convert::labels;
 use weft_proto::object::{Data, SecretOrConfig};
 use weft_proto::spec::{Labels, SecretOrConfigKind, SecretOrConfigSpec};
@@ -16,18 +16,17 @@ use weft_proto::{SecretOrConfigId, wire};
 
 pub(in crate::api) async fn create(
     api: &ControlService,
+    scope: &Scope,
     kind: SecretOrConfigKind,
-    request: Request<wire::CreateMaterialRequest>,
+    request: wire::CreateMaterialRequest,
 ) -> RpcResult<wire::CreateMaterialResponse> {
-    let request = request.into_inner();
     let data = Data::new(request.data);
     let name = RequestId::read(&request.request_id)?;
     let spec = request.spec.ok_or(ApiError::Incomplete("spec"))?;
     let spec = SecretOrConfigSpec::try_from(spec).map_err(ApiError::Field)?;
     let call = create_call(kind);
     let id = SecretOrConfigId::from_entropy(name.object(call, || api.bits()));
-    let scope = Scope::current();
-    let create = |state: &State| secret_or_config::create(state, &scope, kind, id, &spec, &data);
+    let create = |state: &State| secret_or_config::create(state, scope, kind, id, &spec, &data);
     let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
     let (decided, view) = done.parts();
     if decided.is_some() {
@@ -37,61 +36,60 @@ pub(in crate::api) async fn create(
         .and_then(|view| view.secret_or_config(id).map(|m| SecretOrConfig::clone(m)))
         .or(decided)
         .ok_or(ApiError::CreatedButRemoved(noun(kind)))?;
-    Ok(Response::new(wire::CreateMaterialResponse { material: Some(shown(secret_or_config)) }))
+    Ok(wire::CreateMaterialResponse { material: Some(shown(secret_or_config)) })
 }
 
 /// Updates the data of a secret or config, and its labels if the request has any, atomically.
 pub(in crate::api) async fn update(
     api: &ControlService,
+    scope: &Scope,
     kind: SecretOrConfigKind,
-    mut request: Request<wire::UpdateMaterialRequest>,
+    mut request: wire::UpdateMaterialRequest,
 ) -> RpcResult<wire::UpdateMaterialResponse> {
-    let Some(given) = request.get_mut().labels.take() else {
-        return update_data(api, kind, request, None).await;
+    let Some(given) = request.labels.take() else {
+        return update_data(api, scope, kind, request, None).await;
     };
     let given = labels(given.labels).map_err(ApiError::Field)?;
-    if !request.get_ref().data.is_empty() {
-        return update_data(api, kind, request, Some(&given)).await;
+    if !request.data.is_empty() {
+        return update_data(api, scope, kind, request, Some(&given)).await;
     }
-    let wire::UpdateMaterialRequest { target, request_id, .. } = request.get_ref();
+    let wire::UpdateMaterialRequest { target, request_id, .. } = &request;
     let id = RequestId::read(request_id)?.command(match kind {
         SecretOrConfigKind::Secret => "label secret",
         SecretOrConfigKind::Config => "label config",
     });
-    let scope = Scope::current();
-    let change = |state: &State| relabel::relabel(state, &scope, kind, target, &given);
+    let change = |state: &State| relabel::relabel(state, scope, kind, target, &given);
     let done = api.transact_idempotent(id, Consistency::Linearizable, change).await?;
     let (decided, view) = done.parts();
     let stored = view
-        .map(|view| lookup::secret_or_config(&view, &scope, kind, target))
+        .map(|view| lookup::secret_or_config(&view, scope, kind, target))
         .transpose()
         .map_err(ApiError::from)?;
     let object = stored
         .map(|stored| SecretOrConfig::clone(&stored))
         .or(decided)
         .ok_or(ApiError::CreatedButRemoved("change"))?;
-    Ok(Response::new(wire::UpdateMaterialResponse {
+    Ok(wire::UpdateMaterialResponse {
         material: Some((&object.without_data()).into()),
         services: Vec::new(),
-    }))
+    })
 }
 
 async fn update_data(
     api: &ControlService,
+    scope: &Scope,
     kind: SecretOrConfigKind,
-    request: Request<wire::UpdateMaterialRequest>,
+    request: wire::UpdateMaterialRequest,
     labels: Option<&Labels>,
 ) -> RpcResult<wire::UpdateMaterialResponse> {
-    let request = request.into_inner();
     let data = Data::new(request.data);
     let id = RequestId::read(&request.request_id)?.command(update_call(kind));
     let target = &*request.target;
-    let scope = Scope::current();
     let update = |state: &State| {
         let deferred = &request.deferred_services;
-        let done = secret_or_config::update(state, &scope, kind, target, &data, deferred)?;
+        let done = secret_or_config::update(state, scope, kind, target, &data, deferred)?;
         match labels {
-            Some(labels) => relabel::with_labels(&scope, kind, done, labels),
+            Some(labels) => relabel::with_labels(scope, kind, done, labels),
             None => Ok(done),
         }
     };
@@ -108,7 +106,7 @@ async fn update_data(
         }
         (None, Some(view)) => {
             let found =
-                lookup::secret_or_config(&view, &scope, kind, target).map_err(ApiError::from)?;
+                lookup::secret_or_config(&view, scope, kind, target).map_err(ApiError::from)?;
             let users = crate::secret_or_config::users(&view, found.id)
                 .filter(|service| scope.has(&service.spec.labels))
                 .map(|service| service.spec.name.to_string());
@@ -116,41 +114,35 @@ async fn update_data(
         }
         (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
-    Ok(Response::new(wire::UpdateMaterialResponse {
-        material: Some(shown(secret_or_config)),
-        services,
-    }))
+    Ok(wire::UpdateMaterialResponse { material: Some(shown(secret_or_config)), services })
 }
 
 pub(in crate::api) async fn list(
     api: &ControlService,
+    scope: &Scope,
     kind: SecretOrConfigKind,
-    request: Request<wire::ListMaterialsRequest>,
+    request: wire::ListMaterialsRequest,
 ) -> RpcResult<wire::ListMaterialsResponse> {
-    let request = request.into_inner();
     let view = api.read(request.read).await?;
-    let listed = secret_or_config::list(&view, &Scope::current(), kind, &request.target)?;
+    let listed = secret_or_config::list(&view, scope, kind, &request.target)?;
     let listed = listed.iter().map(|(secret_or_config, users)| wire::MaterialListing {
         material: Some(secret_or_config.into()),
         used_by: users.clone(),
     });
-    Ok(Response::new(wire::ListMaterialsResponse {
-        materials: listed.collect(),
-        shown: api.shown(&view),
-    }))
+    Ok(wire::ListMaterialsResponse { materials: listed.collect(), shown: api.shown(&view) })
 }
 
 pub(in crate::api) async fn remove(
     api: &ControlService,
+    scope: &Scope,
     kind: SecretOrConfigKind,
-    request: Request<wire::RemoveMaterialRequest>,
+    request: wire::RemoveMaterialRequest,
 ) -> RpcResult<wire::RemoveMaterialResponse> {
-    let wire::RemoveMaterialRequest { target, request_id } = request.into_inner();
+    let wire::RemoveMaterialRequest { target, request_id } = request;
     let id = RequestId::read(&request_id)?.command(remove_call(kind));
-    let scope = Scope::current();
-    let remove = |state: &State| secret_or_config::remove(state, &scope, kind, &target);
+    let remove = |state: &State| secret_or_config::remove(state, scope, kind, &target);
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
-    Ok(Response::new(wire::RemoveMaterialResponse { id: removed_id(removed, noun(kind), &target) }))
+    Ok(wire::RemoveMaterialResponse { id: removed_id(removed, noun(kind), &target) })
 }
 
 fn create_call(kind: SecretOrConfigKind) -> &'static str {

@@ -9,13 +9,13 @@ use crate::api::service::file_refs;
 use crate::auth::admission;
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Decision;
+use crate::error_kind::{Classify, ErrorKind};
 use crate::http_routing::{INTERNAL_SECRET_PREFIX, find_secret, named_secrets};
 use crate::orchestrator::lost_with;
 use crate::store::State;
 use crate::{orchestrator, secret_or_config};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tonic::Status;
 use weft_proto::SecretOrConfigId;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
@@ -92,22 +92,21 @@ pub(super) enum SecretOrConfigError {
     Unanswered { kind: SecretOrConfigKind, name: SecretOrConfigName, field: String },
 }
 
-impl From<SecretOrConfigError> for Status {
-    fn from(error: SecretOrConfigError) -> Status {
-        let text = error.to_string();
-        match error {
+impl Classify for SecretOrConfigError {
+    fn kind(&self) -> ErrorKind {
+        match self {
             SecretOrConfigError::Empty { .. }
             | SecretOrConfigError::TooLarge { .. }
             | SecretOrConfigError::Reserved { .. }
             | SecretOrConfigError::NoText { .. }
             | SecretOrConfigError::Template { .. }
             | SecretOrConfigError::TemplateFails(_)
-            | SecretOrConfigError::Unanswered { .. } => Status::invalid_argument(text),
-            SecretOrConfigError::NameTaken { .. } => Status::already_exists(text),
-            SecretOrConfigError::Used { by, .. } => by.status(text),
+            | SecretOrConfigError::Unanswered { .. } => ErrorKind::InvalidArgument,
+            SecretOrConfigError::NameTaken { .. } => ErrorKind::AlreadyExists,
+            SecretOrConfigError::Used { by, .. } => ErrorKind::InUse(*by),
             SecretOrConfigError::TooManyVersions { .. }
             | SecretOrConfigError::VersionGone { .. }
-            | SecretOrConfigError::RollbackImpossible { .. } => Status::failed_precondition(text),
+            | SecretOrConfigError::RollbackImpossible { .. } => ErrorKind::FailedPrecondition,
         }
     }
 }

@@ -63,7 +63,7 @@ mod tests {
         let state = state(vec![old.clone().into()]);
         let change = |target: &str, labels: &Labels| {
             let kind = SecretOrConfigKind::Secret;
-            relabel(&state, &Scope::default(), kind, target, labels)
+            relabel(&state, &Scope::Root, kind, target, labels)
         };
         let name = old.spec.name.as_str();
         let labels = Labels::from([("stage".to_owned(), "test".to_owned())]);

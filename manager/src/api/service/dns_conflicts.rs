@@ -191,7 +191,7 @@ mod tests {
         let objects = networks.map(Object::from).into_iter();
         let all = services.iter().cloned().map(Object::from);
         let state = fixture::state(objects.chain(all).collect());
-        warnings(&state, &Scope::default(), services.last().unwrap())
+        warnings(&state, &Scope::Root, services.last().unwrap())
     }
 
     #[test]

@@ -42,7 +42,7 @@ fn resolve_one(
         .map_err(|error: ConvertError| error.within("kind").within(place))?;
     let mut mounted = held.into_iter().flat_map(|task| &task.files);
     let is_held = mounted.any(|one| one.secret_or_config.as_str() == file.material_id);
-    let scope = if is_held { &Scope::default() } else { scope };
+    let scope = if is_held { &Scope::Root } else { scope };
     let secret_or_config = lookup::secret_or_config(state, scope, kind, &file.material_id)?;
     file.material_id = secret_or_config.id.to_string();
     file.name = secret_or_config.spec.name.to_string();

@@ -83,7 +83,7 @@ enum Source {
 /// A name means the same as in an update by hand, wherever the service got its current image.
 fn source(state: &State, service: &Service, image: &Image) -> Source {
     let shared =
-        admission::may_use_shared_logins(state, &Scope::default(), Some(service), &image.reference);
+        admission::may_use_shared_logins(state, &Scope::Root, Some(service), &image.reference);
     let visible = Visible { stack: stack_of(&service.spec.labels), shared };
     match visible.current(state, &image.reference) {
         Some(pushed) => Source::Pushed((&**pushed).into()),
@@ -141,7 +141,7 @@ fn update(state: &State, old: &Service, found: &FoundImage) -> Result<Option<Vec
     if let Some(image) = spec.task.as_mut().and_then(|task| task.image.as_mut()) {
         (image.digest, image.processors) = (found.digest.to_string(), found.processors.clone());
     }
-    let updated = service::update(state, &Scope::default(), old.id.as_str(), 0, &spec);
+    let updated = service::update(state, &Scope::Root, old.id.as_str(), 0, &spec);
     let mut changes = updated.map_err(|error| error.to_string())?.changes;
     for change in &mut changes {
         if let Change::Put { object: Object::Service(service), .. } = change {

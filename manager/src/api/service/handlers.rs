@@ -13,12 +13,10 @@ use crate::api::service::{
 use crate::api::{http_routes, lookup, service};
 use crate::auth::request_context;
 use crate::auth::request_context::Scope;
-use crate::auth::users::caller_role;
 use crate::consensus::propose::retry::{Consistency, Idempotent};
 use crate::store::State;
 use crate::volumes;
 use std::sync::Arc;
-use tonic::{Request, Response};
 use weft_proto::object::Service;
 use weft_proto::spec::Prefer;
 use weft_proto::{CommandId, Name, ServiceId, wire};
@@ -26,42 +24,44 @@ use weft_proto::{CommandId, Name, ServiceId, wire};
 /// Creates a service.
 pub(in crate::api) async fn create(
     api: &ControlService,
-    request: Request<wire::CreateServiceRequest>,
+    scope: &Scope,
+    request: wire::CreateServiceRequest,
 ) -> RpcResult<wire::CreateServiceResponse> {
-    create_as(api, request.into_inner(), false).await
+    create_as(api, scope, request, false).await
 }
 
 /// Creates a service without tasks.
 pub(in crate::api) async fn create_stopped(
     api: &ControlService,
-    request: Request<wire::CreateServiceRequest>,
+    scope: &Scope,
+    request: wire::CreateServiceRequest,
 ) -> RpcResult<wire::CreateServiceResponse> {
-    create_as(api, request.into_inner(), true).await
+    create_as(api, scope, request, true).await
 }
 
 async fn create_as(
     api: &ControlService,
+    scope: &Scope,
     request: wire::CreateServiceRequest,
     stopped: bool,
 ) -> RpcResult<wire::CreateServiceResponse> {
     let name = RequestId::read(&request.request_id)?;
     let mut spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
-    let scope = Scope::current();
-    let login = registry_login::take_sent(&mut spec, &scope)?;
-    let unavailable = api.pin_image(&mut spec, None, false, login.as_ref()).await;
+    let login = registry_login::take_sent(&mut spec, scope)?;
+    let unavailable = api.pin_image(scope, &mut spec, None, false, login.as_ref()).await;
     let call = "create service";
     let id = ServiceId::from_entropy(name.object(call, || api.bits()));
     let mut before = None;
     let create = |state: &State| {
         before = Some(state.clone());
         let created = if stopped {
-            service::create_stopped(state, &scope, id, &spec)?
+            service::create_stopped(state, scope, id, &spec)?
         } else {
-            service::create(state, &scope, id, &spec)?
+            service::create(state, scope, id, &spec)?
         };
-        let copied = registry_login::predecessor(state, &scope, None, &spec);
+        let copied = registry_login::predecessor(state, scope, None, &spec);
         let (copied, login) = (copied.as_deref(), login.as_ref());
-        registry_login::with_login(state, &scope, created, copied, login, &|| api.bits())
+        registry_login::with_login(state, scope, created, copied, login, &|| api.bits())
     };
     let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
     let (decided, view) = done.parts();
@@ -73,68 +73,69 @@ async fn create_as(
         .and_then(|view| view.service(id).cloned())
         .or(decided.map(Arc::new))
         .ok_or(ApiError::CreatedButRemoved("service"))?;
-    let lost = effects(before.as_ref(), view.as_deref(), &scope, &service);
-    let warnings = view.map(|view| warnings(&view, &scope, &service, login.is_some()));
-    Ok(Response::new(wire::CreateServiceResponse {
+    let lost = effects(before.as_ref(), view.as_deref(), scope, &service);
+    let warnings = view.map(|view| warnings(&view, scope, &service, login.is_some()));
+    Ok(wire::CreateServiceResponse {
         service: Some((&*service).into()),
         image_refused: unavailable.is_some(),
         warnings: warnings.into_iter().flatten().chain(lost).chain(unavailable).collect(),
-    }))
+    })
 }
 
 pub(in crate::api) async fn list(
     api: &ControlService,
-    request: Request<wire::ListServicesRequest>,
+    scope: &Scope,
+    request: wire::ListServicesRequest,
 ) -> RpcResult<wire::ListServicesResponse> {
-    let request = request.into_inner();
     let view = api.read(request.read).await?;
-    let scope = Scope::current();
-    let list = || service::listings(&view, &scope, &request.target);
+    let list = || service::listings(&view, scope, &request.target);
     let services = match request.target.as_str() {
         "" => block_in_place_if_large(&view, list)?,
         _ => list()?,
     };
     let certificates = match request.target.as_str() {
-        "" => http_routes::ordered(&view, &scope),
+        "" => http_routes::ordered(&view, scope),
         _ => Vec::new(),
     };
-    Ok(Response::new(wire::ListServicesResponse {
+    Ok(wire::ListServicesResponse {
         defaults: view.defaults().to_wire(),
         safe_deploys: view.cluster().is_some_and(|cluster| cluster.settings.safe_deploys),
-        route_contexts: contexts::of_services(&view, &services),
-        cluster_route_context: request.target.is_empty().then(|| contexts::of_cluster(&view)),
+        route_contexts: contexts::of_services(&view, scope, &services),
+        cluster_route_context: request
+            .target
+            .is_empty()
+            .then(|| contexts::of_cluster(&view, scope)),
         services,
         certificates,
         shown: api.shown(&view),
-        role: wire::UserRole::from(caller_role()).into(),
+        role: wire::UserRole::from(scope.role()).into(),
         stack: scope.only().map(Name::to_string).unwrap_or_default(),
-    }))
+    })
 }
 
 /// Updates a service.
 pub(in crate::api) async fn update(
     api: &ControlService,
-    request: Request<wire::UpdateServiceRequest>,
+    scope: &Scope,
+    request: wire::UpdateServiceRequest,
 ) -> RpcResult<wire::UpdateServiceResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update service");
     let mut spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
     let (target, version) = (&*request.target, request.version);
-    let scope = Scope::current();
-    let login = registry_login::take_sent(&mut spec, &scope)?;
+    let login = registry_login::take_sent(&mut spec, scope)?;
     let again = request.resolve_image;
-    let unavailable = api.pin_image(&mut spec, Some(target), again, login.as_ref()).await;
+    let unavailable = api.pin_image(scope, &mut spec, Some(target), again, login.as_ref()).await;
     let consistency = api.consistency_for(target);
     let mut kept_files = Vec::new();
     let mut before = None;
     let update = |state: &State| {
         before = Some(state.clone());
-        let mut updated = service::update(state, &scope, target, version, &spec)?;
+        let mut updated = service::update(state, scope, target, version, &spec)?;
         data_check::check_update(state, &mut updated, request.force)?;
         kept_files = image_volumes::warnings(state, &updated.outcome);
 
         let old = state.service(updated.outcome.id).map(|old| &**old);
-        registry_login::with_login(state, &scope, updated, old, login.as_ref(), &|| api.bits())
+        registry_login::with_login(state, scope, updated, old, login.as_ref(), &|| api.bits())
     };
     let (decided, view) = api.transact_idempotent(id, consistency, update).await?.parts();
     let service = match (decided, &view) {
@@ -145,24 +146,24 @@ pub(in crate::api) async fn update(
                 .and_then(|view| view.service(service.id).cloned())
                 .unwrap_or_else(|| Arc::new(service))
         }
-        (None, Some(view)) => lookup::service(view, &scope, target)?,
+        (None, Some(view)) => lookup::service(view, scope, target)?,
         (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
-    let lost = effects(before.as_ref(), view.as_deref(), &scope, &service);
+    let lost = effects(before.as_ref(), view.as_deref(), scope, &service);
     let mut warnings =
-        view.map(|view| warnings(&view, &scope, &service, login.is_some())).unwrap_or_default();
+        view.map(|view| warnings(&view, scope, &service, login.is_some())).unwrap_or_default();
     warnings.extend(lost);
     let image_refused = unavailable.is_some();
     warnings.extend(unavailable);
     warnings.extend(kept_files);
     warnings.extend(service::stopped_warning(&service));
     let moving = if request.rebalance { rebalance(api, &service).await? } else { 0 };
-    Ok(Response::new(wire::UpdateServiceResponse {
+    Ok(wire::UpdateServiceResponse {
         service: Some((&*service).into()),
         moving: u32::try_from(moving).unwrap_or(u32::MAX),
         warnings,
         image_refused,
-    }))
+    })
 }
 
 /// Rebalances the tasks of a service: marks those as moving that the scheduler would place
@@ -186,55 +187,51 @@ async fn rebalance(api: &ControlService, service: &Service) -> Result<usize, Api
 /// Lists the nodes that do not send to all of a service's tasks yet.
 pub(in crate::api) async fn programmed(
     api: &ControlService,
-    request: Request<wire::GetProgrammedRequest>,
+    scope: &Scope,
+    request: wire::GetProgrammedRequest,
 ) -> RpcResult<wire::GetProgrammedResponse> {
-    let request = request.into_inner();
     let view = api.read(request.read).await?;
     let applied = api.applied().ok_or(ApiError::ProgressUnknown)?;
-    let scope = Scope::current();
-    let mut response = applied_endpoints::behind(&view, &scope, &request.service, &applied)?;
+    let mut response = applied_endpoints::behind(&view, scope, &request.service, &applied)?;
     response.shown = api.shown(&view);
-    Ok(Response::new(response))
+    Ok(response)
 }
 
 /// Returns the digest that the tag of a service's image has now.
 pub(in crate::api) async fn resolve_image(
     api: &ControlService,
-    request: Request<wire::ResolveServiceImageRequest>,
+    scope: &Scope,
+    request: wire::ResolveServiceImageRequest,
 ) -> RpcResult<wire::ResolveServiceImageResponse> {
-    let wire::ResolveServiceImageRequest { target, spec } = request.into_inner();
+    let wire::ResolveServiceImageRequest { target, spec } = request;
     let (view, is_given) = (api.view().await?, spec.is_some());
     let mut spec = match spec {
         Some(spec) => spec,
-        None => (&lookup::service(&view, &Scope::current(), &target)?.spec).into(),
+        None => (&lookup::service(&view, scope, &target)?.spec).into(),
     };
     if let Some(image) = spec.task.as_mut().and_then(|task| task.image.as_mut()) {
         image.digest.clear();
     }
-    api.pin_image(&mut spec, Some(&target), true, None).await;
+    api.pin_image(scope, &mut spec, Some(&target), true, None).await;
     let image = spec.task.and_then(|task| task.image);
     let digest = image.map(|image| image.digest).unwrap_or_default();
-    Ok(Response::new(wire::ResolveServiceImageResponse {
-        unresolved: is_given && digest.is_empty(),
-        digest,
-    }))
+    Ok(wire::ResolveServiceImageResponse { unresolved: is_given && digest.is_empty(), digest })
 }
 
 /// Rolls a service back to the spec before its last update.
 pub(in crate::api) async fn rollback(
     api: &ControlService,
-    request: Request<wire::RollbackServiceRequest>,
+    scope: &Scope,
+    request: wire::RollbackServiceRequest,
 ) -> RpcResult<wire::RollbackServiceResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("roll back service");
     let (target, version) = (&*request.target, request.version);
     let consistency = api.consistency_for(target);
-    let scope = Scope::current();
     let mut warnings = Vec::new();
     let mut before = None;
     let rollback = |state: &State| {
         before = Some(state.clone());
-        let mut decision = service::rollback(state, &scope, target, version)?;
+        let mut decision = service::rollback(state, scope, target, version)?;
         let old = state.service(decision.outcome.id).map(|old| &**old);
         data_check::check(state, old, &mut decision, request.force)?;
         warnings = image_volumes::warnings(state, &decision.outcome);
@@ -243,9 +240,9 @@ pub(in crate::api) async fn rollback(
     let (decided, view) = api.transact_idempotent(id, consistency, rollback).await?.parts();
     if let Some((service, view)) = decided.as_ref().zip(view.as_deref()) {
         if http_routes::may_have_changed(service) {
-            warnings.extend(http_routes::warnings(view, &scope, service));
+            warnings.extend(http_routes::warnings(view, scope, service));
         }
-        warnings.extend(effects(before.as_ref(), Some(view), &scope, service));
+        warnings.extend(effects(before.as_ref(), Some(view), scope, service));
     }
     let service = match (decided, view) {
         (Some(service), view) => {
@@ -253,48 +250,50 @@ pub(in crate::api) async fn rollback(
             view.and_then(|view| view.service(service.id).cloned())
                 .unwrap_or_else(|| Arc::new(service))
         }
-        (None, Some(view)) => lookup::service(&view, &scope, target)?,
+        (None, Some(view)) => lookup::service(&view, scope, target)?,
         (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
-    Ok(Response::new(wire::RollbackServiceResponse { service: Some((&*service).into()), warnings }))
+    Ok(wire::RollbackServiceResponse { service: Some((&*service).into()), warnings })
 }
 
 /// Stops a service.
 pub(in crate::api) async fn stop(
     api: &ControlService,
-    request: Request<wire::StopServiceRequest>,
+    scope: &Scope,
+    request: wire::StopServiceRequest,
 ) -> RpcResult<wire::StopServiceResponse> {
-    let wire::StopServiceRequest { target, request_id } = request.into_inner();
+    let wire::StopServiceRequest { target, request_id } = request;
     let id = RequestId::read(&request_id)?.command("stop service");
-    let service = Some(set_stopped(api, &target, id, true).await?);
-    Ok(Response::new(wire::StopServiceResponse { service }))
+    let service = Some(set_stopped(api, scope, &target, id, true).await?);
+    Ok(wire::StopServiceResponse { service })
 }
 
 /// Starts a stopped service.
 pub(in crate::api) async fn start(
     api: &ControlService,
-    request: Request<wire::StartServiceRequest>,
+    scope: &Scope,
+    request: wire::StartServiceRequest,
 ) -> RpcResult<wire::StartServiceResponse> {
-    let wire::StartServiceRequest { target, request_id } = request.into_inner();
+    let wire::StartServiceRequest { target, request_id } = request;
     let id = RequestId::read(&request_id)?.command("start service");
-    let service = Some(set_stopped(api, &target, id, false).await?);
-    Ok(Response::new(wire::StartServiceResponse { service }))
+    let service = Some(set_stopped(api, scope, &target, id, false).await?);
+    Ok(wire::StartServiceResponse { service })
 }
 
 async fn set_stopped(
     api: &ControlService,
+    scope: &Scope,
     target: &str,
     id: Option<CommandId>,
     stop: bool,
 ) -> Result<wire::Service, ApiError> {
-    let scope = Scope::current();
-    let switch = |state: &State| service::switch(state, &scope, target, stop);
+    let switch = |state: &State| service::switch(state, scope, target, stop);
     let (decided, view) =
         api.transact_idempotent(id, Consistency::Linearizable, switch).await?.parts();
     let id = decided.as_ref().map(|service| service.id);
     let stored = match (view, id) {
         (Some(view), Some(id)) => view.service(id).cloned(),
-        (Some(view), None) => Some(lookup::service(&view, &scope, target)?),
+        (Some(view), None) => Some(lookup::service(&view, scope, target)?),
         (None, _) => None,
     };
     let service = stored.or(decided.map(Arc::new)).ok_or(ApiError::CreatedButRemoved("change"))?;
@@ -304,24 +303,24 @@ async fn set_stopped(
 /// Removes a service and its tasks.
 pub(in crate::api) async fn remove(
     api: &ControlService,
-    request: Request<wire::RemoveServiceRequest>,
+    scope: &Scope,
+    request: wire::RemoveServiceRequest,
 ) -> RpcResult<wire::RemoveServiceResponse> {
-    let wire::RemoveServiceRequest { target, request_id } = request.into_inner();
+    let wire::RemoveServiceRequest { target, request_id } = request;
     let id = RequestId::read(&request_id)?.command("remove service");
-    let scope = Scope::current();
     let mut before = None;
-    let remove = |state: &State| service::remove(before.insert(state.clone()), &scope, &target);
+    let remove = |state: &State| service::remove(before.insert(state.clone()), scope, &target);
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
     let after = match &removed {
         Idempotent::Applied(committed) => committed.view.as_deref(),
         Idempotent::Duplicate(_) => None,
     };
-    let (warned, warnings) = dependents::affected(before.as_ref(), after, &scope, None);
-    Ok(Response::new(wire::RemoveServiceResponse {
+    let (warned, warnings) = dependents::affected(before.as_ref(), after, scope, None);
+    Ok(wire::RemoveServiceResponse {
         warnings,
         warned_service_ids: warned.iter().map(ToString::to_string).collect(),
         service_id: removed_id(removed, "service", &target),
-    }))
+    })
 }
 
 /// Returns warnings about what the change of a service does to its data, and to the routes of others.

@@ -6,7 +6,6 @@ use crate::api::{lookup, stats};
 use crate::auth::request_context::Scope;
 use futures::future::join_all;
 use std::collections::BTreeSet;
-use tonic::{Request, Response};
 use weft_proto::object::{Feature, Node, NodeState};
 use weft_proto::stats::{Range, history_end};
 use weft_proto::{NodeId, wire};
@@ -16,14 +15,13 @@ const REPORTS_BYTES: u64 = 32 << 20;
 
 pub(in crate::api) async fn get(
     api: &ControlService,
-    request: Request<wire::GetStatsRequest>,
+    scope: &Scope,
+    request: wire::GetStatsRequest,
 ) -> RpcResult<wire::GetStatsResponse> {
-    let request = request.into_inner();
     let view = api.read(request.read).await?;
-    let scope = Scope::current();
     let mut named = BTreeSet::new();
     for target in &request.services {
-        named.insert(lookup::service(&view, &scope, target)?.id);
+        named.insert(lookup::service(&view, scope, target)?.id);
     }
     let now = api.now();
     let range = request.history.then(|| Range::covering(request.range_seconds));
@@ -47,9 +45,9 @@ pub(in crate::api) async fn get(
     }
     let reports: stats::Reports = join_all(asked).await.into_iter().collect();
     let response =
-        block_in_place_if_large(&view, || stats::summarize(&view, &scope, &named, &reports, range));
+        block_in_place_if_large(&view, || stats::summarize(&view, scope, &named, &reports, range));
     let end_ms = if request.history { history_end(now).as_millis() } else { 0 };
-    Ok(Response::new(wire::GetStatsResponse { shown: api.shown(&view), end_ms, ..response }))
+    Ok(wire::GetStatsResponse { shown: api.shown(&view), end_ms, ..response })
 }
 
 /// Returns a node's report, or why there is none.

@@ -271,7 +271,7 @@ mod tests {
             (node(2).id, Ok(report(&[(1, 5000), (3, 7)]))),
         ]);
         let named = BTreeSet::from([service(1, 2).id]);
-        let stats = summarize(&cluster(), &Scope::default(), &named, &reports, None);
+        let stats = summarize(&cluster(), &Scope::Root, &named, &reports, None);
         let [shop] = stats.services.as_slice() else { panic!("{stats:?}") };
         assert_eq!(shop.usage.as_ref().unwrap().memory_bytes, Some(30));
         assert_eq!(shop.reserved.unwrap().memory_bytes, 200);
@@ -284,7 +284,7 @@ mod tests {
     #[test]
     fn a_silent_node_is_named_and_its_tasks_are_listed_without_numbers() {
         let reports = Reports::from([(node(1).id, Ok(report(&[]))), (node(2).id, Err("silent"))]);
-        let stats = summarize(&cluster(), &Scope::default(), &BTreeSet::new(), &reports, None);
+        let stats = summarize(&cluster(), &Scope::Root, &BTreeSet::new(), &reports, None);
         let [missing] = stats.missing.as_slice() else { panic!("{stats:?}") };
         assert_eq!(missing.hostname, node(2).description.hostname);
         assert_eq!(stats.tasks.iter().filter(|task| task.usage.is_none()).count(), 3);

@@ -11,8 +11,8 @@ use crate::consensus::propose::ProposeError;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
+use tonic::Status;
 use tonic::metadata::MetadataValue;
-use tonic::{Request, Response, Status};
 use weft_proto::log_order::without_past_end;
 use weft_proto::log_pattern::SEARCH_HEADER;
 use weft_proto::time::Timestamp;
@@ -20,14 +20,13 @@ use weft_proto::{TaskId, wire};
 
 pub(in crate::api) async fn list(
     api: &ControlService,
-    request: Request<wire::ListTasksRequest>,
+    scope: &Scope,
+    request: wire::ListTasksRequest,
 ) -> RpcResult<wire::ListTasksResponse> {
-    let request = request.into_inner();
     let view = api.read(request.read).await?;
-    let scope = Scope::current();
     let service = match request.service.as_str() {
         "" => None,
-        target => Some(lookup::service(&view, &scope, target)?.id),
+        target => Some(lookup::service(&view, scope, target)?.id),
     };
     let node = match request.node.as_str() {
         "" => None,
@@ -36,31 +35,33 @@ pub(in crate::api) async fn list(
     let shown = api.shown(&view);
     let response = block_in_place_if_large(&view, || {
         let (mut tasks, mut waits) = task::list_with_waits(&view, service, node);
-        tasks.retain(|task| task::in_scope(&view, &scope, task));
+        tasks.retain(|task| task::in_scope(&view, scope, task));
         let listed: BTreeSet<TaskId> = tasks.iter().map(|task| task.id).collect();
         waits.retain(|id, _| listed.contains(id));
         let nodes = task::nodes_of(&view, &tasks);
         wire::ListTasksResponse {
             tasks: tasks.iter().map(|task| (&**task).into()).collect(),
             waits: waits.into_iter().map(|(task, until)| task_wait(task, until)).collect(),
-            nodes: nodes.iter().map(|node| task::shown_node(&scope, node)).collect(),
+            nodes: nodes.iter().map(|node| task::shown_node(scope, node)).collect(),
             shown,
         }
     });
-    Ok(Response::new(response))
+    Ok(response)
 }
 
 pub(in crate::api) async fn logs(
     api: &ControlService,
-    request: Request<wire::ServiceLogsRequest>,
+    scope: &Scope,
+    request: wire::ServiceLogsRequest,
 ) -> RpcResult<BoxStream<'static, Result<wire::LogLine, Status>>> {
     // Logs are needed most when there is no leader, so fall back to the tasks in the local state.
-    let request = request.into_inner();
     let fresh = api.read(request.read).await;
-    let stale = matches!(fresh, Err(ApiError::Propose(ProposeError::NoLeader(_))));
+    let stale = matches!(
+        fresh.as_ref().map_err(ApiError::downcast_ref),
+        Err(Some(ProposeError::NoLeader(_)))
+    );
     let view = if stale { api.replica.store.view() } else { fresh? };
-    let scope = Scope::current();
-    let (followed, query) = logs::query(&view, &scope, &request, &*api.logs).await?;
+    let (followed, query) = logs::query(&view, scope, &request, &*api.logs).await?;
     let stale = stale.then(|| wire::LogLine {
         note: "no leader: these are the tasks that this manager knows".to_owned(),
         ..wire::LogLine::default()
@@ -73,13 +74,11 @@ pub(in crate::api) async fn logs(
     } else {
         api.logs.logs(query)
     };
-    let lines = log_lines::in_scope(lines, &view, &scope);
+    let lines = log_lines::in_scope(lines, &view, scope);
     let lines =
         if request.marks { log_lines::with_replacements(lines) } else { without_past_end(lines) };
     let lines = stream::iter(stale.into_iter().chain(nothing_yet)).chain(lines);
-    let mut response = Response::new(lines.map(Ok).boxed());
-    response.metadata_mut().insert(SEARCH_HEADER, MetadataValue::from_static("1"));
-    Ok(response)
+    Ok(lines.map(Ok).boxed())
 }
 
 fn task_wait(task: TaskId, until: Option<Timestamp>) -> wire::TaskWait {

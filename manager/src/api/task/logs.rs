@@ -98,7 +98,10 @@ fn target(
     };
     match find_task(state, scope, &name).map_err(|task| better_error(error, task)) {
         Ok(task) => Ok(known(Followed::Listed, vec![task])),
-        Err(ApiError::Target(error @ TargetError::NotFound { .. })) if name.len() <= MAX_TARGET => {
+        Err(error)
+            if let Some(error @ TargetError::NotFound { .. }) = error.downcast_ref()
+                && name.len() <= MAX_TARGET =>
+        {
             // The tasks of a removed service have records until they have stopped.
             let stopping = state
                 .tasks()
@@ -106,7 +109,7 @@ fn target(
             let tasks = with_node(state, stopping.cloned().collect());
             let stack = scope.only().map(ToString::to_string).unwrap_or_default();
             let selection = wire::LogSelection { stack, name, ..Default::default() };
-            let unknown = tasks.is_empty().then_some(error);
+            let unknown = tasks.is_empty().then(|| error.clone());
             Ok(Target { followed: Followed::Listed, tasks, selection, unknown })
         }
         Err(error) => Err(error),

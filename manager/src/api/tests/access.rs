@@ -6,7 +6,8 @@ use crate::agents::tests::FixedPeers;
 use crate::api::task::access::AccessClient;
 use crate::api::tests::{Harness, harness, refused};
 use crate::auth::request_context;
-use crate::auth::request_context::{Origin, RequestContext};
+use crate::auth::request_context::{Origin, RequestContext, Scope};
+use crate::fixture;
 use crate::fixture::{TaskFixture, node, node_id, service, task, task_id};
 use futures::StreamExt;
 use std::sync::Arc;
@@ -49,11 +50,15 @@ async fn ask(harness: &Harness, target: &str, start: Start) -> (Result<Frames, S
     let (say, frames) = mpsc::channel(8);
     let start = Kind::Start(wire::AccessStart { target: target.to_owned(), kind: Some(start) });
     say.send(Ok(start.into())).await.unwrap();
-    let client = AccessClient { frames: ReceiverStream::new(frames).boxed(), proof: None };
+    let client = AccessClient {
+        frames: ReceiverStream::new(frames).boxed(),
+        scope: Scope::Root,
+        proof: None,
+    };
     let path = "/weft.v1.Control/Access";
     let context = RequestContext::new("local/uid/0".to_owned(), Origin::Socket, path);
     let response = request_context::serve(Some(context), harness.control.open_access(client)).await;
-    (response, say)
+    (response.map_err(Status::from), say)
 }
 
 fn exec(words: &[&str]) -> Start {
@@ -127,10 +132,12 @@ async fn the_ports_of_a_node_are_not_forwarded_for_the_user_of_a_stack() {
     harness.fake.write(vec![weft_proto::command::Change::update(strict)]);
     let kind = Some(Start::Forward(wire::ForwardStart { ports: vec![2375] }));
     let start = Kind::Start(wire::AccessStart { target: "svc1".to_owned(), kind });
-    let client =
-        AccessClient { frames: futures::stream::iter([Ok(start.into())]).boxed(), proof: None };
-    let opened =
-        super::stack_users::as_user(&harness, 1, harness.control.open_access(client)).await;
+    let client = AccessClient {
+        frames: futures::stream::iter([Ok(start.into())]).boxed(),
+        scope: Scope::stack(fixture::name("shop")),
+        proof: None,
+    };
+    let opened = harness.control.open_access(client).await.map_err(Status::from);
     let refused = opened.err().unwrap();
     assert!(refused.message().contains("the network of the node"), "{refused}");
 }

@@ -1,8 +1,8 @@
 use crate::api::tests::cluster::harness_with_ca;
-use crate::api::tests::{Harness, refused};
+use crate::api::tests::{Harness, refused, rpc};
 use prost::Message;
 use std::time::Duration;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::object::RotationStage;
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
@@ -16,12 +16,12 @@ async fn set_ttl(harness: &Harness, ttl: u64, development: bool) -> Result<(), S
         development,
         ..wire::UpdateClusterRequest::default()
     };
-    harness.control.update_cluster(Request::new(request)).await?;
+    harness.control.update_cluster(rpc(request)).await?;
     Ok(())
 }
 
 async fn rotate(harness: &Harness, request: wire::RotateCaRequest) -> Result<(), Status> {
-    harness.control.rotate_ca(Request::new(request)).await?;
+    harness.control.rotate_ca(rpc(request)).await?;
     Ok(())
 }
 
@@ -34,7 +34,7 @@ fn own_root(request_id: &str) -> wire::RotateCaRequest {
 }
 
 async fn show(harness: &Harness) -> wire::GetCaResponse {
-    let response = harness.control.get_ca(Request::new(wire::GetCaRequest {})).await;
+    let response = harness.control.get_ca(rpc(wire::GetCaRequest {})).await;
     response.unwrap().into_inner()
 }
 

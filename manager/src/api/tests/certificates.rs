@@ -1,10 +1,10 @@
 //! Tests the cluster's settings for certificates, their list, and requests for attempts.
 
-use crate::api::tests::{Harness, harness, refused};
+use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::auth::request_context;
 use crate::auth::request_context::{Grant, Origin, RequestContext};
 use crate::fixture::{node, secret, service};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::object::{Data, Feature, Object, UserRole};
 use weft_proto::spec::STACK_LABEL;
 use weft_proto::wire::CertificateSettingsUpdate as Update;
@@ -35,24 +35,24 @@ impl Harness {
     async fn set_certificates(&self, update: Update) -> Result<(), Status> {
         let request =
             wire::UpdateClusterRequest { certificates: Some(update), ..Default::default() };
-        self.control.update_cluster(Request::new(request)).await.map(drop)
+        self.control.update_cluster(rpc(request)).await.map(drop)
     }
 
     async fn enable_acme(&self) {
         let http = wire::HttpSettings { acme_email: "ops@a.test".to_owned(), ..Default::default() };
         let request = wire::UpdateClusterRequest { http: Some(http), ..Default::default() };
-        self.control.update_cluster(Request::new(request)).await.unwrap();
+        self.control.update_cluster(rpc(request)).await.unwrap();
     }
 
     async fn certificates(&self) -> Vec<wire::HostCertificate> {
-        let listed = self.control.list_certificates(Request::new(Default::default())).await;
+        let listed = self.control.list_certificates(rpc(Default::default())).await;
         listed.unwrap().into_inner().certificates
     }
 
     async fn request_attempt(&self, host: &str) -> Result<Vec<String>, Status> {
         let request =
             wire::RenewCertificatesRequest { host: host.to_owned(), ..Default::default() };
-        Ok(self.control.renew_certificates(Request::new(request)).await?.into_inner().hosts)
+        Ok(self.control.renew_certificates(rpc(request)).await?.into_inner().hosts)
     }
 }
 
@@ -69,9 +69,8 @@ async fn a_default_certificate_must_be_usable_on_every_node_and_cannot_be_remove
     refused(set("none-such").await, Code::InvalidArgument, &["does not exist"]);
     refused(set("pw2").await, Code::InvalidArgument, &["PEM"]);
     set("pw1").await.unwrap();
-    let remove = || {
-        Request::new(wire::RemoveMaterialRequest { target: "pw1".to_owned(), ..Default::default() })
-    };
+    let remove =
+        || rpc(wire::RemoveMaterialRequest { target: "pw1".to_owned(), ..Default::default() });
     refused(
         harness.control.remove_secret(remove()).await,
         Code::FailedPrecondition,
@@ -98,7 +97,7 @@ async fn credentials_of_the_dns_provider_are_checked_and_are_no_users_secret() {
     set("cloudflare", None).await.unwrap();
     let named =
         wire::ListMaterialsRequest { target: "weft.acme.dns".to_owned(), ..Default::default() };
-    refused(harness.control.list_secrets(Request::new(named)).await, Code::NotFound, &[]);
+    refused(harness.control.list_secrets(rpc(named)).await, Code::NotFound, &[]);
     set("off", None).await.unwrap();
     refused(set("cloudflare", None).await, Code::InvalidArgument, &["CF_DNS_API_TOKEN"]);
 }

@@ -1,10 +1,10 @@
 use crate::api::ManagerLocks;
-use crate::api::tests::{Harness, harness, refused};
+use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::ca::{BootstrapParams, bootstrap};
 use crate::fixture::{ingress_node, node};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_pki::JoinToken;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::{Feature, NodeState, ObjectKey, PeerPath};
@@ -42,7 +42,7 @@ async fn token(
 ) -> Result<wire::GetJoinTokenResponse, Status> {
     let request =
         wire::GetJoinTokenRequest { request_id: String::new(), role: role.into(), rotate };
-    let response = harness.control.get_join_token(Request::new(request)).await?;
+    let response = harness.control.get_join_token(rpc(request)).await?;
     Ok(response.into_inner())
 }
 
@@ -80,7 +80,7 @@ async fn a_rotated_token_differs_in_its_secret_only_and_leaves_the_other_role_al
 #[tokio::test]
 async fn the_cluster_shows_its_digest_and_members_and_no_secret() {
     let harness = harness_with_ca();
-    let request = Request::new(wire::GetClusterRequest::default());
+    let request = rpc(wire::GetClusterRequest::default());
     let shown = harness.control.get_cluster(request).await.unwrap().into_inner();
     let worker = token(&harness, wire::NodeRole::Worker, false).await.unwrap();
     let digest = JoinToken::parse(&worker.token).unwrap().root().to_string();
@@ -100,7 +100,7 @@ async fn the_mesh_stays_encrypted_while_a_path_crosses_nat() {
         let encrypt = |on| {
             let request =
                 wire::UpdateClusterRequest { ingress_encrypted: Some(on), ..Default::default() };
-            harness.control.update_cluster(Request::new(request))
+            harness.control.update_cluster(rpc(request))
         };
         encrypt(true).await.unwrap();
         if path == PeerPath::Direct {
@@ -123,7 +123,7 @@ async fn ingress_nodes_need_a_ready_one_and_no_older_node() {
         let harness = harness(vec![node(1).into(), second.into()]);
         let request =
             wire::UpdateClusterRequest { labeled_ingress: Some(true), ..Default::default() };
-        let result = harness.control.update_cluster(Request::new(request)).await;
+        let result = harness.control.update_cluster(rpc(request)).await;
         if let Some(part) = refusal {
             refused(result, Code::FailedPrecondition, &[part]);
         } else {
@@ -148,11 +148,11 @@ async fn autolock_change_reports_lagging_managers() {
     let mut harness = harness(vec![node(1).into(), node(2).into()]);
     harness.control = harness.control.with_locks(Arc::new(OneBehind));
     let request = wire::SetAutolockRequest { autolock: true };
-    let response = harness.control.set_autolock(Request::new(request)).await;
+    let response = harness.control.set_autolock(rpc(request)).await;
     assert_eq!(response.unwrap().into_inner().behind, ["n2"]);
     for (rotate, behind) in [(false, 0), (true, 1)] {
         let request = wire::GetUnlockKeyRequest { rotate };
-        let response = harness.control.get_unlock_key(Request::new(request)).await;
+        let response = harness.control.get_unlock_key(rpc(request)).await;
         assert_eq!(response.unwrap().into_inner().behind.len(), behind);
     }
 }

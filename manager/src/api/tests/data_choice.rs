@@ -1,12 +1,13 @@
 //! Tests the choice between copies of data, and how they are listed and removed.
 
-use crate::api::tests::{Harness, harness, refused};
+use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::api::volume;
 use crate::api::volume::data_choice;
 use crate::auth::request_context::Scope;
 use crate::fixture::{TaskFixture, name, node, node_id, service, state, task};
+use crate::grpc_status::status;
 use std::collections::BTreeMap;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::object::*;
 use weft_proto::spec::*;
 use weft_proto::task_state::TaskState;
@@ -63,7 +64,7 @@ fn request(line: &str) -> wire::UseVolumeRequest {
 
 impl Harness {
     async fn choose(&self, line: &str) -> Result<wire::UseVolumeResponse, Status> {
-        Ok(self.control.use_volume(Request::new(request(line))).await?.into_inner())
+        Ok(self.control.use_volume(rpc(request(line))).await?.into_inner())
     }
 
     fn choice(&self, node: u128, source: &str) -> DataChoice {
@@ -192,9 +193,8 @@ async fn the_data_of_a_node_that_is_down_cannot_be_chosen() {
 async fn choices_and_strict_data_wait_for_older_nodes() {
     let mut older = has(2, Content::Data, &[]);
     older.description.features.remove(&Feature::DataIdentity);
-    let strict = || {
-        Request::new(wire::UpdateClusterRequest { strict_data: Some(false), ..Default::default() })
-    };
+    let strict =
+        || rpc(wire::UpdateClusterRequest { strict_data: Some(false), ..Default::default() });
     let worker = harness(vec![older.clone().into(), mounting(1, 1, "db").into()]);
     refused(worker.choose("db n2").await, Code::FailedPrecondition, &["n2 runs release"]);
     worker.control.update_cluster(strict()).await.unwrap();
@@ -226,7 +226,7 @@ fn users_of_a_stack_see_and_choose_only_their_own_data() {
     let shop = Scope::stack(name("shop"));
     let choose = |line| {
         data_choice::choose(&state, &shop, &node, &request(line), Timestamp::default())
-            .map_err(Status::from)
+            .map_err(status)
     };
     assert_eq!(choose("shop_db n1").unwrap().outcome.replicas, ["svc1.1"]);
     refused(choose("shop_db n1 svc3.1"), Code::NotFound, &["there is no service"]);
@@ -268,7 +268,7 @@ fn every_copy_is_listed_with_its_state() {
         has(8, Content::Absent, &[]),
     ];
     let state = state(nodes.map(Object::from).into_iter().chain([recorded(&[2]).into()]).collect());
-    let copies = volume::list(&state, &Scope::default(), "db").unwrap().remove(0).copies;
+    let copies = volume::list(&state, &Scope::Root, "db").unwrap().remove(0).copies;
     let states: Vec<String> =
         copies.iter().map(|copy| format!("{}{:?}", copy.state, copy.replicas)).collect();
     let expected =
@@ -281,13 +281,13 @@ fn every_copy_is_listed_with_its_state() {
 fn volumes_that_only_nodes_know_are_listed_on_request_and_never_removed() {
     let node = with(has(1, Content::Data, &[]), "/srv/db", Content::Data, &[]);
     let state = state(vec![node.into(), mounting(1, 1, "/srv/db").into()]);
-    let all = Scope::default();
+    let all = Scope::Root;
     assert!(volume::list(&state, &all, "").unwrap().is_empty());
     let [bind, db] = volume::list_all(&state, &all, "").unwrap().try_into().unwrap();
     assert_eq!((&*bind.source, &bind.users[..]), ("/srv/db", &["service svc1".to_owned()][..]));
     assert_eq!(volume::list_all(&state, &all, "db").unwrap(), [db]);
-    refused(volume::list_all(&state, &all, "bd").map_err(Status::from), Code::NotFound, &[]);
-    let removed = volume::remove(&state, &all, "db", true).map_err(Status::from);
+    refused(volume::list_all(&state, &all, "bd").map_err(status), Code::NotFound, &[]);
+    let removed = volume::remove(&state, &all, "db", true).map_err(status);
     refused(removed, Code::NotFound, &["docker volume rm db\" on n1"]);
 }
 
@@ -300,8 +300,7 @@ async fn a_removal_deletes_the_copies_that_the_cluster_used_and_names_the_others
         recorded(&[1]).into(),
     ]);
     let request = wire::RemoveVolumeRequest { target: "db".to_owned(), ..Default::default() };
-    let notes =
-        harness.control.remove_volume(Request::new(request)).await.unwrap().into_inner().notes;
+    let notes = harness.control.remove_volume(rpc(request)).await.unwrap().into_inner().notes;
     // These nodes never get to it.
     assert!(notes[0].starts_with("db: n1 still has its data"), "{notes:?}");
     assert!(notes[1].starts_with("db: n2 still has its data"), "{notes:?}");

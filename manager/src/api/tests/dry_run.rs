@@ -2,8 +2,7 @@
 
 use crate::api::dry_run::DryRun;
 use crate::api::tests::spec;
-use crate::auth::request_context;
-use crate::auth::request_context::{Grant, Origin, RequestContext, Scope};
+use crate::auth::request_context::{Grant, Scope};
 use crate::fixture::{cluster, node, stack_user, state};
 use weft_proto::object::Object;
 use weft_proto::spec::STACK_LABEL;
@@ -12,11 +11,15 @@ use weft_proto::wire;
 use weft_proto::wire::deployment_request::Request;
 
 fn refusals(requests: impl IntoIterator<Item = Request>) -> Vec<String> {
+    refusals_for(Scope::Root, requests)
+}
+
+fn refusals_for(scope: Scope, requests: impl IntoIterator<Item = Request>) -> Vec<String> {
     let state = state(vec![Object::Cluster(cluster()), node(1).into()]);
-    let mut dry_run = DryRun::new(state, Scope::current(), Timestamp::from_millis(1));
+    let mut dry_run = DryRun::new(state, scope, Timestamp::from_millis(1));
     let apply = |(request, bits)| {
         let refusal = dry_run.apply(wire::DeploymentRequest { request: Some(request) }, bits).err();
-        refusal.map(|status| status.message().to_owned()).unwrap_or_default()
+        refusal.map(|error| error.message()).unwrap_or_default()
     };
     requests.into_iter().zip(1000..).map(apply).collect()
 }
@@ -68,8 +71,8 @@ fn a_deployment_may_need_more_than_a_network_has_if_that_grows() {
     assert_eq!(refusals([network("")].into_iter().chain(services)), [""; 4]);
 }
 
-#[tokio::test]
-async fn the_limits_of_the_caller_apply() {
+#[test]
+fn the_limits_of_the_caller_apply() {
     let mut privileged = spec(1, &[], &[]);
     privileged.labels.push(wire::Label { key: STACK_LABEL.to_owned(), value: "shop".to_owned() });
     let task = privileged.task.as_mut().unwrap();
@@ -77,8 +80,6 @@ async fn the_limits_of_the_caller_apply() {
     task.image = Some(wire::Image { reference: "nginx".to_owned(), ..Default::default() });
     task.options.get_or_insert_default().privileged = true;
     assert_eq!(refusals([create(privileged.clone())]), [""]);
-    let context = RequestContext::new("user".to_owned(), Origin::Socket, "/weft.v1.Control/Any");
-    let context = context.granted(Grant::of(&stack_user(1, "shop", &[])));
-    let limited = request_context::serve(Some(context), async { refusals([create(privileged)]) });
-    assert!(limited.await[0].contains("privileged mode"));
+    let user = Scope::User(Grant::of(&stack_user(1, "shop", &[])));
+    assert!(refusals_for(user, [create(privileged)])[0].contains("privileged mode"));
 }

@@ -141,11 +141,11 @@ async fn a_volume_gets_the_author_of_its_mount_whoever_changed_the_service_last(
     let harness = &strict_cluster().await;
     let labels = [(DUMP_LABEL.to_owned(), "id".to_owned())].into();
     let Service { id, mut spec, .. } = mounting(1, VolumeSource { labels, ..named("shop_new") });
-    let scope = Scope::of(crate::auth::request_context::Grant::of(&bob(harness)));
+    let scope = Scope::User(crate::auth::request_context::Grant::of(&bob(harness)));
     let created = crate::api::service::create(&harness.fake.view(), &scope, id, &(&spec).into());
     harness.fake.write(created.unwrap().changes);
     spec.task.env.push("A=1".to_owned());
-    let (root, spec) = (Scope::default(), (&spec).into());
+    let (root, spec) = (Scope::Root, (&spec).into());
     let updated = crate::api::service::update(&harness.fake.view(), &root, id.as_str(), 0, &spec);
     harness.fake.write(updated.unwrap().changes);
     let view = harness.fake.view();

@@ -95,7 +95,7 @@ impl Cluster {
 
     fn create(&mut self, spec: &wire::ServiceSpec) {
         let id = fixture::service_id(1);
-        let created = service::create(&self.state, &Scope::default(), id, spec).unwrap();
+        let created = service::create(&self.state, &Scope::Root, id, spec).unwrap();
         self.commit(created.changes);
         self.settle();
     }
@@ -104,7 +104,7 @@ impl Cluster {
         let mut spec = wire::ServiceSpec::from(&self.service().spec);
         change(&mut spec);
         let name = self.service().spec.name.to_string();
-        let created = service::update(&self.state, &Scope::default(), &name, 0, &spec).unwrap();
+        let created = service::update(&self.state, &Scope::Root, &name, 0, &spec).unwrap();
         if !created.changes.is_empty() {
             self.commit(created.changes);
         }

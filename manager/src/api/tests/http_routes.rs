@@ -1,10 +1,10 @@
 //! Tests errors and warnings for the HTTP routes of services.
 
-use crate::api::tests::{Harness, harness, refused, spec};
+use crate::api::tests::{Harness, harness, refused, rpc, spec};
 use crate::auth::request_context;
 use crate::auth::request_context::{Grant, Origin, RequestContext};
 use crate::fixture::{node, secret, service, stack_user};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, ManagerStatus, Node, RoutesChange, Service, UserRole};
 use weft_proto::spec::{Labels, STACK_LABEL};
@@ -43,7 +43,7 @@ fn edge() -> Harness {
 async fn warnings(harness: &Harness, spec: wire::ServiceSpec) -> Vec<String> {
     let request =
         wire::CreateServiceRequest { spec: Some(spec), ..wire::CreateServiceRequest::default() };
-    let response = harness.control.create_service(Request::new(request)).await;
+    let response = harness.control.create_service(rpc(request)).await;
     response.unwrap().into_inner().warnings
 }
 
@@ -173,7 +173,7 @@ async fn unserved_routes_produce_warnings() {
     assert_warns(&warned, "http.cluster=eu");
     let mut on_80 = spec(3, &[], &[(80, 80)]);
     let request = wire::CreateServiceRequest { spec: Some(on_80.clone()), ..Default::default() };
-    let refusal = harness.control.create_service(Request::new(request)).await.unwrap_err();
+    let refusal = harness.control.create_service(rpc(request)).await.unwrap_err();
     assert!(refusal.message().contains("HTTP routes of service svc1"), "{refusal}");
     on_80.labels = labelled(3, &[("weft.take-http-ports", "true")]).labels;
     assert_warns(&warnings(&harness, on_80).await, "port 80 is also used for HTTP routes");
@@ -185,7 +185,7 @@ async fn unserved_routes_produce_warnings() {
 async fn set(harness: &Harness, http: wire::HttpSettings) -> Result<(), Status> {
     let request =
         wire::UpdateClusterRequest { http: Some(http), ..wire::UpdateClusterRequest::default() };
-    harness.control.update_cluster(Request::new(request)).await.map(|_| ())
+    harness.control.update_cluster(rpc(request)).await.map(|_| ())
 }
 
 #[tokio::test]

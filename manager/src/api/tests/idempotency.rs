@@ -2,14 +2,11 @@ use super::*;
 use weft_proto::command::Change;
 
 fn create_service(n: u8, id: &str) -> Request<wire::CreateServiceRequest> {
-    Request::new(wire::CreateServiceRequest {
-        spec: Some(spec(n, &[], &[])),
-        request_id: id.to_owned(),
-    })
+    rpc(wire::CreateServiceRequest { spec: Some(spec(n, &[], &[])), request_id: id.to_owned() })
 }
 
 fn create_network(id: &str) -> Request<wire::CreateNetworkRequest> {
-    Request::new(wire::CreateNetworkRequest {
+    rpc(wire::CreateNetworkRequest {
         spec: Some(wire::NetworkSpec { name: "net".to_owned(), ..wire::NetworkSpec::default() }),
         request_id: id.to_owned(),
     })
@@ -108,7 +105,7 @@ async fn an_update_that_is_sent_again_is_done_once_although_the_version_has_move
     let update = |replicas, version, id: &str| {
         let mut spec = spec(1, &[], &[]);
         spec.replicated = Some(wire::ReplicatedMode { replicas });
-        Request::new(wire::UpdateServiceRequest {
+        rpc(wire::UpdateServiceRequest {
             target: "svc1".to_owned(),
             version,
             spec: Some(spec),
@@ -149,10 +146,7 @@ async fn retried_removal_succeeds() {
     ]);
     let id = fixture::service_id(1).to_string();
     let rm = |target: &str, id: &str| {
-        Request::new(wire::RemoveServiceRequest {
-            target: target.to_owned(),
-            request_id: id.to_owned(),
-        })
+        rpc(wire::RemoveServiceRequest { target: target.to_owned(), request_id: id.to_owned() })
     };
     for _ in 0..2 {
         let removed = harness.control.remove_service(rm(&id, "r1")).await;
@@ -170,7 +164,7 @@ async fn retried_removal_succeeds() {
     for _ in 0..2 {
         let request =
             wire::RemoveNetworkRequest { target: id.clone(), request_id: "r1".to_owned() };
-        let removed = harness.control.remove_network(Request::new(request)).await;
+        let removed = harness.control.remove_network(rpc(request)).await;
         assert_eq!(removed.unwrap().into_inner().network_id, id);
     }
 }
@@ -179,7 +173,7 @@ async fn retried_removal_succeeds() {
 async fn retried_token_rotation_rotates_once() {
     let harness = super::cluster::harness_with_ca();
     let rotate = |id: &str| {
-        Request::new(wire::GetJoinTokenRequest {
+        rpc(wire::GetJoinTokenRequest {
             role: wire::NodeRole::Worker.into(),
             rotate: true,
             request_id: id.to_owned(),

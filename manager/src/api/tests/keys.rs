@@ -1,6 +1,6 @@
-use crate::api::tests::{Harness, harness, refused};
+use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::fixture::{key_ring, node, tunnel_key};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::object::KeyPhase;
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
@@ -15,12 +15,12 @@ async fn update(
         rotation_ms: every_ms,
         ..wire::UpdateKeysRequest::default()
     };
-    let response = harness.control.update_keys(Request::new(request)).await?;
+    let response = harness.control.update_keys(rpc(request)).await?;
     Ok(response.into_inner())
 }
 
 async fn get(harness: &Harness) -> wire::GetKeysResponse {
-    let request = Request::new(wire::GetKeysRequest::default());
+    let request = rpc(wire::GetKeysRequest::default());
     harness.control.get_keys(request).await.unwrap().into_inner()
 }
 
@@ -86,7 +86,7 @@ async fn a_network_is_encrypted_only_where_a_node_can_do_that() {
             }),
             ..wire::CreateNetworkRequest::default()
         };
-        let response = harness.control.create_network(Request::new(request)).await?;
+        let response = harness.control.create_network(rpc(request)).await?;
         Ok(response.into_inner().network.unwrap().spec.unwrap().encrypted)
     };
     // A public key alone does not mean that the node supports encryption.

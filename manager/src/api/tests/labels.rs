@@ -70,7 +70,7 @@ fn plain() -> Service {
 fn update(old: &Service, new: &Service) -> Result<(), ApiError> {
     let objects: Vec<Object> = vec![fixture::cluster().into(), old.clone().into()];
     let (state, spec) = (fixture::state(objects), (&new.spec).into());
-    service::update(&state, &Scope::default(), old.spec.name.as_str(), 0, &spec).map(drop)
+    service::update(&state, &Scope::Root, old.spec.name.as_str(), 0, &spec).map(drop)
 }
 
 #[test]

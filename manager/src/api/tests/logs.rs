@@ -1,10 +1,10 @@
 use crate::agents::logs::LogQuery;
 use crate::api::task::logs;
-use crate::api::tests::{Harness, harness, refused};
+use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::auth::request_context::Scope;
 use crate::fixture::{TaskFixture, node, service, task, task_id};
 use futures::StreamExt;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 use weft_proto::wire::{LogLine, ServiceLogsRequest};
@@ -25,7 +25,7 @@ async fn read(
     harness: &Harness,
     request: wire::ServiceLogsRequest,
 ) -> Result<Vec<LogLine>, Status> {
-    let stream = harness.control.service_logs(Request::new(request)).await?;
+    let stream = harness.control.service_logs(rpc(request)).await?;
     let lines: Vec<_> = stream.into_inner().collect().await;
     lines.into_iter().collect()
 }
@@ -38,7 +38,7 @@ fn of(target: &str) -> ServiceLogsRequest {
 async fn the_logs_of_a_service_are_those_of_its_tasks_that_had_a_node() {
     let harness = some_tasks();
     let request = ServiceLogsRequest { follow: true, since_ms: 5, ..of("svc1") };
-    let stream = harness.control.service_logs(Request::new(request)).await;
+    let stream = harness.control.service_logs(rpc(request)).await;
     let lines: Vec<_> = stream.unwrap().into_inner().take(2).collect().await;
     assert!(lines.iter().all(Result::is_ok), "{lines:?}");
     let requested = harness.logs.0.lock().pop().unwrap();

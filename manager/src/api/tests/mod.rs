@@ -35,6 +35,8 @@ mod watch;
 
 use crate::agents::logs::{LogQuery, LogSource};
 use crate::api::{ControlService, Members, Replica};
+use crate::auth::request_context;
+use crate::auth::request_context::Scope;
 use crate::consensus::propose::fake::FakeProposer;
 use crate::fixture;
 use futures::StreamExt;
@@ -160,7 +162,7 @@ impl Harness {
             spec: Some(spec),
             ..wire::CreateServiceRequest::default()
         };
-        let response = self.control.create_service(Request::new(request)).await?;
+        let response = self.control.create_service(rpc(request)).await?;
         Ok(response.into_inner().service.unwrap())
     }
 
@@ -176,7 +178,7 @@ impl Harness {
             spec: Some(spec),
             ..wire::UpdateServiceRequest::default()
         };
-        let response = self.control.update_service(Request::new(request)).await?;
+        let response = self.control.update_service(rpc(request)).await?;
         Ok(response.into_inner().service.unwrap())
     }
 
@@ -189,7 +191,7 @@ impl Harness {
             }),
             ..wire::CreateNetworkRequest::default()
         };
-        let response = self.control.create_network(Request::new(request)).await?;
+        let response = self.control.create_network(rpc(request)).await?;
         Ok(response.into_inner().network.unwrap())
     }
 }
@@ -215,4 +217,21 @@ fn spec(n: u8, networks: &[&str], ports: &[(u32, u32)]) -> wire::ServiceSpec {
         })
         .collect();
     spec
+}
+
+/// Returns the user of the current context, or root outside of one.
+fn caller() -> Scope {
+    request_context::grant().map_or(Scope::Root, Scope::User)
+}
+
+pub(super) fn rpc<T>(message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.extensions_mut().insert(caller());
+    request
+}
+
+#[tokio::test]
+async fn a_request_without_a_caller_is_refused() {
+    let request = Request::new(wire::ListServicesRequest::default());
+    refused(harness(Vec::new()).control.list_services(request).await, Code::Unauthenticated, &[]);
 }

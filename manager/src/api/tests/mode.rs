@@ -1,6 +1,6 @@
-use crate::api::tests::{Harness, harness, refused, spec};
+use crate::api::tests::{Harness, harness, refused, rpc, spec};
 use crate::fixture::{TaskFixture, network, node, service, task};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::{NodeState, Service, UpdateState, UpdateStatus};
 use weft_proto::spec::{Mode, RestartCondition};
@@ -15,7 +15,7 @@ impl Harness {
             target: target.to_owned(),
             ..wire::RollbackServiceRequest::default()
         };
-        let response = self.control.rollback_service(Request::new(request)).await?;
+        let response = self.control.rollback_service(rpc(request)).await?;
         Ok(response.into_inner().service.unwrap())
     }
 
@@ -188,7 +188,7 @@ async fn a_rollback_to_a_network_that_is_gone_is_refused() {
     harness.create(spec(1, &["net1"], &[])).await.unwrap();
     harness.update("svc1", 0, spec(1, &[], &[])).await.unwrap();
     let gone = wire::RemoveNetworkRequest { request_id: String::new(), target: "net1".to_owned() };
-    harness.control.remove_network(Request::new(gone)).await.unwrap();
+    harness.control.remove_network(rpc(gone)).await.unwrap();
     let response = harness.rollback("svc1").await;
     refused(response, Code::FailedPrecondition, &["was removed", "service update"]);
 }
@@ -227,7 +227,7 @@ async fn list_reports_the_desired_task_count() {
     let all = wire::ListServicesRequest::default();
     let numbers: Vec<_> = harness
         .control
-        .list_services(Request::new(all))
+        .list_services(rpc(all))
         .await
         .unwrap()
         .into_inner()
@@ -245,7 +245,7 @@ async fn terminated_task_reports_what_happens_to_its_slot() {
     let ended = task(1, &svc).on(&node(1)).state(TaskState::Failed);
     let harness = harness(vec![node(1).into(), svc.into(), ended.into()]);
     let all = wire::ListTasksRequest::default();
-    let tasks = harness.control.list_tasks(Request::new(all)).await.unwrap().into_inner().tasks;
+    let tasks = harness.control.list_tasks(rpc(all)).await.unwrap().into_inner().tasks;
     let message = &tasks[0].status.as_ref().unwrap().message;
     assert_eq!(message, "starts again 5 s after it exited, attempt 1 of 2");
 }

@@ -1,4 +1,4 @@
-use crate::api::tests::{harness, refused, spec};
+use crate::api::tests::{harness, refused, rpc, spec};
 use crate::fixture::{TaskFixture, file, network, node, secret, service, task};
 use tonic::{Code, Request};
 use weft_proto::command::Change;
@@ -9,10 +9,7 @@ use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 
 fn remove(target: &str) -> Request<wire::RemoveNetworkRequest> {
-    Request::new(wire::RemoveNetworkRequest {
-        request_id: String::new(),
-        target: target.to_owned(),
-    })
+    rpc(wire::RemoveNetworkRequest { request_id: String::new(), target: target.to_owned() })
 }
 
 #[tokio::test]
@@ -26,7 +23,7 @@ async fn a_network_gets_a_subnet_and_an_identifier_of_its_own() {
     assert!(one.meta.unwrap().version > 0, "as it is stored");
     let listed = harness
         .control
-        .list_networks(Request::new(wire::ListNetworksRequest::default()))
+        .list_networks(rpc(wire::ListNetworksRequest::default()))
         .await
         .unwrap()
         .into_inner();
@@ -80,7 +77,7 @@ async fn invalid_network_is_rejected_before_it_is_proposed() {
         refused(create(name, subnet).await, Code::InvalidArgument, &[]);
     }
     let none = wire::CreateNetworkRequest::default();
-    let none = harness.control.create_network(Request::new(none)).await;
+    let none = harness.control.create_network(rpc(none)).await;
     refused(none, Code::InvalidArgument, &["network spec"]);
     assert_eq!(harness.fake.proposals(), 0);
 }
@@ -112,7 +109,7 @@ async fn network_in_use_is_not_removed_and_the_error_names_its_user() {
 
     let request =
         wire::RemoveServiceRequest { request_id: String::new(), target: "svc1".to_owned() };
-    let removed = harness.control.remove_service(Request::new(request)).await;
+    let removed = harness.control.remove_service(rpc(request)).await;
     assert!(removed.is_ok());
     let mut stopping = service(1, 1);
     stopping.spec.task.networks =
@@ -160,7 +157,7 @@ async fn a_task_on_a_node_that_is_down_locks_neither_network_nor_secret() {
         target: "pw1".to_owned(),
         ..wire::RemoveMaterialRequest::default()
     };
-    let removed = harness.control.remove_secret(Request::new(request)).await;
+    let removed = harness.control.remove_secret(rpc(request)).await;
     assert!(removed.is_ok(), "{removed:?}");
     let view = harness.fake.view();
     let task = view.task(lost.id).unwrap();
@@ -202,7 +199,7 @@ async fn network_attached_concurrently_is_not_removed() {
 
 fn add(subnets: &[&str]) -> Request<wire::UpdateNetworkRequest> {
     let add_subnets = subnets.iter().map(|subnet| (*subnet).to_owned()).collect();
-    Request::new(wire::UpdateNetworkRequest { target: "net1".to_owned(), add_subnets })
+    rpc(wire::UpdateNetworkRequest { target: "net1".to_owned(), add_subnets })
 }
 
 #[tokio::test]

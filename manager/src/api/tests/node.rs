@@ -1,6 +1,6 @@
-use crate::api::tests::{Harness, harness, member, refused};
+use crate::api::tests::{Harness, harness, member, refused, rpc};
 use crate::fixture::node;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::object::{ManagerStatus, Node, NodeState};
 use weft_proto::wire::control_server::Control;
 use weft_proto::{Role, wire};
@@ -27,7 +27,7 @@ async fn remove(harness: &Harness, target: &str, force: bool) -> Result<String, 
         force,
         revoke: false,
     };
-    let response = harness.control.remove_node(Request::new(request)).await?;
+    let response = harness.control.remove_node(rpc(request)).await?;
     Ok(response.into_inner().node_id)
 }
 
@@ -35,7 +35,7 @@ async fn update(
     harness: &Harness,
     request: wire::UpdateNodeRequest,
 ) -> Result<wire::NodeSpec, Status> {
-    let response = harness.control.update_node(Request::new(request)).await?;
+    let response = harness.control.update_node(rpc(request)).await?;
     Ok(response.into_inner().node.unwrap().spec.unwrap())
 }
 
@@ -162,7 +162,7 @@ async fn duplicate_host_names_are_ambiguous_and_self_is_the_serving_manager() {
 #[tokio::test]
 async fn list_names_leader_serving_manager_and_members() {
     let harness = harness(vec![node(2).into(), manager(1).into()]);
-    let request = Request::new(wire::ListNodesRequest::default());
+    let request = rpc(wire::ListNodesRequest::default());
     let list = harness.control.list_nodes(request).await.unwrap().into_inner();
     let names: Vec<_> = list
         .nodes
@@ -219,7 +219,7 @@ async fn promotion_behind_nat_warns_unless_the_node_has_a_public_address() {
             role: Some(wire::NodeRole::Manager.into()),
             ..wire::UpdateNodeRequest::default()
         };
-        let response = harness.control.update_node(Request::new(request)).await.unwrap();
+        let response = harness.control.update_node(rpc(request)).await.unwrap();
         let notes = response.into_inner().notes;
         assert_eq!(notes.len(), warnings, "{notes:?}");
         assert!(notes.iter().all(|note| note.contains("--advertise-addr 203.0.113.7")));
@@ -285,7 +285,7 @@ async fn revoke(harness: &Harness, target: &str) -> Result<String, Status> {
         force: false,
         revoke: true,
     };
-    let response = harness.control.remove_node(Request::new(request)).await?;
+    let response = harness.control.remove_node(rpc(request)).await?;
     Ok(response.into_inner().node_id)
 }
 

@@ -1,7 +1,7 @@
 use super::*;
 
 fn networks(stale: bool, min_revision: u64) -> Request<wire::ListNetworksRequest> {
-    Request::new(wire::ListNetworksRequest {
+    rpc(wire::ListNetworksRequest {
         read: Some(wire::ReadOptions { stale, min_revision }),
         ..wire::ListNetworksRequest::default()
     })

@@ -1,12 +1,13 @@
 use crate::agents::dispatcher::assignments_for;
 use crate::api::image::registry_login;
-use crate::api::tests::{Harness, harness, refused, spec};
+use crate::api::tests::{Harness, harness, refused, rpc, spec};
 use crate::api::{FoundImage, ImageRegistries, RegistryError};
 use crate::auth::request_context::Scope;
+use crate::grpc_status::status;
 use crate::{fixture, secret_or_config};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::assignment::Assignment;
 use weft_proto::command::Change;
 use weft_proto::login::{Credentials, Login, LoginScope, logins_for, service_secret};
@@ -41,7 +42,7 @@ impl Harness {
             credentials: Some(Credentials::basic("me", password).into()),
             ..wire::LoginRegistryRequest::default()
         };
-        Ok(self.control.login_registry(Request::new(request)).await?.into_inner().warnings)
+        Ok(self.control.login_registry(rpc(request)).await?.into_inner().warnings)
     }
 
     /// The passwords that a node would try for a task of this service. It is sent no others.
@@ -126,11 +127,11 @@ async fn a_login_follows_its_service_within_the_registry_and_back() {
     assert_eq!(harness.secrets().len(), 1);
 
     let request = wire::RollbackServiceRequest { target: "svc1".to_owned(), ..Default::default() };
-    harness.control.rollback_service(Request::new(request)).await.unwrap();
+    harness.control.rollback_service(rpc(request)).await.unwrap();
     assert_eq!(harness.tried("svc1"), ["a"], "no update has completed since");
 
     let request = wire::RemoveServiceRequest { target: "svc1".to_owned(), ..Default::default() };
-    harness.control.remove_service(Request::new(request)).await.unwrap();
+    harness.control.remove_service(rpc(request)).await.unwrap();
     harness.create(service(1, "r.example/a:1", None)).await.unwrap();
     assert!(harness.tried("svc1").is_empty(), "a new service of the same name");
     tidy();
@@ -153,11 +154,8 @@ async fn a_one_off_task_pulls_as_its_service_but_not_for_users_of_another_stack(
 async fn the_login_of_a_service_can_be_neither_listed_nor_mounted() {
     let harness = harness(vec![]);
     let created = harness.create(service(1, "r.example/app:1", Some("own"))).await.unwrap();
-    let listed = harness
-        .control
-        .list_secrets(Request::new(wire::ListMaterialsRequest::default()))
-        .await
-        .unwrap();
+    let listed =
+        harness.control.list_secrets(rpc(wire::ListMaterialsRequest::default())).await.unwrap();
     assert_eq!(listed.into_inner().materials, []);
     let name = service_secret(created.id.parse().unwrap(), &"r.example/app".parse().unwrap());
     assert_eq!(harness.secrets(), [name.to_string()]);
@@ -176,12 +174,12 @@ fn a_user_of_one_stack_cannot_pull_with_the_identity_of_nodes() {
         let mut spec = service(1, "r.example/app:1", Some("pw"));
         let image = spec.task.as_mut().unwrap().image.as_mut().unwrap();
         name.clone_into(&mut image.login.as_mut().unwrap().helper);
-        let sent = registry_login::take_sent(&mut spec, scope).map_err(Status::from)?;
+        let sent = registry_login::take_sent(&mut spec, scope).map_err(status)?;
         Ok(Credentials::from_data(&sent.unwrap()).unwrap().helper.map(String::from))
     };
-    assert_eq!(helper(&Scope::default(), "cloud").unwrap().as_deref(), Some("cloud"));
+    assert_eq!(helper(&Scope::Root, "cloud").unwrap().as_deref(), Some("cloud"));
     assert_eq!(helper(&Scope::stack(fixture::name("shop")), "cloud").unwrap(), None);
-    refused(helper(&Scope::default(), "x/../y"), Code::InvalidArgument, &["credential helper"]);
+    refused(helper(&Scope::Root, "x/../y"), Code::InvalidArgument, &["credential helper"]);
 }
 
 #[tokio::test]
@@ -204,7 +202,7 @@ async fn nothing_is_stored_that_an_older_node_cannot_use() {
     refused(mixed.log_in("r.example/team", "pw").await, Code::FailedPrecondition, &[&node]);
     let spec = Some(service(1, "r.example/app:1", Some("own")));
     let request = wire::CreateServiceRequest { spec, ..Default::default() };
-    let created = mixed.control.create_service(Request::new(request)).await.unwrap().into_inner();
+    let created = mixed.control.create_service(rpc(request)).await.unwrap().into_inner();
     assert!(created.warnings[0].contains("was not stored"), "{created:?}");
     mixed.log_in("R.example", "pw").await.unwrap();
     assert_eq!(mixed.secrets(), ["registry.R.example", "registry.r.example"]);
@@ -273,7 +271,7 @@ async fn a_digest_is_resolved_with_the_services_login_and_a_missing_tag_is_a_war
         spec: Some(service(1, "r.example/a:latset", None)),
         ..wire::UpdateServiceRequest::default()
     };
-    let warnings = harness.control.update_service(Request::new(mistyped)).await.unwrap();
+    let warnings = harness.control.update_service(rpc(mistyped)).await.unwrap();
     let warnings = warnings.into_inner().warnings;
     assert!(warnings[0].starts_with("there is no image r.example/a:latset"), "{warnings:?}");
     assert!(is_pinned(harness.update("svc1", 0, service(1, "r.example/b:1", None)).await.unwrap()));

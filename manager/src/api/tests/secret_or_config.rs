@@ -1,9 +1,10 @@
 use crate::api::secret_or_config;
-use crate::api::tests::{Harness, harness, refused, spec};
+use crate::api::tests::{Harness, harness, refused, rpc, spec};
 use crate::auth::request_context::Scope;
 use crate::fixture::*;
+use crate::grpc_status::status;
 use prost::Message;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::command::Change;
 use weft_proto::object::{AcmeAccount, AcmeRecord, Data, Node, NodeState, Service};
 use weft_proto::spec::{STACK_LABEL, SecretOrConfigKind, SecretOrConfigSpec};
@@ -19,7 +20,7 @@ impl Harness {
         data: &str,
         template: bool,
     ) -> Result<wire::Material, Status> {
-        let request = Request::new(wire::CreateMaterialRequest {
+        let request = rpc(wire::CreateMaterialRequest {
             spec: Some(wire::MaterialSpec {
                 name: name.to_owned(),
                 template,
@@ -46,7 +47,7 @@ impl Harness {
         target: &str,
         data: &str,
     ) -> Result<wire::UpdateMaterialResponse, Status> {
-        let request = Request::new(wire::UpdateMaterialRequest {
+        let request = rpc(wire::UpdateMaterialRequest {
             target: target.to_owned(),
             data: data.as_bytes().to_vec(),
             ..Default::default()
@@ -56,8 +57,7 @@ impl Harness {
 
     async fn remove_secret(&self, target: &str) -> Result<String, Status> {
         let target = target.to_owned();
-        let request =
-            Request::new(wire::RemoveMaterialRequest { target, request_id: String::new() });
+        let request = rpc(wire::RemoveMaterialRequest { target, request_id: String::new() });
         Ok(self.control.remove_secret(request).await?.into_inner().id)
     }
 
@@ -100,7 +100,7 @@ async fn secret_data_is_never_returned() {
     let list = |target: &str| {
         let target = target.to_owned();
         let request = wire::ListMaterialsRequest { target, read: None };
-        harness.control.list_secrets(Request::new(request))
+        harness.control.list_secrets(rpc(request))
     };
     let renewed = harness.renew("db.pw", "hunter3").await.unwrap();
     let responses = [
@@ -128,7 +128,7 @@ async fn config_data_is_returned_only_when_requested_by_name() {
     harness.secret("site", "x").await.unwrap();
     for (target, shown) in [("", ""), ("site", "listen 80")] {
         let target = target.to_owned();
-        let request = Request::new(wire::ListMaterialsRequest { target, read: None });
+        let request = rpc(wire::ListMaterialsRequest { target, read: None });
         let found = harness.control.list_configs(request).await.unwrap().into_inner().materials;
         let [listing] = found.as_slice() else {
             panic!("{} configs", found.len());
@@ -180,7 +180,7 @@ async fn service_uses_the_current_version_and_a_new_one_rolls_out() {
         target: "svc1".to_owned(),
         ..wire::RollbackServiceRequest::default()
     };
-    harness.control.rollback_service(Request::new(request)).await.unwrap();
+    harness.control.rollback_service(rpc(request)).await.unwrap();
     assert_eq!(harness.pinned(1), 1);
     let view = harness.fake.store().view();
     let secret = view.secret_records().next().unwrap();
@@ -210,7 +210,7 @@ async fn a_deferred_service_keeps_its_version_and_its_tasks() {
             deferred_services: vec!["svc1".to_owned()],
             ..Default::default()
         };
-        let done = harness.control.update_secret(Request::new(request)).await.unwrap().into_inner();
+        let done = harness.control.update_secret(rpc(request)).await.unwrap().into_inner();
         assert_eq!(done.services, ["svc2"]);
         assert_eq!(done.material.unwrap().versions[0].number, 1, "it is still in use");
     }
@@ -405,13 +405,13 @@ fn stack_users_see_only_the_secrets_of_their_stack() {
     };
     let mut spec = other.spec.clone();
     spec.name = "pw9".parse().unwrap();
-    refused(create(&spec).map_err(Status::from), Code::PermissionDenied, &["weft.stack=shop"]);
+    refused(create(&spec).map_err(status), Code::PermissionDenied, &["weft.stack=shop"]);
     spec.labels.extend(labelled("shop"));
     assert_eq!(create(&spec).unwrap().changes.len(), 1);
     // All nodes would log in at the registry with it.
     spec.name = "registry.example.com".parse().unwrap();
     refused(
-        create(&spec).map_err(Status::from),
+        create(&spec).map_err(status),
         Code::PermissionDenied,
         &["registry.example.com", "without this limit"],
     );
@@ -423,18 +423,14 @@ fn stack_users_see_only_the_secrets_of_their_stack() {
     let listed = secret_or_config::list(&state, &shop, kind, "").unwrap();
     assert_eq!((listed.len(), listed[0].1.len()), (1, 0));
     let remove = |target| secret_or_config::remove(&state, &shop, kind, target);
-    refused(
-        remove("pw1").map_err(Status::from),
-        Code::FailedPrecondition,
-        &["outside of your stack"],
-    );
+    refused(remove("pw1").map_err(status), Code::FailedPrecondition, &["outside of your stack"]);
 
     for response in [
         update("pw2").map(|_| ()),
         remove("pw2").map(|_| ()),
         secret_or_config::list(&state, &shop, kind, "pw2").map(|_| ()),
     ] {
-        refused(response.map_err(Status::from), Code::NotFound, &["pw2"]);
+        refused(response.map_err(status), Code::NotFound, &["pw2"]);
     }
 }
 
@@ -449,7 +445,7 @@ async fn labels_and_data_change_together_or_not_at_all() {
             labels: Some(wire::MaterialLabels { labels: vec![label] }),
             ..Default::default()
         };
-        let response = Control::update_secret(&harness.control, Request::new(request)).await;
+        let response = Control::update_secret(&harness.control, rpc(request)).await;
         response.map(|response| response.into_inner().material.unwrap())
     };
     let stored = || {
@@ -484,7 +480,7 @@ async fn internal_secrets_are_hidden_from_users() {
         refused(removed, Code::NotFound, &[target]);
     }
     let request = wire::ListMaterialsRequest::default();
-    let listed = harness.control.list_secrets(Request::new(request)).await;
+    let listed = harness.control.list_secrets(rpc(request)).await;
     assert_eq!(listed.unwrap().into_inner().materials, []);
     let taken = harness.secret("weft.acme.mine", "x").await;
     refused(taken, Code::InvalidArgument, &["choose another one"]);

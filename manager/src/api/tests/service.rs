@@ -1,7 +1,7 @@
-use crate::api::tests::{Harness, harness, refused, spec};
+use crate::api::tests::{Harness, harness, refused, rpc, spec};
 use crate::consensus::propose::ProposeError;
 use crate::fixture::{TaskFixture, network, node, service, task};
-use tonic::{Code, Request};
+use tonic::Code;
 use weft_proto::command::Change;
 use weft_proto::object::{ManagerStatus, Service};
 use weft_proto::spec::{DOCKER_STACK_LABEL, STACK_LABEL};
@@ -99,7 +99,7 @@ async fn a_service_may_choose_its_address_and_keeps_it_until_it_asks_for_another
     nameless.endpoint_mode = wire::EndpointMode::Dnsrr.into();
     refused(harness.create(nameless).await, Code::InvalidArgument, &["dnsrr", "ip=10.0.1.201"]);
     let update = |requested: wire::ServiceSpec| {
-        harness.control.update_service(Request::new(wire::UpdateServiceRequest {
+        harness.control.update_service(rpc(wire::UpdateServiceRequest {
             target: "svc1".to_owned(),
             spec: Some(requested),
             ..wire::UpdateServiceRequest::default()
@@ -151,7 +151,7 @@ async fn invalid_service_is_rejected_before_it_is_proposed() {
         &["service svc2 is too large: 131", "limit 131072", "weft config create"],
     );
     let none = wire::CreateServiceRequest::default();
-    let none = harness.control.create_service(Request::new(none)).await;
+    let none = harness.control.create_service(rpc(none)).await;
     refused(none, Code::InvalidArgument, &["service spec"]);
     assert_eq!(harness.fake.proposals(), before);
 }
@@ -276,12 +276,8 @@ async fn an_update_without_a_version_follows_a_concurrent_one() {
 async fn a_removed_service_is_gone_and_its_name_free() {
     let harness = two_networks();
     let created = harness.create(spec(1, &[], &[])).await.unwrap();
-    let remove = || {
-        Request::new(wire::RemoveServiceRequest {
-            request_id: String::new(),
-            target: "svc1".to_owned(),
-        })
-    };
+    let remove =
+        || rpc(wire::RemoveServiceRequest { request_id: String::new(), target: "svc1".to_owned() });
     let gone = harness.control.remove_service(remove()).await.unwrap();
     assert_eq!(gone.into_inner().service_id, created.id);
     let again = harness.control.remove_service(remove()).await;
@@ -303,7 +299,7 @@ async fn a_list_counts_tasks_that_run_and_are_wanted() {
     ]);
     let list = |target: &str| {
         let target = target.to_owned();
-        harness.control.list_services(Request::new(wire::ListServicesRequest {
+        harness.control.list_services(rpc(wire::ListServicesRequest {
             target,
             ..wire::ListServicesRequest::default()
         }))
@@ -350,7 +346,7 @@ async fn rebalancing_works_for_any_number_of_moving_tasks() {
             rebalance: true,
             ..wire::UpdateServiceRequest::default()
         };
-        let response = harness.control.update_service(Request::new(request)).await;
+        let response = harness.control.update_service(rpc(request)).await;
         response.unwrap().into_inner().moving
     };
     assert_eq!(spread().await, 30);
@@ -369,7 +365,7 @@ async fn preferring_a_label_that_no_node_has_is_a_warning() {
         spec.prefer = weft_proto::spec::Prefer::Label(key.to_owned());
         let request =
             wire::CreateServiceRequest { spec: Some((&spec).into()), ..Default::default() };
-        let response = harness.control.create_service(Request::new(request)).await.unwrap();
+        let response = harness.control.create_service(rpc(request)).await.unwrap();
         let warnings = response.into_inner().warnings;
         assert_eq!(warnings.len(), expected, "{warnings:?}");
         assert!(warnings.iter().all(|warning| warning.contains("no node has the label zoen")));

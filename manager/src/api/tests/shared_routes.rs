@@ -3,12 +3,12 @@
 use crate::agents::dispatcher::assignments_for;
 use crate::api::redact::object_to_api;
 use crate::api::tests::cluster::harness_with_ca;
-use crate::api::tests::{Harness, harness, refused, spec};
+use crate::api::tests::{Harness, harness, refused, rpc, spec};
 use crate::auth::request_context;
 use crate::auth::request_context::{Grant, Origin, RequestContext};
 use crate::fixture::*;
 use crate::store::Item;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::assignment::{Assignment, AssignmentKey, HttpServiceRecord};
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, ManagerStatus, UserRole};
@@ -34,14 +34,14 @@ fn labels(pairs: Pairs<'_>) -> Vec<wire::Label> {
 /// Creates `svc<n>`, and returns its ID and the warnings.
 async fn create(harness: &Harness, n: u8, pairs: Pairs<'_>) -> (ServiceId, String) {
     let spec = Some(wire::ServiceSpec { labels: labels(pairs), ..spec(n, &[], &[]) });
-    let request = Request::new(wire::CreateServiceRequest { spec, ..Default::default() });
+    let request = rpc(wire::CreateServiceRequest { spec, ..Default::default() });
     let response = harness.control.create_service(request).await.unwrap().into_inner();
     (response.service.unwrap().id.parse().unwrap(), response.warnings.join("\n"))
 }
 
 async fn change(harness: &Harness, change: wire::RouteSettingsChange) -> Result<String, Status> {
     let request = wire::UpdateClusterRequest { routes: Some(change), ..Default::default() };
-    let response = harness.control.update_cluster(Request::new(request)).await?.into_inner();
+    let response = harness.control.update_cluster(rpc(request)).await?.into_inner();
     assert!(response.routes_applied);
     Ok(response.warnings.join("\n"))
 }
@@ -106,8 +106,8 @@ async fn only_admins_read_the_secrets_in_middlewares() {
         let grant = Grant { user: UserId::from_entropy(1), version: 1, role, stack };
         let context = RequestContext::new("user/ada".to_owned(), Origin::Socket, "/x");
         let read = async {
-            let cluster = harness.control.get_cluster(Request::new(Default::default())).await;
-            let list = harness.control.list_services(Request::new(Default::default())).await;
+            let cluster = harness.control.get_cluster(rpc(Default::default())).await;
+            let list = harness.control.list_services(rpc(Default::default())).await;
             let list = list.unwrap().into_inner();
             let settings = cluster.unwrap().into_inner().settings;
             format!("{settings:?} {:?} {:?}", list.route_contexts, list.cluster_route_context)
@@ -138,7 +138,7 @@ async fn who_takes_a_middleware_from_others_is_told_their_names() {
     let remove = async |target: &str| {
         let request =
             wire::RemoveServiceRequest { target: target.to_owned(), ..Default::default() };
-        harness.control.remove_service(Request::new(request)).await.unwrap().into_inner().warnings
+        harness.control.remove_service(rpc(request)).await.unwrap().into_inner().warnings
     };
     assert_eq!(remove("svc3").await, [""; 0]);
     let warnings = remove("svc1").await;

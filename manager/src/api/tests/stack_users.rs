@@ -1,11 +1,11 @@
 //! Tests that the calls of the API pass the admission, for users of a stack and for operators.
 
-use crate::api::tests::{Harness, harness, refused};
+use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::auth::request_context;
 use crate::auth::request_context::{Grant, Origin, RequestContext};
 use crate::fixture::{TaskFixture, file, network, node, secret, service, stack_user, task};
 use crate::images::registry_logins;
-use tonic::{Code, Request};
+use tonic::Code;
 use weft_proto::login::Credentials;
 use weft_proto::object::{Object, Service, User};
 use weft_proto::spec::{BindSource, Image, Mount, MountSource, NetworkRef, STACK_LABEL, TaskSpec};
@@ -53,10 +53,10 @@ async fn a_rollback_does_not_give_back_what_an_admin_took_away() {
         refused(changed, Code::PermissionDenied, &[what, "only scale"]);
 
         harness.update("svc1", 0, (&of_shop(1, "nginx").spec).into()).await.unwrap();
-        let rollback = || {
+        let rollback = async || {
             let target = "svc1".to_owned();
             let request = wire::RollbackServiceRequest { target, ..Default::default() };
-            harness.control.rollback_service(Request::new(request))
+            harness.control.rollback_service(rpc(request)).await
         };
         refused(as_user(&harness, 1, rollback()).await, Code::PermissionDenied, &[what]);
         rollback().await.unwrap();
@@ -72,7 +72,7 @@ async fn the_user_of_a_stack_pulls_with_no_login_that_another_user_stored() {
         credentials: login(),
         ..Default::default()
     };
-    harness.control.login_registry(Request::new(request)).await.unwrap();
+    harness.control.login_registry(rpc(request)).await.unwrap();
     let mut spec = wire::ServiceSpec::from(&of_shop(1, "r.test/shop/app:1").spec);
     spec.task.as_mut().unwrap().image.as_mut().unwrap().login = login();
     let logins = |service: wire::Service| {
@@ -109,7 +109,7 @@ async fn only_admins_mount_the_state_and_the_sockets_of_weft() {
         let spec =
             Some(wire::VolumeSpec { name: "data".to_owned(), options, ..Default::default() });
         let request = wire::CreateVolumeRequest { spec, ..Default::default() };
-        as_user(&harness, 2, harness.control.create_volume(Request::new(request)))
+        as_user(&harness, 2, async { harness.control.create_volume(rpc(request)).await })
     };
     for (key, value) in [("device", "var/lib/weft"), ("o", "ro,lowerdir=/srv:/run/weft")] {
         refused(volume(key, value).await, Code::PermissionDenied, &["admins"]);
@@ -117,7 +117,7 @@ async fn only_admins_mount_the_state_and_the_sockets_of_weft() {
     volume("device", ":/").await.unwrap();
 
     let off = wire::UpdateClusterRequest { strict_access: Some(false), ..Default::default() };
-    harness.control.update_cluster(Request::new(off)).await.unwrap();
+    harness.control.update_cluster(rpc(off)).await.unwrap();
     as_user(&harness, 2, binding(3, "/var/lib/weft")).await.unwrap();
 }
 
@@ -128,7 +128,8 @@ async fn the_nodes_of_its_tasks_tell_a_stack_no_names_of_other_stacks() {
     let task = task(1, &service).on(&node);
     let harness = cluster(vec![node.into(), service.into(), task.into()]);
     for (user, sees) in [(1, false), (2, true)] {
-        let list = harness.control.list_tasks(Request::new(wire::ListTasksRequest::default()));
+        let list =
+            async { harness.control.list_tasks(rpc(wire::ListTasksRequest::default())).await };
         let nodes = as_user(&harness, user, list).await.unwrap().into_inner().nodes;
         assert_eq!((nodes.len(), format!("{nodes:?}").contains("blog_db")), (1, sees));
     }

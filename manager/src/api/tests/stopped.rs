@@ -1,6 +1,6 @@
-use crate::api::tests::{Harness, harness, refused, spec};
+use crate::api::tests::{Harness, harness, refused, rpc, spec};
 use crate::fixture::{node, service};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::object::Feature;
 use weft_proto::wire::control_server::Control;
 use weft_proto::{Role, wire};
@@ -9,22 +9,21 @@ impl Harness {
     async fn stop(&self, target: &str) -> Result<wire::Service, Status> {
         let request =
             wire::StopServiceRequest { target: target.to_owned(), request_id: String::new() };
-        let response = Control::stop_service(&self.control, Request::new(request)).await?;
+        let response = Control::stop_service(&self.control, rpc(request)).await?;
         Ok(response.into_inner().service.unwrap())
     }
 
     async fn create_stopped(&self) -> Result<wire::Service, Status> {
         let request =
             wire::CreateServiceRequest { spec: Some(spec(7, &[], &[])), request_id: String::new() };
-        let response =
-            Control::create_stopped_service(&self.control, Request::new(request)).await?;
+        let response = Control::create_stopped_service(&self.control, rpc(request)).await?;
         Ok(response.into_inner().service.unwrap())
     }
 
     async fn start(&self, target: &str) -> Result<wire::Service, Status> {
         let request =
             wire::StartServiceRequest { target: target.to_owned(), request_id: String::new() };
-        let response = Control::start_service(&self.control, Request::new(request)).await?;
+        let response = Control::start_service(&self.control, rpc(request)).await?;
         Ok(response.into_inner().service.unwrap())
     }
 }
@@ -47,10 +46,8 @@ async fn a_stopped_service_keeps_its_spec_and_stays_stopped_when_it_is_changed()
         }),
         ..wire::UpdateServiceRequest::default()
     };
-    let updated = Control::update_service(&harness.control, Request::new(request))
-        .await
-        .unwrap()
-        .into_inner();
+    let updated =
+        Control::update_service(&harness.control, rpc(request)).await.unwrap().into_inner();
     assert!(updated.service.unwrap().stopped);
     assert!(updated.warnings[0].contains("weft service start svc1"));
 

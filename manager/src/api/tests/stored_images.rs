@@ -2,7 +2,7 @@
 
 use crate::api::image::handlers::put_layer;
 use crate::api::tests::stack_users::{as_user, of_shop};
-use crate::api::tests::{Harness, harness, refused};
+use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::api::{FoundImage, ImageRegistries, RegistryError};
 use crate::fixture::{node, service, stack_user};
 use crate::images::blobs::tests::blobs_in;
@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tempfile::TempDir;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::command::Change;
 use weft_proto::login::{Credentials, Login, LoginScope};
 use weft_proto::object::{Blob, Cluster, FOLLOW_TAG_LABEL, Feature, Service, UpdateState};
@@ -60,7 +60,7 @@ impl Harness {
             configs,
             ..Default::default()
         };
-        Ok(self.control.put_image(Request::new(request)).await?.into_inner())
+        Ok(self.control.put_image(rpc(request)).await?.into_inner())
     }
 
     /// Pushes an image with uncompressed layers. Also returns how many were sent.
@@ -78,10 +78,10 @@ impl Harness {
                     },
                 ];
                 let responses =
-                    put_layer(&self.control, tonic::Request::new(stream::iter(chunks.map(Ok))))
+                    put_layer(&self.control, &super::caller(), stream::iter(chunks.map(Ok)))
                         .await
                         .unwrap();
-                let responses: Vec<_> = responses.into_inner().try_collect().await.unwrap();
+                let responses: Vec<_> = responses.try_collect().await.unwrap();
                 assert!(responses.last().unwrap().stored);
             }
         }
@@ -95,7 +95,7 @@ impl Harness {
     ) -> Result<wire::RemoveImageResponse, Status> {
         let request =
             wire::RemoveImageRequest { target: target.to_owned(), force, stack: String::new() };
-        Ok(self.control.remove_image(Request::new(request)).await?.into_inner())
+        Ok(self.control.remove_image(rpc(request)).await?.into_inner())
     }
 
     fn only_service(&self) -> Service {
@@ -161,7 +161,7 @@ async fn an_image_that_a_service_or_its_rollback_needs_is_not_removed() {
     let forced = harness.remove_image("app:1", true).await.unwrap();
     assert_eq!((forced.untagged.len(), forced.removed.len()), (1, 0));
     let request = wire::RollbackServiceRequest { target: "svc1".to_owned(), ..Default::default() };
-    let back = harness.control.rollback_service(Request::new(request)).await.unwrap().into_inner();
+    let back = harness.control.rollback_service(rpc(request)).await.unwrap().into_inner();
     assert_eq!(image_of(back.service.unwrap()).stored.unwrap().as_str(), first.id);
     harness.fake.write(vec![Change::remove(harness.only_service())]);
     assert_eq!(harness.remove_image(&first.digest[7..19], false).await.unwrap().removed.len(), 1);
@@ -178,7 +178,7 @@ async fn the_user_of_a_stack_gets_neither_the_layers_nor_the_names_of_others() {
         assert_eq!((asked.missing.len(), asked.image), (2, None));
         refused(harness.put("app:1", "blog", &[]).await, Code::PermissionDenied, &["shop"]);
         refused(harness.remove_image("app:1", true).await, Code::NotFound, &[]);
-        let listed = harness.control.list_images(Request::new(wire::ListImagesRequest {})).await;
+        let listed = harness.control.list_images(rpc(wire::ListImagesRequest {})).await;
         assert_eq!(listed.unwrap().into_inner().images, []);
         for (n, other) in [(1, &blog), (2, &shared)] {
             let mut spec = wire::ServiceSpec::from(&of_shop(n, &other.name).spec);
@@ -273,7 +273,7 @@ async fn a_moved_tag_is_deployed_once_and_a_silent_registry_changes_nothing() {
     move_to(&two);
     harness.follow().await;
     let request = wire::RollbackServiceRequest { target: "svc1".to_owned(), ..Default::default() };
-    harness.control.rollback_service(Request::new(request)).await.unwrap();
+    harness.control.rollback_service(rpc(request)).await.unwrap();
     assert_eq!(harness.follow().await, one, "a rollback lasts");
 
     move_to(&None);
@@ -335,10 +335,10 @@ async fn a_tag_that_cannot_be_followed_is_refused() {
 async fn a_copy_keeps_digest_and_origin_and_needs_access_to_the_source_and_its_data() {
     let (harness, dir) = cluster();
     let (blog, _) = as_user(&harness, BLOG, harness.push("app:1", "", &["private"])).await;
-    let copy = || {
+    let copy = async || {
         let (name, stack, source_id) = ("web".to_owned(), "shop".to_owned(), blog.id.clone());
         let request = wire::PutImageRequest { name, stack, source_id, ..Default::default() };
-        harness.control.put_image(Request::new(request))
+        harness.control.put_image(rpc(request)).await
     };
     assert_eq!(as_user(&harness, SHOP, copy()).await.unwrap_err().code(), Code::NotFound);
     let copied = copy().await.unwrap().into_inner().image.unwrap();

@@ -1,7 +1,7 @@
-use crate::api::tests::{Harness, harness, refused};
+use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::fixture::{TaskFixture, node, service, task, task_id};
 use std::time::Duration;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::command::Change;
 use weft_proto::object::{Object, UpdateState, UpdateStatus};
 use weft_proto::task_state::TaskState;
@@ -35,7 +35,7 @@ async fn list(
         node: node.to_owned(),
         ..wire::ListTasksRequest::default()
     };
-    let response = harness.control.list_tasks(Request::new(request)).await?.into_inner();
+    let response = harness.control.list_tasks(rpc(request)).await?.into_inner();
     let ids = response.tasks.into_iter().map(|task| task.id).collect();
     Ok((ids, response.nodes.len()))
 }
@@ -95,7 +95,7 @@ async fn waiting_tasks_report_their_deadline() {
     let harness = harness([nodes, objects].concat());
     let request =
         wire::ListTasksRequest { service: "svc1".to_owned(), ..wire::ListTasksRequest::default() };
-    let response = harness.control.list_tasks(Request::new(request)).await.unwrap().into_inner();
+    let response = harness.control.list_tasks(rpc(request)).await.unwrap().into_inner();
     let received = |n: u128| {
         let id = task_id(n).to_string();
         let wait = response.waits.iter().find(|wait| wait.task_id == id)?;

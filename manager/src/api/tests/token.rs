@@ -1,9 +1,9 @@
 use crate::api::tests::cluster::harness_with_ca;
-use crate::api::tests::{Harness, refused};
+use crate::api::tests::{Harness, refused, rpc};
 use crate::fixture::node;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_pki::JoinToken;
 use weft_proto::command::Change;
 use weft_proto::object::{IssuedToken, PendingNode};
@@ -26,23 +26,23 @@ async fn create(
     harness: &Harness,
     order: wire::CreateJoinTokenRequest,
 ) -> Result<wire::CreateJoinTokenResponse, Status> {
-    let response = harness.control.create_join_token(Request::new(order)).await?;
+    let response = harness.control.create_join_token(rpc(order)).await?;
     Ok(response.into_inner())
 }
 
 async fn list(harness: &Harness) -> Vec<wire::JoinToken> {
-    let request = Request::new(wire::ListJoinTokensRequest {});
+    let request = rpc(wire::ListJoinTokensRequest {});
     harness.control.list_join_tokens(request).await.unwrap().into_inner().tokens
 }
 
 async fn remove(harness: &Harness, target: &str) -> Result<String, Status> {
-    let request = Request::new(wire::RemoveJoinTokenRequest { target: target.to_owned() });
+    let request = rpc(wire::RemoveJoinTokenRequest { target: target.to_owned() });
     let response = harness.control.remove_join_token(request).await?;
     Ok(response.into_inner().id)
 }
 
 async fn decide(harness: &Harness, target: &str, accept: bool) -> Result<NodeId, Status> {
-    let request = Request::new(wire::DecideNodeRequest { target: target.to_owned(), accept });
+    let request = rpc(wire::DecideNodeRequest { target: target.to_owned(), accept });
     let response = harness.control.decide_node(request).await?;
     Ok(response.into_inner().node_id.parse().unwrap())
 }
@@ -69,7 +69,7 @@ fn wait(harness: &Harness, token: &str, n: u16) {
 }
 
 async fn waiting(harness: &Harness) -> Vec<String> {
-    let request = Request::new(wire::ListNodesRequest::default());
+    let request = rpc(wire::ListNodesRequest::default());
     let waiting =
         harness.control.list_nodes(request).await.unwrap().into_inner().waiting.into_iter();
     let name = |one: wire::WaitingNode| one.node.unwrap().description.unwrap().hostname;

@@ -1,9 +1,10 @@
-use crate::api::tests::{Harness, harness, refused};
+use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::api::volume;
 use crate::auth::request_context::Scope;
 use crate::fixture::{TaskFixture, node, node_id, service, service_id, task};
+use crate::grpc_status::status;
 use std::collections::BTreeMap;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::command::Change;
 use weft_proto::object::*;
 use weft_proto::spec::*;
@@ -48,7 +49,7 @@ impl Harness {
             }),
             ..wire::CreateVolumeRequest::default()
         };
-        let response = Control::create_volume(&self.control, Request::new(request)).await?;
+        let response = Control::create_volume(&self.control, rpc(request)).await?;
         Ok(response.into_inner().volume.unwrap().id)
     }
 
@@ -62,7 +63,7 @@ impl Harness {
             force,
             ..wire::RemoveVolumeRequest::default()
         };
-        let response = Control::remove_volume(&self.control, Request::new(request)).await?;
+        let response = Control::remove_volume(&self.control, rpc(request)).await?;
         Ok(response.into_inner())
     }
 }
@@ -99,12 +100,11 @@ async fn volume_in_use_is_not_removed_and_the_error_names_its_users() {
         Code::FailedPrecondition,
         &["even with --force", "service svc1"],
     );
-    let listed =
-        Control::list_volumes(&harness.control, Request::new(wire::ListVolumesRequest::default()))
-            .await
-            .unwrap()
-            .into_inner()
-            .volumes;
+    let listed = Control::list_volumes(&harness.control, rpc(wire::ListVolumesRequest::default()))
+        .await
+        .unwrap()
+        .into_inner()
+        .volumes;
     assert_eq!(listed[0].hostnames, ["n2"]);
     assert_eq!(listed[0].users, ["service svc1"]);
 }
@@ -135,7 +135,7 @@ async fn node_with_needed_data_is_removed_by_force_only() {
             force,
             ..wire::RemoveNodeRequest::default()
         };
-        harness.control.remove_node(Request::new(request))
+        harness.control.remove_node(rpc(request))
     };
     let parts = ["only data of volume db", "weft node rm --force n2"];
     refused(remove(false).await, Code::FailedPrecondition, &parts);
@@ -178,10 +178,10 @@ fn stack_users_do_not_learn_the_service_names_of_other_stacks() {
     let listed = volume::list(&state, &shop, "").unwrap();
     assert_eq!(listed[0].users, ["a service outside of your stack"]);
     refused(
-        volume::remove(&state, &shop, "shop_data", false).map_err(Status::from),
+        volume::remove(&state, &shop, "shop_data", false).map_err(status),
         Code::FailedPrecondition,
         &["a service outside of your stack"],
     );
-    let all = volume::list(&state, &Scope::default(), "").unwrap();
+    let all = volume::list(&state, &Scope::Root, "").unwrap();
     assert_eq!(all[0].users, ["service svc1"]);
 }

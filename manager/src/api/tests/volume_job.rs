@@ -1,11 +1,11 @@
 //! Tests the calls about volume jobs and backup targets: their records, and who may do what.
 
 use crate::api::tests::stack_users::as_user;
-use crate::api::tests::{Harness, harness, refused};
+use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::auth::request_context;
 use crate::auth::request_context::{Origin, RequestContext};
 use crate::fixture::{node, stack_user};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use weft_proto::command::Change;
 use weft_proto::object::{
     BackupRecord, BackupRepository, Content, JobPhase, ManagerStatus, Meta, Object, Volume,
@@ -56,18 +56,18 @@ pub(super) async fn start(
     harness: &Harness,
     request: wire::StartVolumeJobRequest,
 ) -> Result<(), Status> {
-    harness.control.start_volume_job(Request::new(request)).await.map(drop)
+    harness.control.start_volume_job(rpc(request)).await.map(drop)
 }
 
 async fn cancel(harness: &Harness, volume: &str) -> Result<(), Status> {
     let request = wire::CancelVolumeJobRequest { target: volume.to_owned(), ..Default::default() };
-    harness.control.cancel_volume_job(Request::new(request)).await.map(drop)
+    harness.control.cancel_volume_job(rpc(request)).await.map(drop)
 }
 
 pub(super) async fn add_target(harness: &Harness) -> Result<(), Status> {
     let (name, location) = ("offsite".to_owned(), "dir:///mnt/nas".to_owned());
     let request = wire::AddBackupTargetRequest { name, location, ..Default::default() };
-    harness.control.add_backup_target(Request::new(request)).await.map(drop)
+    harness.control.add_backup_target(rpc(request)).await.map(drop)
 }
 
 pub(super) async fn label(harness: &Harness, key: &str, value: &str) -> Result<(), Status> {
@@ -76,7 +76,7 @@ pub(super) async fn label(harness: &Harness, key: &str, value: &str) -> Result<(
         add_labels: vec![wire::Label { key: key.to_owned(), value: value.to_owned() }],
         ..Default::default()
     };
-    harness.control.update_volume(Request::new(request)).await.map(drop)
+    harness.control.update_volume(rpc(request)).await.map(drop)
 }
 
 /// Gives a volume a backup that belongs to a stack.
@@ -111,15 +111,14 @@ async fn changes_to_targets_and_jobs_leave_a_record() {
         paused: Some(true),
         ..Default::default()
     };
-    let paused = audited(harness, harness.control.update_backup_target(Request::new(pause))).await;
+    let paused = audited(harness, harness.control.update_backup_target(rpc(pause))).await;
     assert_eq!(paused, "changed backup-target offsite");
     let started = audited(harness, start(harness, request("move", "shop_db"))).await;
     assert_eq!(started, "started the move of volume shop_db");
     let cancelled = audited(harness, cancel(harness, "shop_db")).await;
     assert_eq!(cancelled, "cancelled the move of volume shop_db");
     let remove = wire::RemoveBackupTargetRequest { target: target(), ..Default::default() };
-    let removed =
-        audited(harness, harness.control.remove_backup_target(Request::new(remove))).await;
+    let removed = audited(harness, harness.control.remove_backup_target(rpc(remove))).await;
     assert_eq!(removed, "removed backup target offsite");
 }
 
@@ -129,7 +128,7 @@ async fn a_recovery_key_is_revealed_only_with_a_record() {
     add_target(harness).await.unwrap();
     let read = || {
         let request = wire::GetRecoveryKeyRequest { target: "offsite".to_owned() };
-        harness.control.get_recovery_key(Request::new(request))
+        harness.control.get_recovery_key(rpc(request))
     };
     assert_eq!(audited(harness, read()).await, "read the recovery key of backup target offsite");
     harness.fake.fail(crate::consensus::propose::ProposeError::NoLeader("test".to_owned()));
@@ -165,7 +164,7 @@ async fn labels_that_would_silently_give_no_protection_are_rejected() {
     label(harness, "weft.backup.to", "offsite").await.unwrap();
     let remove =
         wire::RemoveBackupTargetRequest { target: "offsite".to_owned(), ..Default::default() };
-    let removed = harness.control.remove_backup_target(Request::new(remove)).await;
+    let removed = harness.control.remove_backup_target(rpc(remove)).await;
     refused(removed, Code::FailedPrecondition, &["shop_db", "--force"]);
 }
 
@@ -189,9 +188,9 @@ async fn the_user_of_a_stack_reaches_no_other_stacks_jobs_or_backups() {
         let state =
             wire::StartVolumeJobRequest { volumes: vec![], ..request("cluster-backup", "") };
         refused(start(harness, state).await, Code::FailedPrecondition, &["only admins"]);
-        let jobs = harness.control.list_volume_jobs(Request::new(Default::default())).await;
+        let jobs = harness.control.list_volume_jobs(rpc(Default::default())).await;
         assert!(jobs.unwrap().into_inner().jobs.is_empty());
-        let backups = harness.control.list_backups(Request::new(Default::default())).await;
+        let backups = harness.control.list_backups(rpc(Default::default())).await;
         assert!(backups.unwrap().into_inner().backups.is_empty());
         start(harness, request("move", "shop_db")).await.unwrap();
     })
@@ -223,7 +222,7 @@ async fn only_admins_learn_where_a_target_is() {
     let error = "node n1: restic: /mnt/nas is full".to_owned();
     harness.fake.write(vec![Change::update(VolumeJob { phase: JobPhase::Failed, error, ..job })]);
     let list = || async {
-        let listed = harness.control.list_backup_targets(Request::new(Default::default())).await;
+        let listed = harness.control.list_backup_targets(rpc(Default::default())).await;
         listed.unwrap().into_inner().targets.remove(0)
     };
     let for_admin = list().await;

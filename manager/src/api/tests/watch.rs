@@ -14,7 +14,7 @@ async fn watch(harness: &Harness, since: u64, kinds: &[wire::ObjectKind]) -> Eve
         kinds: kinds.iter().map(|kind| (*kind).into()).collect(),
         ..wire::WatchRequest::default()
     };
-    let response = harness.control.watch(Request::new(request)).await;
+    let response = harness.control.watch(rpc(request)).await;
     response.unwrap().into_inner()
 }
 
@@ -146,7 +146,7 @@ async fn a_change_of_a_hidden_object_is_no_gap_for_an_admin() {
         url: "http://127.0.0.1:9/".to_owned(),
         ..wire::AddReceiverRequest::default()
     };
-    harness.control.add_receiver(Request::new(request)).await.unwrap();
+    harness.control.add_receiver(rpc(request)).await.unwrap();
     relabel(&harness, "a");
     let change = change(&mut events).await;
     assert_eq!((change.previous, change.revision), (1, 3));
@@ -165,7 +165,7 @@ async fn only_requested_kinds_are_sent() {
     let change = change(&mut events).await;
     assert_eq!((change.previous, change.revision), (1, 3));
     let request = wire::WatchRequest { kinds: vec![77], ..wire::WatchRequest::default() };
-    let rejection = harness.control.watch(Request::new(request)).await;
+    let rejection = harness.control.watch(rpc(request)).await;
     refused(rejection.map(|_| ()), Code::InvalidArgument, &["kind 77"]);
 }
 
@@ -213,7 +213,7 @@ async fn awaited_revision_is_reported_immediately_even_if_its_change_is_filtered
             since_ms: 0,
         };
         let control = &harness.control;
-        async move { control.watch(Request::new(request)).await.unwrap().into_inner() }
+        async move { control.watch(rpc(request)).await.unwrap().into_inner() }
     };
     let received = waiting(2).await.next().now_or_never().unwrap().unwrap().unwrap().kind;
     let progress = wire::WatchProgress { revision: 2 };
@@ -229,7 +229,7 @@ async fn watch_since_a_time_gets_later_changes_without_a_snapshot() {
     let since = |since_ms| {
         let request = wire::WatchRequest { since_ms, ..wire::WatchRequest::default() };
         let control = &harness.control;
-        async move { control.watch(Request::new(request)).await.unwrap().into_inner() }
+        async move { control.watch(rpc(request)).await.unwrap().into_inner() }
     };
     let mut all = since(1_500).await;
     let first = change(&mut all).await;
@@ -257,7 +257,7 @@ async fn user_of_a_stack_gets_its_past_and_nothing_of_other_stacks() {
         assign(n, stack);
     }
     let request = wire::WatchRequest { since_ms: 1_500, ..wire::WatchRequest::default() };
-    let watch = harness.control.watch(Request::new(request));
+    let watch = async { harness.control.watch(rpc(request)).await };
     let mut events = stack_users::as_user(&harness, 1, watch).await.unwrap().into_inner();
     for (revision, is_put) in [(3, true), (4, true), (5, false)] {
         let change = change(&mut events).await;
@@ -270,7 +270,7 @@ async fn user_of_a_stack_gets_its_past_and_nothing_of_other_stacks() {
 
     // An object that has not changed since the watch began is still reported when it is removed.
     let request = wire::WatchRequest { since_ms: i64::MAX, ..wire::WatchRequest::default() };
-    let watch = harness.control.watch(Request::new(request));
+    let watch = async { harness.control.watch(rpc(request)).await };
     let mut events = stack_users::as_user(&harness, 1, watch).await.unwrap().into_inner();
     harness.fake.write(vec![Change::remove(stored(1))]);
     assert!(matches!(change(&mut events).await.steps[0].kind, Some(Step::Deleted(_))));
@@ -295,7 +295,7 @@ async fn user_of_a_stack_sees_the_tasks_of_its_removed_services_stop() {
         harness.fake.write(vec![Change::update(view.task(task.id).unwrap().as_ref().clone())]);
     }
     let request = wire::WatchRequest { since_ms: 1_500, ..wire::WatchRequest::default() };
-    let watch = harness.control.watch(Request::new(request));
+    let watch = async { harness.control.watch(rpc(request)).await };
     let mut events = stack_users::as_user(&harness, 1, watch).await.unwrap().into_inner();
     let removal = change(&mut events).await;
     assert_eq!(removal.revision, 4, "the first two changes are of another stack");
@@ -361,7 +361,7 @@ async fn the_hash_of_a_state_names_its_revision_and_its_manager() {
     let harness = harness(vec![fixture::network(1).into()]);
     let hash = |revision| {
         let request = wire::StateHashRequest { revision };
-        harness.control.state_hash(Request::new(request))
+        harness.control.state_hash(rpc(request))
     };
     let first = hash(0).await.unwrap().into_inner();
     assert_eq!((first.revision, first.sha256.len()), (1, 64));

@@ -12,7 +12,6 @@ use crate::consensus::propose::retry::Consistency;
 use crate::store::State;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use tonic::{Request, Response};
 use weft_proto::object::Volume;
 use weft_proto::spec::VolumeSpec;
 use weft_proto::{VolumeId, wire};
@@ -24,9 +23,9 @@ const DELETION_POLL: Duration = Duration::from_millis(50);
 /// Creates a volume. The name defaults to its ID.
 pub(in crate::api) async fn create(
     api: &ControlService,
-    request: Request<wire::CreateVolumeRequest>,
+    scope: &Scope,
+    request: wire::CreateVolumeRequest,
 ) -> RpcResult<wire::CreateVolumeResponse> {
-    let request = request.into_inner();
     let name = RequestId::read(&request.request_id)?;
     let call = "create volume";
     let id = VolumeId::from_entropy(name.object(call, || api.bits()));
@@ -35,8 +34,7 @@ pub(in crate::api) async fn create(
         spec.name = id.to_string();
     }
     let spec = VolumeSpec::try_from(spec).map_err(ApiError::Field)?;
-    let scope = Scope::current();
-    let create = |state: &State| volume::create(state, &scope, id, &spec);
+    let create = |state: &State| volume::create(state, scope, id, &spec);
     let done =
         api.transact_idempotent(name.command(call), Consistency::Linearizable, create).await?;
     let (decided, view) = done.parts();
@@ -45,52 +43,50 @@ pub(in crate::api) async fn create(
         .or(decided)
         .ok_or(ApiError::CreatedButRemoved("volume"))?;
     tracing::info!(id = %volume.id, name = %spec.name, "volume created");
-    Ok(Response::new(wire::CreateVolumeResponse { volume: Some((&volume).into()) }))
+    Ok(wire::CreateVolumeResponse { volume: Some((&volume).into()) })
 }
 
 /// Lists volumes.
 pub(in crate::api) async fn list(
     api: &ControlService,
-    request: Request<wire::ListVolumesRequest>,
+    scope: &Scope,
+    request: wire::ListVolumesRequest,
 ) -> RpcResult<wire::ListVolumesResponse> {
-    let request = request.into_inner();
     let view = api.read(request.read).await?;
-    let scope = Scope::current();
     let list = if request.all { volume::list_all } else { volume::list };
     let list = || {
-        let mut volumes = list(&view, &scope, &request.target)?;
-        job::add_protection(&view, &scope, &mut volumes, api.now());
+        let mut volumes = list(&view, scope, &request.target)?;
+        job::add_protection(&view, scope, &mut volumes, api.now());
         Ok::<_, ApiError>(volumes)
     };
-    Ok(Response::new(wire::ListVolumesResponse {
+    Ok(wire::ListVolumesResponse {
         volumes: block_in_place_if_large(&view, list)?,
         shown: api.shown(&view),
-    }))
+    })
 }
 
 /// Changes the labels of a volume.
 pub(in crate::api) async fn update(
     api: &ControlService,
-    request: Request<wire::UpdateVolumeRequest>,
+    scope: &Scope,
+    request: wire::UpdateVolumeRequest,
 ) -> RpcResult<wire::UpdateVolumeResponse> {
-    let request = request.into_inner();
     let added = weft_proto::convert::labels(request.add_labels).map_err(ApiError::Field)?;
-    let (scope, labels) = (Scope::current(), (&added, request.remove_labels.as_slice()));
+    let labels = (&added, request.remove_labels.as_slice());
     // Repeating it changes nothing.
-    let done =
-        api.transact(|state| volume::relabel(state, &scope, &request.target, labels)).await?;
-    Ok(Response::new(wire::UpdateVolumeResponse { volume: Some((&done.outcome).into()) }))
+    let done = api.transact(|state| volume::relabel(state, scope, &request.target, labels)).await?;
+    Ok(wire::UpdateVolumeResponse { volume: Some((&done.outcome).into()) })
 }
 
 /// Removes a volume, and waits until its nodes have deleted the data.
 pub(in crate::api) async fn remove(
     api: &ControlService,
-    request: Request<wire::RemoveVolumeRequest>,
+    scope: &Scope,
+    request: wire::RemoveVolumeRequest,
 ) -> RpcResult<wire::RemoveVolumeResponse> {
-    let wire::RemoveVolumeRequest { target, force, request_id } = request.into_inner();
+    let wire::RemoveVolumeRequest { target, force, request_id } = request;
     let id = RequestId::read(&request_id)?.command("remove volume");
-    let scope = Scope::current();
-    let remove = |state: &State| volume::remove(state, &scope, &target, force);
+    let remove = |state: &State| volume::remove(state, scope, &target, force);
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
     // If an earlier attempt removed it, only the caller's `target` is known.
     let (id, name, notes) = match removed.parts() {
@@ -109,20 +105,20 @@ pub(in crate::api) async fn remove(
         (None, _) => (String::new(), target, Vec::new()),
     };
     tracing::info!(id, name, force, "volume removed");
-    Ok(Response::new(wire::RemoveVolumeResponse { volume_id: id, name, notes }))
+    Ok(wire::RemoveVolumeResponse { volume_id: id, name, notes })
 }
 
 /// Makes a node's copy of a volume or bind mount the one that tasks use.
 pub(in crate::api) async fn choose(
     api: &ControlService,
-    request: Request<wire::UseVolumeRequest>,
+    scope: &Scope,
+    request: wire::UseVolumeRequest,
 ) -> RpcResult<wire::UseVolumeResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("use volume");
-    let (scope, this) = (Scope::current(), api.members.this_node());
+    let this = api.members.this_node();
     let choose = |state: &State| {
         let node = node::find(state, &request.node, this)?;
-        let decision = data_choice::choose(state, &scope, &node, &request, api.now())?;
+        let decision = data_choice::choose(state, scope, &node, &request, api.now())?;
         request_context::set_summary(data_choice::summary(&request, &decision.outcome));
         Ok(decision)
     };
@@ -141,5 +137,5 @@ pub(in crate::api) async fn choose(
             (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
         };
     tracing::info!(source = request.source, node = response.hostname, "copy chosen");
-    Ok(Response::new(response))
+    Ok(response)
 }

@@ -2,7 +2,6 @@
 //! list.
 
 use crate::api::redact::object_to_api;
-use crate::auth::request_context;
 use crate::auth::request_context::{Grant, Scope};
 use crate::store::{Item, State, Step};
 use std::collections::BTreeSet;
@@ -17,7 +16,6 @@ use weft_proto::{ServiceId, wire};
 /// not mentioned.
 #[derive(Debug)]
 pub(in crate::api) struct WatchFilter {
-    role: UserRole,
     scope: Scope,
     seen: BTreeSet<ObjectKey>,
     /// Services that were removed while in the stack. Their tasks outlive them, and a watcher
@@ -26,23 +24,8 @@ pub(in crate::api) struct WatchFilter {
 }
 
 impl WatchFilter {
-    /// Returns the filter for the caller of the current request.
-    pub(in crate::api) fn current() -> Self {
-        Self::of(request_context::grant())
-    }
-
-    /// Callers without a user certificate, which are the local socket and managers, see everything.
-    fn of(grant: Option<Grant>) -> Self {
-        let (role, stack) = match grant {
-            None => (UserRole::Admin, None),
-            Some(grant) => (grant.role, grant.stack),
-        };
-        WatchFilter {
-            role,
-            scope: stack.map_or_else(Scope::default, Scope::stack),
-            seen: BTreeSet::new(),
-            removed: BTreeSet::new(),
-        }
+    pub(in crate::api) fn new(scope: Scope) -> Self {
+        WatchFilter { scope, seen: BTreeSet::new(), removed: BTreeSet::new() }
     }
 
     /// Returns true when the watcher is limited to a stack.
@@ -63,10 +46,10 @@ impl WatchFilter {
         let limited = self.is_limited();
         match item {
             // The same rules as for the calls that list them.
-            Item::JoinToken(_) => !limited && self.role == UserRole::Admin,
+            Item::JoinToken(_) => !limited && self.scope.is_admin(),
             Item::SecretOrConfig(found) => {
                 let own = found.is_internal();
-                !own && self.role != UserRole::Viewer && self.scope.has(&found.spec.labels)
+                !own && !self.scope.is_viewer() && self.scope.has(&found.spec.labels)
             }
             Item::Cluster(_) | Item::Node(_) | Item::User(_) | Item::KeyRing(_) => !limited,
             // Older clients cannot read them.
@@ -196,7 +179,7 @@ mod tests {
     use weft_proto::spec::STACK_LABEL;
 
     fn filter(role: UserRole, stack: Option<&str>) -> WatchFilter {
-        WatchFilter::of(Some(Grant {
+        WatchFilter::new(Scope::User(Grant {
             user: UserId::from_entropy(1),
             version: 1,
             role,
@@ -255,7 +238,7 @@ mod tests {
         ] {
             assert_eq!(filter(role, stack).shows(&state, &of_shop), shown);
         }
-        assert!(WatchFilter::of(None).shows(&state, &node));
+        assert!(WatchFilter::new(Scope::Root).shows(&state, &node));
     }
 
     #[test]

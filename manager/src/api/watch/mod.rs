@@ -10,6 +10,7 @@ pub(super) mod handlers;
 use crate::api::Replica;
 use crate::api::redact::object_to_api;
 use crate::api::watch::filter::{WatchFilter, kind_of};
+use crate::auth::request_context::Scope;
 use crate::consensus::propose::Proposer;
 use crate::store::{Delta, Item, Lagged, Store, View};
 use futures::{Stream, stream};
@@ -62,9 +63,10 @@ impl KindFilter {
 pub(super) fn events(
     replica: &Replica,
     proposer: Arc<dyn Proposer>,
+    scope: &Scope,
     request: &wire::WatchRequest,
 ) -> Result<impl Stream<Item = Result<wire::WatchEvent, Status>> + Send + use<>, Status> {
-    let filter = WatchFilter::current();
+    let filter = WatchFilter::new(scope.clone());
     let resumes = request.since_revision != 0 || request.since_ms != 0;
     let since = match request.since_revision {
         0 if resumes => {

@@ -5,7 +5,7 @@ use crate::auth::authz::{
     Caller, Denied, Directory, RevocableBody, SessionDirectory, authorize, authorize_stack,
 };
 use crate::auth::request_context;
-use crate::auth::request_context::{Grant, LogLimiter, Origin, RequestContext};
+use crate::auth::request_context::{Grant, LogLimiter, Origin, RequestContext, Scope};
 use futures::future::{BoxFuture, Either, Ready, ready};
 use pin_project_lite::pin_project;
 use std::fmt;
@@ -40,6 +40,20 @@ enum Listener {
 pub struct AuthorizeLayer {
     listener: Listener,
     denials: Arc<LogLimiter>,
+}
+
+impl Listener {
+    /// Returns root's scope for the local socket, and for a manager that calls the control API.
+    fn root_scope(&self, peer: Option<&PeerIdentity>, path: &str) -> Option<Scope> {
+        let is_root = match self {
+            Listener::Socket => true,
+            Listener::Tls(directory) => {
+                is_audited(path) && caller(peer, path, &**directory) == Caller::Manager
+            }
+            Listener::Console(_) => false,
+        };
+        is_root.then_some(Scope::Root)
+    }
 }
 
 impl fmt::Debug for Listener {
@@ -102,7 +116,7 @@ where
         self.inner.poll_ready(context)
     }
 
-    fn call(&mut self, request: http::Request<Asked>) -> Self::Future {
+    fn call(&mut self, mut request: http::Request<Asked>) -> Self::Future {
         let peer = peer_of(request.extensions());
         let path = request.uri().path();
         if let Some(peer) = peer.as_ref().filter(|peer| peer.revoked) {
@@ -122,6 +136,10 @@ where
         match admitted {
             Ok(user) => {
                 let (grant, until) = user.map(|user| (user.grant, user.until)).unzip();
+                let scope = match &grant {
+                    Some(grant) => Some(Scope::User(grant.clone())),
+                    None => self.listener.root_scope(peer.as_ref(), path),
+                };
                 let context = is_audited(path).then(|| {
                     let context = match &browser {
                         Some(browser) => browser_context(browser, path),
@@ -129,6 +147,9 @@ where
                     };
                     grant.into_iter().fold(context, RequestContext::granted)
                 });
+                if let Some(scope) = scope {
+                    request.extensions_mut().insert(scope);
+                }
                 let call = request_context::serve(context, self.inner.call(request));
                 Either::Right(Served { call, until })
             }

@@ -1,4 +1,4 @@
-//! Tracks the caller of the current request, for the audit log and for permission checks.
+//! Tracks the caller of the current request, for the audit log.
 //!
 //! The layer in front of every service ([`crate::auth::authz`]) identifies the caller once per request.
 //! Proposers then stamp it into each command that the request causes, and the state keeps it
@@ -146,7 +146,7 @@ pub fn ungranted(summary: String) -> Option<RequestContext> {
 
 /// Returns the permissions of the user who makes the current request; `None` if the caller is no
 /// user, and outside of requests.
-pub fn grant() -> Option<Grant> {
+pub(crate) fn grant() -> Option<Grant> {
     current()?.grant.clone()
 }
 

@@ -1,6 +1,5 @@
-//! Limits a request to the objects of one stack.
+//! Says who makes a request, and which objects they may touch.
 
-use crate::auth::request_context;
 use weft_proto::object::{Author, User, UserRole};
 use weft_proto::spec::{Labels, is_only_of_stack};
 use weft_proto::{Name, UserId};
@@ -38,62 +37,63 @@ impl Grant {
 /// Selects the objects that a request may touch: all, or those with the label of one stack. The
 /// handlers of RPCs that are open to users limited to a stack check each object with it; the
 /// permission table denies them all other RPCs.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Scope {
-    stack: Option<Name>,
-    /// `None` for root on a manager.
-    role: Option<UserRole>,
-    /// `None` for root, and for a scope that stands for several users.
-    user: Option<UserId>,
+///
+/// It has no default, so that root is always stated.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Root on a manager, or the cluster itself.
+    Root,
+    /// One user.
+    User(Grant),
+    /// Any operator of this stack, or with `None` any operator without a stack.
+    Operators(Option<Name>),
 }
 
 impl Scope {
-    /// Returns the scope of the current request; outside of requests it is everything.
-    pub fn current() -> Self {
-        request_context::grant().map(Scope::of).unwrap_or_default()
-    }
-
-    /// Returns the scope of a user.
-    pub fn of(grant: Grant) -> Self {
-        Scope { stack: grant.stack, role: Some(grant.role), user: Some(grant.user) }
-    }
-
     /// Creates the scope of the operators of one stack.
     pub fn stack(name: Name) -> Self {
-        Scope { stack: Some(name), ..Scope::operator() }
-    }
-
-    /// Creates the scope of the operators without a stack.
-    pub fn operator() -> Self {
-        Scope { stack: None, role: Some(UserRole::Operator), user: None }
+        Scope::Operators(Some(name))
     }
 
     /// Returns who the caller is, unless the scope stands for several users.
     pub fn author(&self) -> Option<Author> {
-        if self.role.is_none() { Some(Author::Root) } else { self.user.map(Author::User) }
+        match self {
+            Scope::Root => Some(Author::Root),
+            Scope::User(grant) => Some(Author::User(grant.user)),
+            Scope::Operators(_) => None,
+        }
+    }
+
+    /// Returns the caller's role. Root is an admin.
+    pub fn role(&self) -> UserRole {
+        match self {
+            Scope::Root => UserRole::Admin,
+            Scope::User(grant) => grant.role,
+            Scope::Operators(_) => UserRole::Operator,
+        }
     }
 
     /// Checks whether the caller may only read.
     pub fn is_viewer(&self) -> bool {
-        self.role == Some(UserRole::Viewer)
+        self.role() == UserRole::Viewer
     }
 
     /// Checks whether the caller has an admin's permissions.
     pub fn is_admin(&self) -> bool {
-        self.role.is_none_or(|role| role == UserRole::Admin)
+        self.role() == UserRole::Admin
     }
 
     /// Checks whether an object with these labels is in the scope.
     pub fn has(&self, labels: &Labels) -> bool {
-        match &self.stack {
-            None => true,
-            Some(stack) => is_only_of_stack(labels, stack.as_str()),
-        }
+        self.only().is_none_or(|stack| is_only_of_stack(labels, stack.as_str()))
     }
 
     /// Returns the stack, if the scope is limited to one.
     pub fn only(&self) -> Option<&Name> {
-        self.stack.as_ref()
+        match self {
+            Scope::Root => None,
+            Scope::User(Grant { stack, .. }) | Scope::Operators(stack) => stack.as_ref(),
+        }
     }
 }
 
@@ -111,7 +111,7 @@ mod tests {
             assert!(!shop.has(&labels(other)), "{other}");
         }
         assert!(!shop.has(&Labels::new()));
-        assert!(Scope::default().has(&Labels::new()));
-        assert!(Scope::default().has(&labels("shop")));
+        assert!(Scope::Root.has(&Labels::new()));
+        assert!(Scope::Root.has(&labels("shop")));
     }
 }

@@ -30,7 +30,7 @@ use std::sync::Arc;
 use tonic::Status;
 use weft_pki::{CertificateChain, UserProof};
 use weft_proto::console_caller::SessionToken;
-use weft_proto::object::{User, UserRole};
+use weft_proto::object::User;
 use weft_proto::time::Clock;
 use weft_proto::{CommandId, UserId, wire};
 
@@ -245,15 +245,4 @@ impl UserService {
             None => Ok(self.proposer.fresh_view().await?),
         }
     }
-}
-
-/// Returns the role of the current caller. Callers without a user certificate have at least an
-/// admin's permissions.
-pub fn caller_role() -> UserRole {
-    request_context::grant().map_or(UserRole::Admin, |grant| grant.role)
-}
-
-/// Checks whether the current caller may add, remove, promote and demote nodes.
-pub fn may_change_members() -> bool {
-    caller_role() == UserRole::Admin
 }

@@ -1,13 +1,13 @@
 //! Rewrites the state for a cluster that continues with a single manager. Pure.
 
 use crate::allocator::{AllocateError, choose_node_number};
-use crate::auth::request_context;
 use crate::ca::new_node;
 use crate::membership::recovery::warnings::warnings;
 use crate::network::nat;
 use crate::store::{State, apply};
 use crate::volumes;
 use std::net::{IpAddr, SocketAddr};
+use weft_proto::audit::Actor;
 use weft_proto::command::{Change, Command, Conflict, StoreSnapshot};
 use weft_proto::object::{
     Cluster, DnsPause, ManagerStatus, Node, NodeDescription, RecoveryCheck, ReleaseState,
@@ -32,6 +32,8 @@ const MAX_AGE: u64 = INDEX_JUMP / JUMP_PER_SECOND;
 pub struct RecoveringNode {
     /// Its node: one that the state knows, or a new one.
     pub node: NodeId,
+    /// Returns the audit entry for its changes.
+    pub actor: fn(&State, NodeId, &[Change]) -> Option<Actor>,
     /// Description of its machine.
     pub description: NodeDescription,
     /// Address to which other nodes send overlay traffic.
@@ -172,7 +174,7 @@ fn take_over_without(
     let command = Command {
         id: CommandId::from_entropy(recovering.id),
         at: recovering.at,
-        actor: request_context::current_actor(state, recovering.node, &changes),
+        actor: (recovering.actor)(state, recovering.node, &changes),
         changes,
     };
     let applied = apply(state, index, &command);
@@ -251,6 +253,7 @@ mod tests {
 
     fn recovering(n: u16) -> RecoveringNode {
         RecoveringNode {
+            actor: |_, _, _| None,
             node: machine(n).id,
             description: machine(n).description,
             data_addr: machine(n).data_addr,

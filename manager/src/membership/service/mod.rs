@@ -5,9 +5,12 @@
 mod tests;
 
 use crate::api::Members;
+use crate::api::error::ApiError;
 use crate::ca::check_advertise;
 use crate::consensus::propose::Proposer;
 use crate::consensus::propose::retry::{Decision, transact};
+use crate::error_kind::ErrorKind;
+use crate::grpc_status::status;
 use crate::images::blobs::Blobs;
 use crate::membership::quorum;
 use crate::store::State;
@@ -65,7 +68,9 @@ impl MembershipService {
         }
         let members = || self.members.members();
         let removed =
-            transact(&*self.proposer, |state| plan_departure(state, id, force, &members())).await?;
+            transact(&*self.proposer, |state| plan_departure(state, id, force, &members()))
+                .await
+                .map_err(status)?;
         let name = id.to_string();
         let gone = async {
             while members().iter().any(|member| member.node_id == name) {
@@ -106,7 +111,7 @@ pub(crate) fn plan_departure(
     id: NodeId,
     force: bool,
     members: &[wire::ManagerMember],
-) -> Result<Decision<Vec<String>>, Status> {
+) -> Result<Decision<Vec<String>>, ApiError> {
     let (mut changes, mut warnings) = (Vec::new(), Vec::new());
     if let Some(node) = state.node(id) {
         if node.manager.is_some() {
@@ -116,8 +121,7 @@ pub(crate) fn plan_departure(
                 id.as_str(),
                 name,
                 &quorum::departing_managers(state, members),
-            )
-            .map_err(|reason| Status::failed_precondition(reason.to_string()))?;
+            )?;
         }
         let loss = volumes::without_node(state, id);
         let needed = (!loss.missed.is_empty()).then(|| {
@@ -127,10 +131,8 @@ pub(crate) fn plan_departure(
             .then(|| format!("the only copy of {}", loss.unused.join(", ")));
         let only_here: Vec<String> = needed.into_iter().chain(unused).collect();
         if !only_here.is_empty() && !force {
-            return Err(Status::failed_precondition(format!(
-                "this node has {}",
-                only_here.join(", and ")
-            )));
+            let message = format!("this node has {}", only_here.join(", and "));
+            return Err(ErrorKind::FailedPrecondition.with(message).into());
         }
         let (lost, others) = loss.clone().effects();
         warnings.extend(

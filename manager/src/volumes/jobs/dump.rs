@@ -53,10 +53,10 @@ fn command(volume: &Volume) -> Option<&String> {
 /// Returns the present rights of a command's author, and who that is; `None` for a removed user.
 fn rights(state: &State, volume: &Volume) -> Option<(Scope, String)> {
     Some(match volume.dump_author {
-        Some(Author::Root) => (Scope::default(), "root".to_owned()),
+        Some(Author::Root) => (Scope::Root, "root".to_owned()),
         Some(Author::User(id)) => {
             let user = state.user(id)?;
-            (Scope::of(Grant::of(user)), format!("user {}, who set it,", user.name))
+            (Scope::User(Grant::of(user)), format!("user {}, who set it,", user.name))
         }
         None => least_rights(state, volume),
     })
@@ -69,8 +69,8 @@ fn least_rights(state: &State, volume: &Volume) -> (Scope, String) {
         || state.users().any(|user| user.role == UserRole::Operator && user.stack.is_none());
     let (scope, who) = match stack.and_then(|stack| stack.parse().ok()) {
         Some(stack) => (Scope::stack(stack), "the users of its stack"),
-        None if has_operators() => (Scope::operator(), "operators"),
-        None => (Scope::default(), "admins"),
+        None if has_operators() => (Scope::Operators(None), "operators"),
+        None => (Scope::Root, "admins"),
     };
     (scope, format!("who set it is not recorded, and {who}"))
 }

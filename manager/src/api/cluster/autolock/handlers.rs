@@ -4,34 +4,36 @@ use crate::api::cluster::autolock;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::auth::request_context;
+use crate::auth::request_context::Scope;
 use crate::store::{State, View};
-use tonic::{Request, Response};
 use weft_pki::UnlockKey;
 use weft_proto::{NodeId, wire};
 
 /// Turns autolock on or off.
 pub(in crate::api) async fn set(
     api: &ControlService,
-    request: Request<wire::SetAutolockRequest>,
+    _: &Scope,
+    request: wire::SetAutolockRequest,
 ) -> RpcResult<wire::SetAutolockResponse> {
-    let on = request.get_ref().autolock;
+    let on = request.autolock;
     let fresh = UnlockKey::random().map_err(ApiError::Token)?;
     request_context::set_summary(if on { "turned autolock on" } else { "turned autolock off" });
     let done = api.transact(|state| autolock::set(state, on, &fresh)).await?;
     tracing::info!(on, "autolock updated");
-    Ok(Response::new(wire::SetAutolockResponse {
+    Ok(wire::SetAutolockResponse {
         unlock_key: revealed(done.outcome.as_ref()),
         behind: lagging_managers(api, done.view).await,
-    }))
+    })
 }
 
 /// Returns the unlock key, after rotating it if requested.
 pub(in crate::api) async fn unlock_key(
     api: &ControlService,
-    request: Request<wire::GetUnlockKeyRequest>,
+    _: &Scope,
+    request: wire::GetUnlockKeyRequest,
 ) -> RpcResult<wire::GetUnlockKeyResponse> {
     let mut behind = Vec::new();
-    let key = if request.get_ref().rotate {
+    let key = if request.rotate {
         let fresh = UnlockKey::random().map_err(ApiError::Token)?;
         request_context::set_summary("rotated the unlock key");
         let rotate = |state: &State| autolock::rotate(state, &fresh);
@@ -43,7 +45,7 @@ pub(in crate::api) async fn unlock_key(
         autolock::unlock_key(&*api.view().await?)?
     };
     let key = key.ok_or(ApiError::NotAutolocked)?;
-    Ok(Response::new(wire::GetUnlockKeyResponse { unlock_key: revealed(Some(&key)), behind }))
+    Ok(wire::GetUnlockKeyResponse { unlock_key: revealed(Some(&key)), behind })
 }
 
 /// Waits until the managers have applied the change in `view`, and returns the host names of those

@@ -5,25 +5,26 @@ use crate::api::cluster::ca_rotation;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::idempotency::RequestId;
 use crate::auth::request_context;
+use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Consistency;
 use crate::store::State;
-use tonic::{Request, Response};
 use weft_proto::wire;
 
 pub(in crate::api) async fn get(
     api: &ControlService,
-    _: Request<wire::GetCaRequest>,
+    _: &Scope,
+    _: wire::GetCaRequest,
 ) -> RpcResult<wire::GetCaResponse> {
     let view = api.view().await?;
-    Ok(Response::new(ca_rotation::show(&view)?))
+    Ok(ca_rotation::show(&view)?)
 }
 
 /// Starts or aborts a rotation of the root CA.
 pub(in crate::api) async fn rotate(
     api: &ControlService,
-    request: Request<wire::RotateCaRequest>,
+    _: &Scope,
+    request: wire::RotateCaRequest,
 ) -> RpcResult<wire::RotateCaResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("rotate ca");
     if request.abort {
         request_context::set_summary("aborted the root CA rotation");
@@ -38,5 +39,5 @@ pub(in crate::api) async fn rotate(
         api.transact_idempotent(id, Consistency::Linearizable, begin).await?;
         tracing::info!(root = %root.cert().digest(), "root CA rotation started");
     }
-    Ok(Response::new(wire::RotateCaResponse {}))
+    Ok(wire::RotateCaResponse {})
 }

@@ -6,27 +6,28 @@ use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::auth::request_context;
+use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Consistency;
 use crate::store::State;
-use tonic::{Request, Response};
 use weft_proto::wire;
 
 pub(in crate::api) async fn get(
     api: &ControlService,
-    request: Request<wire::GetKeysRequest>,
+    _: &Scope,
+    request: wire::GetKeysRequest,
 ) -> RpcResult<wire::GetKeysResponse> {
-    let view = api.read(request.into_inner().read).await?;
+    let view = api.read(request.read).await?;
     let mut response = key_rotation::get(&view, &api.members.keys_awaited())?;
     response.shown = api.shown(&view);
-    Ok(Response::new(response))
+    Ok(response)
 }
 
 /// Rotates the keys of encrypted networks, or changes how often they rotate.
 pub(in crate::api) async fn update(
     api: &ControlService,
-    request: Request<wire::UpdateKeysRequest>,
+    _: &Scope,
+    request: wire::UpdateKeysRequest,
 ) -> RpcResult<wire::UpdateKeysResponse> {
-    let request = request.into_inner();
     let update = key_rotation::KeyUpdate::read(&request)?;
     let id = RequestId::read(&request.request_id)?.command("update keys");
     let decide = |state: &State| {
@@ -44,8 +45,8 @@ pub(in crate::api) async fn update(
         (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
     tracing::info!(epoch, ?every, rotate = request.rotate, "data-plane keys updated");
-    Ok(Response::new(wire::UpdateKeysResponse {
+    Ok(wire::UpdateKeysResponse {
         epoch,
         rotation_ms: u64::try_from(every.as_millis()).unwrap_or(u64::MAX),
-    }))
+    })
 }

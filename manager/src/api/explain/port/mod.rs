@@ -12,6 +12,7 @@ use crate::api::error::ApiError;
 use crate::api::explain::backends::Backend;
 use crate::api::explain::preference::leave_out_far;
 use crate::api::lookup;
+use crate::auth::request_context::Scope;
 use crate::store::State;
 use diagnose::{Facts, diagnose};
 use futures::future::join_all;
@@ -19,7 +20,6 @@ use published::Published;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use tonic::{Request, Response};
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{Node, abbreviate_names};
 use weft_proto::trace::{PortQuery, PortTrace};
@@ -34,9 +34,9 @@ type NodeTraces = BTreeMap<NodeId, Result<PortTrace, String>>;
 /// Traces the port on the entry node and on the nodes of the tasks, and diagnoses the results.
 pub(in crate::api) async fn published_port(
     api: &ControlService,
-    request: Request<wire::ExplainPortRequest>,
+    _: &Scope,
+    request: wire::ExplainPortRequest,
 ) -> RpcResult<wire::ExplainResponse> {
-    let request = request.into_inner();
     let query = PortQuery::try_from(wire::PublishedPort {
         protocol: request.protocol,
         port: request.port,
@@ -64,11 +64,11 @@ pub(in crate::api) async fn published_port(
         leaderless,
     };
     let (findings, backends) = diagnose(&facts);
-    Ok(Response::new(wire::ExplainResponse {
+    Ok(wire::ExplainResponse {
         task: "outside".to_owned(),
         findings: findings.iter().map(Into::into).collect(),
         backends,
-    }))
+    })
 }
 
 impl ControlService {

@@ -8,33 +8,33 @@ use crate::auth::request_context;
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Consistency;
 use crate::store::State;
-use tonic::{Request, Response};
 use weft_proto::{SecretOrConfigId, wire};
 
 pub(in crate::api) async fn list(
     api: &ControlService,
-    request: Request<wire::ListCertificatesRequest>,
+    scope: &Scope,
+    request: wire::ListCertificatesRequest,
 ) -> RpcResult<wire::ListCertificatesResponse> {
-    let view = api.read(request.into_inner().read).await?;
-    let (scope, now) = (Scope::current(), api.now());
-    let certificates = block_in_place_if_large(&view, || certificates::list(&view, &scope, now));
-    Ok(Response::new(wire::ListCertificatesResponse { certificates, shown: api.shown(&view) }))
+    let view = api.read(request.read).await?;
+    let now = api.now();
+    let certificates = block_in_place_if_large(&view, || certificates::list(&view, scope, now));
+    Ok(wire::ListCertificatesResponse { certificates, shown: api.shown(&view) })
 }
 
 pub(in crate::api) async fn renew(
     api: &ControlService,
-    request: Request<wire::RenewCertificatesRequest>,
+    scope: &Scope,
+    request: wire::RenewCertificatesRequest,
 ) -> RpcResult<wire::RenewCertificatesResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("renew certificates");
-    let (scope, host) = (Scope::current(), request.host.trim_end_matches('.').to_ascii_lowercase());
+    let host = request.host.trim_end_matches('.').to_ascii_lowercase();
     request_context::set_summary(match host.as_str() {
         "" => "requested the certificates that are missing or due".to_owned(),
         host => format!("requested a certificate for {host}"),
     });
     let decide = |state: &State| {
         let mut new_id = || SecretOrConfigId::from_entropy(api.bits());
-        certificates::renew(state, &scope, &host, api.now(), &mut new_id)
+        certificates::renew(state, scope, &host, api.now(), &mut new_id)
     };
     let (decided, _) =
         api.transact_idempotent(id, Consistency::Linearizable, decide).await?.parts();
@@ -43,10 +43,10 @@ pub(in crate::api) async fn renew(
         // A repeated request: the attempt may have ended since.
         None if !host.is_empty() => vec![host],
         None => {
-            let all = certificates::list(&*api.view().await?, &scope, api.now()).into_iter();
+            let all = certificates::list(&*api.view().await?, scope, api.now()).into_iter();
             let open = all.filter(|it| it.automatic && (it.requested || !it.error.is_empty()));
             open.map(|it| it.host).collect()
         }
     };
-    Ok(Response::new(wire::RenewCertificatesResponse { hosts }))
+    Ok(wire::RenewCertificatesResponse { hosts })
 }

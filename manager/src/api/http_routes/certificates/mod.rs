@@ -5,6 +5,7 @@ pub(in crate::api) mod handlers;
 use crate::api::error::ApiError;
 use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Decision;
+use crate::error_kind::{Classify, ErrorKind};
 use crate::http_routing::acme::{
     ACME_DISABLED, OVER_LIMIT, Schedule, certificate_record, host_certificates, request_attempt,
 };
@@ -12,7 +13,6 @@ use crate::http_routing::{certified_names, find_certificate, wanted};
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tonic::Status;
 use weft_proto::command::Change;
 use weft_proto::object::{AcmeCertificate, AcmeRecord, Feature, SecretOrConfig};
 use weft_proto::time::Timestamp;
@@ -50,17 +50,16 @@ pub(in crate::api) enum CertificateError {
     IsDefault(String),
 }
 
-impl From<CertificateError> for Status {
-    fn from(error: CertificateError) -> Status {
-        let text = error.to_string();
-        match error {
-            CertificateError::Invalid(_) => Status::invalid_argument(text),
-            CertificateError::NoRoute(_) => Status::not_found(text),
-            CertificateError::Shared(_) => Status::permission_denied(text),
+impl Classify for CertificateError {
+    fn kind(&self) -> ErrorKind {
+        match self {
+            CertificateError::Invalid(_) => ErrorKind::InvalidArgument,
+            CertificateError::NoRoute(_) => ErrorKind::NotFound,
+            CertificateError::Shared(_) => ErrorKind::PermissionDenied,
             CertificateError::AcmeDisabled
             | CertificateError::OlderNode(_)
             | CertificateError::TooEarly { .. }
-            | CertificateError::IsDefault(_) => Status::failed_precondition(text),
+            | CertificateError::IsDefault(_) => ErrorKind::FailedPrecondition,
         }
     }
 }

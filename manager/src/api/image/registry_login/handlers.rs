@@ -5,18 +5,18 @@ use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::image::registry_login;
+use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Consistency;
 use crate::store::State;
-use tonic::{Request, Response};
 use weft_proto::convert::ConvertError;
 use weft_proto::login::{Credentials, LoginScope};
 use weft_proto::wire;
 
 pub(in crate::api) async fn log_in(
     api: &ControlService,
-    request: Request<wire::LoginRegistryRequest>,
+    _: &Scope,
+    request: wire::LoginRegistryRequest,
 ) -> RpcResult<wire::LoginRegistryResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("log in to registry");
     let spelled = request.registry.as_str();
     let scope = spelled
@@ -30,7 +30,7 @@ pub(in crate::api) async fn log_in(
         |state: &State| registry_login::log_in(state, &scope, spelled, &credentials, &new_id);
     api.transact_idempotent(id, Consistency::Linearizable, store).await?;
     tracing::info!(registry = %scope, "logged in");
-    Ok(Response::new(wire::LoginRegistryResponse { warnings: Vec::from_iter(warning) }))
+    Ok(wire::LoginRegistryResponse { warnings: Vec::from_iter(warning) })
 }
 
 /// Rejects credentials that the registry refuses. Returns a warning if it cannot be asked: the

@@ -182,7 +182,7 @@ fn put(
             receiver: None,
         })]);
     };
-    let all = Scope::default();
+    let all = Scope::Root;
     let updated = secret_or_config::replace_data(state, &all, old, data, &[])?;
     Ok(relabel::with_labels(&all, old.kind, updated, &labels)?.changes)
 }

@@ -7,10 +7,10 @@ use crate::api::idempotency::RequestId;
 use crate::api::node::join_token;
 use crate::api::redact::token_to_api;
 use crate::auth::request_context;
+use crate::auth::request_context::Scope;
 use crate::consensus::propose::retry::Consistency;
 use crate::membership::managers::manager_addrs;
 use crate::store::State;
-use tonic::{Request, Response};
 use weft_pki::TokenSecret;
 use weft_proto::convert::ConvertError;
 use weft_proto::{Role, wire};
@@ -18,9 +18,9 @@ use weft_proto::{Role, wire};
 /// Returns the default join token of a role, after rotating it if requested.
 pub(in crate::api) async fn get(
     api: &ControlService,
-    request: Request<wire::GetJoinTokenRequest>,
+    _: &Scope,
+    request: wire::GetJoinTokenRequest,
 ) -> RpcResult<wire::GetJoinTokenResponse> {
-    let request = request.into_inner();
     let role = role(request.role)?;
     let view = if request.rotate {
         let secret = TokenSecret::random().map_err(ApiError::Token)?;
@@ -42,18 +42,18 @@ pub(in crate::api) async fn get(
         Some(view) => view,
         None => api.view().await?,
     };
-    Ok(Response::new(wire::GetJoinTokenResponse {
+    Ok(wire::GetJoinTokenResponse {
         token: cluster::token(&view, role)?,
         manager_addrs: manager_addrs(&view).iter().map(ToString::to_string).collect(),
-    }))
+    })
 }
 
 /// Creates a join token with its own limits.
 pub(in crate::api) async fn create(
     api: &ControlService,
-    request: Request<wire::CreateJoinTokenRequest>,
+    _: &Scope,
+    request: wire::CreateJoinTokenRequest,
 ) -> RpcResult<wire::CreateJoinTokenResponse> {
-    let request = request.into_inner();
     let order = join_token::TokenRequest::read(role(request.role)?, request)?;
     let secret = TokenSecret::random().map_err(ApiError::Token)?;
     let now = api.now();
@@ -66,43 +66,46 @@ pub(in crate::api) async fn create(
         None => api.view().await?,
     };
     let stored = view.join_token(created.token.id);
-    Ok(Response::new(wire::CreateJoinTokenResponse {
+    Ok(wire::CreateJoinTokenResponse {
         token: created.text,
         made: Some(token_to_api(stored.map_or(&created.token, |token| &**token))),
         manager_addrs: manager_addrs(&view).iter().map(ToString::to_string).collect(),
-    }))
+    })
 }
 
 /// Lists join tokens without their secrets.
 pub(in crate::api) async fn list(
     api: &ControlService,
-    _: Request<wire::ListJoinTokensRequest>,
+    _: &Scope,
+    _: wire::ListJoinTokensRequest,
 ) -> RpcResult<wire::ListJoinTokensResponse> {
     let tokens = join_token::list(&*api.view().await?);
-    Ok(Response::new(wire::ListJoinTokensResponse {
+    Ok(wire::ListJoinTokensResponse {
         tokens: tokens.iter().map(|token| token_to_api(token)).collect(),
         now_ms: api.now().as_millis(),
-    }))
+    })
 }
 
 /// Revokes a join token.
 pub(in crate::api) async fn remove(
     api: &ControlService,
-    request: Request<wire::RemoveJoinTokenRequest>,
+    _: &Scope,
+    request: wire::RemoveJoinTokenRequest,
 ) -> RpcResult<wire::RemoveJoinTokenResponse> {
-    let target = request.into_inner().target;
+    let target = request.target;
     let remove = |state: &State| join_token::remove(state, &target);
     let id = api.transact(remove).await?.outcome;
     tracing::info!(token = %id, "join token removed");
-    Ok(Response::new(wire::RemoveJoinTokenResponse { id: id.to_string() }))
+    Ok(wire::RemoveJoinTokenResponse { id: id.to_string() })
 }
 
 /// Accepts or rejects a waiting node.
 pub(in crate::api) async fn decide_node(
     api: &ControlService,
-    request: Request<wire::DecideNodeRequest>,
+    _: &Scope,
+    request: wire::DecideNodeRequest,
 ) -> RpcResult<wire::DecideNodeResponse> {
-    let wire::DecideNodeRequest { target, accept } = request.into_inner();
+    let wire::DecideNodeRequest { target, accept } = request;
     let now = api.now();
     let decide = |state: &State| {
         let decision = join_token::decide(state, &target, accept, now)?;
@@ -112,7 +115,7 @@ pub(in crate::api) async fn decide_node(
     };
     let join_token::DecidedNode { id, hostname, role, token } = api.transact(decide).await?.outcome;
     tracing::info!(node = %id, hostname, %role, %token, accept, "approval of a waiting node decided");
-    Ok(Response::new(wire::DecideNodeResponse { node_id: id.to_string(), hostname }))
+    Ok(wire::DecideNodeResponse { node_id: id.to_string(), hostname })
 }
 
 fn role(number: i32) -> Result<Role, ApiError> {

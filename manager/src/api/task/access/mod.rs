@@ -7,7 +7,7 @@ mod target;
 
 use crate::agents::Unreachable;
 use crate::agents::access::{AgentLink, Frames, relay};
-use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::control_service::{ControlService, RpcResult, with_scope};
 use crate::api::error::ApiError;
 use crate::auth::request_context::Scope;
 use crate::store::State;
@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Status, Streaming};
 use weft_pki::{UserProof, peer_of};
 use weft_proto::access::{AccessOperation, FRAMES};
 use weft_proto::object::Task;
@@ -36,6 +36,7 @@ const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(10);
 pub(in crate::api) struct AccessClient {
     /// Frames from the client.
     pub(in crate::api) frames: Frames,
+    pub(in crate::api) scope: Scope,
     /// The authenticated user; `None` for root on a manager.
     pub(in crate::api) proof: Option<Arc<UserProof>>,
 }
@@ -46,22 +47,20 @@ pub(in crate::api) async fn open(
     request: Request<Streaming<wire::AccessFrame>>,
 ) -> RpcResult<Frames> {
     let proof = peer_of(request.extensions()).and_then(|peer| peer.user);
-    let frames = request.into_inner().boxed();
-    let response = api.open_access(AccessClient { frames, proof }).await?;
-    Ok(Response::new(response))
+    let (scope, frames) = with_scope(request)?;
+    api.open_access(AccessClient { frames: frames.boxed(), scope, proof }).await
 }
 
 impl ControlService {
     /// Implements [`open`] independently of the transport.
-    pub(in crate::api) async fn open_access(
-        &self,
-        mut client: AccessClient,
-    ) -> Result<Frames, Status> {
+    pub(in crate::api) async fn open_access(&self, mut client: AccessClient) -> RpcResult<Frames> {
         let first = timeout(FIRST_FRAME_TIMEOUT, client.frames.next())
             .await
             .map_err(|_| Status::deadline_exceeded("timed out waiting for the first frame"))?;
         let Some(Kind::Start(start)) = first.transpose()?.and_then(|frame| frame.kind) else {
-            return Err(Status::invalid_argument("the first frame must specify the operation"));
+            return Err(
+                Status::invalid_argument("the first frame must specify the operation").into()
+            );
         };
         let target = start.target.clone();
         let order = AccessOperation::try_from(start).map_err(ApiError::Field)?;
@@ -76,10 +75,10 @@ impl ControlService {
             | AccessOperation::WriteFiles { .. } => {
                 let view = self.view().await?;
                 let (task, node) = match order == AccessOperation::Attach {
-                    true => waiting_task(&view, &Scope::current(), &target)?,
-                    false => find(&view, &target)?,
+                    true => waiting_task(&view, &client.scope, &target)?,
+                    false => find(&view, &client.scope, &target)?,
                 };
-                check_permitted(&view, &Scope::current(), &task, &order)?;
+                check_permitted(&view, &client.scope, &task, &order)?;
                 let link = self.link(&view, &task, node).await?;
                 let record = AccessRecord::begin(self, &task, &order).await?;
                 let unlimited = CancellationToken::new();
@@ -94,11 +93,11 @@ impl ControlService {
         mut client: AccessClient,
         target: &str,
         ports: &[u16],
-    ) -> Result<Frames, Status> {
+    ) -> RpcResult<Frames> {
         let view = self.view().await?;
-        let (task, _) = find(&view, target)?;
+        let (task, _) = find(&view, &client.scope, target)?;
         let order = AccessOperation::Forward(ports.to_vec());
-        check_permitted(&view, &Scope::current(), &task, &order)?;
+        check_permitted(&view, &client.scope, &task, &order)?;
         let record = AccessRecord::begin(self, &task, &order).await?;
         let (number, ports) = (self.bits(), ports.to_vec());
         let ticket = self.tickets.issue(number, target, ports, task.id);
@@ -109,7 +108,7 @@ impl ControlService {
             source: None,
         });
         let (to_client, response) = mpsc::channel(FRAMES);
-        let permissions = CallerPermissions::current(client.proof.as_deref(), task.id, &order);
+        let permissions = CallerPermissions::new(&client, task.id, &order);
         let (store, stop) = (self.replica.store.clone(), self.replica.stop.clone());
         tokio::spawn(async move {
             let began = Instant::now();
@@ -137,14 +136,14 @@ impl ControlService {
         order: &AccessOperation,
         port: u16,
         ticket: &str,
-    ) -> Result<Frames, Status> {
+    ) -> RpcResult<Frames> {
         let refused = |error: crate::agents::access::BadTicket| {
             Status::failed_precondition(error.to_string())
         };
         let (target, ended) = self.tickets.check(ticket, port).map_err(refused)?;
         let view = self.replica.store.view();
-        let (task, node) = find(&view, &target)?;
-        check_permitted(&view, &Scope::current(), &task, order)?;
+        let (task, node) = find(&view, &client.scope, &target)?;
+        check_permitted(&view, &client.scope, &task, order)?;
         if !self.tickets.is_recorded(ticket, task.id) {
             AccessRecord::begin(self, &task, &AccessOperation::Forward(vec![port])).await?;
             self.tickets.recorded(ticket, task.id);
@@ -186,7 +185,7 @@ impl ControlService {
         order: &AccessOperation,
         ended: CancellationToken,
         record: Option<AccessRecord>,
-    ) -> Result<Frames, Status> {
+    ) -> RpcResult<Frames> {
         let start = Kind::Start(wire::AccessStart {
             target: task.id.to_string(),
             kind: Some(order.into()),
@@ -194,7 +193,7 @@ impl ControlService {
         // If the agent is gone, the relay reports it.
         let _ = link.to_agent.send(start.into()).await;
         let (to_client, response) = mpsc::channel(FRAMES);
-        let permissions = CallerPermissions::current(client.proof.as_deref(), task.id, order);
+        let permissions = CallerPermissions::new(&client, task.id, order);
         let (store, stop) = (self.replica.store.clone(), self.replica.stop.clone());
         let resumable = *order == AccessOperation::Attach
             && task.spec.options.attached.is_some_and(|streams| streams.resumable);
@@ -223,8 +222,8 @@ impl ControlService {
 }
 
 /// Finds a running task, and checks that its node supports access.
-fn find(state: &State, target: &str) -> Result<(Arc<Task>, NodeId), Status> {
-    let task = running_task(state, &Scope::current(), target)?;
+fn find(state: &State, scope: &Scope, target: &str) -> RpcResult<(Arc<Task>, NodeId)> {
+    let task = running_task(state, scope, target)?;
     let node = check_node(state, &task)?;
     Ok((task, node))
 }

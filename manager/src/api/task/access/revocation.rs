@@ -2,12 +2,12 @@
 
 use crate::api::error::ApiError;
 use crate::api::task;
+use crate::api::task::access::AccessClient;
+use crate::auth::admission;
 use crate::auth::request_context::{Grant, Scope};
-use crate::auth::{admission, request_context};
 use crate::store::{State, Store};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
-use weft_pki::UserProof;
 use weft_proto::TaskId;
 use weft_proto::access::AccessOperation;
 use weft_proto::object::{KeyDigest, Task};
@@ -39,13 +39,12 @@ pub(super) struct CallerPermissions {
 
 impl CallerPermissions {
     /// Reads the permissions of the current request's caller.
-    pub(super) fn current(
-        proof: Option<&UserProof>,
-        task: TaskId,
-        order: &AccessOperation,
-    ) -> Self {
-        let key = proof.map(|proof| proof.key);
-        CallerPermissions { user: key.zip(request_context::grant()), task, order: order.clone() }
+    pub(super) fn new(client: &AccessClient, task: TaskId, order: &AccessOperation) -> Self {
+        let user = match (&client.proof, &client.scope) {
+            (Some(proof), Scope::User(grant)) => Some((proof.key, grant.clone())),
+            _ => None,
+        };
+        CallerPermissions { user, task, order: order.clone() }
     }
 
     /// Checks whether the permissions are still valid.
@@ -57,7 +56,7 @@ impl CallerPermissions {
             .user(grant.user)
             .is_some_and(|known| known.key == *key && Grant::of(known).same_permissions(grant));
         // A service may be moved to another stack, and access may become strict.
-        let scope = Scope::of(grant.clone());
+        let scope = Scope::User(grant.clone());
         let permitted = |task: &Task| {
             task::in_scope(state, &scope, task)
                 && check_permitted(state, &scope, task, &self.order).is_ok()

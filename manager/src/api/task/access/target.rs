@@ -122,7 +122,7 @@ mod tests {
     }
 
     fn found(target: &str) -> Result<weft_proto::TaskId, String> {
-        running_task(&world(), &Scope::default(), target)
+        running_task(&world(), &Scope::Root, target)
             .map(|task| task.id)
             .map_err(|error| error.to_string())
     }

@@ -17,6 +17,7 @@ impl World {
     fn founder(&mut self, node: &Node) -> RecoveringNode {
         RecoveringNode {
             node: node.id,
+            actor: |_, _, _| None,
             description: node.description.clone(),
             data_addr: node.data_addr,
             advertise_addr: (node.data_addr, 2377).into(),

@@ -70,7 +70,7 @@ impl User {
 
     /// Updates a service, or rolls it back. Without force, it must keep the records that it has.
     fn replace(&mut self, old: &Service, spec: Option<&ServiceSpec>) {
-        let (view, scope, force) = (self.world.view(), Scope::default(), self.chance(50));
+        let (view, scope, force) = (self.world.view(), Scope::Root, self.chance(50));
         let name = old.spec.name.as_str();
         let mounts = |spec: &ServiceSpec| volumes(&Task::planned(old.id, spec, 1));
         self.say(format!("release {name} with {:?}, forced: {force}", spec.map(mounts)));

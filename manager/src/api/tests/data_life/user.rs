@@ -233,7 +233,7 @@ impl User {
         self.world.write(vec![Change::remove(Service::clone(old))]);
         self.settle();
         for name in SERVICES[usize::from(number) - 1].iter().filter(|_| with_volumes) {
-            let removed = volume::remove(&self.world.view(), &Scope::default(), name, false);
+            let removed = volume::remove(&self.world.view(), &Scope::Root, name, false);
             if self.apply(removed).is_ok() {
                 self.promises.give_up(&self.world, |_, volume, _| volume == *name);
                 self.promises.accept_any(name);
@@ -251,7 +251,7 @@ impl User {
             ([(key, value)].into(), Vec::new())
         };
         let relabelled =
-            volume::relabel(&self.world.view(), &Scope::default(), name, (&added, &removed));
+            volume::relabel(&self.world.view(), &Scope::Root, name, (&added, &removed));
         drop(self.apply(relabelled));
     }
 
@@ -273,7 +273,7 @@ impl User {
         let (view, id) =
             (self.world.view(), VolumeJobId::from_entropy(self.world.outside.number().into()));
         let planner = Planner { state: &view, id, now: self.world.outside.now };
-        self.apply(job::start(planner, &Scope::default(), node_id(0), &request))?;
+        self.apply(job::start(planner, &Scope::Root, node_id(0), &request))?;
         let until = (*at_ms != 0).then(|| Timestamp::from_millis(*at_ms));
         self.world
             .asked
@@ -364,7 +364,7 @@ impl User {
     fn lose_snapshot(&mut self, key: &(String, String)) {
         self.settle();
         let Some(lost) = self.world.outside.targets.get_mut(key).and_then(Vec::pop) else { return };
-        let listed = backup_target::backups(&self.world.view(), &Scope::default(), &key.1);
+        let listed = backup_target::backups(&self.world.view(), &Scope::Root, &key.1);
         let mut listed = listed.unwrap_or_default().backups.into_iter().filter_map(|it| it.backup);
         let was_own = listed.any(|it| it.snapshot == lost.backup.snapshot && !it.foreign);
         let verified = |user: &User| user.world.outside.counts.get("verified").copied();
@@ -380,7 +380,7 @@ impl User {
     /// Deletes the spare copies on a node, or a backup.
     fn delete_copy(&mut self, name: &str) {
         let listed =
-            backup_target::backups(&self.world.view(), &Scope::default(), name).unwrap_or_default();
+            backup_target::backups(&self.world.view(), &Scope::Root, name).unwrap_or_default();
         if let Some(oldest) =
             listed.backups.into_iter().find_map(|it| it.backup).filter(|_| self.chance(50))
         {
@@ -455,7 +455,7 @@ impl User {
                 if self
                     .apply(data_choice::choose(
                         &view,
-                        &Scope::default(),
+                        &Scope::Root,
                         node,
                         &request,
                         self.world.outside.now,

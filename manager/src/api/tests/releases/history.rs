@@ -1,10 +1,10 @@
 //! What the history has, and where a rollback leads.
 
 use super::world::{World, plain, request, service};
-use crate::api::tests::refused;
+use crate::api::tests::{refused, rpc};
 use crate::fixture::{file, secret, stored_image};
 use crate::images::lookup_and_expiry;
-use tonic::{Code, Request};
+use tonic::Code;
 use weft_proto::command::Change;
 use weft_proto::object::StoredImage;
 use weft_proto::spec::{Image, Mode, TaskSpec};
@@ -92,7 +92,7 @@ async fn kept_releases_keep_their_secrets_until_they_expire_or_are_forgotten() {
             deferred_services: vec!["web".to_owned()],
             ..Default::default()
         };
-        world.api.control.update_secret(Request::new(update)).await.unwrap();
+        world.api.control.update_secret(rpc(update)).await.unwrap();
         world
             .deploy(vec![service("web", "v1", |spec| {
                 spec.task.files = vec![file(&password, version.into())]
@@ -109,7 +109,7 @@ async fn kept_releases_keep_their_secrets_until_they_expire_or_are_forgotten() {
     world.deploy(vec![plain("web", "v2")]).await;
     let remove =
         wire::RemoveMaterialRequest { target: password.id.to_string(), ..Default::default() };
-    world.api.control.remove_secret(Request::new(remove)).await.unwrap();
+    world.api.control.remove_secret(rpc(remove)).await.unwrap();
     refused(
         world.roll_back(0).await,
         Code::FailedPrecondition,
@@ -152,7 +152,7 @@ async fn the_image_of_a_kept_release_neither_expires_nor_is_pruned() {
     let remove = |force| {
         let request =
             wire::RemoveImageRequest { target: old.id.to_string(), force, ..Default::default() };
-        world.api.control.remove_image(Request::new(request))
+        world.api.control.remove_image(rpc(request))
     };
     refused(remove(false).await, Code::FailedPrecondition, &["service web"]);
     remove(true).await.unwrap();

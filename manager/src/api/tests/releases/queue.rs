@@ -1,11 +1,11 @@
 //! Releases that overlap, and the rights with which they run.
 
 use super::world::{World, migrating, plain, request, service};
-use crate::api::tests::refused;
 use crate::api::tests::stack_users::as_user;
+use crate::api::tests::{refused, rpc};
 use crate::auth::request_context::{Origin, RequestContext, serve};
 use crate::fixture::{node, node_id, stack_user};
-use tonic::{Code, Request};
+use tonic::Code;
 use weft_proto::command::Change;
 use weft_proto::object::{Node, NodeState, User};
 use weft_proto::wire;
@@ -113,7 +113,8 @@ async fn each_step_has_the_rights_that_its_author_has_then() {
     refused(as_user(&world.api, 2, world.submit(first())).await, Code::PermissionDenied, &["blog"]);
     as_user(&world.api, 1, world.submit(first())).await.unwrap();
     let list = wire::ListReleasesRequest { stack: "shop".to_owned(), number: 0 };
-    let listed = as_user(&world.api, 2, world.api.control.list_releases(Request::new(list))).await;
+    let listed =
+        as_user(&world.api, 2, async { world.api.control.list_releases(rpc(list)).await }).await;
     refused(listed, Code::PermissionDenied, &["blog"]);
     world.pass(3).await;
     let author = User::clone(world.api.fake.view().user(stack_user(1, "shop", &[]).id).unwrap());
@@ -130,8 +131,7 @@ async fn a_stack_that_does_not_fit_into_a_record_is_left_to_the_client() {
             spec.task.env = vec![format!("A={}", "x".repeat(100_000))]
         })
     };
-    let submitted =
-        world.api.control.submit_release(Request::new(request((0..4).map(large).collect())));
+    let submitted = world.api.control.submit_release(rpc(request((0..4).map(large).collect())));
     assert!(submitted.await.unwrap().into_inner().too_large);
     assert_eq!(world.history().await, []);
 }
@@ -144,7 +144,7 @@ async fn the_audit_log_has_the_commands_and_the_steps() {
     world.pass(1).await;
     serve(caller(), world.command(Action::Cancel, 0)).await.unwrap();
     let back = wire::RollbackStackRequest { stack: "shop".to_owned(), ..Default::default() };
-    serve(caller(), world.api.control.rollback_stack(Request::new(back))).await.unwrap();
+    serve(caller(), world.api.control.rollback_stack(rpc(back))).await.unwrap();
     let view = world.api.fake.view();
     assert_eq!(
         Vec::from_iter(

@@ -1,11 +1,11 @@
 //! A cluster of one node whose tasks do what their command says, in virtual time.
 
 use crate::api::release::leader_loop::LastChecks;
-use crate::api::tests::{Harness, harness};
+use crate::api::tests::{Harness, harness, rpc};
 use crate::fixture::{self, TaskFixture};
 use crate::leader::Planner;
 use std::sync::atomic::Ordering;
-use tonic::{Request, Status};
+use tonic::Status;
 use weft_proto::command::Change;
 use weft_proto::object::{Object, Service, StackRelease, Task};
 use weft_proto::spec::{Mode, RestartCondition, STACK_LABEL, ServiceSpec, TaskSpec, UpdateOrder};
@@ -147,7 +147,7 @@ impl World {
     }
 
     pub(super) async fn submit(&self, request: wire::SubmitReleaseRequest) -> Result<u64, Status> {
-        Ok(self.api.control.submit_release(Request::new(request)).await?.into_inner().number)
+        Ok(self.api.control.submit_release(rpc(request)).await?.into_inner().number)
     }
 
     /// Returns the state in which a release of these services comes to rest.
@@ -176,7 +176,7 @@ impl World {
     ) -> Result<wire::RollbackStackResponse, Status> {
         let request =
             wire::RollbackStackRequest { stack: "shop".to_owned(), to, ..Default::default() };
-        let response = self.api.control.rollback_stack(Request::new(request)).await?.into_inner();
+        let response = self.api.control.rollback_stack(rpc(request)).await?.into_inner();
         assert_eq!(self.finish(response.number).await, "succeeded", "{:#?}", self.history().await);
         Ok(response)
     }
@@ -188,12 +188,12 @@ impl World {
             action: action.into(),
             ..Default::default()
         };
-        Ok(self.api.control.update_release(Request::new(request)).await?.into_inner().number)
+        Ok(self.api.control.update_release(rpc(request)).await?.into_inner().number)
     }
 
     pub(super) async fn history(&self) -> Vec<wire::ReleaseListing> {
         let request = wire::ListReleasesRequest { stack: "shop".to_owned(), number: 0 };
-        self.api.control.list_releases(Request::new(request)).await.unwrap().into_inner().releases
+        self.api.control.list_releases(rpc(request)).await.unwrap().into_inner().releases
     }
 
     pub(super) async fn release(&self, number: u64) -> wire::ReleaseListing {
@@ -224,6 +224,6 @@ impl World {
     }
 
     pub(super) async fn configure(&self, request: wire::UpdateClusterRequest) {
-        self.api.control.update_cluster(Request::new(request)).await.unwrap();
+        self.api.control.update_cluster(rpc(request)).await.unwrap();
     }
 }

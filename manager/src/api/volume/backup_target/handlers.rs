@@ -11,7 +11,7 @@ use crate::store::State;
 use crate::volumes::jobs;
 use crate::volumes::jobs::Planner;
 use std::time::Duration;
-use tonic::{Request, Response, Status};
+use tonic::Status;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::ObjectKey;
 use weft_proto::{BackupTargetId, Hex, SecretText, VolumeJobId, wire};
@@ -22,9 +22,9 @@ const KEY_PREFIX: &str = "WEFTBACKUP-1-";
 /// Adds a target.
 pub(in crate::api) async fn add_target(
     api: &ControlService,
-    request: Request<wire::AddBackupTargetRequest>,
+    _: &Scope,
+    request: wire::AddBackupTargetRequest,
 ) -> RpcResult<wire::AddBackupTargetResponse> {
-    let request = request.into_inner();
     let bits = RequestId::read(&request.request_id)?.object("add backup target", || api.bits());
     let (target, id) = (BackupTargetId::from_entropy(bits), VolumeJobId::from_entropy(bits));
     let mut random = zeroize::Zeroizing::new([0; 32]);
@@ -36,7 +36,7 @@ pub(in crate::api) async fn add_target(
         backup_target::add(Planner { state, id, now: api.now() }, (target, &key), &request)
     };
     let recovery_key = api.transact(add).await?.outcome.expose().to_owned();
-    Ok(Response::new(wire::AddBackupTargetResponse { job_id: id.to_string(), recovery_key }))
+    Ok(wire::AddBackupTargetResponse { job_id: id.to_string(), recovery_key })
 }
 
 /// Gives the agent of a new cluster's manager a moment to connect, for scripts that add a target at once.
@@ -54,9 +54,9 @@ async fn wait_for_manager(api: &ControlService) -> Result<(), ApiError> {
 /// Changes a target.
 pub(in crate::api) async fn update_target(
     api: &ControlService,
-    request: Request<wire::UpdateBackupTargetRequest>,
+    _: &Scope,
+    request: wire::UpdateBackupTargetRequest,
 ) -> RpcResult<wire::UpdateBackupTargetResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update backup target");
     let name = &request.target;
     if request.forget_missing {
@@ -68,53 +68,57 @@ pub(in crate::api) async fn update_target(
     }
     let update = |state: &State| backup_target::update(state, &request, api.now());
     api.transact_idempotent(id, Consistency::Linearizable, update).await?;
-    Ok(Response::new(wire::UpdateBackupTargetResponse { name: request.target }))
+    Ok(wire::UpdateBackupTargetResponse { name: request.target })
 }
 
 /// Returns the recovery key of a target, once the audit log has a record of that.
 pub(in crate::api) async fn recovery_key(
     api: &ControlService,
-    request: Request<wire::GetRecoveryKeyRequest>,
+    _: &Scope,
+    request: wire::GetRecoveryKeyRequest,
 ) -> RpcResult<wire::GetRecoveryKeyResponse> {
     let view = api.view().await?;
-    let target = backup_target::find(&view, &request.get_ref().target)?;
+    let target = backup_target::find(&view, &request.target)?;
     request_context::set_summary(format!("read the recovery key of backup target {}", target.name));
     // A transaction that changes nothing still leaves its actor in the audit log.
     let record =
         Change::Guard { key: ObjectKey::BackupTarget(target.id), expect: Precondition::Any };
     api.proposer.propose(vec![record]).await.map_err(ApiError::from)?;
     let recovery_key = target.recovery_key.expose().to_owned();
-    Ok(Response::new(wire::GetRecoveryKeyResponse { recovery_key }))
+    Ok(wire::GetRecoveryKeyResponse { recovery_key })
 }
 
 /// Removes a target.
 pub(in crate::api) async fn remove_target(
     api: &ControlService,
-    request: Request<wire::RemoveBackupTargetRequest>,
+    _: &Scope,
+    request: wire::RemoveBackupTargetRequest,
 ) -> RpcResult<wire::RemoveBackupTargetResponse> {
-    let wire::RemoveBackupTargetRequest { target, force, request_id } = request.into_inner();
+    let wire::RemoveBackupTargetRequest { target, force, request_id } = request;
     let id = RequestId::read(&request_id)?.command("remove backup target");
     request_context::set_summary(format!("removed backup target {target}"));
     let remove = |state: &State| backup_target::remove(state, &target, force);
     api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
-    Ok(Response::new(wire::RemoveBackupTargetResponse { name: target }))
+    Ok(wire::RemoveBackupTargetResponse { name: target })
 }
 
 /// Lists the targets.
 pub(in crate::api) async fn list_targets(
     api: &ControlService,
-    _: Request<wire::ListBackupTargetsRequest>,
+    scope: &Scope,
+    _: wire::ListBackupTargetsRequest,
 ) -> RpcResult<wire::ListBackupTargetsResponse> {
     let view = api.view().await?;
-    let targets = backup_target::list(&view, &Scope::current(), api.now());
-    Ok(Response::new(wire::ListBackupTargetsResponse { targets }))
+    let targets = backup_target::list(&view, scope, api.now());
+    Ok(wire::ListBackupTargetsResponse { targets })
 }
 
 /// Lists backups.
 pub(in crate::api) async fn list(
     api: &ControlService,
-    request: Request<wire::ListBackupsRequest>,
+    scope: &Scope,
+    request: wire::ListBackupsRequest,
 ) -> RpcResult<wire::ListBackupsResponse> {
     let view = api.view().await?;
-    Ok(Response::new(backup_target::backups(&view, &Scope::current(), &request.get_ref().volume)?))
+    Ok(backup_target::backups(&view, scope, &request.volume)?)
 }

@@ -1,6 +1,6 @@
 //! Defines why a choice between copies is rejected.
 
-use tonic::Status;
+use crate::error_kind::{Classify, ErrorKind};
 use weft_proto::Name;
 use weft_proto::spec::{DataSource, InvalidDataSource};
 
@@ -58,20 +58,19 @@ pub(in crate::api) enum ChoiceError {
     Running { replica: String, service: Name, data: DataSource, node: String },
 }
 
-impl From<ChoiceError> for Status {
-    fn from(error: ChoiceError) -> Status {
-        let text = error.to_string();
-        match error {
+impl Classify for ChoiceError {
+    fn kind(&self) -> ErrorKind {
+        match self {
             ChoiceError::Source(_)
             | ChoiceError::InvalidReplica(_)
             | ChoiceError::NotMounted { .. }
             | ChoiceError::NoReplicas(_)
-            | ChoiceError::Ambiguous { .. } => Status::invalid_argument(text),
+            | ChoiceError::Ambiguous { .. } => ErrorKind::InvalidArgument,
             ChoiceError::OlderNode { .. }
             | ChoiceError::Unused { .. }
             | ChoiceError::NoData { .. }
             | ChoiceError::Down { .. }
-            | ChoiceError::Running { .. } => Status::failed_precondition(text),
+            | ChoiceError::Running { .. } => ErrorKind::FailedPrecondition,
         }
     }
 }

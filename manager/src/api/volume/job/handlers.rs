@@ -11,31 +11,30 @@ use crate::store::State;
 use crate::volumes::jobs::Planner;
 use crate::volumes::{current_copies, jobs, mounts_volume};
 use std::time::Duration;
-use tonic::{Request, Response};
 use weft_proto::{VolumeJobId, wire};
 
 /// Starts a job.
 pub(in crate::api) async fn start(
     api: &ControlService,
-    request: Request<wire::StartVolumeJobRequest>,
+    scope: &Scope,
+    request: wire::StartVolumeJobRequest,
 ) -> RpcResult<wire::StartVolumeJobResponse> {
-    let request = request.into_inner();
     let bits = RequestId::read(&request.request_id)?.object("start volume job", || api.bits());
-    let (id, scope) = (VolumeJobId::from_entropy(bits), Scope::current());
+    let id = VolumeJobId::from_entropy(bits);
     if matches!(request.action.as_str(), "backup" | "move") {
         wait_for_first_report(api, &request.volumes).await?;
     }
     let start = |state: &State| {
         let planner = Planner { state, id, now: api.now() };
-        let decision = job::start(planner, &scope, api.members.this_node(), &request)?;
+        let decision = job::start(planner, scope, api.members.this_node(), &request)?;
         let trial = if request.dry_run { "dry run of the " } else { "" };
         let (job, dumps) = (&decision.outcome, jobs::audited_dumps(state, &decision.outcome));
         request_context::set_summary(format!("started the {trial}{}{dumps}", job.describe()));
-        let outcome = job::listing(state, &scope, &decision.outcome, planner.now);
+        let outcome = job::listing(state, scope, &decision.outcome, planner.now);
         Ok(Decision { changes: decision.changes, outcome })
     };
     let job = Some(api.transact(start).await?.outcome);
-    Ok(Response::new(wire::StartVolumeJobResponse { job }))
+    Ok(wire::StartVolumeJobResponse { job })
 }
 
 /// Gives the node of a volume a moment to report its first write, for scripts that fill and then copy it.
@@ -58,13 +57,12 @@ async fn wait_for_first_report(api: &ControlService, names: &[String]) -> Result
 /// Cancels a job.
 pub(in crate::api) async fn cancel(
     api: &ControlService,
-    request: Request<wire::CancelVolumeJobRequest>,
+    scope: &Scope,
+    request: wire::CancelVolumeJobRequest,
 ) -> RpcResult<wire::CancelVolumeJobResponse> {
-    let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("cancel volume job");
-    let scope = Scope::current();
     let cancel = |state: &State| -> Result<_, ApiError> {
-        let job = job::find(state, &scope, &request.target)?;
+        let job = job::find(state, scope, &request.target)?;
         let Decision { changes, outcome: warnings } =
             job::cancel(state, job, &request.target, api.now())?;
         request_context::set_summary(match warnings.as_slice() {
@@ -78,18 +76,19 @@ pub(in crate::api) async fn cancel(
     };
     let (response, _) =
         api.transact_idempotent(id, Consistency::Linearizable, cancel).await?.parts();
-    Ok(Response::new(response.unwrap_or_default()))
+    Ok(response.unwrap_or_default())
 }
 
 /// Lists jobs, or returns one.
 pub(in crate::api) async fn list(
     api: &ControlService,
-    request: Request<wire::ListVolumeJobsRequest>,
+    scope: &Scope,
+    request: wire::ListVolumeJobsRequest,
 ) -> RpcResult<wire::ListVolumeJobsResponse> {
-    let (view, scope) = (api.view().await?, Scope::current());
-    let jobs = match request.get_ref().job_id.as_str() {
-        "" => job::list(&view, &scope, api.now()),
-        id => vec![job::listing(&view, &scope, job::find(&view, &scope, id)?, api.now())],
+    let view = api.view().await?;
+    let jobs = match request.job_id.as_str() {
+        "" => job::list(&view, scope, api.now()),
+        id => vec![job::listing(&view, scope, job::find(&view, scope, id)?, api.now())],
     };
-    Ok(Response::new(wire::ListVolumeJobsResponse { jobs }))
+    Ok(wire::ListVolumeJobsResponse { jobs })
 }

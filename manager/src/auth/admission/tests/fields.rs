@@ -214,7 +214,7 @@ fn every_restricted_field_is_refused_on_every_way_to_a_spec() {
         let Refused(probe) = decision else { continue };
         let spec = || service(1, "shop", probe).spec;
         assert!(create(&state, probe).is_err(), "{field}");
-        assert!(admission::update(&state, &Scope::default(), &old, spec()).is_ok(), "{field}");
+        assert!(admission::update(&state, &Scope::Root, &old, spec()).is_ok(), "{field}");
         // A service cannot be renamed, and the image is the one that it has.
         if !["ServiceSpec.name", "Image.pull"].contains(&field) {
             assert!(admission::update(&state, &bob(), &old, spec()).is_err(), "{field}");

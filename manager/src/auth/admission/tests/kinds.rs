@@ -46,7 +46,7 @@ fn placeholders_do_not_lead_to_the_volume_of_another_slot_or_node() {
 fn a_later_stack_does_not_store_its_data_under_a_name_that_was_taken_first() {
     let waiting = service(1, "shop", |spec| mount_volume(spec, "shop_uk_a", |_| ()));
     let state = world(STRICT, &[], vec![waiting.into(), volume(2, "shop_uk_b", labels("shop"))]);
-    for caller in [Scope::default(), Scope::stack(name("shop_uk"))] {
+    for caller in [Scope::Root, Scope::stack(name("shop_uk"))] {
         for (volume, free) in [("shop_uk_a", false), ("shop_uk_b", false), ("shop_uk_c", true)] {
             let new = service(2, "shop_uk", |spec| mount_volume(spec, volume, |_| ()));
             let admitted = admission::create(&state, &caller, new.id, new.spec, None);
@@ -196,7 +196,7 @@ fn an_image_is_confined_if_the_user_of_a_stack_chose_it() {
         spec.task.force_update += 1;
         admission::update(&state, caller, &old, spec).unwrap().into_spec().task.has_confined_image()
     };
-    let (theirs, own, admin) = ("r.test/blog/app:1", "r.test/shop/app:1", Scope::default());
+    let (theirs, own, admin) = ("r.test/blog/app:1", "r.test/shop/app:1", Scope::Root);
     assert!(after(&bob(), ("nginx", false), theirs));
     assert!(after(&bob(), (theirs, false), "r.test/blog/app:2"));
     assert!(!after(&bob(), (theirs, false), theirs));

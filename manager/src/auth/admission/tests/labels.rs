@@ -94,7 +94,7 @@ fn every_restricted_label_is_refused_on_every_way_to_a_spec() {
         }
         let state = world(STRICT, &[], vec![old.clone().into()]);
         assert!(admission::update(&state, &bob(), &old, old.spec.clone()).is_ok(), "{label:?}");
-        let admin = Scope::default();
+        let admin = Scope::Root;
         assert!(admission::update(&state, &admin, &old, spec.clone()).is_ok(), "{label:?}");
         assert!(create(&state, |new| new.clone_from(&spec)).is_err(), "{label:?}");
         assert!(admission::update(&state, &bob(), &old, spec.clone()).is_err(), "{label:?}");

@@ -55,11 +55,11 @@ fn what_an_admin_gave_needs_no_allowance_until_the_stack_changes_the_tasks() {
         admission::update(&state, scope, &old, spec).unwrap().into_spec()
     };
     let restart: fn(&mut ServiceSpec) = |spec| spec.task.force_update += 1;
-    let given = update(&Scope::default(), &service(1, "shop", |_| ()).spec, to_all_nodes);
+    let given = update(&Scope::Root, &service(1, "shop", |_| ()).spec, to_all_nodes);
     assert_eq!(access(&update(&bob(), &given, restart), &[]), NodeAccess::All);
     let changed = update(&bob(), &given, |spec| spec.task.env.push("A=b".to_owned()));
     assert_eq!(access(&changed, &[]), NodeAccess::None);
-    assert_eq!(access(&update(&Scope::default(), &changed, restart), &[]), NodeAccess::None);
+    assert_eq!(access(&update(&Scope::Root, &changed, restart), &[]), NodeAccess::None);
 }
 
 #[test]
