@@ -1,10 +1,10 @@
 //! Maps internal errors to gRPC status codes.
 
-use crate::api::error::ApiError;
-use crate::ca::CaError;
 use crate::consensus::propose::ProposeError;
-use crate::error_kind::{Classify, ErrorKind};
 use tonic::{Code, Status};
+use weft_commands::enrollment::error::CaError;
+use weft_commands::error::ApiError;
+use weft_commands::error_kind::{Classify, ErrorKind};
 
 impl Classify for ProposeError {
     fn kind(&self) -> ErrorKind {

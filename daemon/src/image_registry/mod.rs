@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use serde::Deserialize;
 use std::time::Duration;
 use weft_cli::environment;
-use weft_manager::api::FoundImage;
+use weft_commands::image::digest::FoundImage;
 use weft_proto::login::{Credentials, LoginScope};
 use weft_proto::spec::{Digest, ImageRef};
 use weft_runtime::engine::registry::{CredentialHelpers, Failure, FailureKind, RegistryConfig};

@@ -8,10 +8,9 @@ use crate::node::paths::{Paths, copy_dir};
 use anyhow::{Context, bail};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use weft_manager::auth::request_context;
-use weft_manager::membership::recovery::{
-    RecoveredCluster, RecoveringNode, StoppedManager, create_log, read_offline_state, take_over,
-};
+use weft_commands::recovery::takeover::{RecoveredCluster, RecoveringNode, take_over};
+use weft_manager::membership::recovery::{StoppedManager, create_log, read_offline_state};
+use weft_manager::request_context;
 use weft_manager::run::Manager;
 use weft_proto::wire;
 

@@ -24,6 +24,7 @@ use tokio::sync::{Mutex, Notify, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
+use weft_manager::acme::http_client;
 use weft_manager::run::{Manager, ManagerConfig, Vault};
 use weft_pki::{Keystore, LiveCredentials, NodeIdentity};
 use weft_proto::metrics::{Registration, Registry};
@@ -199,9 +200,7 @@ impl NodeHandle {
             image_dir: self.config.paths.images(),
             images: Some(self.images.clone()),
             upstream: Some(self.images.clone()),
-            authorities: Arc::new(weft_manager::http_routing::acme::HttpsClients(
-                weft_cli::environment::variable,
-            )),
+            authorities: Arc::new(http_client::HttpsClients(weft_cli::environment::variable)),
             metrics: self.metrics.clone(),
             answering: self.answering.subscribe(),
         })

@@ -4,7 +4,7 @@ use crate::node::handle::NodeHandle;
 use crate::node::restore::receive;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
-use weft_manager::auth::request_context;
+use weft_manager::request_context;
 use weft_proto::wire;
 use weft_proto::wire::local_server::Local;
 use zeroize::Zeroizing;

@@ -6,13 +6,14 @@ use crate::node::node_file::NodeFile;
 use anyhow::{Context, bail};
 use futures::StreamExt;
 use tonic::{Status, Streaming};
-use weft_manager::auth::request_context;
-use weft_manager::ca::certify;
-use weft_manager::membership::recovery::{
-    RecoveredCluster, RecoveringNode, create_log, take_over, take_over_alone,
+use weft_commands::recovery::takeover::{
+    RecoveredCluster, RecoveringNode, take_over, take_over_alone,
 };
-use weft_manager::store::State;
-use weft_manager::volumes::jobs::{RestoreSource, from_backup, restore_everything};
+use weft_core::store::State;
+use weft_core::volume_jobs::{RestoreSource, from_backup, restore_everything};
+use weft_manager::ca::certify;
+use weft_manager::membership::recovery::create_log;
+use weft_manager::request_context;
 use weft_pki::LiveCredentials;
 use weft_proto::backup::Backup;
 use weft_proto::convert::read_credentials;

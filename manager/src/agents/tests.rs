@@ -3,10 +3,10 @@
 use crate::agents::Unreachable::{NoSession, OlderManager, Silent};
 use crate::agents::lookup::RETRY_FOR;
 use crate::agents::{Peers, Unreachable, reach};
-use crate::fixture::node_id;
 use futures::future::ready;
 use tokio::time::Instant;
 use tonic::transport::Channel;
+use weft_core::fixture::node_id;
 use weft_proto::NodeId;
 
 #[derive(Default)]

@@ -1,8 +1,8 @@
 //! Runs long computations without blocking the async runtime's worker thread.
 
-use crate::store::State;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
+use weft_core::store::State;
 
 /// Scanning this many tasks and nodes takes about a millisecond, a small fraction of a heartbeat interval.
 const LARGE_TASK_COUNT: usize = 1_000;
@@ -23,8 +23,8 @@ pub(super) fn block_in_place_if_large<T>(state: &State, make: impl FnOnce() -> T
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{service, state, task};
     use std::sync::mpsc;
+    use weft_core::fixture::{service, state, task};
 
     fn large() -> State {
         let web = service(1, 1);

@@ -1,27 +1,31 @@
 //! Defines the control service and the helpers that its RPC handlers share.
 
+use crate::acme::http_client::{AuthorityClients, NoAuthorities};
 use crate::agents::access::{ClusterAccess, Tickets};
 use crate::agents::logs::LogSource;
 use crate::agents::trace::ClusterTraces;
-use crate::api::error::ApiError;
 use crate::api::image::registry_timeout::RegistryTimeouts;
-use crate::api::{ImageRegistries, ManagerLocks, Members, Replica, lookup};
-use crate::auth::request_context::Scope;
+use crate::api::{ManagerLocks, Replica};
 use crate::auth::users::UserService;
+use crate::blobs::Blobs;
 use crate::consensus::propose::Proposer;
 use crate::consensus::propose::retry::{
-    Committed, Consistency, Decision, Idempotent, transact, transact_idempotent,
+    Committed, Consistency, Idempotent, transact, transact_idempotent,
 };
-use crate::entropy::Entropy;
 use crate::grpc_status::RpcError;
-use crate::http_routing::acme::{AuthorityClients, NoAuthorities};
-use crate::images::blobs::Blobs;
-use crate::problems::Judge;
-use crate::store::{State, View};
+use crate::judge::Judge;
+use crate::membership::members::Members;
+use crate::registries::ImageRegistries;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use tonic::{Request, Status};
+use weft_commands::error::ApiError;
+use weft_commands::lookup;
+use weft_core::caller::Scope;
+use weft_core::entropy::Entropy;
+use weft_core::store::{State, View};
+use weft_core::transaction::Decision;
 use weft_proto::time::{Clock, Timestamp};
 use weft_proto::{CommandId, NodeId, ServiceId, wire};
 

@@ -10,42 +10,41 @@
 //! taken.
 
 mod audit;
+mod autolock;
+mod backup_target;
 mod blocking;
+mod ca_rotation;
+mod certificates;
 mod cluster;
 mod control_service;
 mod dry_run;
-pub(crate) mod error;
 mod explain;
-mod feature_gate;
 mod flow_control;
-mod http_routes;
-mod idempotency;
-mod image;
-mod lookup;
+pub mod image;
+mod join_token;
+mod key_rotation;
 mod network;
 mod node;
 mod problem;
 mod public_dns;
 mod receiver;
-mod redact;
+mod registry_login;
 mod release;
 mod replica;
 mod secret_or_config;
 mod server;
 mod service;
-mod size_limit;
 mod stats;
 mod task;
 mod user;
 mod volume;
+mod volume_job;
 mod watch;
 
 #[cfg(test)]
 mod tests;
 
-pub use crate::api::cluster::autolock::handlers::ManagerLocks;
-pub use crate::api::image::digest::{FoundImage, ImageRegistries, RegistryError};
-pub use crate::api::node::members::Members;
+pub use crate::api::autolock::ManagerLocks;
 pub use control_service::ControlService;
 pub use flow_control::FlowControl;
 pub use replica::Replica;

@@ -1,11 +1,12 @@
 //! Waits for this manager's replica of the state to catch up with a revision.
 
-use crate::api::error::ApiError;
-use crate::store::{Store, View};
+use crate::store::Store;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use weft_commands::error::ApiError;
+use weft_core::store::View;
 
 /// Gives access to this manager's replica of the state, which may lag behind the leader's.
 #[derive(Clone, Debug)]

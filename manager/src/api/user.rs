@@ -1,15 +1,15 @@
 //! Handles the RPCs that create, list, update, remove and renew users, and sign them in.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::api::idempotency::RequestId;
-use crate::auth::request_context::Scope;
 use crate::auth::users::UserService;
 use tonic::{Request, Status};
+use weft_commands::idempotency::RequestId;
+use weft_core::caller::Scope;
 use weft_pki::peer_of;
 use weft_proto::console_caller::ConsoleCaller;
 use weft_proto::wire;
 
-pub(in crate::api) async fn create(
+pub(super) async fn create(
     api: &ControlService,
     _: &Scope,
     request: wire::CreateUserRequest,
@@ -20,7 +20,7 @@ pub(in crate::api) async fn create(
     Ok(api.users()?.create(&request, named).await?)
 }
 
-pub(in crate::api) async fn list(
+pub(super) async fn list(
     api: &ControlService,
     _: &Scope,
     request: wire::ListUsersRequest,
@@ -31,7 +31,7 @@ pub(in crate::api) async fn list(
     Ok(wire::ListUsersResponse { users })
 }
 
-pub(in crate::api) async fn update(
+pub(super) async fn update(
     api: &ControlService,
     _: &Scope,
     request: wire::UpdateUserRequest,
@@ -40,7 +40,7 @@ pub(in crate::api) async fn update(
     Ok(api.users()?.update(&request, id).await?)
 }
 
-pub(in crate::api) async fn remove(
+pub(super) async fn remove(
     api: &ControlService,
     _: &Scope,
     request: wire::RemoveUserRequest,
@@ -49,7 +49,7 @@ pub(in crate::api) async fn remove(
     Ok(api.users()?.remove(&target).await?)
 }
 
-pub(in crate::api) async fn renew(
+pub(super) async fn renew(
     api: &ControlService,
     request: Request<wire::RenewUserRequest>,
 ) -> RpcResult<wire::RenewUserResponse> {
@@ -61,7 +61,7 @@ pub(in crate::api) async fn renew(
     Ok(response)
 }
 
-pub(in crate::api) async fn sign_in(
+pub(super) async fn sign_in(
     api: &ControlService,
     request: Request<wire::SignInRequest>,
 ) -> RpcResult<wire::SignInResponse> {
@@ -70,7 +70,7 @@ pub(in crate::api) async fn sign_in(
     Ok(wire::SignInResponse {})
 }
 
-pub(in crate::api) async fn sign_out(
+pub(super) async fn sign_out(
     api: &ControlService,
     request: Request<wire::SignOutRequest>,
 ) -> RpcResult<wire::SignOutResponse> {

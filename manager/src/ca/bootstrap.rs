@@ -1,11 +1,11 @@
 //! Bootstraps a new cluster: creates its root CA, join tokens and first manager.
 
-use crate::ca::addr;
-use crate::ca::enroll::new_node;
-use crate::ca::error::AddressError;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::time::SystemTime;
+use weft_commands::enrollment::addr;
+use weft_commands::enrollment::enroll::new_node;
+use weft_commands::enrollment::error::AddressError;
 use weft_pki::{
     Credentials, CredentialsError, EntropyError, IssueError, JoinToken, KeyError, NodeIdentity,
     PrivateKey, RequestError, Root, RootError, TokenSecret, UnlockKey, certificate_request, issue,

@@ -6,26 +6,15 @@
 //! two default tokens are stored in full, so that they can be shown again; all others are stored as
 //! a digest and shown once.
 
-mod addr;
 mod bootstrap;
-mod enroll;
-mod error;
-mod join_approval;
-mod join_token;
 mod nat_check;
 mod offline_issue;
 mod rate_limit;
-mod reattest;
 mod server;
 
 #[cfg(test)]
 mod tests;
 
-pub(crate) use crate::ca::join_approval::{accept, reject};
 pub use crate::ca::offline_issue::{CertifyError, certify, certify_host};
-pub(crate) use addr::check_advertise;
 pub use bootstrap::{BootstrapError, BootstrapParams, BootstrappedCluster, bootstrap};
-pub(crate) use enroll::new_node;
-pub use error::AddressError;
-pub(crate) use error::CaError;
 pub use server::CaService;

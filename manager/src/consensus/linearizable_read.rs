@@ -4,7 +4,7 @@
 use crate::consensus::propose::ProposeError;
 use crate::consensus::proposer::{ClusterProposer, Leader, no_leader};
 use crate::consensus::retry::Attempt;
-use crate::store::View;
+use weft_core::store::View;
 
 impl ClusterProposer {
     /// Returns a state that contains everything that was acknowledged before this call.

@@ -37,7 +37,6 @@ mod leader_client;
 mod linearizable_read;
 mod local;
 mod node_scan;
-pub mod peer;
 pub mod propose;
 mod proposer;
 mod quorum_probe;

@@ -1,6 +1,6 @@
 //! Keeps scans of all nodes, and waits for their locks, off the consensus thread.
 
-use crate::store::State;
+use weft_core::store::State;
 
 /// Nodes that are scanned in less time than a change of threads is worth.
 const FEW_NODES: usize = 100;

@@ -1,6 +1,5 @@
 //! Proposes changes from any manager: through its own Raft node on the leader, else by forwarding.
 
-use crate::auth::request_context;
 use crate::consensus::batcher::{BatchSender, Batcher, batcher};
 use crate::consensus::leader_client::LeaderClient;
 use crate::consensus::local::{LocalLog, LocalWork};
@@ -8,8 +7,8 @@ use crate::consensus::propose::{BoxFuture, ProposeError, Proposer};
 use crate::consensus::quorum_probe;
 use crate::consensus::quorum_probe::Voters;
 use crate::consensus::retry::{Attempt, Logged};
-use crate::entropy::Entropy;
-use crate::store::{Store, View};
+use crate::request_context;
+use crate::store::Store;
 use futures::TryFutureExt;
 use futures::future::Either;
 use std::future::ready;
@@ -22,6 +21,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
+use weft_core::entropy::Entropy;
+use weft_core::store::View;
 use weft_proto::command::{Change, Command, CommandResult};
 use weft_proto::convert::decode_result;
 use weft_proto::time::Clock;

@@ -1,9 +1,10 @@
 //! Applies committed log entries to the store (the Raft state machine).
 
-use crate::store::{State, Store};
+use crate::store::Store;
 use parking_lot::Mutex;
 use std::io::Read;
 use std::sync::Arc;
+use weft_core::store::State;
 use weft_proto::command::{Conflict, ConflictKind, StoreSnapshot};
 use weft_proto::convert::{ConvertError, Decoder, decode_entry, encode_result, encode_results};
 use weft_raft::{Capture, RestoreError, StateMachine};
@@ -80,7 +81,7 @@ fn undecodable(index: u64, problem: &ConvertError) -> Conflict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::network;
+    use weft_core::fixture::network;
     use weft_proto::CommandId;
     use weft_proto::command::{Change, Command, CommandResult, Precondition};
     use weft_proto::convert::{decode_result, decode_results, encode_entry};

@@ -1,6 +1,6 @@
 //! Reads and sets the addresses of a public name, and the mark of its owner.
 
-use super::{Dns, DnsError, Operation, POLL, Provider, exec};
+use super::{Dns, Operation, POLL, Provider, exec};
 use hickory_proto::op::Message;
 use hickory_proto::rr::{RData, RecordType};
 use std::collections::BTreeSet;
@@ -8,56 +8,11 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use weft_core::public_dns::provider::{DnsError, Mark, Records, Update};
 use weft_proto::object::{AcmeDnsRecord, PublicName};
 
-const MARK_PREFIX: &str = "weft-owner=";
 /// How long the name servers may take to show that a program knows `set`: half of a client's timeout.
 const PROGRAM_PROOF: Duration = Duration::from_secs(60);
-
-/// The TXT record that says which cluster manages a name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Mark {
-    pub(crate) owner: String,
-    /// Grows with each write of the mark, so that a name server can refuse an outdated update.
-    pub(crate) serial: u64,
-}
-
-impl Mark {
-    /// Returns the name of a name's mark, with the final dot. It is a name of its own, so that no
-    /// other TXT record is in its set.
-    pub(super) fn name_for(name: &PublicName) -> String {
-        match name.as_str().strip_prefix("*.") {
-            Some(parent) => format!("_weft-owner-wildcard.{parent}."),
-            None => format!("_weft-owner.{name}."),
-        }
-    }
-
-    /// The text ends up in a program's arguments, so it must be plain.
-    pub(super) fn parse(text: &str) -> Option<Self> {
-        let (owner, serial) = text.strip_prefix(MARK_PREFIX)?.split_once('/')?;
-        let mark = Self { owner: owner.to_owned(), serial: serial.parse().ok()? };
-        owner.chars().all(|c| c.is_ascii_alphanumeric()).then_some(mark)
-    }
-}
-
-impl fmt::Display for Mark {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{MARK_PREFIX}{}/{}", self.owner, self.serial)
-    }
-}
-
-/// What a provider has for a name.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Records {
-    pub(crate) addresses: BTreeSet<IpAddr>,
-    /// The longest time in seconds for which a client may cache one of them.
-    pub(crate) ttl: u32,
-    pub(crate) marks: BTreeSet<Mark>,
-    /// Clients get the addresses of the provider's proxy instead.
-    pub(crate) proxied: bool,
-    /// They were read from name servers, which may not have the last write yet.
-    pub(crate) may_lag: bool,
-}
 
 /// Reads them with a function that returns the responses of one or more servers.
 pub(super) async fn ask_records<F: Future<Output = Result<Vec<Message>, DnsError>>>(
@@ -83,17 +38,6 @@ pub(super) async fn ask_records<F: Future<Output = Result<Vec<Message>, DnsError
         }
     }
     Ok(found)
-}
-
-/// What a name is to have.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Update {
-    pub(crate) addresses: BTreeSet<IpAddr>,
-    /// In seconds.
-    pub(crate) ttl: u32,
-    pub(crate) mark: Mark,
-    /// The mark is written even where it cannot guard the update.
-    pub(crate) claims: bool,
 }
 
 impl Dns {

@@ -1,12 +1,15 @@
 //! Reads and changes records through Cloudflare's API.
 
 use super::credentials::Credentials;
-use super::{Dns, DnsError, Mark, Operation, Records, Update};
-use crate::http_routing::acme::{Client, Purpose, parse_retry_after, printable, request_json};
+use super::{Dns, Operation};
+use crate::acme::http_client::{Client, Purpose, request_json};
 use http::header::AUTHORIZATION;
 use http::{HeaderValue, Method, Request, StatusCode};
 use serde_json::{Value, json};
 use std::net::IpAddr;
+use weft_core::http_routing::acme::printable;
+use weft_core::public_dns::provider::{DnsError, Mark, Records, Update};
+use weft_core::retry_after;
 use weft_proto::object::{AcmeDnsRecord, PublicName};
 use weft_proto::time::Clock;
 
@@ -221,7 +224,7 @@ impl Zone<'_> {
         Err(DnsError {
             text: format!("Cloudflare's API responded with {}: {message}", head.status),
             refused: matches!(head.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN),
-            retry_after: parse_retry_after(&head.headers, self.clock.timestamp())
+            retry_after: retry_after::parse(&head.headers, self.clock.timestamp())
                 .unwrap_or_default(),
         })
     }

@@ -1,8 +1,8 @@
 //! Parses the credentials of a DNS provider. They have the names of lego's environment variables,
 //! which users of Traefik already have in a file.
 
-use super::DnsError;
 use std::collections::BTreeMap;
+use weft_core::public_dns::provider::DnsError;
 use weft_proto::object::Data;
 use zeroize::Zeroizing;
 

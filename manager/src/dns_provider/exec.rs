@@ -1,13 +1,14 @@
 //! Runs the administrator's program as `PROGRAM present|cleanup FQDN VALUE`, as lego does, and as
 //! `PROGRAM set FQDN TTL ADDRESS...`.
 
+use super::Operation;
 use super::credentials::Credentials;
-use super::{DnsError, Operation, Update};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
+use weft_core::public_dns::provider::{DnsError, Update};
 use weft_proto::object::{AcmeDnsRecord, PublicName};
 
 /// Time after which the program is killed.

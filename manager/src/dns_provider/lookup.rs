@@ -1,11 +1,11 @@
 //! Finds where a record belongs, and whether name servers have it.
 
-use super::DnsError;
 use super::transport::{name, query};
 use futures::future::join_all;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use weft_core::public_dns::provider::DnsError;
 use weft_proto::object::{AcmeDnsRecord, DNS_PORT, name_server_address};
 
 /// Maximum length of a chain of CNAMEs.

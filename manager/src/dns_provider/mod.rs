@@ -6,17 +6,14 @@ mod cloudflare;
 mod credentials;
 mod exec;
 mod lookup;
+pub(crate) mod probe;
 mod rfc2136;
 mod transport;
 
 #[cfg(test)]
 mod tests;
 
-pub(crate) use addresses::{Mark, Records, Update};
-
-use crate::http_routing::acme::AuthorityClients;
-use crate::http_routing::find_dns;
-use crate::store::State;
+use crate::acme::http_client::AuthorityClients;
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -26,6 +23,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use weft_core::http_routing::find_dns;
+use weft_core::public_dns::provider::DnsError;
+use weft_core::store::State;
 use weft_proto::object::{
     AcmeChallenge, AcmeDnsRecord, CertificateSettings, Data, DnsProvider, PublicName,
 };
@@ -33,29 +33,6 @@ use weft_proto::time::Clock;
 
 /// Poll period while name servers receive a record.
 const POLL: Duration = Duration::from_secs(1);
-
-/// Why a record cannot be read or changed. The text contains no credentials.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text}")]
-pub struct DnsError {
-    text: String,
-    /// The provider does not accept the credentials.
-    pub(crate) refused: bool,
-    /// How long the provider wants to be left alone.
-    pub(crate) retry_after: Duration,
-}
-
-impl DnsError {
-    pub(crate) fn new(text: String) -> Self {
-        Self { text, refused: false, retry_after: Duration::ZERO }
-    }
-
-    fn alias(name: &PublicName) -> Self {
-        Self::new(format!(
-            "a CNAME record answers for {name}: delete it, or add the name that it points to"
-        ))
-    }
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Operation {

@@ -1,9 +1,9 @@
 //! Creates and deletes records by dynamic updates (RFC 2136), signed with TSIG (RFC 8945).
 
+use super::Operation;
 use super::credentials::Credentials;
 use super::lookup::Resolver;
 use super::transport::{name, over_tcp};
-use super::{DnsError, Mark, Operation, Records, Update};
 use crate::dns_provider::addresses::ask_records;
 use aws_lc_rs::hmac;
 use base64::Engine;
@@ -14,6 +14,7 @@ use hickory_proto::rr::rdata::tsig::{TSIG, TsigAlgorithm, make_tsig_record, mess
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use std::net::SocketAddr;
 use tokio::net::lookup_host;
+use weft_core::public_dns::provider::{DnsError, Mark, Records, Update};
 use weft_proto::object::{AcmeDnsRecord, PublicName};
 use weft_proto::time::{Clock, Timestamp};
 use zeroize::Zeroizing;

@@ -1,6 +1,5 @@
 //! Exchanges DNS messages with a server.
 
-use super::DnsError;
 use hickory_proto::op::{Message, MessageType, Query};
 use hickory_proto::rr::{Name, RecordType};
 use std::io;
@@ -9,6 +8,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
+use weft_core::public_dns::provider::DnsError;
 
 /// Timeout of a query over UDP, which is then repeated over TCP.
 const UDP_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,12 +1,14 @@
 //! Places one order, and proves control of its names: through the routers, or through DNS.
 
-use crate::dns_provider::{Dns, DnsError};
-use crate::http_routing::acme::{Challenge, Failure, Issued, Order, OrderError};
-use crate::http_routing::{acme, find_dns};
+use crate::acme::protocol::Order;
+use crate::dns_provider::Dns;
 use crate::leader::leadership::LeaderTerm;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use weft_core::http_routing::acme::{Challenge, Failure, Issued, OrderError};
+use weft_core::http_routing::{acme, find_dns};
+use weft_core::public_dns::provider::DnsError;
 use weft_proto::object::{AcmeChallenge, AcmeDnsRecord, AcmeRecord};
 
 /// Timeout for all routers to receive the challenges.

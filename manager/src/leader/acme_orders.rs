@@ -1,9 +1,8 @@
 //! Orders and renews the certificates of HTTP routes, one after another.
 
-use crate::http_routing::acme::{
-    AcmeClient, Challenge, Client, Failure, Issued, OrderError, Purpose, RetryAfter, Schedule,
-};
-use crate::http_routing::{acme, find_account, find_certificate, wanted};
+use crate::acme::http_client::{Client, Purpose};
+use crate::acme::protocol::AcmeClient;
+use crate::acme::retry_after::RetryAfter;
 use crate::leader::acme_renewal_info::NextChecks;
 use crate::leader::leadership::{LeaderTerm, Outcome};
 use instant_acme::HttpClient;
@@ -11,6 +10,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
+use weft_core::http_routing::acme::{Challenge, Failure, Issued, OrderError, Schedule};
+use weft_core::http_routing::{acme, find_account, find_certificate, wanted};
 use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;
 use weft_proto::object::{

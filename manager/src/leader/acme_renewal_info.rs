@@ -1,9 +1,10 @@
 //! Follows the CA's advice on when to renew certificates.
 
-use crate::http_routing::{acme, issued};
+use crate::acme::renewal_info;
 use crate::leader::leadership::LeaderTerm;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use weft_core::http_routing::{acme, issued};
 use weft_proto::SecretOrConfigId;
 use weft_proto::object::{AcmeRecord, Feature};
 use weft_proto::time::Timestamp;
@@ -36,7 +37,7 @@ impl LeaderTerm {
         let chance = secret.id.as_str().bytes().fold(0, u8::wrapping_add);
         let pem = secret.data().cloned().unwrap_or_default();
         let advice = match self.client(settings).await {
-            Ok(client) => acme::advice(&*client, directory, &pem, chance, now).await,
+            Ok(client) => renewal_info::advice(&*client, directory, &pem, chance, now).await,
             Err(error) => Err(error),
         };
         let (asked, wait) = match advice {
@@ -51,7 +52,7 @@ impl LeaderTerm {
                 }
                 (1, advice.ask_in)
             }
-            Ok(None) => (due.len(), acme::CHECK_PERIOD),
+            Ok(None) => (due.len(), renewal_info::CHECK_PERIOD),
             Err(error) => {
                 tracing::warn!(hosts = ?known.hosts, %error, "no renewal information");
                 (1, RETRY)

@@ -1,9 +1,9 @@
 //! Splits a plan into batches that fit into a Raft log entry, without splitting changes that must
 //! be atomic.
 
-use crate::consensus::propose::chunk::BYTES;
-use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
+use weft_core::store::State;
+use weft_core::transaction::BYTES;
 use weft_proto::command::{Change, Command};
 use weft_proto::convert::encode_changes;
 use weft_proto::object::{Object, ObjectKey, Volume};
@@ -218,7 +218,7 @@ impl Iterator for Batches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::*;
+    use weft_core::fixture::*;
     use weft_proto::object::Service;
 
     fn decoded(batch: &Batch) -> Vec<Change> {

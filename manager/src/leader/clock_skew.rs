@@ -22,7 +22,7 @@ pub(super) fn skewed(clocks: &[(NodeId, Timestamp)], leader: Timestamp) -> BTree
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_id;
+    use weft_core::fixture::node_id;
 
     /// The first node is the leader.
     fn found(seconds: &[i64]) -> Vec<NodeId> {

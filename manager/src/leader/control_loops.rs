@@ -1,22 +1,23 @@
 //! Runs the leader's control loops, each level-triggered: read the state, plan in a pure function,
 //! propose, wait for a change or the resync period.
 
-use crate::entropy::Entropy;
-use crate::http_routing::acme::AuthorityClients;
+use crate::acme::http_client::AuthorityClients;
 use crate::leader::leadership::{LeaderTerm, Outcome};
 use crate::leader::liveness::{DOWN_AFTER, Liveness};
 use crate::leader::loop_counts::LoopCounts;
 use crate::leader::machine_probe::{MachineProbe, MachineProbes};
 use crate::leader::membership;
 use crate::leader::membership::MembershipStep;
-use crate::leader::planner::{Planner, Round};
-use crate::store::{ChangeSet, Store, View};
+use crate::store::Store;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
+use weft_core::entropy::Entropy;
+use weft_core::planner::{Planner, Round};
+use weft_core::store::{ChangeSet, View};
 use weft_proto::command::Change;
 use weft_proto::object::ObjectKey;
 use weft_proto::time::Clock;

@@ -1,7 +1,6 @@
 use super::*;
+use crate::acme::http_client::NoAuthorities;
 use crate::consensus::{Alone, StoreMachine};
-use crate::fixture::*;
-use crate::http_routing::acme::NoAuthorities;
 use crate::leader::machine_probe::NoMachines;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +8,7 @@ use std::io::Read;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use tokio::task::block_in_place;
+use weft_core::fixture::*;
 use weft_proto::command::Command;
 use weft_proto::time::{SystemClock, Timestamp};
 use weft_proto::{ClusterId, CommandId};

@@ -1,18 +1,20 @@
 //! Keeps public DNS names pointing at the nodes that can serve. One loop stores the wanted addresses,
 //! and each name has a loop that writes them, so that a broken zone delays no other.
 
-use crate::dns_provider::{DnsError, Records, Update};
-use crate::http_routing::find_dns;
+use crate::dns_provider::probe;
 use crate::leader::leadership::{LeaderTerm, Outcome};
-use crate::public_dns::records::{self, Step};
-use crate::public_dns::{self, Choice, probe};
-use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
+use weft_core::http_routing::find_dns;
+use weft_core::public_dns;
+use weft_core::public_dns::provider::{DnsError, Records, Update};
+use weft_core::public_dns::records::Step;
+use weft_core::public_dns::{Choice, records};
+use weft_core::store::State;
 use weft_proto::object::{CertificateSettings, DnsPause, ManagedName, PublicName};
 use weft_proto::time::Timestamp;
 

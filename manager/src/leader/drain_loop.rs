@@ -1,9 +1,9 @@
 //! Releases draining tasks once no node sends traffic to them any more.
 
 use crate::leader::leadership::{LeaderTerm, Outcome};
-use crate::network::drain;
 use std::time::Duration;
 use tokio::time::sleep;
+use weft_core::network::drain;
 
 /// Poll period while tasks drain: short compared to the time a node takes to program its kernel.
 const POLL: Duration = Duration::from_millis(20);

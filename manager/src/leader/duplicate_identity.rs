@@ -111,7 +111,7 @@ impl Pair {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_id;
+    use weft_core::fixture::node_id;
 
     const BEAT: Duration = Duration::from_secs(1);
 

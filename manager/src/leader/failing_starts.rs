@@ -1,9 +1,9 @@
 //! Finds the nodes on which tasks keep failing to start, although they start elsewhere. Pure.
 
-use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use weft_core::store::State;
 use weft_proto::object::{Node, NodeCondition, Task};
 use weft_proto::reason::TaskReason;
 use weft_proto::task_state::TaskState;
@@ -83,7 +83,7 @@ fn examples(state: &State, service: ServiceId) -> Vec<&Arc<Task>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{node, node_id, service, state, task};
+    use weft_core::fixture::{node, node_id, service, state, task};
     use weft_proto::object::Object;
 
     fn at(seconds: i64) -> Timestamp {

@@ -1,10 +1,10 @@
 //! Rotates the encryption keys of the data plane.
 
 use crate::leader::leadership::{LeaderTerm, Outcome};
-use crate::network::keys;
-use crate::network::keys::KeyHolders;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
+use weft_core::network::keys;
+use weft_core::network::keys::KeyHolders;
 use weft_proto::key::SecretKey;
 
 /// Poll period while a key is being distributed.

@@ -5,7 +5,6 @@ use crate::leader::clock_skew::skewed;
 use crate::leader::duplicate_identity::DuplicateIdentities;
 use crate::leader::failing_starts::failing_nodes;
 use crate::leader::node_conditions::ConditionTimers;
-use crate::store::State;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
+use weft_core::store::State;
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, Node, NodeCondition, NodeState, isolated_nodes};
 use weft_proto::time::Timestamp;
@@ -312,7 +312,7 @@ impl Liveness {
                     let mut node = Node::clone(node);
                     node.status.away = away;
                     node.status.message = message.to_owned();
-                    return Some(crate::store::status_update(state, node));
+                    return Some(weft_core::store::status_update(state, node));
                 }
                 (NodeState::Unknown | NodeState::Down | NodeState::Ready, _) => return None,
             };
@@ -321,7 +321,7 @@ impl Liveness {
             node.status.away = away;
             node.status.message = message.to_owned();
             node.status.since = at;
-            Some(crate::store::status_update(state, node))
+            Some(weft_core::store::status_update(state, node))
         });
         changed.collect()
     }
@@ -347,7 +347,7 @@ impl Liveness {
         let with = |node: &Node, conditions| {
             let mut node = node.clone();
             node.status.conditions = conditions;
-            crate::store::status_update(state, node)
+            weft_core::store::status_update(state, node)
         };
         if state.manager_without(Feature::NodeHealth).is_some() {
             // An older leader would never clear them.
@@ -424,7 +424,7 @@ enum AgentPresence {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{node, state};
+    use weft_core::fixture::{node, state};
     use weft_proto::object::Object;
 
     fn heard(n: u16) -> Vec<wire::Heard> {
@@ -554,7 +554,7 @@ mod tests {
             let changes = liveness.plan(&state, begin, now, Timestamp::default());
             for change in &changes {
                 if let Change::Put { object, .. } = change {
-                    state = crate::fixture::state(vec![object.clone()]);
+                    state = weft_core::fixture::state(vec![object.clone()]);
                 }
             }
             let node = state.nodes().next().unwrap();

@@ -2,8 +2,6 @@
 //! soon, and its tasks keep running.
 
 use crate::leader::liveness::Liveness;
-use crate::network::nat;
-use crate::store::State;
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,6 +13,8 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::{Id, JoinSet};
 use tokio::time::{Instant, timeout};
+use weft_core::network::nat;
+use weft_core::store::State;
 use weft_proto::NodeId;
 
 /// Timeout of a probe. The kernel responds, so load on the machine does not matter.
@@ -167,7 +167,7 @@ mod tests {
         let daemon = TcpListener::bind((here, 0)).await.unwrap();
         let port = daemon.local_addr().unwrap().port();
         let mut probes = MachineProbes::new(Arc::new(TcpProbe { port }));
-        let node = crate::fixture::node_id(1);
+        let node = weft_core::fixture::node_id(1);
         probes.ask(vec![(node, here), (node, here)]);
         assert_eq!(probes.asked.len(), 1);
         let (liveness, since) = (Liveness::default(), Instant::now());
@@ -176,7 +176,7 @@ mod tests {
             tokio::task::yield_now().await;
             probes.collect(&liveness, later);
         }
-        let state = crate::fixture::state(vec![crate::fixture::node(1).into()]);
+        let state = weft_core::fixture::state(vec![weft_core::fixture::node(1).into()]);
         let changes = liveness.plan(&state, since, later, weft_proto::time::Timestamp::default());
         assert!(matches!(&changes[..], [Change::Put { object: Object::Node(node), .. }]
             if node.is_away()));
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn machines_across_nat_are_judged_by_the_tunnel_and_not_by_their_addresses() {
-        use crate::fixture::{cluster, node, node_id, state};
+        use weft_core::fixture::{cluster, node, node_id, state};
         let mut cluster = cluster();
         cluster.settings.ingress_encrypted = true;
         let nodes = [1, 2, 3].map(|n| {

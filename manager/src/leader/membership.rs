@@ -1,10 +1,10 @@
 //! Reconciles the Raft membership with the nodes: a manager that joined becomes a learner, then a
 //! voter; one that was removed or demoted leaves.
 
-use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
+use weft_core::store::State;
 use weft_proto::Role;
 use weft_proto::object::{ManagerStatus, Node};
 use weft_raft::{Member, RaftId, RaftStatus};

@@ -1,5 +1,5 @@
 use super::*;
-use crate::fixture::{cluster, node, state};
+use weft_core::fixture::{cluster, node, state};
 use weft_proto::object::Object;
 use weft_raft::Follower;
 

@@ -22,7 +22,6 @@ mod loop_counts;
 mod machine_probe;
 mod membership;
 mod node_conditions;
-mod planner;
 mod rejected_changes;
 mod root_rotation_loop;
 mod session_balance;
@@ -35,5 +34,4 @@ pub use machine_probe::{MachineProbe, NetworkProbe, NoMachines, TcpProbe};
 pub use membership::{
     MembershipStep, REACHABLE_WITHIN, answering, current_leader, plan as plan_membership,
 };
-pub use planner::{Planner, Round};
 pub use session_balance::{AgentBalancer, RebalancePlan};

@@ -60,8 +60,8 @@ impl ConditionTimers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node;
     use NodeCondition::{CertificateExpired, DiskFull, Isolated};
+    use weft_core::fixture::node;
     use weft_proto::object::{Fingerprint, NodeCertificate};
 
     /// Observes a condition in the seconds that `is_observed` picks, and returns those in which the

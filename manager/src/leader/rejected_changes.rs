@@ -1,10 +1,10 @@
 //! Suppresses changes that the store rejects repeatedly, so that they do not block others.
 
 use crate::leader::batch::AtomicUnit;
-use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
+use weft_core::store::State;
 use weft_proto::object::ObjectKey;
 
 /// How long a rejected change is suppressed. With the planner's full resync once a minute, that
@@ -98,7 +98,7 @@ impl RejectedChanges {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::*;
+    use weft_core::fixture::*;
 
     #[test]
     fn change_rejected_twice_is_suppressed_for_a_while_and_logged_once() {
@@ -170,7 +170,7 @@ mod tests {
             }],
             actor: None,
         };
-        let after = crate::store::apply(&before, 2, &changed).state;
+        let after = weft_core::store::apply(&before, 2, &changed).state;
         assert!(rejected.suppressed(&after, now).is_empty());
     }
 }

@@ -1,9 +1,9 @@
 //! Advances a rotation of the root CA as soon as every node is ready for the next stage.
 
 use crate::leader::leadership::{LeaderTerm, Outcome};
-use crate::store::State;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
+use weft_core::store::State;
 use weft_pki::root_rotation_stages;
 use weft_proto::command::Change;
 

@@ -1,7 +1,7 @@
 use super::*;
 use crate::consensus::propose::fake::FakeProposer;
-use crate::fixture::node;
 use std::time::SystemTime;
+use weft_core::fixture::node;
 use weft_pki::{Authority, Credentials, NodeIdentity, PrivateKey, Root, certificate_request};
 use weft_proto::Role;
 use weft_proto::command::Precondition;
@@ -13,7 +13,7 @@ fn now() -> SystemTime {
 }
 
 fn founded() -> (Cluster, Vec<Node>) {
-    let mut cluster = crate::fixture::cluster();
+    let mut cluster = weft_core::fixture::cluster();
     let root = Root::create(cluster.id, now()).unwrap();
     cluster.root_certificate = root.cert().der().to_vec();
     cluster.root_key = (&root.key_pem()).into();
@@ -97,7 +97,7 @@ fn fake_refuses(fake: &FakeProposer, change: Option<Change>) -> Option<&'static 
         changes: change.into_iter().collect(),
         actor: None,
     };
-    let applied = crate::store::apply(&view, view.revision() + 1, &command);
+    let applied = weft_core::store::apply(&view, view.revision() + 1, &command);
     match applied.result {
         Err(conflict) if conflict.kind == ConflictKind::Version => Some("version"),
         Err(_) => Some("something else"),

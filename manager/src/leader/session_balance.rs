@@ -4,13 +4,14 @@
 //! any. The leader knows from the managers' reports how many sessions each holds, and asks some
 //! agents to move: a few at a time, from a manager that holds clearly more than its share.
 
-use crate::store::{State, Store};
+use crate::store::Store;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use weft_core::store::State;
 use weft_proto::spec::Availability;
 use weft_proto::{NodeId, wire};
 
@@ -215,7 +216,7 @@ fn assign_targets(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_id;
+    use weft_core::fixture::node_id;
 
     /// The managers of a cluster and their session counts. An agent that is asked to move has moved
     /// a second later.

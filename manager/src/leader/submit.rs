@@ -68,10 +68,10 @@ pub(super) async fn submit_all(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::*;
-    use crate::store::State;
     use parking_lot::Mutex;
     use std::collections::BTreeSet;
+    use weft_core::fixture::*;
+    use weft_core::store::State;
     use weft_proto::CommandId;
     use weft_proto::command::{Change, Command};
     use weft_proto::object::Service;
@@ -93,7 +93,7 @@ mod tests {
             if bytes.len() > self.limit {
                 return BatchResult::Rejected(format!("{} bytes", bytes.len()));
             }
-            let applied = crate::store::apply(&state, next, &Command::decode(&bytes).unwrap());
+            let applied = weft_core::store::apply(&state, next, &Command::decode(&bytes).unwrap());
             *state = applied.state;
             match applied.result {
                 Ok(_) => BatchResult::Committed,

@@ -1,7 +1,5 @@
 //! Knows who is in the cluster: its managers and their quorum, nodes that leave, and recovery.
 
-pub mod managers;
-pub mod quorum;
+pub mod members;
 pub mod recovery;
-pub mod recovery_check;
 pub mod service;

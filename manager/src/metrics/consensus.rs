@@ -1,8 +1,8 @@
 //! Writes the Raft metrics of a manager. Pure, except for the leader change counter.
 
-use crate::store::State;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use weft_core::store::State;
 use weft_proto::metrics::{Counter, Kind, Page};
 use weft_proto::quorum::Margin;
 use weft_proto::wire::ManagerMember;
@@ -103,9 +103,9 @@ fn count(number: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture;
     use std::collections::{BTreeMap, BTreeSet};
     use std::time::Duration;
+    use weft_core::fixture;
     use weft_raft::{Follower, Member};
 
     fn member(n: u16) -> Member {

@@ -9,9 +9,9 @@ pub use calls::{CallCounts, Counted};
 pub use consensus::count_leaders;
 
 use crate::agents::sessions::SessionRegistry;
-use crate::api::Members;
+use crate::judge::Judge;
 use crate::leader::LoopCounts;
-use crate::problems::Judge;
+use crate::membership::members::Members;
 use crate::store::Store;
 use futures::future::BoxFuture;
 use std::sync::Arc;

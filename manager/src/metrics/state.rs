@@ -1,10 +1,10 @@
 //! Writes the metrics of the cluster's state: objects, nodes, services and tasks. Pure.
 
-use crate::orchestrator;
-use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio_rustls::rustls::pki_types::CertificateDer;
+use weft_core::orchestrator;
+use weft_core::store::State;
 use weft_pki::RootCert;
 use weft_proto::metrics::{Kind, Labels, Page};
 use weft_proto::object::{NodeState, Service, UpdateState};
@@ -165,8 +165,8 @@ fn mode(mode: &Mode) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture;
-    use crate::fixture::TaskFixture;
+    use weft_core::fixture;
+    use weft_core::fixture::TaskFixture;
     use weft_proto::object::{Object, UpdateStatus};
     use weft_proto::task_state::TaskState;
     use weft_proto::time::Timestamp;

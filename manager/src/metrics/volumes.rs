@@ -1,7 +1,7 @@
 //! Writes the metrics of backups and standbys. Pure.
 
-use crate::store::State;
-use crate::volumes::jobs::{History, Protection};
+use weft_core::store::State;
+use weft_core::volume_jobs::{History, Protection};
 use weft_proto::metrics::{Kind, Page};
 use weft_proto::spec::stack_of;
 use weft_proto::time::Timestamp;

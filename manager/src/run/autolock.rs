@@ -5,7 +5,7 @@ use crate::api::ManagerLocks;
 use crate::consensus::ClusterProposer;
 use crate::consensus::propose::Proposer;
 use crate::consensus::vault::Vault;
-use crate::store::{State, Store};
+use crate::store::Store;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
+use weft_core::store::State;
 use weft_pki::UnlockKey;
 use weft_proto::{NodeId, wire};
 use weft_raft::{Member, RaftNode};
@@ -143,7 +144,7 @@ fn differs(state: &State, vault: &Vault) -> bool {
 mod tests {
     use super::*;
     use crate::consensus::propose::fake::FakeProposer;
-    use crate::fixture;
+    use weft_core::fixture;
     use weft_proto::command::Change;
     use weft_proto::object::Cluster;
     use zeroize::Zeroizing;

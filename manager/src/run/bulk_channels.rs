@@ -3,7 +3,7 @@
 
 use crate::agents::Peers;
 
-use crate::images::blobs::{BlobPeer, BlobPeers};
+use crate::blobs::{BlobPeer, BlobPeers};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,13 +1,14 @@
 //! Marks this manager's log once the state uses a feature that an earlier release lacks: an older
 //! binary would skip such entries, and lead the cluster without them.
 
-use crate::store::{ChangeSet, State, Store};
+use crate::store::Store;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+use weft_core::store::{ChangeSet, State};
 use weft_proto::feature::Release;
 use weft_proto::object::{Feature, ObjectKey};
 
@@ -78,7 +79,7 @@ fn newer_feature(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{cluster, service, service_id, state, task, task_id};
+    use weft_core::fixture::{cluster, service, service_id, state, task, task_id};
     use weft_proto::object::{Cluster, FOLLOW_TAG_LABEL, Object, Service};
     use weft_proto::spec::Prefer;
 

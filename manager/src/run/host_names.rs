@@ -28,7 +28,7 @@ pub(super) fn host_names(node: &Node, others: &[String]) -> BTreeSet<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node;
+    use weft_core::fixture::node;
 
     #[test]
     fn manager_has_its_host_name_its_addresses_and_configured_names() {

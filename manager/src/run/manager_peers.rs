@@ -1,7 +1,7 @@
 //! Reports the managers' status to the API.
 
-use crate::api::Members;
 use crate::leader::{Liveness, REACHABLE_WITHIN, answering, current_leader};
+use crate::membership::members::Members;
 use crate::store::Store;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};

@@ -30,30 +30,30 @@ mod tests;
 pub use crate::consensus::vault::{Vault, key_file};
 pub use weft_raft::KeyFileError;
 
+use crate::acme::http_client::AuthorityClients;
 use crate::agents::access::{AccessBroker, ClusterAccess};
 use crate::agents::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
 use crate::agents::logs::{ClusterLogs, LogBroker};
 use crate::agents::sessions::SessionRegistry;
 use crate::agents::trace::{ClusterTraces, TraceBroker};
-use crate::api::{ControlService, FlowControl, ImageRegistries, Replica};
+use crate::api::{ControlService, FlowControl, Replica};
 use crate::auth::authz::{Authorize, AuthorizeLayer};
 use crate::auth::users::UserService;
+use crate::blobs::{BlobService, BlobStore, Blobs, BlobsConfig, DiskSpace, Upstream};
 use crate::ca::{CaService, CertifyError, certify, certify_host};
-use crate::consensus::peer::PeerService;
 use crate::consensus::propose::{ProposeError, Proposer};
 use crate::consensus::{
     ClusterProposer, ConsensusDialer, ManagerDialer, StoreMachine, raft_config,
 };
-use crate::entropy::Entropy;
-use crate::http_routing::acme::AuthorityClients;
-use crate::images::blobs::{BlobService, BlobStore, Blobs, BlobsConfig, DiskSpace, Upstream};
+use crate::judge::{Judge, JudgeConfig};
 use crate::leader::{
     AgentBalancer, ControlLoops, Liveness, LoopCounts, MachineProbe, NetworkProbe, TcpProbe,
 };
 use crate::membership::service::MembershipService;
 use crate::metrics::{CallCounts, ManagerMetrics, count_leaders};
-use crate::notifications::sender::Notifier;
-use crate::problems::judge::{Judge, JudgeConfig};
+use crate::notifier::Notifier;
+use crate::peer::PeerService;
+use crate::registries::ImageRegistries;
 use crate::run::autolock::LockFollowers;
 use crate::run::bulk_channels::BulkChannels;
 use crate::run::console_sessions::ConsoleSessions;
@@ -62,7 +62,7 @@ use crate::run::host_names::host_names;
 use crate::run::manager_peers::ManagerPeers;
 use crate::run::threads::Threads;
 use crate::store::Store;
-use crate::volumes::jobs::service::VolumeJobService;
+use crate::volume_jobs::VolumeJobService;
 use async_recursion::async_recursion as boxed;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -79,6 +79,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::transport::Channel;
 use tower::Layer;
+use weft_core::entropy::Entropy;
 use weft_pki::host_certificate::HostCertificate;
 use weft_pki::{Credentials, LiveCredentials, PeerIdentity};
 use weft_proto::command::Change;

@@ -1,11 +1,12 @@
 //! Disconnects removed nodes and rejects their certificates, which would be valid for another day.
 
-use crate::store::{State, Store};
+use crate::store::Store;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
+use weft_core::store::State;
 use weft_pki::{LiveCredentials, NodeIdentity};
 use weft_proto::{ClusterId, NodeId, Role};
 use weft_raft::{RaftNode, RaftStatus};
@@ -103,7 +104,7 @@ impl Refused {
 mod tests {
     use super::*;
     use crate::consensus::propose::fake::FakeProposer;
-    use crate::fixture::{node, node_id};
+    use weft_core::fixture::{node, node_id};
     use weft_proto::command::Change;
     use weft_proto::object::Node;
 

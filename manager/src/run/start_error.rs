@@ -1,7 +1,8 @@
 //! Explains why a manager does not start.
 
 use std::error::Error;
-use std::io::{self, ErrorKind};
+use std::io;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 use weft_proto::NodeId;
 

@@ -1,10 +1,11 @@
 //! Looks up the callers of the control port in the local state.
 
 use crate::auth::authz::Directory;
-use crate::auth::request_context::Grant;
-use crate::store::{Claim, State, Store};
+use crate::store::Store;
 use futures::future::BoxFuture;
 use std::sync::Arc;
+use weft_core::caller::Grant;
+use weft_core::store::{Claim, State};
 use weft_pki::UserProof;
 use weft_proto::NodeId;
 use weft_proto::object::ObjectKey;

@@ -1,5 +1,6 @@
-use crate::fixture::*;
-use crate::store::*;
+use crate::store::Store;
+use weft_core::fixture::*;
+use weft_core::store::*;
 use weft_proto::CommandId;
 use weft_proto::command::*;
 use weft_proto::object::*;

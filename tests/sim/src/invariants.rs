@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use crate::manager::node_id;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
-use weft_manager::store::State;
+use weft_core::store::State;
 use weft_proto::object::{NodeState, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire;

@@ -12,9 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::sleep;
 use tonic::{Code, Request, Status};
+use weft_core::store::State;
 use weft_manager::agents::logs::{LogLines, LogQuery, LogSource};
-use weft_manager::api::{ControlService, Members, Replica};
-use weft_manager::store::State;
+use weft_manager::api::{ControlService, Replica};
+use weft_manager::membership::members::Members;
 use weft_proto::wire::control_server::Control;
 use weft_proto::{NodeId, wire};
 

@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 use std::io::Read;
 use std::sync::Arc;
+use weft_core::store::State;
 use weft_history::{Change, ChangeLog};
-use weft_manager::store::{State, Store};
+use weft_manager::store::Store;
 use weft_proto::object::ObjectKey;
 use weft_raft::{Capture, RestoreError, StateMachine};
 

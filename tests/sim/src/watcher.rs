@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
+use weft_core::store::{ChangeSet, Delta, Lagged};
 use weft_history::{Change, Stream, WatchEvent, WatcherId};
-use weft_manager::store::{ChangeSet, Delta, Lagged};
 
 /// Polling interval of a watcher.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -86,8 +86,8 @@ async fn lost(carrier: &SentOn) {
 mod tests {
     use super::*;
     use crate::agents::sessions::SessionHandle;
-    use crate::fixture::node_id;
     use futures::stream;
+    use weft_core::fixture::node_id;
 
     async fn next_request(session: &mut SessionHandle) -> u64 {
         let Some(ToAgent::Access(request)) = session.messages.recv().await else {

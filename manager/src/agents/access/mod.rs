@@ -21,8 +21,8 @@ pub use cluster::ClusterAccess;
 pub use relay::relay;
 pub use tickets::{BadTicket, Ticket, Tickets};
 
-use futures::StreamExt;
-use futures::stream::{self, BoxStream};
+use futures::stream::BoxStream;
+use futures::{StreamExt, stream};
 use std::fmt;
 use std::task::Poll;
 use tokio::sync::mpsc;

@@ -6,11 +6,11 @@
 //! enough for a node that is joining: it has no tasks yet.
 
 use crate::agents::dispatcher::delta::AssignmentDelta;
-use crate::http_routing::clusters_of;
-use crate::network::keys::SMALL_CLUSTER;
-use crate::store::State;
-use crate::volumes::jobs;
 use std::collections::BTreeSet;
+use weft_core::http_routing::clusters_of;
+use weft_core::network::keys::SMALL_CLUSTER;
+use weft_core::store::State;
+use weft_core::volume_jobs;
 use weft_proto::object::{ObjectKey, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::{NetworkId, NodeId, ServiceId};
@@ -54,7 +54,7 @@ impl Audience {
                 nodes.insert(*id);
             } else if let ObjectKey::VolumeJob(id) = key {
                 let jobs = [old, new].into_iter().filter_map(|state| state.volume_job(*id));
-                nodes.extend(jobs.flat_map(|job| jobs::participants(new, job)));
+                nodes.extend(jobs.flat_map(|job| volume_jobs::participants(new, job)));
             } else if let ObjectKey::Service(id) = key
                 && let Some(service) = new.service(*id)
             {

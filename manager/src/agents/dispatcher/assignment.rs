@@ -5,16 +5,16 @@ use crate::agents::dispatcher::backends::Among;
 use crate::agents::dispatcher::http_routes;
 use crate::agents::dispatcher::route_sync::RouteSync;
 use crate::agents::dispatcher::zones::preference;
-use crate::http_routing::cluster_of_router;
-use crate::images::registry_logins;
-use crate::network::keys::Tunnels;
-use crate::network::{node_addresses, public_ports};
-use crate::store::{Claim, State};
-use crate::volumes;
 use ipnet::Ipv4Net;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use weft_core::http_routing::cluster_of_router;
+use weft_core::images::registry_logins;
+use weft_core::network::keys::Tunnels;
+use weft_core::network::{node_addresses, public_ports};
+use weft_core::store::{Claim, State};
+use weft_core::volumes;
 use weft_proto::assignment::{
     Assignment, AssignmentKey, Backend, EndpointRecord, NetworkRecord, PeerRecord, PublishedRecord,
     SecretOrConfigRecord, ServiceRecord,

@@ -1,10 +1,11 @@
 //! Serves the calls with which a node attaches its standalone containers.
 
 use crate::agents::dispatcher::server::Shared;
-use crate::consensus::propose::retry::{Decision, transact};
-use crate::network::attachments;
-use crate::network::attachments::AttachError;
+use crate::consensus::propose::retry::transact;
 use tonic::Status;
+use weft_core::network::attachments;
+use weft_core::network::attachments::AttachError;
+use weft_core::transaction::Decision;
 use weft_proto::attachment::AttachmentSpec;
 use weft_proto::{NodeId, TaskId, wire};
 

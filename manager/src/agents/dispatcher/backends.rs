@@ -2,11 +2,11 @@
 //! those are looked at and sent. Pure.
 
 use crate::agents::dispatcher::encoded::Changes;
-use crate::store::State;
 use bytes::Bytes;
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
+use weft_core::store::State;
 use weft_proto::assignment::{Assignment, AssignmentKey};
 use weft_proto::object::Task;
 use weft_proto::{ServiceId, TaskId, wire};

@@ -1,10 +1,10 @@
 //! Records the certificate that a node reports, and sends the node its renewal policy.
 
 use crate::consensus::propose::{ProposeError, Proposer};
-use crate::store::State;
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::sync::watch;
+use weft_core::store::State;
 use weft_proto::command::Change;
 use weft_proto::object::{Node, NodeCertificate};
 use weft_proto::wire::manager_message::Kind;
@@ -104,14 +104,14 @@ fn change(state: &State, node: NodeId, certificate: &NodeCertificate) -> Option<
     }
     let mut node = Node::clone(node);
     node.certificate = Some(certificate.clone());
-    Some(crate::store::status_update(state, node))
+    Some(weft_core::store::status_update(state, node))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::consensus::propose::fake::FakeProposer;
-    use crate::fixture::cluster;
+    use weft_core::fixture::cluster;
     use weft_proto::object::{RootRotation, RotationStage};
 
     #[test]

@@ -1,8 +1,8 @@
 //! Sends a node what the managers want to know about its data, and users' choices of its copies.
 
-use crate::store::{DataSources, State};
-use crate::volumes::jobs;
 use std::collections::BTreeSet;
+use weft_core::store::{DataSources, State};
+use weft_core::volume_jobs;
 use weft_proto::convert::data::wire_choices;
 use weft_proto::object::{Feature, Node};
 use weft_proto::spec::DataSource;
@@ -26,7 +26,7 @@ impl SentDataRequests {
             return None;
         }
         let strict = state.cluster().is_some_and(|cluster| cluster.settings.strict_data);
-        let jobs = jobs::digest(state, node.id);
+        let jobs = volume_jobs::digest(state, node.id);
         let unchanged =
             self.basis.as_ref().is_some_and(|(sources, version, was_strict, had_jobs)| {
                 sources.is_same(state.data_sources())

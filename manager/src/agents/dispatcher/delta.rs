@@ -9,14 +9,14 @@ use crate::agents::dispatcher::encoded::Changes;
 use crate::agents::dispatcher::http_routes::RoutesDelta;
 use crate::agents::dispatcher::membership::MembershipDelta;
 use crate::agents::dispatcher::{assignment, http_routes, zones};
-use crate::http_routing::{
-    ServiceCluster, called_by, challenges, cluster_of_router, users_of_certificate, users_of_secret,
-};
-use crate::network::keys::TunnelDelta;
-use crate::network::node_addresses;
-use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use weft_core::http_routing::{
+    ServiceCluster, called_by, challenges, cluster_of_router, users_of_certificate, users_of_secret,
+};
+use weft_core::network::keys::TunnelDelta;
+use weft_core::network::node_addresses;
+use weft_core::store::State;
 use weft_proto::assignment::{Assignment, AssignmentKey};
 use weft_proto::object::{AcmeRecord, Node, NodeState, ObjectKey, Task};
 use weft_proto::spec::{LOGIN_PREFIX, Protocol, SecretOrConfigKind};

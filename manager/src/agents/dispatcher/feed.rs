@@ -11,14 +11,14 @@ use crate::agents::dispatcher::server::{OUTBOX, Shared};
 use crate::agents::dispatcher::session::{gone, removed};
 use crate::agents::dispatcher::sync_state::AgentSyncState;
 use crate::agents::dispatcher::volume_removals::SentRemovals;
-use crate::membership::recovery_check;
-use crate::store::View;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
+use weft_core::membership::recovery_check;
+use weft_core::store::View;
 use weft_proto::NodeId;
 use weft_proto::resume::Digests;
 

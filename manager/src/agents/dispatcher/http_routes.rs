@@ -6,13 +6,13 @@ use crate::agents::dispatcher::assignment::{Version, backend};
 use crate::agents::dispatcher::backends::{Among, BackendDelta};
 use crate::agents::dispatcher::encoded::Part;
 use crate::agents::dispatcher::zones::preference;
-use crate::http_routing::{
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use weft_core::http_routing::{
     ServiceCluster, called_by, challenges, cluster_of_router, clusters_of, find_secret,
     named_secrets, offered,
 };
-use crate::store::{ServiceRoutes, State};
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use weft_core::store::{ServiceRoutes, State};
 use weft_proto::assignment::{
     Assignment, AssignmentKey, HttpBackend, HttpRouterRecord, HttpSecret, HttpServiceRecord,
 };

@@ -1,6 +1,6 @@
 //! Sends a node the limits of the output that it keeps, when they change.
 
-use crate::store::State;
+use weft_core::store::State;
 use weft_proto::log_retention::LogRetention;
 use weft_proto::object::{Feature, Node};
 use weft_proto::wire;

@@ -3,9 +3,9 @@
 
 use crate::agents::dispatcher::assignment::{networks_of, of_network};
 use crate::agents::dispatcher::encoded::Changes;
-use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
+use weft_core::store::State;
 use weft_proto::{NetworkId, NodeId};
 
 /// The change of the nodes on one network.

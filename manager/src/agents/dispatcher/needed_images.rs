@@ -1,7 +1,7 @@
 //! Determines which of a node's images must be kept because services may still use them. Pure.
 
-use crate::store::State;
 use std::collections::BTreeSet;
+use weft_core::store::State;
 use weft_proto::object::Service;
 use weft_proto::wire::manager_message::Kind;
 use weft_proto::{NodeId, wire};
@@ -55,7 +55,7 @@ fn may_start_on(state: &State, service: &Service, node: NodeId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{node_id, service, state, task};
+    use weft_core::fixture::{node_id, service, state, task};
     use weft_proto::spec::{Image, TaskSpec};
 
     #[test]

@@ -2,13 +2,13 @@
 
 use crate::agents::dispatcher::SessionTimings;
 use crate::consensus::propose::{ProposeError, Proposer};
-use crate::membership::recovery_check;
-use crate::network::nat;
-use crate::store::{Claim, State};
 use std::convert::Infallible;
 use std::net::IpAddr;
 use tokio::sync::watch;
 use tonic::Status;
+use weft_core::membership::recovery_check;
+use weft_core::network::nat;
+use weft_core::store::{Claim, State};
 use weft_proto::command::Change;
 use weft_proto::key::TunnelKey;
 use weft_proto::object::{
@@ -203,7 +203,7 @@ impl NodeHello {
             node.volume_removals.remove(id);
         }
         recovery_check::compare(view, &mut node, self.workload.as_ref());
-        Some(crate::store::status_update(view, node))
+        Some(weft_core::store::status_update(view, node))
     }
 
     /// Returns the parts of the description that depend on other nodes.
@@ -419,7 +419,7 @@ pub(super) fn shorten(text: &mut String, max: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture;
+    use weft_core::fixture;
 
     #[test]
     fn a_node_can_move_but_not_to_an_address_of_others() {

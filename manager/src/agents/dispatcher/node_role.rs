@@ -47,7 +47,7 @@ impl SentRole {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node;
+    use weft_core::fixture::node;
 
     #[test]
     fn role_is_sent_only_when_it_changes() {

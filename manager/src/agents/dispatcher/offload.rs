@@ -3,11 +3,11 @@
 //! A thousand sessions that each need some milliseconds would otherwise queue up in front of Raft's
 //! heartbeats and those of the agents, and cost the leader its lease.
 
-use crate::store::State;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tonic::Status;
+use weft_core::store::State;
 
 /// Sizes up to which the computations of all sessions together are shorter than Raft's heartbeat
 /// period, and not worth a change of threads.

@@ -1,8 +1,8 @@
 //! Turns task statuses that agents report into changes of the state. Pure.
 
 use crate::agents::dispatcher::node_hello::shorten;
-use crate::store::State;
 use std::collections::BTreeMap;
+use weft_core::store::State;
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, Task, TaskStatus};
 use weft_proto::reason::TaskReason;

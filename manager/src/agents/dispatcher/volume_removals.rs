@@ -26,7 +26,7 @@ impl SentRemovals {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node;
+    use weft_core::fixture::node;
 
     #[test]
     fn node_is_sent_its_pending_removals_until_they_are_done() {

@@ -1,8 +1,8 @@
 //! Tells nodes which others are near them, for services that prefer near tasks. They learn neither
 //! the label nor its values. Pure.
 
-use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
+use weft_core::store::State;
 use weft_proto::addr::NodeNumber;
 use weft_proto::assignment::Preference;
 use weft_proto::object::{ObjectKey, Service};

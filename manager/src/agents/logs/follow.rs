@@ -2,7 +2,7 @@
 //! another manager.
 
 use crate::agents::logs::{LogLines, LogQuery, LogSource};
-use crate::store::{State, Store, View};
+use crate::store::Store;
 use futures::stream::SelectAll;
 use futures::{StreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
+use weft_core::store::{State, View};
 use weft_proto::object::Task;
 use weft_proto::spec::is_only_of_stack;
 use weft_proto::task_state::TaskState;
@@ -278,10 +279,10 @@ fn may_still_write(view: &State, task: TaskId) -> bool {
 mod tests {
     use super::*;
     use crate::consensus::propose::fake::FakeProposer;
-    use crate::fixture::*;
     use parking_lot::Mutex;
     use tokio::sync::mpsc;
     use tokio_stream::wrappers::UnboundedReceiverStream;
+    use weft_core::fixture::*;
     use weft_proto::command::Change;
 
     /// Every query, with the sender of its lines.

@@ -1,9 +1,9 @@
 //! Tells a reader which logs of a node are missing.
 
 use crate::agents::logs::{LogQuery, note};
-use crate::store::State;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use weft_core::store::State;
 use weft_proto::object::Task;
 use weft_proto::{NodeId, wire};
 

@@ -60,7 +60,7 @@ impl TraceBroker {
 mod tests {
     use super::*;
     use crate::agents::sessions::SessionHandle;
-    use crate::fixture::node_id;
+    use weft_core::fixture::node_id;
 
     fn question() -> wire::TraceRequest {
         wire::TraceRequest { name: "web".to_owned(), ..wire::TraceRequest::default() }

@@ -1,10 +1,10 @@
 //! Streams a backup of the state.
 
-use crate::api::cluster;
-use crate::api::error::ApiError;
 use crate::membership::recovery::create_backup;
-use crate::store::View;
 use tonic::Status;
+use weft_commands::cluster;
+use weft_commands::error::ApiError;
+use weft_core::store::View;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 

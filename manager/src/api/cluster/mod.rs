@@ -1,66 +1,114 @@
-//! Reads the cluster object and rotates its two default join tokens.
+//! Handles the RPCs for the cluster as a whole: settings, state hash and backup.
 
-pub(super) mod autolock;
-pub(super) mod backup;
-pub(super) mod ca_rotation;
-pub(super) mod handlers;
-pub(super) mod ingress_ranges;
-pub(super) mod key_rotation;
-pub(super) mod settings;
+mod backup;
 
-use crate::allocator::AllocateError;
-use crate::api::error::ApiError;
-use crate::consensus::propose::retry::Decision;
-use crate::store::State;
-use std::sync::Arc;
-use tokio_rustls::rustls::pki_types::CertificateDer;
-use weft_pki::{JoinToken, RootCert, TokenSecret};
-use weft_proto::command::Change;
-use weft_proto::object::Cluster;
-use weft_proto::{Role, SecretText};
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::consensus::propose::retry::Consistency;
+use crate::dns_provider::check_credentials;
+use crate::request_context;
+use futures::stream::BoxStream;
+use futures::{StreamExt, stream};
+use tonic::Status;
+use weft_commands::cluster;
+use weft_commands::cluster::settings;
+use weft_commands::http_routes::{contexts, dependents};
+use weft_commands::idempotency::RequestId;
+use weft_core::caller::Scope;
+use weft_core::membership::recovery_check;
+use weft_core::store::State;
+use weft_core::transaction::Decision;
+use weft_proto::time::Timestamp;
+use weft_proto::{Hex, wire};
 
-/// Returns the cluster object.
-pub(super) fn get(state: &State) -> Result<Arc<Cluster>, ApiError> {
-    state.cluster().cloned().ok_or_else(|| AllocateError::NoCluster.into())
-}
-
-/// Replaces the cluster object, unless it is unchanged.
-pub(super) fn replace(old: &Cluster, new: Cluster) -> Decision<()> {
-    Decision {
-        changes: if *old == new { Vec::new() } else { vec![Change::update(new)] },
-        outcome: (),
-    }
-}
-
-/// Returns the public part of the root CA.
-pub(super) fn root(cluster: &Cluster) -> Result<RootCert, ApiError> {
-    let der = CertificateDer::from(cluster.root_certificate.clone());
-    RootCert::from_der(der).map_err(ApiError::Root)
-}
-
-/// Returns the default join token of a role.
-pub(super) fn token(state: &State, role: Role) -> Result<String, ApiError> {
-    let cluster = get(state)?;
-    Ok(match role {
-        Role::Worker => cluster.worker_token.expose().to_owned(),
-        Role::Manager => cluster.manager_token.expose().to_owned(),
+pub(super) async fn get(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::GetClusterRequest,
+) -> RpcResult<wire::GetClusterResponse> {
+    let view = api.read(request.read).await?;
+    let cluster = cluster::get(&view)?;
+    Ok(wire::GetClusterResponse {
+        id: cluster.id.to_string(),
+        root_digest: cluster::root(&cluster)?.digest().to_string(),
+        settings: Some(contexts::settings_for_caller(scope, &cluster.settings)),
+        leader_node_id: api.leader(),
+        revision: view.revision(),
+        members: api.members.members(),
+        autolock: cluster.unlock_key.is_some(),
+        meta: Some(cluster.meta.into()),
+        shown: api.shown(&view),
     })
 }
 
-/// Replaces the default join token of a role: the old one admits no more nodes. Nodes that joined
-/// with it stay.
-pub(super) fn rotate_token(
-    state: &State,
-    role: Role,
-    secret: &TokenSecret,
-) -> Result<Decision<()>, ApiError> {
-    let mut cluster = Cluster::clone(&*get(state)?);
-    let digest = root(&cluster)?.digest();
-    let token = JoinToken::new(role, cluster.id, digest, secret.clone());
-    let text = SecretText::from(&token.reveal());
-    match role {
-        Role::Worker => cluster.worker_token = text,
-        Role::Manager => cluster.manager_token = text,
+/// Changes cluster settings.
+pub(super) async fn update(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::UpdateClusterRequest,
+) -> RpcResult<wire::UpdateClusterResponse> {
+    let id = RequestId::read(&request.request_id)?.command("update cluster");
+    if request.resume {
+        return resume(api, &request).await;
     }
-    Ok(Decision { changes: vec![Change::update(cluster)], outcome: () })
+    request_context::set_summary(settings::summary(&request));
+    let mut before = None;
+    let decide =
+        |state: &State| settings::update(before.insert(state.clone()), &request, check_credentials);
+    let (_, view) = api.transact_idempotent(id, Consistency::Linearizable, decide).await?.parts();
+    tracing::info!(ttl_ms = request.certificate_ttl_ms, "cluster updated");
+    Ok(wire::UpdateClusterResponse {
+        routes_applied: request.routes.is_some(),
+        warnings: dependents::warnings(before.as_ref(), view.as_deref(), scope, None),
+    })
+}
+
+async fn resume(
+    api: &ControlService,
+    request: &wire::UpdateClusterRequest,
+) -> RpcResult<wire::UpdateClusterResponse> {
+    let id = RequestId::read(&request.request_id)?.command("resume cluster");
+    request_context::set_summary("resumed after a recovery".to_owned());
+    let mut stopped = Vec::new();
+    let decide = |state: &State| {
+        let changes;
+        (changes, stopped) = recovery_check::resume(state);
+        Ok(Decision { changes, outcome: () })
+    };
+    api.transact_idempotent(id, Consistency::Linearizable, decide).await?;
+    let warning = |name| {
+        format!(
+            "service {name} is stopped: deploy its current version, then run \"weft service start {name}\""
+        )
+    };
+    let warnings = stopped.iter().map(warning).collect();
+    Ok(wire::UpdateClusterResponse { routes_applied: false, warnings })
+}
+
+pub(super) async fn state_hash(
+    api: &ControlService,
+    _: &Scope,
+    request: wire::StateHashRequest,
+) -> RpcResult<wire::StateHashResponse> {
+    let view = api.replica.wait_for_revision(request.revision).await?;
+    let revision = view.revision();
+    let hash = tokio::task::spawn_blocking(move || view.hash())
+        .await
+        .map_err(|error| Status::internal(error.to_string()))?;
+    Ok(wire::StateHashResponse {
+        revision,
+        sha256: Hex(&hash).to_string(),
+        node_id: api.members.this_node().to_string(),
+    })
+}
+
+pub(super) async fn backup(
+    api: &ControlService,
+    _: &Scope,
+    request: wire::BackupRequest,
+) -> RpcResult<BoxStream<'static, Result<wire::BackupPart, Status>>> {
+    let taken_at = Timestamp::from_millis(request.at_ms);
+    let view = api.view().await?;
+    tracing::info!(revision = view.revision(), "backup started");
+    let parts = backup::parts(view, taken_at).await?;
+    Ok(stream::iter(parts).boxed())
 }

@@ -2,11 +2,11 @@
 //! connections.
 
 use crate::api::explain::resolve::{ResolvedTarget, both_families};
-use crate::api::task;
-use crate::store::State;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use weft_commands::task;
+use weft_core::store::State;
 use weft_proto::object::{Node, NodeState, PathProblem, PeerPath, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::{NetworkId, NodeId};

@@ -2,8 +2,8 @@
 
 use crate::api::explain::backends::Backend;
 use crate::api::explain::diagnose::Facts;
-use crate::store::State;
 use std::collections::BTreeSet;
+use weft_core::store::State;
 use weft_proto::finding::Finding;
 use weft_proto::object::{DataPorts, NodeCondition, PeerPath};
 use weft_proto::trace::{NetworkPath, ProbeResult, Trace};

@@ -18,14 +18,14 @@ mod tests;
 pub(super) use port::published_port;
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::api::error::ApiError;
 use crate::api::task::logs::find_task;
-use crate::auth::request_context::Scope;
-use crate::store::{State, View};
 use diagnose::{Facts, diagnose};
 use resolve::{ResolvedTarget, resolve};
 use std::time::Duration;
 use tokio::time::timeout;
+use weft_commands::error::ApiError;
+use weft_core::caller::Scope;
+use weft_core::store::{State, View};
 use weft_proto::convert::ConvertError;
 use weft_proto::object::Task;
 use weft_proto::trace::{ConnectionQuery, Trace};

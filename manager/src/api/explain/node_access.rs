@@ -1,9 +1,9 @@
 //! Diagnoses a connection from a task to an address of a node.
 
 use crate::api::explain::diagnose::Facts;
-use crate::network::public_ports;
-use crate::store::{Claim, State};
 use std::net::IpAddr;
+use weft_core::network::public_ports;
+use weft_core::store::{Claim, State};
 use weft_proto::defaults::{CONTROL_PORT, DOCKER_TLS_PORT};
 use weft_proto::finding::Finding;
 use weft_proto::object::{Feature, Node};

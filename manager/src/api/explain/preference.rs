@@ -1,7 +1,7 @@
 //! Explains why a node leaves out the far tasks of a service that prefers near ones.
 
 use crate::api::explain::backends::Backend;
-use crate::store::State;
+use weft_core::store::State;
 use weft_proto::object::{Node, Service};
 
 /// Marks the far backends that the balancer of the node `from` leaves out while a near one is

@@ -1,11 +1,11 @@
 //! Resolves a name or address as a task would: to a service, a task, or something outside.
 
-use crate::api::task;
-use crate::auth::request_context::Scope;
-use crate::store::{Claim, State};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
+use weft_commands::task;
+use weft_core::caller::Scope;
+use weft_core::store::{Claim, State};
 use weft_proto::NetworkId;
 use weft_proto::object::{ObjectKey, Service, Task};
 use weft_proto::spec::NetworkRef;
@@ -173,8 +173,8 @@ fn newest<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> ResolvedTarget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture;
-    use crate::fixture::TaskFixture;
+    use weft_core::fixture;
+    use weft_core::fixture::TaskFixture;
     use weft_proto::object::Object;
     use weft_proto::task_state::TaskState;
 

@@ -2,10 +2,10 @@
 
 use crate::api::explain::diagnose::{Facts, diagnose};
 use crate::api::explain::resolve::{ResolvedTarget, resolve};
-use crate::auth::request_context::Scope;
-use crate::fixture;
-use crate::fixture::TaskFixture;
 use std::net::IpAddr;
+use weft_core::caller::Scope;
+use weft_core::fixture;
+use weft_core::fixture::TaskFixture;
 use weft_proto::finding::{Finding, Findings};
 use weft_proto::object::{Network, Node, NodeState, Object, PeerPath, Service, Task, VipBackend};
 use weft_proto::spec::{NetworkRef, STACK_LABEL};

@@ -9,7 +9,8 @@ mod tests;
 
 use crate::api::blocking::block_in_place_if_large;
 use crate::api::flow_control::queue::{Flow, Flows, Limit, Running};
-use crate::auth::request_context::{self, LogLimiter};
+use crate::request_context;
+use crate::request_context::LogLimiter;
 use crate::store::Store;
 use bytes::Bytes;
 use futures::future::BoxFuture;

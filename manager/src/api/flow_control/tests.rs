@@ -1,7 +1,7 @@
 //! Tests flow control in simulated time, in front of a service that serves one call after another.
 
 use super::*;
-use crate::auth::request_context::{Origin, RequestContext};
+use crate::request_context::{Origin, RequestContext};
 use futures::future::join_all;
 use http_body_util::Full;
 use tokio::time::sleep;

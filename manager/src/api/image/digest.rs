@@ -2,98 +2,21 @@
 //! and a rollback returns to the old one. An image that was pushed to the managers comes first.
 
 use crate::api::control_service::ControlService;
-use crate::api::image::registry_login;
-use crate::auth::admission;
-use crate::auth::request_context::Scope;
-use crate::images::lookup_and_expiry::Visible;
-use crate::images::registry_logins;
-use crate::store::State;
+use crate::registries::RegistryError;
 use std::fmt;
+use weft_commands::image::digest::{FoundImage, keep_digest, unresolved};
+use weft_commands::image::registry_login;
+use weft_core::admission;
+use weft_core::caller::Scope;
+use weft_core::images::lookup_and_expiry::Visible;
+use weft_core::images::registry_logins;
+use weft_core::store::State;
 use weft_proto::login::{Credentials, Login, LoginOwner, LoginScope};
 use weft_proto::object::{Data, StoredImage};
 use weft_proto::spec::{
     Digest, Image, ImageRef, PullPolicy, STACK_LABEL, ServiceSpec, TaskSpec, stack_of,
 };
 use weft_proto::wire;
-
-/// An image as its registry describes it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FoundImage {
-    /// Current digest.
-    pub digest: Digest,
-    /// Supported architectures, such as `amd64`; empty if unknown.
-    pub processors: Vec<String>,
-}
-
-impl From<&StoredImage> for FoundImage {
-    fn from(image: &StoredImage) -> Self {
-        FoundImage { digest: image.digest.clone(), processors: image.processors.clone() }
-    }
-}
-
-/// Explains why a registry did not grant a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RegistryError {
-    /// It responded that it has no such image, or refused access.
-    Rejected(String),
-    /// It could not be asked, or gave no usable response.
-    NoAnswer(String),
-}
-
-/// Queries image registries.
-#[tonic::async_trait]
-pub trait ImageRegistries: fmt::Debug + Send + Sync {
-    /// Returns the current digest and the architectures of an image. Tries the logins in order, and
-    /// then none.
-    async fn find(&self, image: &ImageRef, logins: &[Login]) -> Result<FoundImage, RegistryError>;
-
-    /// Like [`ImageRegistries::find`], but without a download, which registries count as a pull.
-    async fn current_digest(
-        &self,
-        image: &ImageRef,
-        logins: &[Login],
-    ) -> Result<Digest, RegistryError> {
-        Ok(self.find(image, logins).await?.digest)
-    }
-
-    /// Checks that a registry accepts credentials.
-    async fn verify(
-        &self,
-        registry: &LoginScope,
-        credentials: &Credentials,
-    ) -> Result<(), RegistryError>;
-}
-
-/// Returns the service's image if its digest must be resolved. An existing digest is kept, so that
-/// unrelated updates do not change the image.
-pub(in crate::api) fn unresolved(
-    spec: &mut wire::ServiceSpec,
-) -> Option<(&mut wire::Image, ImageRef)> {
-    let image = spec.task.as_mut()?.image.as_mut()?;
-    let here = image.pull() == wire::PullPolicy::Never;
-    let reference: ImageRef = image.reference.parse().ok()?;
-    let known = !image.digest.is_empty() || reference.digest().is_some();
-    (!here && !known).then_some((image, reference))
-}
-
-/// Keeps an image's previous digest if it could not be resolved now: an unreachable registry must
-/// not restart tasks.
-pub(in crate::api) fn keep_digest(spec: &mut ServiceSpec, old: &ServiceSpec) {
-    let (Some(image), Some(before)) = (&spec.task.image, &old.task.image) else {
-        return;
-    };
-    let same = image.reference == before.reference && image.pull != PullPolicy::Never;
-    if !same || image.digest.is_some() || before.digest.is_none() {
-        return;
-    }
-    let image = Image {
-        digest: before.digest.clone(),
-        processors: before.processors.clone(),
-        ..image.clone()
-    };
-    let task = TaskSpec { image: Some(image), ..TaskSpec::clone(&spec.task) };
-    spec.task = task.into();
-}
 
 impl ControlService {
     /// Pins the image in a service's spec to its digest, if that can be resolved. Returns a warning
@@ -192,7 +115,7 @@ fn pushed_for_others(state: &State, scope: &Scope, reference: &ImageRef) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::service;
+    use weft_core::fixture::service;
 
     fn with(reference: &str, digest: Option<char>) -> ServiceSpec {
         let mut image = Image::of(reference.parse().unwrap());

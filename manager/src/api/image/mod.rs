@@ -1,204 +1,192 @@
-//! Lists and removes stored images. Pure.
+//! Handles the RPCs that push, list and remove stored images.
 
-pub(super) mod digest;
-pub(super) mod handlers;
-pub(super) mod push;
-pub(super) mod registry_login;
+pub mod digest;
 pub(super) mod registry_timeout;
 
-use crate::api::error::ApiError;
-use crate::api::image::push::MAX_IMAGES;
-use crate::auth::request_context::Scope;
-use crate::consensus::propose::retry::Decision;
-use crate::error_kind::{Classify, ErrorKind};
-use crate::images::lookup_and_expiry;
-use crate::store::{State, task_specs};
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use weft_proto::command::Change;
-use weft_proto::convert::ConvertError;
-use weft_proto::object::{ImageOrigin, StoredImage};
-use weft_proto::spec::ImageRef;
-use weft_proto::time::Timestamp;
-use weft_proto::{ImageId, Name, NodeId, wire};
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::blobs::{BlobError, BlobWriter, Blobs, Upload};
+use crate::request_context;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt, stream};
+use std::time::Duration;
+use tokio::time::timeout;
+use tonic::{Request, Status};
+use weft_commands::error::ApiError;
+use weft_commands::image::push;
+use weft_commands::image::push::{Layers, Push, Uploader};
+use weft_commands::{feature_gate, image};
+use weft_core::caller::Scope;
+use weft_core::store::State;
+use weft_proto::object::{Blob, Feature};
+use weft_proto::wire;
 
-/// Minimum length of the prefix of a digest that selects an image.
-const MIN_PREFIX: usize = 4;
+/// Longest silence of a client within an upload. Until then, no other can resume it.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Describes a rejected request about stored images.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum ImageError {
-    #[error("cannot push an image as {0}: choose a name like app:1 with --name")]
-    Name(ImageRef),
-    #[error("the image is built for {0}, and nodes run Linux")]
-    NotLinux(String),
-    #[error(
-        "the cluster stores {MAX_IMAGES} images already: remove some with \"weft image prune\""
-    )]
-    TooMany,
-    #[error("you are limited to stack {0}, and cannot use the images of another")]
-    OtherStack(Name),
-    #[error("the cluster has no image {0:?}: list them with \"weft image ls\"")]
-    NotFound(String),
-    #[error(
-        "this manager lacks the data of image {0}: try again, or push it again if \"weft image ls\" shows it as missing"
-    )]
-    NoData(ImageRef),
-    #[error("{0:?} matches several images: add --stack, or more of the digest")]
-    Ambiguous(String),
-    #[error(
-        "image {image} is used by {users}: remove or update that first, or use --force to free the \
-         name now and remove the image when nothing uses it"
-    )]
-    Used { image: ImageRef, users: String },
+pub(super) async fn put(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::PutImageRequest,
+) -> RpcResult<wire::PutImageResponse> {
+    let (blobs, view) = (api.blobs()?, api.view().await?);
+    let push = Push::read(&view, scope, request)?;
+    let (layers, uploads) = find_layers(blobs, &view, &push).await.map_err(api.disk_error())?;
+    let Some((image, documents)) = push.assemble(&layers) else {
+        let missing = missing_layers(&push, &layers, &uploads);
+        return Ok(wire::PutImageResponse { missing, ..Default::default() });
+    };
+    let (id, listed) = (image.id, image.blobs.clone());
+    let written = blobs.on_disk(move |store| {
+        store.pin(id, &listed)?;
+        documents.iter().try_for_each(|bytes| store.put_document(bytes))?;
+        // A layer may have been collected before it was pinned.
+        Ok(listed.iter().all(|blob| store.has(blob)))
+    });
+    let is_whole = written.await.map_err(api.disk_error())?;
+    if let Some(source) = push.source.as_ref().filter(|_| !is_whole) {
+        return Err(ApiError::from(image::ImageError::NoData(source.name.clone())).into());
+    }
+    if !is_whole || !blobs.replicate(id, &image.blobs).await? {
+        return Ok(wire::PutImageResponse::default());
+    }
+    let stack = image.stack.as_ref().map(|stack| format!(" for stack {stack}")).unwrap_or_default();
+    request_context::set_summary(format!(
+        "pushed image {}{stack} ({})",
+        image.name,
+        image.digest.short()
+    ));
+    let stored = api.transact(|state| push.store(state, &image, api.now())).await?;
+    let (uploader, listed) = (push.uploader.clone(), image.blobs.clone());
+    let tidy = blobs.on_disk(move |store| {
+        store.remove_receipts(&uploader, &listed);
+        Ok(())
+    });
+    tidy.await.map_err(Status::from)?;
+    let record = stored.view.as_ref().and_then(|view| view.image(id));
+    Ok(wire::PutImageResponse {
+        missing: Vec::new(),
+        image: Some(record.map_or(&image, |record| record).into()),
+        unchanged: stored.outcome,
+        warnings: push::warnings(&view, &image),
+    })
 }
 
-impl Classify for ImageError {
-    fn kind(&self) -> ErrorKind {
-        match self {
-            ImageError::Name(_) | ImageError::NotLinux(_) | ImageError::Ambiguous(_) => {
-                ErrorKind::InvalidArgument
+/// Finds the layers of a push on this manager's disk. Also returns what its uploader has sent.
+async fn find_layers(
+    blobs: &Blobs,
+    state: &State,
+    push: &Push,
+) -> Result<(Layers, Vec<Upload>), BlobError> {
+    let (reusable, needed) = (push.reusable_layers(state), push.diff_ids());
+    let uploader = push.uploader.clone();
+    let found = blobs.on_disk(move |store| {
+        let uploads = store.uploads_by(&uploader);
+        let sent = uploads.iter().filter(|upload| upload.complete).map(|it| it.layer.clone());
+        let mut layers = Layers::new();
+        for layer in reusable.into_iter().chain(sent) {
+            if let Some(id) = layer.diff_id.clone().filter(|id| needed.contains(id))
+                && !layers.contains_key(&id)
+                && let Some(compression) = store.compression(&layer)
+            {
+                layers.insert(id, (layer, compression));
             }
-            ImageError::TooMany => ErrorKind::ResourceExhausted,
-            ImageError::OtherStack(_) => ErrorKind::PermissionDenied,
-            ImageError::NotFound(_) => ErrorKind::NotFound,
-            ImageError::Used { .. } | ImageError::NoData(_) => ErrorKind::FailedPrecondition,
         }
-    }
-}
-
-/// Reads the stack of a request. It defaults to the one that the caller is limited to.
-pub(super) fn stack(scope: &Scope, text: &str) -> Result<Option<Name>, ApiError> {
-    let asked = (!text.is_empty()).then(|| text.parse::<Name>()).transpose();
-    let asked = asked.map_err(|error| ConvertError::at("stack", error.to_string()))?;
-    match scope.only() {
-        Some(own) if asked.as_ref().is_some_and(|asked| asked != own) => {
-            Err(ImageError::OtherStack(own.clone()).into())
-        }
-        own => Ok(own.cloned().or(asked)),
-    }
-}
-
-/// Returns the names of the services that run each image, or would after a rollback.
-fn users(state: &State, scope: &Scope) -> BTreeMap<ImageId, BTreeSet<String>> {
-    let mut users: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-    for service in state.services().filter(|service| scope.has(&service.spec.labels)) {
-        let images = task_specs(service).filter_map(|spec| spec.image.as_ref());
-        for id in images.filter_map(lookup_and_expiry::record_of) {
-            users.entry(id).or_default().insert(service.spec.name.to_string());
-        }
-    }
-    let released = state.releases().flat_map(|release| release.specs());
-    for (_, spec) in released.filter(|(_, spec)| scope.has(&spec.labels)) {
-        if let Some(id) = spec.task.image.as_ref().and_then(lookup_and_expiry::record_of) {
-            users.entry(id).or_default().insert(spec.name.to_string());
-        }
-    }
-    users
-}
-
-fn is_visible(scope: &Scope, image: &StoredImage) -> bool {
-    scope.only().is_none() || image.stack.as_ref() == scope.only()
-}
-
-/// Lists the images in the scope that expire although they have a name.
-pub(super) fn surplus_ids(state: &State, scope: &Scope) -> Vec<String> {
-    let unwanted = lookup_and_expiry::unwanted(state).into_iter();
-    let named = unwanted.filter(|image| image.is_current() && is_visible(scope, image));
-    named.map(|image| image.id.to_string()).collect()
-}
-
-/// Lists the images in the scope by name, the newest first. `copies` has their managers.
-pub(super) fn listings(
-    state: &State,
-    scope: &Scope,
-    copies: &BTreeMap<String, Vec<NodeId>>,
-) -> Vec<wire::ImageListing> {
-    let mut images: Vec<_> = state.images().filter(|image| is_visible(scope, image)).collect();
-    images.sort_by_key(|image| {
-        (&image.name, &image.stack, !image.is_current(), std::cmp::Reverse(image.meta.version))
+        Ok((layers, uploads))
     });
-    let mut users = users(state, scope);
-    let listing = |image: &Arc<StoredImage>| wire::ImageListing {
-        image: Some((&**image).into()),
-        copies: copies.get(image.id.as_str()).map_or(0, Vec::len).try_into().unwrap_or(u32::MAX),
-        services: users.remove(&image.id).into_iter().flatten().collect(),
-    };
-    images.into_iter().map(listing).collect()
+    found.await
 }
 
-/// Removes an image. By its name, that includes the earlier ones of that name that are unused.
-pub(super) fn remove(
-    state: &State,
+fn missing_layers(push: &Push, layers: &Layers, uploads: &[Upload]) -> Vec<wire::MissingLayer> {
+    let missing = push.diff_ids().into_iter().filter(|id| !layers.contains_key(id));
+    missing
+        .map(|id| {
+            let begun = uploads.iter().filter(|upload| !upload.complete).map(|it| &it.layer);
+            let partial =
+                begun.filter(|it| it.diff_id.as_ref() == Some(&id)).max_by_key(|it| it.size);
+            wire::MissingLayer {
+                diff_id: id.to_string(),
+                partial_digest: partial.map(|it| it.digest.to_string()).unwrap_or_default(),
+                received: partial.map_or(0, |it| it.size),
+            }
+        })
+        .collect()
+}
+
+/// Every chunk is acknowledged. On a slow link the client's keepalive pings queue behind its data,
+/// so it needs another sign that the manager is alive.
+pub(super) async fn put_layer(
+    api: &ControlService,
     scope: &Scope,
-    request: &wire::RemoveImageRequest,
-    now: Timestamp,
-) -> Result<Decision<wire::RemoveImageResponse>, ApiError> {
-    let selected = select(state, stack(scope, &request.stack)?.as_ref(), &request.target)?;
-    let used = lookup_and_expiry::in_use(state);
-    let running = state.images_in_use();
-    let (mut changes, mut outcome) = (Vec::new(), wire::RemoveImageResponse::default());
-    let has_current = selected.iter().any(|image| image.is_current());
-    for image in selected {
-        let is_cached = image.origin == ImageOrigin::Cached;
-        // Freeing a name is no reason to give up the earlier releases that had it.
-        let is_given_up = !running.contains(&image.id) && (image.is_current() || !has_current);
-        // Nodes get a cached image from its registry again.
-        if !used.contains(&image.id) || request.force && (is_cached || is_given_up) {
-            changes.push(Change::remove(image.clone()));
-            outcome.removed.push(image.into());
-        } else if image.is_current() && request.force {
-            changes.push(Change::update(StoredImage { replaced: Some(now), ..image.clone() }));
-            outcome.untagged.push(image.into());
-        } else if !request.force && (image.is_current() || !has_current) {
-            let services = users(state, scope).remove(&image.id).unwrap_or_default();
-            let users = match Vec::from_iter(services).as_slice() {
-                [] => "tasks that are still stopping".to_owned(),
-                services => format!("service {}, or its rollback", services.join(", ")),
+    mut chunks: impl Stream<Item = Result<wire::PutLayerRequest, Status>> + Send + Unpin + 'static,
+) -> RpcResult<BoxStream<'static, Result<wire::PutLayerResponse, Status>>> {
+    feature_gate::check(&api.proposer.local_view(), Feature::StoredImages)?;
+    let head = next(&mut chunks).await?;
+    let layer = head.layer.ok_or(ApiError::Incomplete("layer"))?;
+    let layer = Blob::try_from(layer).map_err(ApiError::Field)?;
+    layer.diff_id.as_ref().ok_or(ApiError::Incomplete("diff_id"))?;
+    let uploader = Uploader(scope.only().cloned());
+    let disk_error = api.disk_error();
+    let writer = api.blobs()?.upload(uploader, layer, head.offset).await.map_err(&disk_error)?;
+    let start = (Some(writer), chunks, disk_error);
+    let acknowledgments =
+        stream::try_unfold(start, |(writer, mut chunks, disk_error)| async move {
+            let Some(writer): Option<BlobWriter> = writer else {
+                return Ok(None);
             };
-            return Err(ImageError::Used { image: image.name.clone(), users }.into());
-        }
-    }
-    Ok(Decision { changes, outcome })
+            let (received, writer) = if writer.is_full() {
+                let received = writer.written();
+                writer.finish().await.map_err(&disk_error)?;
+                (received, None)
+            } else {
+                let writer =
+                    writer.write(next(&mut chunks).await?.data).await.map_err(&disk_error)?;
+                (writer.written(), Some(writer))
+            };
+            let response = wire::PutLayerResponse { received, stored: writer.is_none() };
+            Ok(Some((response, (writer, chunks, disk_error))))
+        });
+    Ok(acknowledgments.boxed())
 }
 
-/// Finds the images of one name in one stack, or the one with an ID or the prefix of a digest.
-fn select<'a>(
-    state: &'a State,
-    stack: Option<&Name>,
-    target: &str,
-) -> Result<Vec<&'a StoredImage>, ImageError> {
-    let find = |matches: &dyn Fn(&StoredImage) -> bool| -> Vec<&'a StoredImage> {
-        let in_stack = |image: &&StoredImage| stack.is_none() || image.stack.as_ref() == stack;
-        state.images().map(|image| &**image).filter(in_stack).filter(|it| matches(it)).collect()
-    };
-    let reference = target.parse::<ImageRef>().ok();
-    let name = reference.as_ref().map(ImageRef::short_name);
-    let digest = reference.and_then(|reference| reference.digest());
-    let mut found = find(&|image| match (&name, &digest) {
-        (Some(name), Some(digest)) => {
-            image.digest == *digest && image.name.repository() == name.repository()
+async fn next(
+    chunks: &mut (impl Stream<Item = Result<wire::PutLayerRequest, Status>> + Unpin),
+) -> Result<wire::PutLayerRequest, Status> {
+    let chunk = timeout(UPLOAD_TIMEOUT, chunks.next()).await.ok().flatten();
+    chunk.ok_or_else(|| Status::unavailable("the upload broke off"))?
+}
+
+pub(super) async fn list(
+    api: &ControlService,
+    scope: &Scope,
+    _: wire::ListImagesRequest,
+) -> RpcResult<wire::ListImagesResponse> {
+    let view = api.view().await?;
+    feature_gate::check(&view, Feature::StoredImages)?;
+    let (copies, managers) = api.blobs()?.copies().await;
+    Ok(wire::ListImagesResponse {
+        images: image::listings(&view, scope, &copies),
+        managers: u32::try_from(managers).unwrap_or(u32::MAX),
+        architectures: push::architectures(&view),
+        surplus_ids: image::surplus_ids(&view, scope),
+    })
+}
+
+pub(super) async fn remove(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::RemoveImageRequest,
+) -> RpcResult<wire::RemoveImageResponse> {
+    let removed = api.transact(|state| image::remove(state, scope, &request, api.now())).await?;
+    Ok(removed.outcome)
+}
+
+impl ControlService {
+    /// Returns a function that names this manager in the errors of its disk.
+    fn disk_error(&self) -> impl Fn(BlobError) -> Status + Send + Sync + use<> {
+        let manager = self.shown(&self.proposer.local_view()).unwrap_or_default().hostname;
+        move |error| {
+            let status = Status::from(error);
+            Status::new(status.code(), format!("manager {manager}: {}", status.message()))
         }
-        (Some(name), None) => image.name.short_name() == *name,
-        (None, _) => false,
-    });
-    // Without a stack, a name means what it does to a service without one.
-    if found.iter().any(|image| image.stack.is_none()) {
-        found.retain(|image| image.stack.is_none());
-    }
-    let is_one = if found.is_empty() {
-        let prefix = target.trim_start_matches("sha256:");
-        let has_prefix = |image: &StoredImage| {
-            prefix.len() >= MIN_PREFIX && image.digest.hex().starts_with(prefix)
-        };
-        found = find(&|image| image.id.as_str() == target || has_prefix(image));
-        found.len() == 1
-    } else {
-        found.array_windows().all(|[a, b]| a.stack == b.stack)
-    };
-    match found.as_slice() {
-        [] => Err(ImageError::NotFound(target.to_owned())),
-        _ if is_one => Ok(found),
-        _ => Err(ImageError::Ambiguous(target.to_owned())),
     }
 }

@@ -2,18 +2,19 @@
 
 use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::ControlService;
-use crate::api::release::advance::advance;
-use crate::api::release::history;
-use crate::api::release::verdict::Observed;
 use crate::api::stats::error_rate;
-use crate::auth::request_context::{self, Origin, RequestContext};
-use crate::store::State;
+use crate::request_context;
+use crate::request_context::{Origin, RequestContext};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+use weft_commands::release::advance::advance;
+use weft_commands::release::history;
+use weft_commands::release::verdict::Observed;
+use weft_core::store::State;
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, Object, ReleaseStep, StackRelease, StepAction, StepState};
 use weft_proto::time::Timestamp;

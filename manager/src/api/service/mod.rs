@@ -1,385 +1,327 @@
-//! Creates, updates, rolls back, rebalances and removes services.
+//! Handles the RPCs that create, list, update, roll back, stop, start and remove services.
 
-pub(super) mod applied_endpoints;
-pub(super) mod attached_run;
-pub(super) mod data_check;
-pub(super) mod dns_conflicts;
-pub(super) mod file_refs;
-pub(super) mod follow_tag;
-pub(super) mod handlers;
-pub(super) mod image_volumes;
-pub(super) mod mode_validation;
-pub(super) mod mount_changes;
-pub(super) mod port_validation;
-pub(super) mod unrunnable_specs;
-pub(super) mod update_order;
+mod follow_tag;
 
-use crate::allocator::{GivenPorts, Growth, Vips, check_host_ports, choose_ports, choose_vips};
-use crate::api::error::ApiError;
-use crate::api::image::{digest, registry_login};
-use crate::api::volume::dump_author;
-use crate::api::{feature_gate, http_routes, lookup, size_limit};
-use crate::auth::admission;
-use crate::auth::request_context::Scope;
-use crate::consensus::propose::chunk::chunks;
-use crate::consensus::propose::retry::Decision;
-use crate::orchestrator::Count;
-use crate::store::{Claim, State};
-use crate::{orchestrator, scheduler};
+use crate::api::blocking::block_in_place_if_large;
+use crate::api::control_service::{ControlService, RpcResult, removed_id};
+use crate::consensus::propose::retry::{Consistency, Idempotent};
+use crate::request_context;
 use std::sync::Arc;
-use weft_proto::command::{Change, Precondition};
-use weft_proto::convert::resolve_networks;
-use weft_proto::object::{Feature, ObjectKey, Service, Task};
-use weft_proto::spec::{HOST_NETWORK, NetworkRef, ServiceSpec, TaskSpec, stack_of};
-use weft_proto::time::Timestamp;
-use weft_proto::{NetworkId, ServiceId, wire};
+use weft_commands::error::ApiError;
+use weft_commands::http_routes::{contexts, dependents};
+use weft_commands::idempotency::RequestId;
+use weft_commands::image::registry_login;
+use weft_commands::service::warnings::{effects, warnings};
+use weft_commands::service::{
+    applied_endpoints, data_check, dns_conflicts, image_volumes, mount_changes, update_order,
+};
+use weft_commands::{http_routes, lookup, port_validation, service};
+use weft_core::caller::Scope;
+use weft_core::orchestrator::stopped_warning;
+use weft_core::store::State;
+use weft_core::volumes;
+use weft_proto::object::Service;
+use weft_proto::spec::Prefer;
+use weft_proto::{CommandId, Name, ServiceId, wire};
 
-/// Creates a service with its virtual IPs and published ports. A service that has this ID already
-/// was created by the same request.
-pub(super) fn create(
-    state: &State,
+/// Creates a service.
+pub(super) async fn create(
+    api: &ControlService,
     scope: &Scope,
-    id: ServiceId,
-    spec: &wire::ServiceSpec,
-) -> Result<Decision<Service>, ApiError> {
-    create_as(state, scope, id, spec, false)
+    request: wire::CreateServiceRequest,
+) -> RpcResult<wire::CreateServiceResponse> {
+    create_as(api, scope, request, false).await
 }
 
-/// As [`create`]; the service has no tasks until it is started.
-pub(super) fn create_stopped(
-    state: &State,
+/// Creates a service without tasks.
+pub(super) async fn create_stopped(
+    api: &ControlService,
     scope: &Scope,
-    id: ServiceId,
-    spec: &wire::ServiceSpec,
-) -> Result<Decision<Service>, ApiError> {
-    feature_gate::check(state, Feature::StoppedServices)?;
-    create_as(state, scope, id, spec, true)
+    request: wire::CreateServiceRequest,
+) -> RpcResult<wire::CreateServiceResponse> {
+    create_as(api, scope, request, true).await
 }
 
-fn create_as(
-    state: &State,
+async fn create_as(
+    api: &ControlService,
     scope: &Scope,
-    id: ServiceId,
-    spec: &wire::ServiceSpec,
+    request: wire::CreateServiceRequest,
     stopped: bool,
-) -> Result<Decision<Service>, ApiError> {
-    if let Some(created) = state.service(id).filter(|created| scope.has(&created.spec.labels)) {
-        return Ok(Decision { changes: Vec::new(), outcome: Service::clone(created) });
+) -> RpcResult<wire::CreateServiceResponse> {
+    let name = RequestId::read(&request.request_id)?;
+    let mut spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
+    let login = registry_login::take_sent(&mut spec, scope)?;
+    let unavailable = api.pin_image(scope, &mut spec, None, false, login.as_ref()).await;
+    let call = "create service";
+    let id = ServiceId::from_entropy(name.object(call, || api.bits()));
+    let mut before = None;
+    let create = |state: &State| {
+        before = Some(state.clone());
+        let created = if stopped {
+            service::create_stopped(state, scope, id, &spec)?
+        } else {
+            service::create(state, scope, id, &spec)?
+        };
+        let copied = registry_login::predecessor(state, scope, None, &spec);
+        let (copied, login) = (copied.as_deref(), login.as_ref());
+        registry_login::with_login(state, scope, created, copied, login, &|| api.bits())
+    };
+    let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
+    let (decided, view) = done.parts();
+    if let Some(service) = &decided {
+        tracing::info!(%id, name = %service.spec.name, "service created");
     }
-    let copied = registry_login::predecessor(state, scope, None, spec);
-    let mut spec = read(state, scope, spec, None)?;
-    own_networks_first(state, &mut spec);
-    let admitted = admission::create(state, scope, id, spec, copied.as_deref())?;
-    let mut service = Service { stopped, ..orchestrator::created(id, admitted) };
-    let spec = &service.spec;
-    let taken = state.holder(&Claim::ServiceName(spec.name.folded()));
-    if let Some(ObjectKey::Service(other)) = taken {
-        // Report the existing service's spelling, which may differ in case.
-        let other = state.service(other).map(|other| other.spec.name.clone());
-        let name = other.unwrap_or_else(|| spec.name.clone());
-        return Err(ApiError::NameTaken { kind: "service", name });
-    }
-    unrunnable_specs::check(state, None, spec)?;
-    check_host_ports(state, id, &spec.task.host_ports)?;
-    let mut changes = guards(state, spec);
-    let mut growth = Growth::default();
-    service.vips = choose_vips(state, spec, &Vips::new(), &mut growth)?;
-    changes.extend(growth.changes());
-    service.ports = choose_ports(state, id, &spec.ports, &[], &GivenPorts::new())?;
-    http_routes::router_ports::check(state, scope, None, &service)?;
-    service.routes = http_routes::check(state, scope, id, None, spec)?;
-    service.dump_authors = dump_author::of_service(state, scope, None, spec);
-    service.defaults = crate::volumes::generation::of_new_service(state, id, spec);
-    changes.push(Change::create(service.clone()));
-    Ok(Decision { changes, outcome: service })
+    let service = view
+        .as_ref()
+        .and_then(|view| view.service(id).cloned())
+        .or(decided.map(Arc::new))
+        .ok_or(ApiError::CreatedButRemoved("service"))?;
+    let lost = effects(before.as_ref(), view.as_deref(), scope, &service);
+    let warnings = view.map(|view| warnings(&view, scope, &service, login.is_some()));
+    Ok(wire::CreateServiceResponse {
+        service: Some((&*service).into()),
+        image_refused: unavailable.is_some(),
+        warnings: warnings.into_iter().flatten().chain(lost).chain(unavailable).collect(),
+    })
 }
 
-/// Replaces a service's spec. `version` is that of the service the caller saw (optimistic
-/// concurrency); 0 accepts any. Addresses and automatic ports that are still requested stay the
-/// same.
-pub(super) fn update(
-    state: &State,
+pub(super) async fn list(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::ListServicesRequest,
+) -> RpcResult<wire::ListServicesResponse> {
+    let view = api.read(request.read).await?;
+    let list = || service::listings(&view, scope, &request.target);
+    let services = match request.target.as_str() {
+        "" => block_in_place_if_large(&view, list)?,
+        _ => list()?,
+    };
+    let certificates = match request.target.as_str() {
+        "" => http_routes::ordered(&view, scope),
+        _ => Vec::new(),
+    };
+    Ok(wire::ListServicesResponse {
+        defaults: view.defaults().to_wire(),
+        safe_deploys: view.cluster().is_some_and(|cluster| cluster.settings.safe_deploys),
+        route_contexts: contexts::of_services(&view, scope, &services),
+        cluster_route_context: request
+            .target
+            .is_empty()
+            .then(|| contexts::of_cluster(&view, scope)),
+        services,
+        certificates,
+        shown: api.shown(&view),
+        role: wire::UserRole::from(scope.role()).into(),
+        stack: scope.only().map(Name::to_string).unwrap_or_default(),
+    })
+}
+
+/// Updates a service.
+pub(super) async fn update(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::UpdateServiceRequest,
+) -> RpcResult<wire::UpdateServiceResponse> {
+    let id = RequestId::read(&request.request_id)?.command("update service");
+    let mut spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
+    let (target, version) = (&*request.target, request.version);
+    let login = registry_login::take_sent(&mut spec, scope)?;
+    let again = request.resolve_image;
+    let unavailable = api.pin_image(scope, &mut spec, Some(target), again, login.as_ref()).await;
+    let consistency = api.consistency_for(target);
+    let mut kept_files = Vec::new();
+    let mut before = None;
+    let update = |state: &State| {
+        before = Some(state.clone());
+        let mut updated = service::update(state, scope, target, version, &spec)?;
+        data_check::check_update(state, &mut updated, request.force)?;
+        kept_files = image_volumes::warnings(state, &updated.outcome);
+
+        let old = state.service(updated.outcome.id).map(|old| &**old);
+        registry_login::with_login(state, scope, updated, old, login.as_ref(), &|| api.bits())
+    };
+    let (decided, view) = api.transact_idempotent(id, consistency, update).await?.parts();
+    let service = match (decided, &view) {
+        (Some(service), view) => {
+            // The audit log has the change; a line per update would flood this log.
+            tracing::debug!(id = %service.id, name = %service.spec.name, "service updated");
+            view.as_ref()
+                .and_then(|view| view.service(service.id).cloned())
+                .unwrap_or_else(|| Arc::new(service))
+        }
+        (None, Some(view)) => lookup::service(view, scope, target)?,
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+    };
+    let lost = effects(before.as_ref(), view.as_deref(), scope, &service);
+    let mut warnings =
+        view.map(|view| warnings(&view, scope, &service, login.is_some())).unwrap_or_default();
+    warnings.extend(lost);
+    let image_refused = unavailable.is_some();
+    warnings.extend(unavailable);
+    warnings.extend(kept_files);
+    warnings.extend(stopped_warning(&service));
+    let moving = if request.rebalance { rebalance(api, &service).await? } else { 0 };
+    Ok(wire::UpdateServiceResponse {
+        service: Some((&*service).into()),
+        moving: u32::try_from(moving).unwrap_or(u32::MAX),
+        warnings,
+        image_refused,
+    })
+}
+
+/// Rebalances the tasks of a service: marks those as moving that the scheduler would place
+/// elsewhere today, unless an update replaces them anyway. Returns how many move, including
+/// those marked before. This may take several transactions; after a failure the same request
+/// continues.
+async fn rebalance(api: &ControlService, service: &Service) -> Result<usize, ApiError> {
+    let view = api.view().await?;
+    let misplaced = service::misplaced(&view, service.id, api.now());
+    let more: usize = misplaced.iter().map(Vec::len).sum();
+    let name = &service.spec.name;
+    request_context::set_summary(format!("rebalanced service {name}: {more} tasks move"));
+    for tasks in &misplaced {
+        let decide = |state: &State| Ok(service::rebalance(state, tasks));
+        api.transact(decide).await?;
+    }
+    let moving = view.tasks_of_service(service.id);
+    Ok(more + moving.filter(|task| task.moving && task.is_wanted()).count())
+}
+
+/// Lists the nodes that do not send to all of a service's tasks yet.
+pub(super) async fn programmed(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::GetProgrammedRequest,
+) -> RpcResult<wire::GetProgrammedResponse> {
+    let view = api.read(request.read).await?;
+    let applied = api.applied().ok_or(ApiError::ProgressUnknown)?;
+    let mut response = applied_endpoints::behind(&view, scope, &request.service, &applied)?;
+    response.shown = api.shown(&view);
+    Ok(response)
+}
+
+/// Returns the digest that the tag of a service's image has now.
+pub(super) async fn resolve_image(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::ResolveServiceImageRequest,
+) -> RpcResult<wire::ResolveServiceImageResponse> {
+    let wire::ResolveServiceImageRequest { target, spec } = request;
+    let (view, is_given) = (api.view().await?, spec.is_some());
+    let mut spec = match spec {
+        Some(spec) => spec,
+        None => (&lookup::service(&view, scope, &target)?.spec).into(),
+    };
+    if let Some(image) = spec.task.as_mut().and_then(|task| task.image.as_mut()) {
+        image.digest.clear();
+    }
+    api.pin_image(scope, &mut spec, Some(&target), true, None).await;
+    let image = spec.task.and_then(|task| task.image);
+    let digest = image.map(|image| image.digest).unwrap_or_default();
+    Ok(wire::ResolveServiceImageResponse { unresolved: is_given && digest.is_empty(), digest })
+}
+
+/// Rolls a service back to the spec before its last update.
+pub(super) async fn rollback(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::RollbackServiceRequest,
+) -> RpcResult<wire::RollbackServiceResponse> {
+    let id = RequestId::read(&request.request_id)?.command("roll back service");
+    let (target, version) = (&*request.target, request.version);
+    let consistency = api.consistency_for(target);
+    let mut warnings = Vec::new();
+    let mut before = None;
+    let rollback = |state: &State| {
+        before = Some(state.clone());
+        let mut decision = service::rollback(state, scope, target, version)?;
+        let old = state.service(decision.outcome.id).map(|old| &**old);
+        data_check::check(state, old, &mut decision, request.force)?;
+        warnings = image_volumes::warnings(state, &decision.outcome);
+        Ok(decision)
+    };
+    let (decided, view) = api.transact_idempotent(id, consistency, rollback).await?.parts();
+    if let Some((service, view)) = decided.as_ref().zip(view.as_deref()) {
+        if http_routes::may_have_changed(service) {
+            warnings.extend(http_routes::warnings(view, scope, service));
+        }
+        warnings.extend(effects(before.as_ref(), Some(view), scope, service));
+    }
+    let service = match (decided, view) {
+        (Some(service), view) => {
+            tracing::info!(id = %service.id, name = %service.spec.name, "service rolled back");
+            view.and_then(|view| view.service(service.id).cloned())
+                .unwrap_or_else(|| Arc::new(service))
+        }
+        (None, Some(view)) => lookup::service(&view, scope, target)?,
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+    };
+    Ok(wire::RollbackServiceResponse { service: Some((&*service).into()), warnings })
+}
+
+/// Stops a service.
+pub(super) async fn stop(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::StopServiceRequest,
+) -> RpcResult<wire::StopServiceResponse> {
+    let wire::StopServiceRequest { target, request_id } = request;
+    let id = RequestId::read(&request_id)?.command("stop service");
+    let service = Some(set_stopped(api, scope, &target, id, true).await?);
+    Ok(wire::StopServiceResponse { service })
+}
+
+/// Starts a stopped service.
+pub(super) async fn start(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::StartServiceRequest,
+) -> RpcResult<wire::StartServiceResponse> {
+    let wire::StartServiceRequest { target, request_id } = request;
+    let id = RequestId::read(&request_id)?.command("start service");
+    let service = Some(set_stopped(api, scope, &target, id, false).await?);
+    Ok(wire::StartServiceResponse { service })
+}
+
+async fn set_stopped(
+    api: &ControlService,
     scope: &Scope,
     target: &str,
-    version: u64,
-    spec: &wire::ServiceSpec,
-) -> Result<Decision<Service>, ApiError> {
-    let old = find_at_version(state, scope, target, version)?;
-    let mut spec = read(state, scope, spec, Some(&old.spec.task))?;
-    digest::keep_digest(&mut spec, &old.spec);
-    if spec.name != old.spec.name {
-        return Err(ApiError::Rename(old.spec.name.clone()));
-    }
-    mode_validation::same_mode(&old, &spec)?;
-    unrunnable_specs::check(state, Some(&old.spec), &spec)?;
-    let admitted = admission::update(state, scope, &old, spec)?;
-    write(state, scope, &old, orchestrator::updated(state, &old, admitted))
-}
-
-/// Finds running tasks that the scheduler would place elsewhere today, in chunks that fit one
-/// transaction.
-pub(super) fn misplaced(state: &State, id: ServiceId, now: Timestamp) -> Vec<Vec<Arc<Task>>> {
-    let service = state.service(id);
-    let misplaced = service.map(|service| scheduler::misplaced(state, service, now));
-    chunks(misplaced.unwrap_or_default(), |task| mark_moving(task))
-}
-
-/// Marks these tasks as moving, unless they are being replaced anyway.
-pub(super) fn rebalance(state: &State, tasks: &[Arc<Task>]) -> Decision<()> {
-    let present = tasks.iter().filter_map(|task| {
-        let now = state.task(task.id)?;
-        (now.is_wanted() && !now.moving).then(|| mark_moving(now))
-    });
-    Decision { changes: present.collect(), outcome: () }
-}
-
-fn mark_moving(task: &Task) -> Change {
-    Change::update(Task { moving: true, ..task.clone() })
-}
-
-/// Restores the spec before the last update.
-pub(super) fn rollback(
-    state: &State,
-    scope: &Scope,
-    target: &str,
-    version: u64,
-) -> Result<Decision<Service>, ApiError> {
-    let old = find_at_version(state, scope, target, version)?;
-    let target = orchestrator::rollback_target(&old)
-        .map_err(|none| ApiError::NoPrevious { name: old.spec.name.clone(), why: none.0 })?;
-    restore(state, scope, &old, target)
-}
-
-/// Rolls a service back to a spec that it has had.
-pub(super) fn restore(
-    state: &State,
-    scope: &Scope,
-    old: &Service,
-    target: ServiceSpec,
-) -> Result<Decision<Service>, ApiError> {
-    feature_gate::check_task_options(state, &target.task)?;
-    let admitted = admission::rollback(state, scope, old, target)?;
-    let service = orchestrator::rolled_back(state, old, admitted);
-    let networks = &service.spec.task.networks;
-    if let Some(gone) = networks.iter().find(|n| !orchestrator::is_there(state, n.id)) {
-        return Err(ApiError::RollbackImpossible { name: old.spec.name.clone(), network: gone.id });
-    }
-    file_refs::check_files_exist(state, &service)?;
-    write(state, scope, old, service)
-}
-
-/// Stops or starts a service. Does nothing if it is already in that state.
-pub(super) fn switch(
-    state: &State,
-    scope: &Scope,
-    target: &str,
+    id: Option<CommandId>,
     stop: bool,
-) -> Result<Decision<Service>, ApiError> {
-    if stop {
-        feature_gate::check(state, Feature::StoppedServices)?;
-    }
-    let old = lookup::service(state, scope, target)?;
-    let service = if stop { orchestrator::stopped(&old) } else { orchestrator::started(&old) };
-    http_routes::router_ports::check(state, scope, Some(&old), &service)?;
-    let changes = if service == *old { Vec::new() } else { vec![Change::update(service.clone())] };
-    Ok(Decision { changes, outcome: service })
-}
-
-/// Returns a warning for users who update a stopped service.
-pub(super) fn stopped_warning(service: &Service) -> Option<String> {
-    let name = &service.spec.name;
-    service
-        .stopped
-        .then(|| format!("service {name} is stopped: start it with \"weft service start {name}\""))
-}
-
-/// Returns a warning for users who write a service whose ports are withheld.
-pub(super) fn standby_warning(service: &Service) -> Option<String> {
-    let name = &service.spec.name;
-    let label = service.withholding_label()?;
-    let is_interval = service.spec.labels.get(label)?.starts_with(|c: char| c.is_ascii_digit());
-    let misplaced =
-        if is_interval { " (a standby of its data is a label of the volume)" } else { "" };
-    Some(format!(
-        "service {name} is on standby{misplaced}: it takes its published ports with \"weft service \
-         update --label-rm {label} {name}\""
-    ))
-}
-
-/// Finds a service and checks that it has the version that the caller saw.
-fn find_at_version(
-    state: &State,
-    scope: &Scope,
-    target: &str,
-    version: u64,
-) -> Result<Arc<Service>, ApiError> {
-    let old = lookup::service(state, scope, target)?;
-    if version != 0 && version != old.meta.version {
-        return Err(ApiError::Outdated {
-            name: old.spec.name.clone(),
-            found: old.meta.version,
-            expected: version,
-        });
-    }
-    Ok(old)
-}
-
-/// Writes `service` in place of `old`, with addresses and ports allocated for its spec.
-fn write(
-    state: &State,
-    scope: &Scope,
-    old: &Service,
-    mut service: Service,
-) -> Result<Decision<Service>, ApiError> {
-    check_host_ports(state, old.id, &service.spec.task.host_ports)?;
-    let mut changes = guards(state, &service.spec);
-    let mut growth = Growth::default();
-    service.vips = choose_vips(state, &service.spec, &old.vips, &mut growth)?;
-    changes.extend(growth.changes());
-    let (requested, given) = (&service.spec.ports, GivenPorts::new());
-    service.ports = choose_ports(state, old.id, requested, &old.ports, &given)?;
-    http_routes::router_ports::check(state, scope, Some(old), &service)?;
-    service.routes = http_routes::check(state, scope, old.id, Some(old), &service.spec)?;
-    service.dump_authors = dump_author::of_service(state, scope, Some(old), &service.spec);
-    if service == *old {
-        changes.clear();
-    } else {
-        changes.push(Change::update(service.clone()));
-    }
-    Ok(Decision { changes, outcome: service })
-}
-
-/// Removes a service; the orchestrator stops its tasks.
-pub(super) fn remove(
-    state: &State,
-    scope: &Scope,
-    target: &str,
-) -> Result<Decision<ServiceId>, ApiError> {
-    let service = lookup::service(state, scope, target)?;
-    Ok(Decision { changes: vec![Change::remove(Service::clone(&service))], outcome: service.id })
-}
-
-/// Lists one service, or all of them by name when `target` is empty, with task counts.
-pub(super) fn list(
-    state: &State,
-    scope: &Scope,
-    target: &str,
-) -> Result<Vec<(Arc<Service>, Count)>, ApiError> {
-    let mine = |service: &&Arc<Service>| scope.has(&service.spec.labels);
-    let mut services: Vec<_> = if target.is_empty() {
-        state.services().filter(mine).cloned().collect()
-    } else {
-        vec![lookup::service(state, scope, target)?]
+) -> Result<wire::Service, ApiError> {
+    let switch = |state: &State| service::switch(state, scope, target, stop);
+    let (decided, view) =
+        api.transact_idempotent(id, Consistency::Linearizable, switch).await?.parts();
+    let id = decided.as_ref().map(|service| service.id);
+    let stored = match (view, id) {
+        (Some(view), Some(id)) => view.service(id).cloned(),
+        (Some(view), None) => Some(lookup::service(&view, scope, target)?),
+        (None, _) => None,
     };
-    services.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
-    Ok(services
-        .into_iter()
-        .map(|service| {
-            let count = orchestrator::count(state, &service);
-            (service, count)
-        })
-        .collect())
+    let service = stored.or(decided.map(Arc::new)).ok_or(ApiError::CreatedButRemoved("change"))?;
+    Ok((&*service).into())
 }
 
-/// Lists services as API messages.
-pub(super) fn listings(
-    state: &State,
+/// Removes a service and its tasks.
+pub(super) async fn remove(
+    api: &ControlService,
     scope: &Scope,
-    target: &str,
-) -> Result<Vec<wire::ServiceListing>, ApiError> {
-    let services = list(state, scope, target)?;
-    let listing = |(service, count): &(Arc<Service>, Count)| wire::ServiceListing {
-        service: Some((&**service).into()),
-        running: count.running,
-        wanted: count.wanted,
-        completed: count.completed,
+    request: wire::RemoveServiceRequest,
+) -> RpcResult<wire::RemoveServiceResponse> {
+    let wire::RemoveServiceRequest { target, request_id } = request;
+    let id = RequestId::read(&request_id)?.command("remove service");
+    let mut before = None;
+    let remove = |state: &State| service::remove(before.insert(state.clone()), scope, &target);
+    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    let after = match &removed {
+        Idempotent::Applied(committed) => committed.view.as_deref(),
+        Idempotent::Duplicate(_) => None,
     };
-    Ok(services.iter().map(listing).collect())
-}
-
-/// Validates a spec for this cluster, with names resolved to IDs. The caller can name the objects
-/// in `scope`, and those that the service's current task spec `held` has.
-pub(super) fn read(
-    state: &State,
-    scope: &Scope,
-    spec: &wire::ServiceSpec,
-    held: Option<&TaskSpec>,
-) -> Result<ServiceSpec, ApiError> {
-    let mut spec = spec.clone();
-    spec.take_prefer_label().map_err(ApiError::Field)?;
-    spec.apply_schedule_label().map_err(ApiError::Field)?;
-    mode_validation::set_defaults(&mut spec);
-    file_refs::resolve(state, scope, held, &mut spec)?;
-    let lookup = |target: &str| find_network(state, scope, held, target);
-    host_network(&mut spec, |name| lookup(name).is_ok());
-    let mut spec = resolve_networks(spec, lookup)?;
-    update_order::drop_automatic_if_off(state, &mut spec);
-    attached_run::drop_if_unsupported(state, &mut spec);
-    feature_gate::drop_start_interval_if_unsupported(state, &mut spec);
-    feature_gate::check_task_options(state, &spec.task)?;
-    feature_gate::check_service(state, &spec)?;
-    follow_tag::check_label(state, &spec)?;
-    orchestrator::reschedule_delay(&spec)?;
-    crate::problems::is_muted_by_label(&spec)?;
-    crate::api::volume::check_mounts(state, &spec.task)?;
-    port_validation::check(state, &spec.ports, &spec.task.host_ports)?;
-    file_refs::resolve_placeholders(state, &mut spec, None)?;
-    size_limit::service(&spec)?;
-    Ok(spec)
-}
-
-fn find_network(
-    state: &State,
-    scope: &Scope,
-    held: Option<&TaskSpec>,
-    target: &str,
-) -> Result<NetworkId, ApiError> {
-    let mut attached = held.into_iter().flat_map(|task| &task.networks).map(|network| network.id);
-    match attached.find(|id| id.as_str() == target && orchestrator::is_there(state, *id)) {
-        Some(id) => Ok(id),
-        None => Ok(lookup::network(state, scope, target)?.id),
-    }
-}
-
-/// Translates the network `host` into the host network, as in Docker, unless there `is` a network
-/// of this name.
-fn host_network(spec: &mut wire::ServiceSpec, is: impl Fn(&str) -> bool) {
-    let Some(task) = &mut spec.task else {
-        return;
-    };
-    let is_host = |network: &wire::NetworkAttachment| network.network_id == HOST_NETWORK;
-    if task.networks.iter().any(is_host) && !is(HOST_NETWORK) {
-        task.networks.retain(|network| !is_host(network));
-        task.options.get_or_insert_default().host_network = true;
-    }
-}
-
-/// Puts the networks of the service's own stack before shared ones, since DNS resolves a name on
-/// the first network that has it.
-fn own_networks_first(state: &State, spec: &mut ServiceSpec) {
-    let Some(stack) = stack_of(&spec.labels).map(str::to_owned) else {
-        return;
-    };
-    let is_shared = |network: &NetworkRef| {
-        let network = state.network(network.id);
-        network.is_none_or(|network| stack_of(&network.spec.labels) != Some(&stack))
-    };
-    if !spec.task.networks.is_sorted_by_key(is_shared) {
-        spec.task.networks.sort_by_key(is_shared);
-    }
-}
-
-/// Guards the transaction: networks, secrets and configs must still exist, unmodified, when the
-/// service is written.
-fn guards(state: &State, spec: &ServiceSpec) -> Vec<Change> {
-    spec.task
-        .networks
-        .iter()
-        .map(|attachment| {
-            let key = ObjectKey::Network(attachment.id);
-            let expect = state.version(key).map_or(Precondition::Any, Precondition::Version);
-            Change::Guard { key, expect }
-        })
-        .chain(file_refs::guards(state, spec))
-        .collect()
+    let (warned, warnings) = dependents::affected(before.as_ref(), after, scope, None);
+    Ok(wire::RemoveServiceResponse {
+        warnings,
+        warned_service_ids: warned.iter().map(ToString::to_string).collect(),
+        service_id: removed_id(removed, "service", &target),
+    })
 }

@@ -4,12 +4,12 @@
 
 use crate::api::control_service::ControlService;
 use crate::api::stats::handlers::ask;
-use crate::http_routing::cluster_of_router;
-use crate::store::State;
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
+use weft_core::http_routing::cluster_of_router;
+use weft_core::store::State;
 use weft_proto::object::{Feature, Service};
 use weft_proto::wire::HttpTraffic;
 use weft_proto::{TaskId, wire};
@@ -115,7 +115,7 @@ fn verdict(new: HttpTraffic, old: HttpTraffic) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{service, state, task, task_id};
+    use weft_core::fixture::{service, state, task, task_id};
     use weft_proto::object::Task;
     use weft_proto::task_state::DesiredState;
 

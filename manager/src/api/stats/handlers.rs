@@ -2,10 +2,11 @@
 
 use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::api::{lookup, stats};
-use crate::auth::request_context::Scope;
+use crate::api::stats;
 use futures::future::join_all;
 use std::collections::BTreeSet;
+use weft_commands::lookup;
+use weft_core::caller::Scope;
 use weft_proto::object::{Feature, Node, NodeState};
 use weft_proto::stats::{Range, history_end};
 use weft_proto::{NodeId, wire};

@@ -3,9 +3,9 @@
 pub(super) mod error_rate;
 pub(super) mod handlers;
 
-use crate::auth::request_context::Scope;
-use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
+use weft_core::caller::Scope;
+use weft_core::store::State;
 use weft_proto::object::{Feature, Node, Service, Task};
 use weft_proto::stats::{Range, STEP};
 use weft_proto::wire::{NodeStats, ResourceUsage, RouteStats, UsageStats};
@@ -226,7 +226,7 @@ fn total(amounts: impl Iterator<Item = wire::Resources>) -> wire::Resources {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{name, node, service, state, task, task_id};
+    use weft_core::fixture::{name, node, service, state, task, task_id};
     use weft_proto::object::Object;
     use weft_proto::spec::STACK_LABEL;
 

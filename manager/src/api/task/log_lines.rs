@@ -1,11 +1,11 @@
 //! Prepares the merged lines of all nodes for one reader.
 
 use crate::agents::logs::LogLines;
-use crate::auth::request_context::Scope;
-use crate::store::State;
 use futures::{StreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
+use weft_core::caller::Scope;
+use weft_core::store::State;
 use weft_proto::{TaskId, wire};
 
 /// Drops the lines of services that have left the reader's stack, which nodes do not learn.
@@ -45,7 +45,7 @@ pub(super) fn with_replacements(lines: LogLines) -> LogLines {
 mod tests {
     use super::*;
     use crate::consensus::propose::fake::FakeProposer;
-    use crate::fixture::{name, service, service_id, task_id};
+    use weft_core::fixture::{name, service, service_id, task_id};
 
     #[tokio::test]
     async fn a_replacement_is_marked_once_although_the_old_task_still_writes() {

@@ -2,13 +2,14 @@
 
 use crate::agents::logs::{Followed, LogLines, LogQuery, LogSource};
 use crate::api::blocking::block_in_place_if_large;
-use crate::api::error::ApiError;
-use crate::api::lookup::TargetError;
 use crate::api::task::log_lines;
-use crate::api::{feature_gate, lookup, release, task};
-use crate::auth::request_context::Scope;
-use crate::store::State;
 use futures::StreamExt;
+use weft_commands::error::ApiError;
+use weft_commands::lookup::TargetError;
+use weft_commands::release::requests;
+use weft_commands::{feature_gate, lookup, release, task};
+use weft_core::caller::Scope;
+use weft_core::store::State;
 use weft_proto::convert::ConvertError;
 use weft_proto::log_pattern::LogPattern;
 use weft_proto::object::Feature;
@@ -82,7 +83,7 @@ fn target(
                 ConvertError::at("stack", "cannot be combined with a target".to_owned()).into()
             );
         }
-        let followed = Followed::Stack(release::handlers::stack(&request.stack, scope)?);
+        let followed = Followed::Stack(requests::stack(&request.stack, scope)?);
         let unknown = followed.services(state).is_empty().then(|| TargetError::NotFound {
             kind: "stack",
             target: request.stack.clone(),
@@ -98,7 +99,7 @@ fn target(
     };
     match find_task(state, scope, &name).map_err(|task| better_error(error, task)) {
         Ok(task) => Ok(known(Followed::Listed, vec![task])),
-        Err(error)
+        Err(ref error)
             if let Some(error @ TargetError::NotFound { .. }) = error.downcast_ref()
                 && name.len() <= MAX_TARGET =>
         {

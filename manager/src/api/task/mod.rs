@@ -1,128 +1,89 @@
-//! Lists tasks, with what each of them waits for.
+//! Handles the RPCs that list tasks and stream their logs.
 
 pub(super) mod access;
-pub(super) mod handlers;
 mod log_lines;
 pub(super) mod logs;
 
-use crate::auth::request_context::Scope;
-use crate::orchestrator;
-use crate::store::State;
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use weft_proto::object::{DataReport, Node, Task};
-use weft_proto::task_state::DesiredState;
+use crate::agents::logs::follow;
+use crate::api::blocking::block_in_place_if_large;
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::consensus::propose::ProposeError;
+use futures::stream::BoxStream;
+use futures::{StreamExt, stream};
+use std::collections::BTreeSet;
+use tonic::Status;
+use tonic::metadata::MetadataValue;
+use weft_commands::error::ApiError;
+use weft_commands::{lookup, node, task};
+use weft_core::caller::Scope;
+use weft_proto::log_order::without_past_end;
+use weft_proto::log_pattern::SEARCH_HEADER;
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, ServiceId, TaskId, wire};
+use weft_proto::{TaskId, wire};
 
-/// Lists the tasks of a service, of a node, of a service on a node, or all, by service and slot,
-/// the newest of a slot first. Tasks of removed services are only listed with a node's tasks, where
-/// they take up resources until they have ended.
-pub(super) fn list(
-    state: &State,
-    service: Option<ServiceId>,
-    node: Option<NodeId>,
-) -> Vec<Arc<Task>> {
-    list_with_waits(state, service, node).0
-}
-
-/// Lists the same tasks, and until when the waiting ones wait.
-pub(super) fn list_with_waits(
-    state: &State,
-    service: Option<ServiceId>,
-    node: Option<NodeId>,
-) -> (Vec<Arc<Task>>, Waits) {
-    let mut tasks: Vec<Arc<Task>> = match (service, node) {
-        (Some(service), None) => state.tasks_of_service(service).cloned().collect(),
-        (Some(service), Some(node)) => {
-            state.tasks_of_node(node).filter(|task| task.service == service).cloned().collect()
-        }
-        (None, Some(node)) => {
-            state.tasks_of_node(node).filter(|task| task.standalone.is_none()).cloned().collect()
-        }
-        (None, None) => {
-            state.tasks().filter(|task| state.service(task.service).is_some()).cloned().collect()
-        }
+pub(super) async fn list(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::ListTasksRequest,
+) -> RpcResult<wire::ListTasksResponse> {
+    let view = api.read(request.read).await?;
+    let service = match request.service.as_str() {
+        "" => None,
+        target => Some(lookup::service(&view, scope, target)?.id),
     };
-    tasks.sort_by(|a, b| order(a).cmp(&order(b)));
-    let waits = set_messages(state, &mut tasks);
-    (tasks, waits)
-}
-
-/// Maps waiting tasks to the end of their wait, as far as it is known.
-pub(super) type Waits = BTreeMap<TaskId, Option<Timestamp>>;
-
-/// Sets task messages: for terminated tasks, what happens to their slot next; for tasks being
-/// replaced, what they wait for; for tasks on nodes that are down, that fact.
-fn set_messages(state: &State, tasks: &mut [Arc<Task>]) -> Waits {
-    let services: BTreeSet<ServiceId> = tasks
-        .iter()
-        .filter(|task| task.desired == DesiredState::Running || task.is_suspended())
-        .map(|task| task.service)
-        .collect();
-    let mut notes = BTreeMap::new();
-    for service in services {
-        notes.extend(orchestrator::pending_reasons(state, service));
-    }
-    let mut waits = Waits::new();
-    for task in tasks.iter_mut() {
-        if let Some(note) = notes.remove(&task.id) {
-            waits.insert(task.id, note.until);
-            Arc::make_mut(task).status.set_message(note.why);
-        } else if let Some(node) = orchestrator::lost_with(state, task) {
-            // Its last reported status is stale.
-            let away = node.is_away();
-            let node = &node.description.hostname;
-            let message = match task.desired {
-                DesiredState::Running if away => format!("the daemon of {node} is not responding"),
-                DesiredState::Running => format!("its node {node} is down"),
-                DesiredState::Shutdown if task.is_suspended() => {
-                    format!(
-                        "its node {node} is down; it stays if that returns before it is replaced"
-                    )
-                }
-                DesiredState::Shutdown | DesiredState::Remove => {
-                    format!("stops when its node {node} is back")
-                }
-            };
-            Arc::make_mut(task).status.set_message(message);
+    let node = match request.node.as_str() {
+        "" => None,
+        target => Some(node::find(&view, target, api.members.this_node())?.id),
+    };
+    let shown = api.shown(&view);
+    let response = block_in_place_if_large(&view, || {
+        let (mut tasks, mut waits) = task::list_with_waits(&view, service, node);
+        tasks.retain(|task| task::in_scope(&view, scope, task));
+        let listed: BTreeSet<TaskId> = tasks.iter().map(|task| task.id).collect();
+        waits.retain(|id, _| listed.contains(id));
+        let nodes = task::nodes_of(&view, &tasks);
+        wire::ListTasksResponse {
+            tasks: tasks.iter().map(|task| (&**task).into()).collect(),
+            waits: waits.into_iter().map(|(task, until)| task_wait(task, until)).collect(),
+            nodes: nodes.iter().map(|node| task::shown_node(scope, node)).collect(),
+            shown,
         }
-    }
-    waits
+    });
+    Ok(response)
 }
 
-fn order(task: &Task) -> impl Ord + '_ {
-    let newest = Reverse((task.meta.created_at, task.meta.version));
-    (&task.service_name, task.slot, newest, task.id)
+pub(super) async fn logs(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::ServiceLogsRequest,
+) -> RpcResult<BoxStream<'static, Result<wire::LogLine, Status>>> {
+    // Logs are needed most when there is no leader, so fall back to the tasks in the local state.
+    let fresh = api.read(request.read).await;
+    let stale = matches!(
+        fresh.as_ref().map_err(ApiError::downcast_ref),
+        Err(Some(ProposeError::NoLeader(_)))
+    );
+    let view = if stale { api.replica.store.view() } else { fresh? };
+    let (followed, query) = logs::query(&view, scope, &request, &*api.logs).await?;
+    let stale = stale.then(|| wire::LogLine {
+        note: "no leader: these are the tasks that this manager knows".to_owned(),
+        ..wire::LogLine::default()
+    });
+    let nothing_yet = logs::no_tasks_reason(&view, &followed)
+        .filter(|_| query.tasks.is_empty())
+        .map(|note| wire::LogLine { note: note.to_owned(), ..wire::LogLine::default() });
+    let lines = if query.follow {
+        follow(api.logs.clone(), &api.replica.store, followed, query)
+    } else {
+        api.logs.logs(query)
+    };
+    let lines = log_lines::in_scope(lines, &view, scope);
+    let lines =
+        if request.marks { log_lines::with_replacements(lines) } else { without_past_end(lines) };
+    let lines = stream::iter(stale.into_iter().chain(nothing_yet)).chain(lines);
+    Ok(lines.map(Ok).boxed())
 }
 
-/// Checks whether a task's service is in the scope. Tasks of removed services are only visible
-/// without a limit.
-pub(super) fn in_scope(state: &State, scope: &Scope, task: &Task) -> bool {
-    match state.service(task.service) {
-        Some(service) => scope.has(&service.spec.labels),
-        None => scope.only().is_none(),
-    }
-}
-
-/// Returns a node as the caller may see it. Its data has the names of all stacks' volumes and
-/// services.
-pub(super) fn shown_node(scope: &Scope, node: &Node) -> wire::Node {
-    if scope.only().is_none() {
-        return node.into();
-    }
-    let mut node = node.clone();
-    node.description.volumes.clear();
-    node.description.data = DataReport::default();
-    node.volume_removals.clear();
-    node.data_choices.clear();
-    node.recovery = None;
-    (&node).into()
-}
-
-/// Returns the nodes of these tasks, as far as they still exist.
-pub(super) fn nodes_of(state: &State, tasks: &[Arc<Task>]) -> Vec<Arc<Node>> {
-    let ids: BTreeSet<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
-    ids.into_iter().filter_map(|id| state.node(id).cloned()).collect()
+fn task_wait(task: TaskId, until: Option<Timestamp>) -> wire::TaskWait {
+    wire::TaskWait { task_id: task.to_string(), until_ms: until.map_or(0, Timestamp::as_millis) }
 }

@@ -5,16 +5,17 @@ use crate::agents::sessions::{SessionHandle, SessionRegistry};
 use crate::agents::tests::FixedPeers;
 use crate::api::task::access::AccessClient;
 use crate::api::tests::{Harness, harness, refused};
-use crate::auth::request_context;
-use crate::auth::request_context::{Origin, RequestContext, Scope};
-use crate::fixture;
-use crate::fixture::{TaskFixture, node, node_id, service, task, task_id};
+use crate::request_context;
+use crate::request_context::{Origin, RequestContext};
 use futures::StreamExt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
+use weft_core::caller::Scope;
+use weft_core::fixture;
+use weft_core::fixture::{TaskFixture, node, node_id, service, task, task_id};
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;
 use weft_proto::wire::AccessFrame;
@@ -122,11 +123,10 @@ async fn a_command_reaches_the_agent_and_both_ends_are_in_the_audit_log() {
 
 #[tokio::test]
 async fn the_ports_of_a_node_are_not_forwarded_for_the_user_of_a_stack() {
-    let (mut web, mut strict) =
-        (super::stack_users::of_shop(1, "nginx"), crate::fixture::cluster());
+    let (mut web, mut strict) = (super::stack_users::of_shop(1, "nginx"), fixture::cluster());
     (web.spec.task.options.host_network, strict.settings.strict_access) = (true, true);
     let task = task(1, &web).on(&node(1)).state(TaskState::Running);
-    let user = crate::fixture::stack_user(1, "shop", &[]);
+    let user = fixture::stack_user(1, "shop", &[]);
     let harness = harness(vec![web.into(), node(1).into(), task.into(), user.into()]);
     strict.meta = harness.fake.view().cluster().unwrap().meta;
     harness.fake.write(vec![weft_proto::command::Change::update(strict)]);

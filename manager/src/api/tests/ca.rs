@@ -41,7 +41,7 @@ async fn show(harness: &Harness) -> wire::GetCaResponse {
 /// Returns the cluster object as encoded for watchers, lossily converted to text.
 fn shown_object(harness: &Harness) -> String {
     let cluster = harness.fake.view().cluster().unwrap().clone();
-    let shown = crate::api::redact::object_to_api(&crate::store::Item::Cluster(cluster));
+    let shown = weft_commands::redact::object_to_api(&weft_core::store::Item::Cluster(cluster));
     String::from_utf8_lossy(&shown.encode_to_vec()).into_owned()
 }
 

@@ -1,10 +1,11 @@
 //! Tests the cluster's settings for certificates, their list, and requests for attempts.
 
 use crate::api::tests::{Harness, harness, refused, rpc};
-use crate::auth::request_context;
-use crate::auth::request_context::{Grant, Origin, RequestContext};
-use crate::fixture::{node, secret, service};
+use crate::request_context;
+use crate::request_context::{Origin, RequestContext};
 use tonic::{Code, Status};
+use weft_core::caller::Grant;
+use weft_core::fixture::{node, secret, service};
 use weft_proto::object::{Data, Feature, Object, UserRole};
 use weft_proto::spec::STACK_LABEL;
 use weft_proto::wire::CertificateSettingsUpdate as Update;

@@ -1,10 +1,10 @@
 use crate::api::ManagerLocks;
 use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::ca::{BootstrapParams, bootstrap};
-use crate::fixture::{ingress_node, node};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 use tonic::{Code, Status};
+use weft_core::fixture::{ingress_node, node};
 use weft_pki::JoinToken;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::{Feature, NodeState, ObjectKey, PeerPath};

@@ -1,13 +1,13 @@
 //! Tests the choice between copies of data, and how they are listed and removed.
 
 use crate::api::tests::{Harness, harness, refused, rpc};
-use crate::api::volume;
-use crate::api::volume::data_choice;
-use crate::auth::request_context::Scope;
-use crate::fixture::{TaskFixture, name, node, node_id, service, state, task};
 use crate::grpc_status::status;
 use std::collections::BTreeMap;
 use tonic::{Code, Status};
+use weft_commands::volume;
+use weft_commands::volume::data_choice;
+use weft_core::caller::Scope;
+use weft_core::fixture::{TaskFixture, name, node, node_id, service, state, task};
 use weft_proto::object::*;
 use weft_proto::spec::*;
 use weft_proto::task_state::TaskState;

@@ -1,9 +1,9 @@
 //! Tests that a deployment is checked as its requests would be decided, one after another.
 
-use crate::api::dry_run::DryRun;
 use crate::api::tests::spec;
-use crate::auth::request_context::{Grant, Scope};
-use crate::fixture::{cluster, node, stack_user, state};
+use weft_commands::dry_run::DryRun;
+use weft_core::caller::{Grant, Scope};
+use weft_core::fixture::{cluster, node, stack_user, state};
 use weft_proto::object::Object;
 use weft_proto::spec::STACK_LABEL;
 use weft_proto::time::Timestamp;

@@ -3,11 +3,11 @@
 use crate::api::tests::stack_users::{as_user, of_shop};
 use crate::api::tests::volume_job::{add_target, audited, cluster, label, request, start};
 use crate::api::tests::{Harness, refused};
-use crate::auth::request_context::Scope;
-use crate::fixture::{TaskFixture, node, node_id, task, task_id};
-use crate::volumes::VolumeTable;
-use crate::volumes::jobs::{advance, orders};
 use tonic::{Code, Status};
+use weft_core::caller::Scope;
+use weft_core::fixture::{TaskFixture, node, node_id, task, task_id};
+use weft_core::volume_jobs::{advance, orders};
+use weft_core::volumes::VolumeTable;
 use weft_proto::command::Change;
 use weft_proto::object::{
     Author, Cluster, Feature, JobPhase, Node, Object, Service, User, UserRole, Volume,
@@ -141,12 +141,13 @@ async fn a_volume_gets_the_author_of_its_mount_whoever_changed_the_service_last(
     let harness = &strict_cluster().await;
     let labels = [(DUMP_LABEL.to_owned(), "id".to_owned())].into();
     let Service { id, mut spec, .. } = mounting(1, VolumeSource { labels, ..named("shop_new") });
-    let scope = Scope::User(crate::auth::request_context::Grant::of(&bob(harness)));
-    let created = crate::api::service::create(&harness.fake.view(), &scope, id, &(&spec).into());
+    let scope = Scope::User(weft_core::caller::Grant::of(&bob(harness)));
+    let created = weft_commands::service::create(&harness.fake.view(), &scope, id, &(&spec).into());
     harness.fake.write(created.unwrap().changes);
     spec.task.env.push("A=1".to_owned());
     let (root, spec) = (Scope::Root, (&spec).into());
-    let updated = crate::api::service::update(&harness.fake.view(), &root, id.as_str(), 0, &spec);
+    let updated =
+        weft_commands::service::update(&harness.fake.view(), &root, id.as_str(), 0, &spec);
     harness.fake.write(updated.unwrap().changes);
     let view = harness.fake.view();
     let mut volumes = VolumeTable::new(&view);

@@ -1,10 +1,11 @@
 //! Tests errors and warnings for the HTTP routes of services.
 
 use crate::api::tests::{Harness, harness, refused, rpc, spec};
-use crate::auth::request_context;
-use crate::auth::request_context::{Grant, Origin, RequestContext};
-use crate::fixture::{node, secret, service, stack_user};
+use crate::request_context;
+use crate::request_context::{Origin, RequestContext};
 use tonic::{Code, Status};
+use weft_core::caller::Grant;
+use weft_core::fixture::{node, secret, service, stack_user};
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, ManagerStatus, Node, RoutesChange, Service, UserRole};
 use weft_proto::spec::{Labels, STACK_LABEL};

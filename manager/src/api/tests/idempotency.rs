@@ -94,7 +94,7 @@ async fn retried_creation_is_recognized_by_its_object_after_its_command_expired(
         .unwrap();
     let mut snapshot = harness.fake.view().to_snapshot();
     snapshot.recent.clear();
-    harness.fake.store().restore(crate::store::State::from_snapshot(snapshot));
+    harness.fake.store().restore(weft_core::store::State::from_snapshot(snapshot));
     let again = harness.control.create_network(create_network("r1")).await;
     assert_eq!(again.unwrap().into_inner().network.unwrap(), first);
 }

@@ -1,7 +1,8 @@
 use crate::api::tests::{harness, spec};
-use crate::api::{FoundImage, ImageRegistries, RegistryError};
+use crate::registries::{ImageRegistries, RegistryError};
 use parking_lot::Mutex;
 use std::sync::Arc;
+use weft_commands::image::digest::FoundImage;
 use weft_proto::login::{Credentials, Login, LoginScope};
 use weft_proto::spec::{Digest, ImageRef};
 use weft_proto::wire;

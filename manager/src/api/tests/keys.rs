@@ -1,6 +1,6 @@
 use crate::api::tests::{Harness, harness, refused, rpc};
-use crate::fixture::{key_ring, node, tunnel_key};
 use tonic::{Code, Status};
+use weft_core::fixture::{key_ring, node, tunnel_key};
 use weft_proto::object::KeyPhase;
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
@@ -70,7 +70,7 @@ async fn keys_are_listed_by_epoch_and_never_revealed() {
     assert!(epochs.iter().all(|epoch| epoch.key.is_empty()));
     let view = harness.fake.view();
     for item in view.items() {
-        let shown = prost::Message::encode_to_vec(&crate::api::redact::object_to_api(&item));
+        let shown = prost::Message::encode_to_vec(&weft_commands::redact::object_to_api(&item));
         assert!(!shown.windows(key.len()).any(|window| window == key));
     }
 }

@@ -1,10 +1,10 @@
 use crate::agents::logs::LogQuery;
 use crate::api::task::logs;
 use crate::api::tests::{Harness, harness, refused, rpc};
-use crate::auth::request_context::Scope;
-use crate::fixture::{TaskFixture, node, service, task, task_id};
 use futures::StreamExt;
 use tonic::{Code, Status};
+use weft_core::caller::Scope;
+use weft_core::fixture::{TaskFixture, node, service, task, task_id};
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 use weft_proto::wire::{LogLine, ServiceLogsRequest};
@@ -97,7 +97,9 @@ async fn the_user_of_a_stack_asks_nodes_only_for_removed_tasks_of_that_stack() {
     let harness = some_tasks();
     let (view, scope) = (harness.fake.view(), Scope::stack("shop".parse().unwrap()));
     for request in [of("gone"), ServiceLogsRequest { stack: "bank".to_owned(), ..of("") }] {
-        assert!(logs::query(&view, &scope, &request, &*harness.logs).await.is_err());
+        assert!(
+            crate::api::task::logs::query(&view, &scope, &request, &*harness.logs).await.is_err()
+        );
     }
     let stacks: Vec<_> = harness.logs.0.lock().drain(..).map(|it| it.selection.stack).collect();
     assert_eq!(stacks, ["shop"]);

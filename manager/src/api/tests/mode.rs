@@ -1,6 +1,6 @@
 use crate::api::tests::{Harness, harness, refused, rpc, spec};
-use crate::fixture::{TaskFixture, network, node, service, task};
 use tonic::{Code, Status};
+use weft_core::fixture::{TaskFixture, network, node, service, task};
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::{NodeState, Service, UpdateState, UpdateStatus};
 use weft_proto::spec::{Mode, RestartCondition};

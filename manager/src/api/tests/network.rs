@@ -1,6 +1,6 @@
 use crate::api::tests::{harness, refused, rpc, spec};
-use crate::fixture::{TaskFixture, file, network, node, secret, service, task};
 use tonic::{Code, Request};
+use weft_core::fixture::{TaskFixture, file, network, node, secret, service, task};
 use weft_proto::command::Change;
 use weft_proto::object::{NodeState, Object};
 use weft_proto::spec::NetworkRef;

@@ -1,6 +1,6 @@
 use crate::api::tests::{Harness, harness, member, refused, rpc};
-use crate::fixture::node;
 use tonic::{Code, Status};
+use weft_core::fixture::node;
 use weft_proto::object::{ManagerStatus, Node, NodeState};
 use weft_proto::wire::control_server::Control;
 use weft_proto::{Role, wire};
@@ -230,8 +230,8 @@ async fn promotion_behind_nat_warns_unless_the_node_has_a_public_address() {
 async fn a_node_of_an_older_release_manages_only_what_it_can_read() {
     let mut old = node(2);
     old.description.features.clear();
-    let mut service = crate::fixture::service(1, 1);
-    let mut spec = crate::fixture::task_spec();
+    let mut service = weft_core::fixture::service(1, 1);
+    let mut spec = weft_core::fixture::task_spec();
     spec.options.read_only = true;
     service.spec.task = spec.into();
     let nodes = || vec![manager(1).into(), old.clone().into()];

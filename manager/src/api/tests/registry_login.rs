@@ -1,13 +1,14 @@
 use crate::agents::dispatcher::assignments_for;
-use crate::api::image::registry_login;
 use crate::api::tests::{Harness, harness, refused, rpc, spec};
-use crate::api::{FoundImage, ImageRegistries, RegistryError};
-use crate::auth::request_context::Scope;
 use crate::grpc_status::status;
-use crate::{fixture, secret_or_config};
+use crate::registries::{ImageRegistries, RegistryError};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tonic::{Code, Status};
+use weft_commands::image::digest::FoundImage;
+use weft_commands::image::registry_login;
+use weft_core::caller::Scope;
+use weft_core::{fixture, secret_or_config};
 use weft_proto::assignment::Assignment;
 use weft_proto::command::Change;
 use weft_proto::login::{Credentials, Login, LoginScope, logins_for, service_secret};
@@ -54,7 +55,7 @@ impl Harness {
         let mut snapshot = view.to_snapshot();
         snapshot.objects.push(task.into());
         let sent =
-            assignments_for(&crate::store::State::from_snapshot(snapshot), fixture::node_id(1));
+            assignments_for(&weft_core::store::State::from_snapshot(snapshot), fixture::node_id(1));
         let records: Vec<_> = sent
             .values()
             .filter_map(

@@ -1,10 +1,10 @@
-use crate::api::secret_or_config;
 use crate::api::tests::{Harness, harness, refused, rpc, spec};
-use crate::auth::request_context::Scope;
-use crate::fixture::*;
 use crate::grpc_status::status;
 use prost::Message;
 use tonic::{Code, Status};
+use weft_commands::secret_or_config;
+use weft_core::caller::Scope;
+use weft_core::fixture::*;
 use weft_proto::command::Change;
 use weft_proto::object::{AcmeAccount, AcmeRecord, Data, Node, NodeState, Service};
 use weft_proto::spec::{STACK_LABEL, SecretOrConfigKind, SecretOrConfigSpec};
@@ -112,7 +112,7 @@ async fn secret_data_is_never_returned() {
     for response in responses {
         assert!(!response.windows(6).any(|part| part == b"hunter"));
     }
-    let data = |view: &crate::store::State| {
+    let data = |view: &weft_core::store::State| {
         let id = created.id.parse().unwrap();
         view.secret_or_config(id).unwrap().data().unwrap().clone()
     };
@@ -377,7 +377,7 @@ async fn a_go_template_is_tried_and_gets_the_labels_that_it_can_read() {
     let mut old = Service::clone(&harness.stored(2));
     old.spec.task.template_labels.clear();
     let mut again = old.spec.clone();
-    crate::api::service::file_refs::resolve_placeholders(
+    weft_commands::secret_or_config::placeholders::resolve_placeholders(
         &state(vec![old.into()]),
         &mut again,
         None,

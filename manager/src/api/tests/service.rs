@@ -1,7 +1,7 @@
 use crate::api::tests::{Harness, harness, refused, rpc, spec};
 use crate::consensus::propose::ProposeError;
-use crate::fixture::{TaskFixture, network, node, service, task};
 use tonic::Code;
+use weft_core::fixture::{TaskFixture, network, node, service, task};
 use weft_proto::command::Change;
 use weft_proto::object::{ManagerStatus, Service};
 use weft_proto::spec::{DOCKER_STACK_LABEL, STACK_LABEL};
@@ -69,7 +69,7 @@ async fn the_network_host_is_that_of_the_node_unless_there_is_one_of_this_name()
     assert!(text.contains("remove --publish"), "{text}");
 
     let mut own = network(1);
-    own.spec.name = crate::fixture::name("host");
+    own.spec.name = weft_core::fixture::name("host");
     let harness = super::harness(vec![own.into()]);
     let created = harness.create(spec(1, &["host"], &[])).await.unwrap();
     assert_eq!(vips(&created), ["10.0.1.2"]);

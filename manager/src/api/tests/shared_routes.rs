@@ -1,14 +1,15 @@
 //! Tests what the labels of HTTP routes refer to: the cluster's settings, and other services.
 
 use crate::agents::dispatcher::assignments_for;
-use crate::api::redact::object_to_api;
 use crate::api::tests::cluster::harness_with_ca;
 use crate::api::tests::{Harness, harness, refused, rpc, spec};
-use crate::auth::request_context;
-use crate::auth::request_context::{Grant, Origin, RequestContext};
-use crate::fixture::*;
-use crate::store::Item;
+use crate::request_context;
+use crate::request_context::{Origin, RequestContext};
 use tonic::{Code, Status};
+use weft_commands::redact::object_to_api;
+use weft_core::caller::Grant;
+use weft_core::fixture::*;
+use weft_core::store::Item;
 use weft_proto::assignment::{Assignment, AssignmentKey, HttpServiceRecord};
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, ManagerStatus, UserRole};
@@ -156,7 +157,7 @@ async fn a_called_service_reaches_the_routers_without_labels_of_its_own() {
     assert_eq!(sent(&harness, caller).unwrap().context["service.svc2"], called.as_str());
     assert_eq!(sent(&harness, called).unwrap().called_ports, [9091]);
     assert_eq!(sent(&harness, other), None);
-    let clusters = crate::http_routing::clusters_of(&harness.fake.view(), called);
+    let clusters = weft_core::http_routing::clusters_of(&harness.fake.view(), called);
     assert_eq!(clusters, [None].into(), "its tasks are drained from these routers");
 }
 
@@ -168,8 +169,9 @@ async fn a_called_task_is_told_its_port_if_its_node_may_not_know_the_routes() {
     let (called, _) = create(&harness, 2, &[]).await;
     let view = harness.fake.view();
     let [caller, called] = [caller, called].map(|id| (**view.service(id).unwrap()).clone());
-    let cluster = crate::fixture::cluster_with_ingress_nodes();
-    let state = crate::fixture::state(vec![cluster.into(), caller.into(), called.clone().into()]);
+    let cluster = weft_core::fixture::cluster_with_ingress_nodes();
+    let state =
+        weft_core::fixture::state(vec![cluster.into(), caller.into(), called.clone().into()]);
     let ports = state.task_ports(&called, &called.spec);
     assert_eq!(ports.iter().map(|port| port.target).collect::<Vec<_>>(), [9091]);
 }

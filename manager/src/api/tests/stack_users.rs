@@ -1,11 +1,12 @@
 //! Tests that the calls of the API pass the admission, for users of a stack and for operators.
 
 use crate::api::tests::{Harness, harness, refused, rpc};
-use crate::auth::request_context;
-use crate::auth::request_context::{Grant, Origin, RequestContext};
-use crate::fixture::{TaskFixture, file, network, node, secret, service, stack_user, task};
-use crate::images::registry_logins;
+use crate::request_context;
+use crate::request_context::{Origin, RequestContext};
 use tonic::Code;
+use weft_core::caller::Grant;
+use weft_core::fixture::{TaskFixture, file, network, node, secret, service, stack_user, task};
+use weft_core::images::registry_logins;
 use weft_proto::login::Credentials;
 use weft_proto::object::{Object, Service, User};
 use weft_proto::spec::{BindSource, Image, Mount, MountSource, NetworkRef, STACK_LABEL, TaskSpec};

@@ -1,6 +1,6 @@
 use crate::api::tests::{Harness, harness, refused, rpc, spec};
-use crate::fixture::{node, service};
 use tonic::{Code, Status};
+use weft_core::fixture::{node, service};
 use weft_proto::object::Feature;
 use weft_proto::wire::control_server::Control;
 use weft_proto::{Role, wire};

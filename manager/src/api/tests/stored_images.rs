@@ -1,17 +1,18 @@
 //! Tests pushes, what services make of them, and followed tags.
 
-use crate::api::image::handlers::put_layer;
+use crate::api::image::put_layer;
 use crate::api::tests::stack_users::{as_user, of_shop};
 use crate::api::tests::{Harness, harness, refused, rpc};
-use crate::api::{FoundImage, ImageRegistries, RegistryError};
-use crate::fixture::{node, service, stack_user};
-use crate::images::blobs::tests::blobs_in;
+use crate::blobs::tests::blobs_in;
+use crate::registries::{ImageRegistries, RegistryError};
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tempfile::TempDir;
 use tonic::{Code, Status};
+use weft_commands::image::digest::FoundImage;
+use weft_core::fixture::{node, service, stack_user};
 use weft_proto::command::Change;
 use weft_proto::login::{Credentials, Login, LoginScope};
 use weft_proto::object::{Blob, Cluster, FOLLOW_TAG_LABEL, Feature, Service, UpdateState};

@@ -1,7 +1,7 @@
 use crate::api::tests::{Harness, harness, refused, rpc};
-use crate::fixture::{TaskFixture, node, service, task, task_id};
 use std::time::Duration;
 use tonic::{Code, Status};
+use weft_core::fixture::{TaskFixture, node, service, task, task_id};
 use weft_proto::command::Change;
 use weft_proto::object::{Object, UpdateState, UpdateStatus};
 use weft_proto::task_state::TaskState;

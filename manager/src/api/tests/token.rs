@@ -1,9 +1,9 @@
 use crate::api::tests::cluster::harness_with_ca;
 use crate::api::tests::{Harness, refused, rpc};
-use crate::fixture::node;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tonic::{Code, Status};
+use weft_core::fixture::node;
 use weft_pki::JoinToken;
 use weft_proto::command::Change;
 use weft_proto::object::{IssuedToken, PendingNode};

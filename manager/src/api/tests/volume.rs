@@ -1,10 +1,10 @@
 use crate::api::tests::{Harness, harness, refused, rpc};
-use crate::api::volume;
-use crate::auth::request_context::Scope;
-use crate::fixture::{TaskFixture, node, node_id, service, service_id, task};
 use crate::grpc_status::status;
 use std::collections::BTreeMap;
 use tonic::{Code, Status};
+use weft_commands::volume;
+use weft_core::caller::Scope;
+use weft_core::fixture::{TaskFixture, node, node_id, service, service_id, task};
 use weft_proto::command::Change;
 use weft_proto::object::*;
 use weft_proto::spec::*;
@@ -173,8 +173,8 @@ fn stack_users_do_not_learn_the_service_names_of_other_stacks() {
     }
     let runs = task(1, &other).on(&node(2)).state(TaskState::Running);
     let objects = vec![node(2).into(), other.into(), runs.into(), shared.into()];
-    let state = crate::fixture::state(objects);
-    let shop = Scope::stack(crate::fixture::name("shop"));
+    let state = weft_core::fixture::state(objects);
+    let shop = Scope::stack(weft_core::fixture::name("shop"));
     let listed = volume::list(&state, &shop, "").unwrap();
     assert_eq!(listed[0].users, ["a service outside of your stack"]);
     refused(

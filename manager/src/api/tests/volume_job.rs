@@ -2,10 +2,10 @@
 
 use crate::api::tests::stack_users::as_user;
 use crate::api::tests::{Harness, harness, refused, rpc};
-use crate::auth::request_context;
-use crate::auth::request_context::{Origin, RequestContext};
-use crate::fixture::{node, stack_user};
+use crate::request_context;
+use crate::request_context::{Origin, RequestContext};
 use tonic::{Code, Status};
+use weft_core::fixture::{node, stack_user};
 use weft_proto::command::Change;
 use weft_proto::object::{
     BackupRecord, BackupRepository, Content, JobPhase, ManagerStatus, Meta, Object, Volume,

@@ -1,10 +1,10 @@
 //! Filters the events of a watch by the watcher's permissions: they see exactly what they could
 //! list.
 
-use crate::api::redact::object_to_api;
-use crate::auth::request_context::{Grant, Scope};
-use crate::store::{Item, State, Step};
 use std::collections::BTreeSet;
+use weft_commands::redact::object_to_api;
+use weft_core::caller::{Grant, Scope};
+use weft_core::store::{Item, State, Step};
 use weft_proto::object::{ObjectKey, UserRole};
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire::ObjectKind;
@@ -172,8 +172,8 @@ pub(in crate::api) fn kind_of(key: ObjectKey) -> ObjectKind {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture;
     use std::sync::Arc;
+    use weft_core::fixture;
     use weft_proto::UserId;
     use weft_proto::object::{Object, Service};
     use weft_proto::spec::STACK_LABEL;

@@ -2,10 +2,10 @@
 
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::watch;
-use crate::auth::request_context::Scope;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use tonic::Status;
+use weft_core::caller::Scope;
 use weft_proto::wire;
 
 pub(in crate::api) async fn events(

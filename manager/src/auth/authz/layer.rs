@@ -4,8 +4,8 @@ use crate::auth::authz::table::authorize_session;
 use crate::auth::authz::{
     Caller, Denied, Directory, RevocableBody, SessionDirectory, authorize, authorize_stack,
 };
-use crate::auth::request_context;
-use crate::auth::request_context::{Grant, LogLimiter, Origin, RequestContext, Scope};
+use crate::request_context;
+use crate::request_context::{LogLimiter, Origin, RequestContext};
 use futures::future::{BoxFuture, Either, Ready, ready};
 use pin_project_lite::pin_project;
 use std::fmt;
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::transport::server::UdsConnectInfo;
 use tower::{Layer, Service};
+use weft_core::caller::{Grant, Scope};
 use weft_pki::{PeerIdentity, peer_of, removed_status};
 use weft_proto::console_caller::ConsoleCaller;
 use weft_proto::defaults::CALLER_PREFIX;

@@ -12,10 +12,10 @@ pub use layer::{Authorize, AuthorizeLayer};
 pub use stream_revocation::RevocableBody;
 pub use table::{authorize, authorize_stack, rpcs};
 
-use crate::auth::request_context::Grant;
 use futures::future::BoxFuture;
 use std::fmt;
 use std::sync::Arc;
+use weft_core::caller::Grant;
 use weft_pki::UserProof;
 use weft_proto::console_caller::SessionToken;
 use weft_proto::object::UserRole;

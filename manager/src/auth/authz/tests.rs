@@ -1,6 +1,5 @@
 use crate::auth::authz::table::TABLE;
 use crate::auth::authz::{AuthorizeLayer, Caller, Denied, Directory, authorize, authorize_stack};
-use crate::auth::request_context::Grant;
 use futures::future::BoxFuture;
 use prost::Message;
 use std::collections::BTreeSet;
@@ -8,6 +7,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use tonic::{Code, Status};
 use tower::{Layer, ServiceExt, service_fn};
+use weft_core::caller::Grant;
 use weft_pki::{NodeIdentity, PeerIdentity, UserIdentity, UserProof};
 use weft_proto::object::{KeyDigest, UserRole};
 use weft_proto::{ClusterId, Name, NodeId, Role, UserId, wire};

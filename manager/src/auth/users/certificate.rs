@@ -3,11 +3,11 @@
 use crate::auth::users::Certified;
 use crate::auth::users::change::NewUser;
 use crate::auth::users::error::UserError;
-use crate::membership::managers::client_addrs;
-use crate::store::State;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
+use weft_core::membership::managers::client_addrs;
+use weft_core::store::State;
 use weft_pki::{Authority, CertificateChain, UserIdentity, key_digest};
 use weft_proto::object::{Cluster, Fingerprint, KeyDigest, Meta, User};
 use weft_proto::time::Timestamp;

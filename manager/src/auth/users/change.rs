@@ -2,12 +2,13 @@
 
 use crate::auth::users::error::UserError;
 use crate::auth::users::{Certified, DEFAULT_TTL, MAX_USERS, TTLS, sign_in};
-use crate::compat::{self, Unsupported};
-use crate::consensus::propose::retry::Decision;
-use crate::store::{Claim, State};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use weft_core::compat;
+use weft_core::compat::Unsupported;
+use weft_core::store::{Claim, State};
+use weft_core::transaction::Decision;
 use weft_pki::CertificateChain;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;

@@ -1,9 +1,9 @@
 //! Defines the errors of user management, and maps them to gRPC status codes.
 
 use crate::auth::users::MAX_USERS;
-use crate::compat::TooNew;
 use crate::consensus::propose::ProposeError;
 use tonic::Status;
+use weft_core::compat::TooNew;
 use weft_pki::IssueError;
 use weft_proto::Name;
 use weft_proto::convert::ConvertError;

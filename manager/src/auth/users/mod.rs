@@ -16,18 +16,17 @@ mod tests;
 pub use certificate::{DEFAULT_TTL, TTLS};
 pub(crate) use sign_in::find_session;
 
-use crate::auth::request_context;
 use crate::auth::users::change::UserUpdate;
 use crate::auth::users::error::UserError;
 use crate::consensus::propose::Proposer;
-use crate::consensus::propose::retry::{
-    Consistency, Decision, Idempotent, transact, transact_idempotent,
-};
-use crate::entropy::Entropy;
-use crate::store::{State, View};
+use crate::consensus::propose::retry::{Consistency, Idempotent, transact, transact_idempotent};
+use crate::request_context;
 use std::fmt;
 use std::sync::Arc;
 use tonic::Status;
+use weft_core::entropy::Entropy;
+use weft_core::store::{State, View};
+use weft_core::transaction::Decision;
 use weft_pki::{CertificateChain, UserProof};
 use weft_proto::console_caller::SessionToken;
 use weft_proto::object::User;

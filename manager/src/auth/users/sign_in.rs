@@ -5,11 +5,12 @@
 
 use crate::auth::users::change::find_by_name;
 use crate::auth::users::error::UserError;
-use crate::compat::{self, Unsupported};
-use crate::consensus::propose::retry::Decision;
-use crate::store::State;
 use aws_lc_rs::digest::{SHA256, digest};
 use std::sync::Arc;
+use weft_core::compat;
+use weft_core::compat::Unsupported;
+use weft_core::store::State;
+use weft_core::transaction::Decision;
 use weft_proto::command::Change;
 use weft_proto::console_caller::SessionToken;
 use weft_proto::convert::ConvertError;
@@ -127,7 +128,7 @@ pub(crate) fn find_session(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{node, stack_user, state};
+    use weft_core::fixture::{node, stack_user, state};
     use weft_proto::object::Object;
 
     const PASSWORD: &str = "k7m2p-9xq4w-hd3ra-t6zc8";

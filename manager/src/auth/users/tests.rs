@@ -1,11 +1,11 @@
 use crate::auth::users::{MAX_USERS, UserService};
 use crate::ca::{BootstrapParams, bootstrap};
 use crate::consensus::propose::fake::FakeProposer;
-use crate::fixture;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tonic::{Code, Status};
+use weft_core::fixture;
 use weft_pki::{CertificateChain, PrivateKey, UserProof, certificate_request, key_digest};
 use weft_proto::command::Change;
 use weft_proto::object::{KeyDigest, User, UserRole};
@@ -206,7 +206,7 @@ async fn users_are_bounded() {
 #[tokio::test]
 async fn routes_stay_confined_after_the_user_of_their_stack_is_gone() {
     let (fake, users) = harness();
-    let mut service = crate::fixture::service(1, 1);
+    let mut service = fixture::service(1, 1);
     let labels = [("weft.stack", "shop"), ("weft.http.host", "*.test"), ("weft.http.port", "80")];
     service.spec.labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     fake.write(vec![Change::create(service.clone())]);

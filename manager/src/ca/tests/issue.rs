@@ -1,8 +1,8 @@
 use crate::ca::tests::{Harness, csr, harness, now, refused};
-use crate::fixture::network;
 use std::time::Duration;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tonic::Code;
+use weft_core::fixture::network;
 use weft_pki::{CertificateChain, Credentials, JoinToken, PrivateKey, RootCert, TokenSecret};
 use weft_proto::command::Change;
 use weft_proto::object::{Node, NodeState};
@@ -63,8 +63,8 @@ async fn a_machine_of_an_older_release_joins_only_where_it_can_read_what_is_in_u
         harness.issue(request)
     };
     old(2, Role::Manager).await.unwrap();
-    let mut contained = crate::fixture::service(1, 1);
-    let mut spec = crate::fixture::task_spec();
+    let mut contained = weft_core::fixture::service(1, 1);
+    let mut spec = weft_core::fixture::task_spec();
     spec.options.read_only = true;
     contained.spec.task = spec.into();
     harness.fake.write(vec![Change::create(contained)]);
@@ -75,7 +75,7 @@ async fn a_machine_of_an_older_release_joins_only_where_it_can_read_what_is_in_u
     );
     old(3, Role::Worker).await.unwrap();
     let mut named = network(1);
-    named.spec.name = crate::fixture::name("shop_net");
+    named.spec.name = weft_core::fixture::name("shop_net");
     harness.fake.write(vec![Change::create(named)]);
     refused(
         old(4, Role::Worker).await,
@@ -90,7 +90,7 @@ async fn two_managers_that_admit_at_one_moment_give_different_numbers() {
     let harness = harness();
     let mut cluster = harness.cluster();
     cluster.next_raft_id = 9;
-    let mut rival = crate::fixture::node(7);
+    let mut rival = weft_core::fixture::node(7);
     rival.number = 2.try_into().unwrap();
     harness.fake.rival(vec![Change::update(cluster), Change::create(rival)]);
     let response = harness.join(2, Role::Manager).await;

@@ -11,11 +11,11 @@ mod tokens;
 
 use crate::ca::{BootstrapParams, BootstrappedCluster, CaService, bootstrap};
 use crate::consensus::propose::fake::FakeProposer;
-use crate::fixture;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tonic::{Code, Request, Status};
+use weft_core::fixture;
 use weft_pki::{PrivateKey, certificate_request};
 use weft_proto::object::Cluster;
 use weft_proto::time::Clock;

@@ -1,5 +1,6 @@
 use crate::ca::tests::{found, harness_of, now, params};
-use crate::ca::{AddressError, BootstrapError, bootstrap};
+use crate::ca::{BootstrapError, bootstrap};
+use weft_commands::enrollment::error::AddressError;
 use weft_pki::JoinToken;
 use weft_proto::Role;
 use weft_proto::object::NodeState;

@@ -2,9 +2,9 @@
 
 use crate::ca::tests::tokens::{make, request, stored};
 use crate::ca::tests::{Harness, csr, harness, now, refused};
-use crate::ca::{accept, reject};
 use std::time::Duration;
 use tonic::Code;
+use weft_commands::enrollment::join_approval::{accept, reject};
 use weft_pki::{CertificateChain, Credentials, PrivateKey, RootCert};
 use weft_proto::command::Change;
 use weft_proto::object::{Node, NodeState};

@@ -1,8 +1,8 @@
-use crate::ca::reattest::within_grace;
 use crate::ca::tests::{Harness, csr, harness, now, refused};
-use crate::store::State;
 use std::time::Duration;
 use tonic::Code;
+use weft_commands::enrollment::reattest::within_grace;
+use weft_core::store::State;
 use weft_pki::{CertificateChain, Credentials, PrivateKey, TrustBundle, root_rotation_stages};
 use weft_proto::command::Change;
 use weft_proto::defaults::CERTIFICATE_GRACE;
@@ -137,7 +137,7 @@ async fn without_a_token_only_the_last_certificate_of_a_member_counts_and_only_w
     let node = Node::clone(harness.fake.view().node(was.identity().node).unwrap());
     let restored = harness.fake.view();
     let recorded = Node { certificate: Some(was.summary()), ..node.clone() };
-    let recorded = crate::fixture::state(vec![harness.cluster().into(), recorded.into()]);
+    let recorded = weft_core::fixture::state(vec![harness.cluster().into(), recorded.into()]);
     let renews = |request: &_, at| within_grace(&recorded, request, at).ok();
     let (late, last) = (expiry.after(second), expiry.after(CERTIFICATE_GRACE));
     assert_eq!(renews(&request, late), Some(was.identity()));
@@ -153,7 +153,7 @@ async fn without_a_token_only_the_last_certificate_of_a_member_counts_and_only_w
     );
 
     let renewed = Some(NodeCertificate { not_after: late, ..was.summary() });
-    let manager = crate::fixture::state(vec![
+    let manager = weft_core::fixture::state(vec![
         harness.cluster().into(),
         Node {
             manager: Some(ManagerStatus { raft_id: 9, addr: "192.0.2.9:2377".parse().unwrap() }),
@@ -161,11 +161,11 @@ async fn without_a_token_only_the_last_certificate_of_a_member_counts_and_only_w
         }
         .into(),
     ]);
-    let newer = crate::fixture::state(vec![
+    let newer = weft_core::fixture::state(vec![
         harness.cluster().into(),
         Node { certificate: renewed, ..node }.into(),
     ]);
-    let removed = crate::fixture::state(vec![harness.cluster().into()]);
+    let removed = weft_core::fixture::state(vec![harness.cluster().into()]);
     for (state, why) in [
         (State::clone(&restored), "no record"),
         (manager, "is a manager"),

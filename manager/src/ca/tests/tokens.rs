@@ -1,9 +1,9 @@
 //! Tests tokens with limits, and invalid ones.
 
-use crate::ca::join_token::{admit, check_token};
 use crate::ca::tests::{Harness, harness, now, refused};
 use std::time::Duration;
 use tonic::Code;
+use weft_commands::enrollment::join_token::{admit, check_token};
 use weft_pki::{JoinToken, TokenSecret};
 use weft_proto::command::Change;
 use weft_proto::object::{IssuedToken, Meta};

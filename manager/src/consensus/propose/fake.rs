@@ -1,12 +1,13 @@
 //! Implements a proposer over an in-memory store, for tests.
 
-use crate::auth::request_context;
 use crate::consensus::propose::{BoxFuture, ProposeError, Proposer};
-use crate::store::{Store, View};
+use crate::request_context;
+use crate::store::Store;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use weft_core::store::View;
 use weft_proto::CommandId;
 use weft_proto::command::{Change, Command};
 use weft_proto::convert::encode_changes;
@@ -99,7 +100,7 @@ impl FakeProposer {
                 .unwrap_or(Timestamp::from_millis(1_000 * i64::try_from(index).unwrap())),
             actor: request_context::current_actor(
                 &self.store.view(),
-                crate::fixture::node_id(1),
+                weft_core::fixture::node_id(1),
                 &changes,
             ),
             changes,

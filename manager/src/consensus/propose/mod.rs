@@ -1,13 +1,12 @@
 //! Defines how changes are proposed to the replicated state.
 
-pub mod chunk;
 #[cfg(test)]
 pub(crate) mod fake;
 pub mod retry;
 
-use crate::store::View;
 use std::future::Future;
 use std::pin::Pin;
+use weft_core::store::View;
 use weft_proto::CommandId;
 use weft_proto::command::{Change, Conflict};
 

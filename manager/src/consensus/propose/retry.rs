@@ -2,8 +2,9 @@
 //! concurrency).
 
 use crate::consensus::propose::{ProposeError, Proposer};
-use crate::store::{State, View};
 use std::time::Duration;
+use weft_core::store::{State, View};
+use weft_core::transaction::Decision;
 use weft_proto::CommandId;
 use weft_proto::command::{Change, Conflict, ConflictKind};
 
@@ -18,15 +19,6 @@ const MAX_ALLOCATION_ATTEMPTS: u32 = 64;
 const BACKOFF: Duration = Duration::from_millis(5);
 /// Maximum delay.
 const MAX_BACKOFF: Duration = Duration::from_millis(40);
-
-/// Holds a transaction and its result for the caller.
-#[derive(Clone, Debug)]
-pub struct Decision<T> {
-    /// The transaction; empty when nothing has to change.
-    pub changes: Vec<Change>,
-    /// Result for the caller.
-    pub outcome: T,
-}
 
 /// Holds the result of a committed transaction.
 #[derive(Clone, Debug)]
@@ -165,7 +157,7 @@ fn max_attempts(conflict: &Conflict) -> u32 {
 mod tests {
     use super::*;
     use crate::consensus::propose::fake::FakeProposer;
-    use crate::fixture::cluster;
+    use weft_core::fixture::cluster;
     use weft_proto::object::{Cluster, Object};
 
     fn fake() -> FakeProposer {

@@ -5,7 +5,7 @@ mod mock_cloudflare;
 mod public_names;
 
 use super::*;
-use crate::http_routing::acme::HttpsClients;
+use crate::acme::http_client::HttpsClients;
 use mock_cloudflare::Cloudflare;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,8 +1,9 @@
 //! Tests how addresses are read and set. Numbers are issues of kubernetes-sigs/external-dns.
 
 use super::*;
-use crate::public_dns::tests::addresses;
 use serde_json::json;
+use weft_core::public_dns::fixture::addresses;
+use weft_core::public_dns::provider::{Mark, Records, Update};
 
 fn update(numbers: &[u8], serial: u64, claims: bool) -> Update {
     let mark = Mark { owner: "us".to_owned(), serial };

@@ -1,6 +1,6 @@
 //! Takes a backup of the state. The file format is in [`weft_proto::backup`].
 
-use crate::store::State;
+use weft_core::store::State;
 use weft_proto::backup::Backup;
 use weft_proto::feature::Release;
 use weft_proto::time::Timestamp;
@@ -24,7 +24,7 @@ pub fn encode_for_target(state: &State, taken_at: Timestamp, release: &str) -> O
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{cluster, node, state};
+    use weft_core::fixture::{cluster, node, state};
     use weft_proto::backup::BackupError;
 
     fn backup() -> Backup {
@@ -42,7 +42,7 @@ mod tests {
 
     #[test]
     fn a_target_gets_a_version_that_older_releases_refuse_once_they_would_drop_something() {
-        let mut service = crate::fixture::service(1, 1);
+        let mut service = weft_core::fixture::service(1, 1);
         let mut upgraded = cluster();
         upgraded.settings.defaults = weft_proto::Generation::FIRST;
         for version in [b"weftbak1", b"weftbak2"] {

@@ -9,10 +9,7 @@
 mod backup;
 mod new_log;
 mod offline_state;
-mod takeover;
-mod warnings;
 
 pub use backup::{create_backup, encode_for_target};
 pub use new_log::{CreateLogError, create_log};
 pub use offline_state::{OfflineStateError, StoppedManager, read_offline_state};
-pub use takeover::{RecoveredCluster, RecoveringNode, TakeOverError, take_over, take_over_alone};

@@ -2,11 +2,11 @@
 
 use crate::consensus::raft_config;
 use crate::consensus::vault::Vault;
-use crate::membership::recovery::RecoveredCluster;
 use async_recursion::async_recursion as boxed;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use weft_commands::recovery::takeover::RecoveredCluster;
 use weft_proto::NodeId;
 use weft_raft::{Member, RaftId, new_cluster_with_state};
 

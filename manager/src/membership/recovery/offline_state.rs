@@ -2,7 +2,7 @@
 
 use crate::consensus::vault::Vault;
 use crate::consensus::{StoreMachine, raft_config};
-use crate::store::{Store, View};
+use crate::store::Store;
 use async_recursion::async_recursion as boxed;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
+use weft_core::store::View;
 use weft_proto::{ClusterId, NodeId};
 use weft_raft::{Dialer, Member, RaftId, RaftNode, force_new_cluster};
 

@@ -4,22 +4,24 @@
 #[cfg(test)]
 mod tests;
 
-use crate::api::Members;
-use crate::api::error::ApiError;
-use crate::ca::check_advertise;
+use crate::blobs::Blobs;
 use crate::consensus::propose::Proposer;
-use crate::consensus::propose::retry::{Decision, transact};
-use crate::error_kind::ErrorKind;
+use crate::consensus::propose::retry::transact;
 use crate::grpc_status::status;
-use crate::images::blobs::Blobs;
-use crate::membership::quorum;
-use crate::store::State;
-use crate::volumes;
+use crate::membership::members::Members;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tonic::{Request, Response, Status};
+use weft_commands::enrollment::addr::check_advertise;
+use weft_commands::error::ApiError;
+use weft_commands::error_kind::ErrorKind;
+use weft_commands::node::departure::plan_departure;
+use weft_core::membership::quorum;
+use weft_core::store::State;
+use weft_core::transaction::Decision;
+use weft_core::volumes;
 use weft_pki::{peer_of, removed_status};
 use weft_proto::command::Change;
 use weft_proto::object::{Cluster, ManagerStatus, Node, NodeCondition, NodeState};
@@ -104,47 +106,6 @@ impl MembershipService {
             unlock_key: key.map_or_else(Vec::new, |key| key.to_vec()),
         })
     }
-}
-
-pub(crate) fn plan_departure(
-    state: &State,
-    id: NodeId,
-    force: bool,
-    members: &[wire::ManagerMember],
-) -> Result<Decision<Vec<String>>, ApiError> {
-    let (mut changes, mut warnings) = (Vec::new(), Vec::new());
-    if let Some(node) = state.node(id) {
-        if node.manager.is_some() {
-            let name = &node.description.hostname;
-            quorum::check_removal(
-                members,
-                id.as_str(),
-                name,
-                &quorum::departing_managers(state, members),
-            )?;
-        }
-        let loss = volumes::without_node(state, id);
-        let needed = (!loss.missed.is_empty()).then(|| {
-            format!("the only data of volume {}, which its services need", loss.missed.join(", "))
-        });
-        let unused = (!loss.unused.is_empty())
-            .then(|| format!("the only copy of {}", loss.unused.join(", ")));
-        let only_here: Vec<String> = needed.into_iter().chain(unused).collect();
-        if !only_here.is_empty() && !force {
-            let message = format!("this node has {}", only_here.join(", and "));
-            return Err(ErrorKind::FailedPrecondition.with(message).into());
-        }
-        let (lost, others) = loss.clone().effects();
-        warnings.extend(
-            (!lost.is_empty())
-                .then(|| format!("the cluster has lost the data of {}", lost.join(", "))),
-        );
-        warnings.extend(others);
-        changes.push(Change::remove(Node::clone(node)));
-        changes
-            .extend(loss.with_guard(node.manager.and_then(|_| quorum::serialize_removals(state))));
-    }
-    Ok(Decision { changes, outcome: warnings })
 }
 
 fn plan_announcement(state: &State, id: NodeId, addr: SocketAddr) -> Result<Decision<()>, Status> {

@@ -1,8 +1,8 @@
 use super::*;
 use crate::consensus::propose::fake::FakeProposer;
-use crate::fixture::{cluster, node};
 use parking_lot::Mutex;
 use tonic::Code;
+use weft_core::fixture::{cluster, node};
 use weft_pki::is_removed_status;
 
 /// A group of managers set by the test.

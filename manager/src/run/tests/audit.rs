@@ -2,10 +2,10 @@
 
 use super::{World, founded};
 use crate::auth::authz::AuthorizeLayer;
-use crate::fixture;
 use prost::Message;
 use std::collections::BTreeSet;
 use tower::Layer;
+use weft_core::fixture;
 use weft_pki::PrivateKey;
 use weft_proto::console_caller::{ConsoleCaller, SessionToken};
 use weft_proto::spec::Availability;

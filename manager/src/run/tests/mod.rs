@@ -5,7 +5,6 @@ mod users;
 
 use crate::ca::{BootstrapParams, bootstrap};
 use crate::consensus::vault::Vault;
-use crate::fixture;
 use crate::run::{Manager, ManagerConfig};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -13,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::net::TcpListener;
+use weft_core::fixture;
 use weft_pki::{
     CertificateChain, Credentials, Expect, JoinToken, LiveCredentials, PrivateKey, RootCert,
     certificate_request, channel, enrol_channel,
@@ -68,7 +68,7 @@ async fn founded(dir: &Path) -> World {
         local_key: Box::new(|| None),
         image_dir: dir.join("images"),
         upstream: None,
-        authorities: Arc::new(crate::http_routing::acme::NoAuthorities),
+        authorities: Arc::new(crate::acme::http_client::NoAuthorities),
         metrics: Registry::default(),
         answering: tokio::sync::watch::Sender::default().subscribe(),
     })
@@ -149,7 +149,7 @@ async fn settings(dir: &Path, credentials: &Credentials) -> ManagerConfig {
         local_key: Box::new(|| None),
         image_dir: dir.join("images"),
         upstream: None,
-        authorities: Arc::new(crate::http_routing::acme::NoAuthorities),
+        authorities: Arc::new(crate::acme::http_client::NoAuthorities),
         metrics: Registry::default(),
         answering: tokio::sync::watch::Sender::default().subscribe(),
     }

@@ -2,11 +2,11 @@
 //! immediately.
 
 use super::{World, founded};
-use crate::fixture;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
+use weft_core::fixture;
 use weft_pki::{CertificateChain, PrivateKey, UserCredentials, certificate_request, user_channel};
 use weft_proto::spec::STACK_LABEL;
 use weft_proto::wire;

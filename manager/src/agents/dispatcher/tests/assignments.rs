@@ -1,18 +1,20 @@
 //! Tests which assignments a node receives.
 
 use crate::agents::dispatcher::{assignments_for, diff};
-use crate::fixture::*;
-use crate::store::State;
+use crate::consensus::propose::fake::FakeProposer;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
-use weft_proto::NodeId;
+use weft_core::fixture::*;
+use weft_core::store::State;
 use weft_proto::assignment::{
     Assignment, AssignmentKey, EndpointRecord, PublishedRecord, ServiceRecord,
 };
 use weft_proto::object::*;
 use weft_proto::spec::{NetworkRef, Port, Protocol};
 use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, ServiceId};
 
 /// A service on networks, with an alias, a virtual address on each, and port 8080 published.
 fn service_on(n: u8, networks: &[u8]) -> Service {
@@ -272,4 +274,45 @@ proptest! {
         }
         prop_assert_eq!(told, new);
     }
+}
+
+#[test]
+fn a_node_gets_the_networks_of_its_containers_with_their_names_and_no_others() {
+    let mut attachable = network(1);
+    attachable.spec.attachable = true;
+    let fake = FakeProposer::new(vec![
+        cluster().into(),
+        node(1).into(),
+        node(2).into(),
+        attachable.into(),
+        network(2).into(),
+    ]);
+    let spec = attachment_spec(1, &["net1"]);
+    fake.write(
+        weft_core::network::attachments::attach(
+            &fake.view(),
+            node_id(1),
+            task_id(7),
+            &spec,
+            Timestamp::default(),
+        )
+        .unwrap()
+        .0,
+    );
+    fake.write(
+        weft_core::planner::Planner::default()
+            .round(&fake.view(), None, Timestamp::default(), &mut || task_id(8))
+            .changes,
+    );
+    let state = fake.view();
+    let networks = |node| -> Vec<_> {
+        let keys = assignments_for(&state, node_id(node)).into_keys();
+        keys.filter(|key| matches!(key, AssignmentKey::Network(_))).collect()
+    };
+    assert_eq!((networks(1), networks(2)), (vec![AssignmentKey::Network(network_id(1))], vec![]));
+    let key = AssignmentKey::Service(network_id(1), ServiceId::from_entropy(7));
+    let Assignment::Service(names) = &assignments_for(&state, node_id(1))[&key] else {
+        panic!("no names");
+    };
+    assert_eq!(names.aliases, [dns_name("tool"), dns_name("c1")]);
 }

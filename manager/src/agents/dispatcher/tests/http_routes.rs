@@ -1,9 +1,9 @@
 //! Tests which nodes receive HTTP routes and their secrets.
 
 use crate::agents::dispatcher::assignments_for;
-use crate::fixture::*;
-use crate::http_routing::{NODE_LABEL, account_secret, certificate_secret};
-use crate::store::State;
+use weft_core::fixture::*;
+use weft_core::http_routing::{NODE_LABEL, account_secret, certificate_secret};
+use weft_core::store::State;
 use weft_proto::assignment::{Assignment, AssignmentKey, HttpServiceRecord};
 use weft_proto::object::*;
 use weft_proto::spec::Labels;

@@ -6,9 +6,9 @@ use super::sync_state::{
 use crate::agents::dispatcher::assignment::assignments_for;
 use crate::agents::dispatcher::encoded::Update;
 use crate::agents::dispatcher::sync_state::AgentSyncState;
-use crate::fixture::*;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
+use weft_core::fixture::*;
 use weft_proto::assignment::{Assignment, AssignmentKey, EpochsRecord};
 use weft_proto::command::Change;
 use weft_proto::key::SecretKey;

@@ -1,11 +1,11 @@
 //! Tests sessions over a real connection.
 
 use super::support::{TestBed, eventually, hello};
-use crate::fixture::*;
 use prost::Message;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tonic::Code;
+use weft_core::fixture::*;
 use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, ManagerStatus, Node, Object, Task};

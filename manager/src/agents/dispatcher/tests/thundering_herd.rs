@@ -1,11 +1,11 @@
 //! Tests many agents connecting at once (thundering herd).
 
 use crate::agents::dispatcher::tests::support::{TestBed, eventually, worker};
-use crate::fixture::*;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tonic::Status;
+use weft_core::fixture::*;
 use weft_proto::object::*;
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;

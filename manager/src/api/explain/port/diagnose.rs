@@ -8,10 +8,10 @@ use crate::api::explain::kernel::{
     paths_to, reported_unreachable, restore_hint,
 };
 use crate::api::explain::resolve::ResolvedTarget;
-use crate::store::State;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use weft_core::store::State;
 use weft_proto::finding::Finding;
 use weft_proto::object::{Node, NodeState, abbreviate_names};
 use weft_proto::spec::{Availability, Protocol};

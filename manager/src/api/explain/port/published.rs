@@ -2,10 +2,10 @@
 
 use crate::api::explain::backends::{Backend, backends};
 use crate::api::explain::resolve::ResolvedTarget;
-use crate::store::{Claim, State};
 use ipnet::IpNet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use weft_core::store::{Claim, State};
 use weft_proto::object::{Node, ObjectKey, Service};
 use weft_proto::trace::PortQuery;
 

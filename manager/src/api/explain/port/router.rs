@@ -1,7 +1,7 @@
 //! Diagnoses a connection from outside to a port of the HTTP router.
 
 use super::diagnose::{Facts, check_ingress_node};
-use crate::http_routing::{cluster_of_router, clusters_of};
+use weft_core::http_routing::{cluster_of_router, clusters_of};
 use weft_proto::finding::Finding;
 use weft_proto::spec::Protocol;
 

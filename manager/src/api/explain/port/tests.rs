@@ -3,10 +3,10 @@
 use super::diagnose::{Facts, diagnose};
 use super::{NodeTraces, Published, find_entry_node};
 use crate::api::explain::tests::names;
-use crate::fixture;
-use crate::fixture::TaskFixture;
-use crate::store::State;
 use std::net::{IpAddr, SocketAddr};
+use weft_core::fixture;
+use weft_core::fixture::TaskFixture;
+use weft_core::store::State;
 use weft_proto::finding::Findings;
 use weft_proto::object::{Node, NodeState, Object, Service, Task};
 use weft_proto::spec::{Availability, HostPort, Port, Protocol};

@@ -2,14 +2,14 @@
 //! unrecorded, and once with its outcome.
 
 use crate::api::control_service::ControlService;
-use crate::api::error::ApiError;
-use crate::auth::request_context;
-use crate::auth::request_context::RequestContext;
 use crate::consensus::propose::Proposer;
+use crate::request_context;
+use crate::request_context::RequestContext;
 use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
+use weft_commands::error::ApiError;
 use weft_proto::access::{AccessOperation, ExecSpec};
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::{ObjectKey, Task};

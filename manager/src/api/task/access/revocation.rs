@@ -1,13 +1,14 @@
 //! Checks that a client may access a task, and disconnects it when that ends.
 
-use crate::api::error::ApiError;
-use crate::api::task;
 use crate::api::task::access::AccessClient;
-use crate::auth::admission;
-use crate::auth::request_context::{Grant, Scope};
-use crate::store::{State, Store};
+use crate::store::Store;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
+use weft_commands::error::ApiError;
+use weft_commands::task;
+use weft_core::admission;
+use weft_core::caller::{Grant, Scope};
+use weft_core::store::State;
 use weft_proto::TaskId;
 use weft_proto::access::AccessOperation;
 use weft_proto::object::{KeyDigest, Task};

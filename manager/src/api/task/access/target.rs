@@ -1,12 +1,12 @@
 //! Resolves a user's target to a running task. Pure.
 
-use crate::api::error::ApiError;
-use crate::api::service::attached_run;
 use crate::api::task::logs::{better_error, find_task};
-use crate::api::{feature_gate, lookup, task};
-use crate::auth::request_context::Scope;
-use crate::store::State;
 use std::sync::Arc;
+use weft_commands::error::ApiError;
+use weft_commands::service::attached_run;
+use weft_commands::{feature_gate, lookup, task};
+use weft_core::caller::Scope;
+use weft_core::store::State;
 use weft_proto::NodeId;
 use weft_proto::object::{NodeState, Task};
 use weft_proto::task_state::TaskState;
@@ -101,7 +101,7 @@ pub(super) fn check_node(state: &State, task: &Task) -> Result<NodeId, ApiError>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::*;
+    use weft_core::fixture::*;
     use weft_proto::object::Object;
 
     /// Service 1 with a task that ended and one that runs in slot 1, and one on a dead node in slot 2;

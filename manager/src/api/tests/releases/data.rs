@@ -1,7 +1,7 @@
 //! Releases and rollbacks that would give a service other data.
 
 use super::world::{World, plain, request, service};
-use crate::fixture::node;
+use weft_core::fixture::node;
 use weft_proto::command::Change;
 use weft_proto::object::{Content, Node, Volume};
 use weft_proto::spec::{FailureAction, Mount, MountSource, VolumeSource};

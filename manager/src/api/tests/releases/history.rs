@@ -2,9 +2,9 @@
 
 use super::world::{World, plain, request, service};
 use crate::api::tests::{refused, rpc};
-use crate::fixture::{file, secret, stored_image};
-use crate::images::lookup_and_expiry;
 use tonic::Code;
+use weft_core::fixture::{file, secret, stored_image};
+use weft_core::images::lookup_and_expiry;
 use weft_proto::command::Change;
 use weft_proto::object::StoredImage;
 use weft_proto::spec::{Image, Mode, TaskSpec};

@@ -1,8 +1,8 @@
 //! Steps that wait although the others run: for Docker's health check, or for the members of a quorum.
 
 use super::world::{World, plain, request, service};
-use crate::fixture::node;
 use std::collections::BTreeSet;
+use weft_core::fixture::node;
 use weft_proto::spec::{Image, Mount, MountSource, Runtime, VolumeSource};
 use weft_proto::wire;
 

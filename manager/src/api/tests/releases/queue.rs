@@ -3,9 +3,9 @@
 use super::world::{World, migrating, plain, request, service};
 use crate::api::tests::stack_users::as_user;
 use crate::api::tests::{refused, rpc};
-use crate::auth::request_context::{Origin, RequestContext, serve};
-use crate::fixture::{node, node_id, stack_user};
+use crate::request_context::{Origin, RequestContext, serve};
 use tonic::Code;
+use weft_core::fixture::{node, node_id, stack_user};
 use weft_proto::command::Change;
 use weft_proto::object::{Node, NodeState, User};
 use weft_proto::wire;

@@ -2,10 +2,11 @@
 
 use crate::api::release::leader_loop::LastChecks;
 use crate::api::tests::{Harness, harness, rpc};
-use crate::fixture::{self, TaskFixture};
-use crate::leader::Planner;
 use std::sync::atomic::Ordering;
 use tonic::Status;
+use weft_core::fixture;
+use weft_core::fixture::TaskFixture;
+use weft_core::planner::Planner;
 use weft_proto::command::Change;
 use weft_proto::object::{Object, Service, StackRelease, Task};
 use weft_proto::spec::{Mode, RestartCondition, STACK_LABEL, ServiceSpec, TaskSpec, UpdateOrder};

@@ -1,0 +1,146 @@
+//! Applies the requests of a deployment to a copy of the state, with the functions that decide the
+//! real ones. So a deployment learns of every refusal before its first change. Pure.
+
+use crate::error::ApiError;
+use crate::error_kind::{ErrorKind, Rejection};
+use crate::image::registry_login;
+use crate::service::data_check;
+use crate::{network, secret_or_config, service};
+use weft_core::allocator::{network_demand, shortage};
+use weft_core::caller::Scope;
+use weft_core::store;
+use weft_core::store::State;
+use weft_proto::command::{Change, Command};
+use weft_proto::object::{Data, Service};
+use weft_proto::spec::{SecretOrConfigKind, SecretOrConfigSpec};
+use weft_proto::time::Timestamp;
+use weft_proto::wire::deployment_request::Request;
+use weft_proto::{CommandId, NetworkId, SecretOrConfigId, ServiceId, wire};
+
+/// The state as it would be after the requests so far.
+#[derive(Debug)]
+pub struct DryRun {
+    before: State,
+    written: Vec<Service>,
+    state: State,
+    scope: Scope,
+    now: Timestamp,
+}
+
+impl DryRun {
+    pub fn new(state: State, scope: Scope, now: Timestamp) -> Self {
+        DryRun { before: state.clone(), written: Vec::new(), state, scope, now }
+    }
+
+    /// Returns the warnings about the data of the services that were written.
+    pub fn warnings(&self) -> Vec<String> {
+        self.written
+            .iter()
+            .flat_map(|it| data_check::warnings(&self.before, &self.state, it))
+            .collect()
+    }
+
+    /// Applies a request, with random `bits` for the IDs. A refused one changes nothing.
+    pub fn apply(&mut self, request: wire::DeploymentRequest, bits: u128) -> Result<(), ApiError> {
+        let request = request.request.ok_or(ApiError::Incomplete("request"))?;
+        let (changes, written) = self.decide(request, bits)?;
+        let id = CommandId::from_entropy(bits);
+        let command = Command { id, at: self.now, changes, actor: None };
+        let applied = store::apply(&self.state, self.state.index() + 1, &command);
+        applied.result.map_err(|conflict| ErrorKind::FailedPrecondition.with(conflict.message))?;
+        if let Some(service) = written {
+            check_addresses(&self.state, &applied.state, &service)?;
+            self.written.push(service);
+        }
+        self.state = applied.state;
+        Ok(())
+    }
+
+    /// Returns the changes of a request, and the service whose spec it writes.
+    fn decide(
+        &self,
+        request: Request,
+        bits: u128,
+    ) -> Result<(Vec<Change>, Option<Service>), ApiError> {
+        use SecretOrConfigKind::{Config, Secret};
+        let (state, scope) = (&self.state, &self.scope);
+        let changes = match request {
+            Request::CreateNetwork(request) => {
+                let spec = request.spec.ok_or(ApiError::Incomplete("network spec"))?;
+                let id = NetworkId::from_entropy(bits);
+                network::create(state, scope, id, &network::read(state, spec)?)?.changes
+            }
+            Request::CreateSecret(request) => self.create_file(Secret, request, bits)?,
+            Request::CreateConfig(request) => self.create_file(Config, request, bits)?,
+            Request::UpdateSecret(request) => self.update_file(Secret, request)?,
+            Request::UpdateConfig(request) => self.update_file(Config, request)?,
+            Request::CreateService(request) => {
+                let spec = self.service_spec(request.spec)?;
+                let created = service::create(state, scope, ServiceId::from_entropy(bits), &spec)?;
+                return Ok((created.changes, Some(created.outcome)));
+            }
+            Request::UpdateService(request) => {
+                let spec = self.service_spec(request.spec)?;
+                let mut updated =
+                    service::update(state, scope, &request.target, request.version, &spec)?;
+                data_check::check_update(state, &mut updated, request.force)?;
+                return Ok((updated.changes, Some(updated.outcome)));
+            }
+            Request::StopService(request) => {
+                service::switch(state, scope, &request.target, true)?.changes
+            }
+            Request::RemoveService(request) => {
+                service::remove(state, scope, &request.target)?.changes
+            }
+        };
+        Ok((changes, None))
+    }
+
+    fn service_spec(&self, spec: Option<wire::ServiceSpec>) -> Result<wire::ServiceSpec, ApiError> {
+        let mut spec = spec.ok_or(ApiError::Incomplete("service spec"))?;
+        registry_login::take_sent(&mut spec, &self.scope)?;
+        Ok(spec)
+    }
+
+    fn create_file(
+        &self,
+        kind: SecretOrConfigKind,
+        request: wire::CreateMaterialRequest,
+        bits: u128,
+    ) -> Result<Vec<Change>, ApiError> {
+        let spec = request.spec.ok_or(ApiError::Incomplete("spec"))?;
+        let spec = SecretOrConfigSpec::try_from(spec).map_err(ApiError::Field)?;
+        let (id, data) = (SecretOrConfigId::from_entropy(bits), Data::new(request.data));
+        Ok(secret_or_config::create(&self.state, &self.scope, kind, id, &spec, &data)?.changes)
+    }
+
+    fn update_file(
+        &self,
+        kind: SecretOrConfigKind,
+        request: wire::UpdateMaterialRequest,
+    ) -> Result<Vec<Change>, ApiError> {
+        let (target, deferred) = (&request.target, &request.deferred_services);
+        let data = Data::new(request.data);
+        let updated =
+            secret_or_config::update(&self.state, &self.scope, kind, target, &data, deferred)?;
+        Ok(updated.changes)
+    }
+}
+
+/// Refuses a service that asks for more addresses than its networks have left or can grow by.
+/// The copy of the state gets no tasks, which in the real one take addresses between two requests.
+fn check_addresses(before: &State, after: &State, service: &Service) -> Result<(), Rejection> {
+    for attachment in &service.spec.task.networks {
+        let Some(network) = after.network(attachment.id) else { continue };
+        let needed = network_demand(after, network);
+        let short = shortage(after, network, needed);
+        if let Some(short) = short.filter(|_| needed > network_demand(before, network)) {
+            return Err(ErrorKind::ResourceExhausted.with(format!(
+                "network {} has {} addresses, and its services would need {needed} for their tasks \
+                 and virtual IPs: {}",
+                short.network, short.room, short.why
+            )));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,427 @@
+//! Decides the next transaction of a stack's releases. Each writes at most one service, together
+//! with the release, so a new leader continues exactly where the old one stopped.
+
+use crate::error::ApiError;
+use crate::image::registry_login::NewId;
+use crate::release::error::ReleaseError;
+use crate::release::history::fail;
+use crate::release::step::Writer;
+use crate::release::verdict::{Observed, Verdict};
+use crate::release::{members, pacing, rollback, start, step, verdict};
+use std::sync::Arc;
+use weft_core::caller::{Grant, Scope};
+use weft_core::orchestrator;
+use weft_core::store::{State, status_update};
+use weft_core::transaction::Decision;
+use weft_deploy::plan::is_paused;
+use weft_proto::Name;
+use weft_proto::command::Change;
+use weft_proto::object::{
+    Author, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepGoal, StepState, Task,
+    UpdateState,
+};
+use weft_proto::spec::FailureAction;
+
+/// Returns the next transaction; none if the releases can only wait. The outcome is whether it takes
+/// a step in the name of the release's author.
+pub fn advance(state: &State, stack: &Name, seen: &Observed, new_id: NewId<'_>) -> Decision<bool> {
+    let open = state.open_releases(stack.as_str());
+    let Some((old, waiting)) = open.split_first() else {
+        return Decision { changes: Vec::new(), outcome: false };
+    };
+    let next = waiting.iter().find(|it| it.closing.is_none()).map(|it| &***it);
+    let mut round =
+        Round { state, seen, new_id, next, release: StackRelease::clone(old), took_step: false };
+    let mut changes = round.run().unwrap_or_default();
+    if round.release != ***old || !changes.is_empty() {
+        changes.push(Change::update(round.release));
+    }
+    Decision { changes, outcome: round.took_step }
+}
+
+struct Round<'a> {
+    state: &'a State,
+    seen: &'a Observed,
+    new_id: NewId<'a>,
+    release: StackRelease,
+    /// The release that waits for this one.
+    next: Option<&'a StackRelease>,
+    took_step: bool,
+}
+
+/// Whether the turn of a pending step has come.
+enum Turn {
+    Now,
+    Later,
+    /// Never, because of this service.
+    Skip(Name),
+}
+
+impl Round<'_> {
+    /// Updates the release, and returns the changes of a service.
+    fn run(&mut self) -> Option<Vec<Change>> {
+        if let Some(end) = self.release.closing {
+            return self.close(end);
+        }
+        if !self.release.started {
+            let started = start::started(self.state, &self.release);
+            if !start::fits(&started) {
+                self.release.reason = ReleaseError::TooLarge(started.stack).to_string();
+                return self.close(ReleaseState::Paused);
+            }
+            self.release = started;
+        }
+        let before = self.release.clone();
+        let verdicts = match self.judge() {
+            Ok(verdicts) => verdicts,
+            Err(pause) => return Some(vec![*pause]),
+        };
+        if let Some(next) = self.next.filter(|next| self.gives_way(next, &verdicts)) {
+            self.release.reason = superseded_by(next);
+            return self.close(ReleaseState::Superseded);
+        }
+        if let Some(changes) = self.take_turns() {
+            return Some(changes);
+        }
+        // Steps that have just changed are judged in the next round.
+        if self.release == before { self.conclude(&verdicts) } else { None }
+    }
+
+    /// Judges the steps that have been taken, and returns the verdicts of those that may still work.
+    /// If a failure has to pause a rolling update, returns that change at once.
+    fn judge(&mut self) -> Result<Vec<Verdict>, Box<Change>> {
+        let (state, release) = (self.state, self.release.clone());
+        let mut verdicts = Vec::new();
+        for step in self.release.steps_mut() {
+            if let Some(service) = state.service(step.id).filter(|_| !release.goes_back()) {
+                let completes =
+                    || state.tasks_of_service(step.id).any(|it| service.is_completed_by(it));
+                step.has_run |= (step.runs_once() || service.run.is_none() && completes())
+                    && verdict::has_started(state, step);
+            }
+            // What the release has changed stays under watch until it ends.
+            let is_watched =
+                step.state == StepState::Ready && step.has_acted() && !step.spec.mode.is_job();
+            if step.state != StepState::Applied && !is_watched {
+                continue;
+            }
+            let (verdict, _) = verdict::judge(state, &release, step, self.seen);
+            match &verdict {
+                Verdict::Failed { error, task } => {
+                    fail(step, error);
+                    step.failed_task = *task;
+                    let action = step.spec.update.failure_action;
+                    match pause(state, step, action, &step.error, self.seen) {
+                        Some(change) => return Err(Box::new(change)),
+                        None => continue,
+                    }
+                }
+                Verdict::Works => step.state = StepState::Ready,
+                Verdict::Monitored if step.has_acted() => step.state = StepState::Ready,
+                Verdict::Monitored | Verdict::Converging | Verdict::Stalled => {}
+            }
+            verdicts.push(verdict);
+        }
+        Ok(verdicts)
+    }
+
+    /// Checks whether the release ends early for the next one, which may well be its fix.
+    fn gives_way(&self, next: &StackRelease, verdicts: &[Verdict]) -> bool {
+        let release = &self.release;
+        let is_stalled = verdicts.contains(&Verdict::Stalled)
+            && verdicts.iter().all(|it| matches!(it, Verdict::Stalled | Verdict::Works));
+        let is_overruled = next.kind == ReleaseKind::Rollback && !release.goes_back();
+        let migrates =
+            release.steps().iter().any(|it| it.awaited && verdict::is_working(self.state, it));
+        !migrates && (is_stalled || is_overruled || release.state == ReleaseState::Canary)
+    }
+
+    /// Returns the step whose failure ends the whole release. A first release has nothing to protect.
+    fn fatal_failure(&self) -> Option<&ReleaseStep> {
+        let steps = self.release.steps();
+        let is_change = |step: &ReleaseStep| step.has_acted() || changes_spec(step);
+        steps.iter().find(|step| step.before.is_some())?;
+        steps.iter().find(|it| it.state == StepState::Failed && it.rolls_back && is_change(it))
+    }
+
+    /// Takes the steps whose turn has come, up to the first that changes something.
+    fn take_turns(&mut self) -> Option<Vec<Change>> {
+        let mut refused = None;
+        for at in 0..self.release.steps().len() {
+            let step = &self.release.steps()[at];
+            if step.state != StepState::Pending {
+                continue;
+            }
+            let taken = match self.turn(step) {
+                Turn::Later => continue,
+                Turn::Now => self.take(step),
+                Turn::Skip(because) => {
+                    Ok(Decision { changes: Vec::new(), outcome: skipped(step, &because) })
+                }
+            };
+            match taken {
+                Ok(Decision { changes, outcome }) => {
+                    self.release.steps_mut()[at] = outcome;
+                    if !changes.is_empty() {
+                        self.took_step = true;
+                        return Some(changes);
+                    }
+                }
+                Err(error) => refused = refused.or(Some((at, error))),
+            }
+        }
+        // A later step may still free the port or the route that this one needs.
+        let steps = self.release.steps_mut();
+        if let Some((at, error)) = refused
+            && steps.iter().all(|step| step.state != StepState::Applied)
+        {
+            fail(&mut steps[at], &error.to_string());
+        }
+        None
+    }
+
+    fn turn(&self, step: &ReleaseStep) -> Turn {
+        let (state, release) = (self.state, &self.release);
+        let is_stopped = |step: &ReleaseStep| {
+            !step.stopped && state.service(step.id).is_some_and(|it| it.stopped)
+        };
+        if step.goal == StepGoal::Leave {
+            return Turn::Now;
+        }
+        let mut turn = match pacing::absent_peer(state, release, step, self.seen.now) {
+            Some(peer) if peer.state == StepState::Failed => {
+                return Turn::Skip(peer.spec.name.clone());
+            }
+            Some(_) => Turn::Later,
+            None => Turn::Now,
+        };
+        for other in release.steps().iter().filter(|it| it.spec.name != step.spec.name) {
+            let (waits, required) = match other.goal {
+                // Updating a stopped service starts nothing.
+                _ if is_stopped(step) => continue,
+                StepGoal::Stop | StepGoal::Remove
+                    if start::succeeds(state, release, step, &other.spec) =>
+                {
+                    (true, true)
+                }
+                StepGoal::Leave | StepGoal::Stop | StepGoal::Remove => continue,
+                StepGoal::Deploy => {
+                    match step.after.iter().find(|it| it.service == other.spec.name) {
+                        Some(dependency) => (dependency.waits, dependency.required),
+                        None => continue,
+                    }
+                }
+            };
+            let is_missing = match other.state {
+                StepState::Skipped => true,
+                StepState::Failed => waits,
+                StepState::Ready => waits && other.goal == StepGoal::Deploy && is_stopped(other),
+                StepState::Pending | StepState::Applied => false,
+            };
+            if is_missing && required {
+                return Turn::Skip(other.spec.name.clone());
+            }
+            // A rollback does not wait for a sick service that it has not touched.
+            let waits = waits && (other.has_acted() || !release.goes_back());
+            let is_starting = || {
+                other.state == StepState::Applied
+                    || pacing::is_healthy_early(state, other, self.seen.now)
+            };
+            if other.state == StepState::Pending || waits && is_starting() {
+                turn = Turn::Later;
+            }
+        }
+        self.fatal_failure().map_or(turn, |failed| Turn::Skip(failed.spec.name.clone()))
+    }
+
+    /// Takes a step, or returns it pending if it has to wait for the tasks of its service.
+    fn take(&self, step: &ReleaseStep) -> Result<Decision<ReleaseStep>, ApiError> {
+        let (state, release) = (self.state, &self.release);
+        let without_changes = |outcome| Ok(Decision { changes: Vec::new(), outcome });
+        if step.goal == StepGoal::Leave {
+            return without_changes(ReleaseStep { state: StepState::Ready, ..step.clone() });
+        }
+        let scope = &author_scope(state, release)?;
+        let writer = Writer { scope, now: self.seen.now, new_id: self.new_id };
+        let taken = writer.take(state, release, step)?;
+        if taken.changes.is_empty() {
+            return Ok(taken);
+        }
+        writer.apply(state, &taken.changes)?;
+        let replaced = state.service(step.id).filter(|old| {
+            step::replaces(release, step, old) && verdict::live_tasks(state, old.id) > 0
+        });
+        match replaced {
+            _ if verdict::is_working(state, step) => without_changes(step.clone()),
+            Some(old) if old.stopped => without_changes(step.clone()),
+            Some(old) => Ok(Decision {
+                changes: vec![Change::update(orchestrator::stopped(old))],
+                outcome: ReleaseStep { stopped: true, ..step.clone() },
+            }),
+            None => Ok(taken),
+        }
+    }
+
+    /// Ends the release, holds it or begins to undo it, if it has come that far.
+    fn conclude(&mut self, verdicts: &[Verdict]) -> Option<Vec<Change>> {
+        let (state, release) = (self.state, &self.release);
+        let steps = release.steps();
+        let is_open =
+            |step: &ReleaseStep| matches!(step.state, StepState::Pending | StepState::Applied);
+        let mut reason = String::new();
+        if self.fatal_failure().is_some() {
+            // Whether going back is safe depends on how these end.
+            let remounts = |it: &ReleaseStep| {
+                it.has_acted()
+                    && it.before.as_ref().is_some_and(|old| old.task.mounts != it.spec.task.mounts)
+            };
+            if steps.iter().any(|it| {
+                is_open(it) && (remounts(it) || rollback::may_change_data(state, release, it))
+            }) {
+                return None;
+            }
+            match rollback::undo(state, release) {
+                Ok(undo) if undo.is_empty() => return self.close(ReleaseState::RolledBack),
+                Ok(undo) => {
+                    self.release.undo = undo;
+                    self.release.state = ReleaseState::RollingBack;
+                    return None;
+                }
+                Err(risk) => {
+                    reason = format!(
+                        "the stack as a whole was not rolled back, because {risk}{}",
+                        outages(state, steps)
+                    )
+                }
+            }
+        }
+        let rolls_back = |step: &ReleaseStep| {
+            step.has_acted() && update_state(state, step) == Some(UpdateState::RollingBack)
+        };
+        if steps.iter().any(|step| is_open(step) || rolls_back(step)) {
+            return None;
+        }
+        if steps.iter().any(|step| !step.error.is_empty()) {
+            self.release.reason = if release.undo.is_empty() {
+                reason
+            } else {
+                "its rollback has failed too".to_owned()
+            };
+            self.close(ReleaseState::Paused)
+        } else if verdicts.iter().any(|verdict| *verdict != Verdict::Works) {
+            None
+        } else if !release.undo.is_empty() {
+            self.close(ReleaseState::RolledBack)
+        } else if release.canary.is_some() {
+            self.release.state = ReleaseState::Canary;
+            None
+        } else {
+            self.close(ReleaseState::Succeeded)
+        }
+    }
+
+    /// Ends the release once nothing that it has begun goes on unwatched.
+    fn close(&mut self, end: ReleaseState) -> Option<Vec<Change>> {
+        let state = self.state;
+        let why = format!("release {} is {end}", self.release.number);
+        let is_cancelled = end == ReleaseState::Cancelled && self.release.started;
+        self.release.closing = Some(end);
+        for step in self.release.steps_mut().iter_mut().filter(|it| it.goal != StepGoal::Leave) {
+            let Some(service) = state.service(step.id).filter(|it| !it.stopped) else { continue };
+            let is_own_job =
+                step.runs_once() && step.has_acted() && step.state == StepState::Applied;
+            let is_in_the_way =
+                (step.awaited || changes_spec(step)) && verdict::is_working(state, step);
+            if is_cancelled && (is_own_job || is_in_the_way) {
+                step.stopped = true;
+                return Some(vec![Change::update(orchestrator::stopped(service))]);
+            }
+            if update_state(state, step) == Some(UpdateState::Updating)
+                && let Some(change) = pause(state, step, FailureAction::Pause, &why, self.seen)
+            {
+                return Some(vec![change]);
+            }
+        }
+        ended(&mut self.release, end);
+        None
+    }
+}
+
+/// Names the failed services that have no old task left.
+fn outages(state: &State, steps: &[ReleaseStep]) -> String {
+    let is_down = |step: &&ReleaseStep| {
+        let is_old = |task: &Arc<Task>| task.is_wanted() && task.spec != step.spec.task;
+        step.state == StepState::Failed
+            && step.has_acted()
+            && !step.runs_once()
+            && !state.tasks_of_service(step.id).any(is_old)
+    };
+    let text = |step: &ReleaseStep| {
+        format!("; {} has no old task left, and stays broken until you act", step.spec.name)
+    };
+    steps.iter().filter(is_down).map(text).collect()
+}
+
+/// Marks a release as ended. One that never started keeps no images and secrets.
+pub(super) fn ended(release: &mut StackRelease, state: ReleaseState) {
+    release.state = state;
+    release.closing = None;
+    if !release.started {
+        release.services.clear();
+    }
+}
+
+/// Returns the reason of a release that `next` has replaced.
+pub(super) fn superseded_by(next: &StackRelease) -> String {
+    format!("release {} by {} has taken its place", next.number, next.source.author_name)
+}
+
+/// Returns the rights that the author of a release has now.
+fn author_scope(state: &State, release: &StackRelease) -> Result<Scope, ReleaseError> {
+    let scope = release.source.author.and_then(|author| match author {
+        Author::Root => Some(Scope::Root),
+        Author::User(id) => state.user(id).map(|user| Scope::User(Grant::of(user))),
+    });
+    scope
+        .filter(|it| !it.is_viewer() && it.only().is_none_or(|own| *own == release.stack))
+        .ok_or_else(|| ReleaseError::AuthorGone(release.source.author_name.clone()))
+}
+
+fn changes_spec(step: &ReleaseStep) -> bool {
+    let wanted = |before| step.content().map(|spec| members::restarted_like(spec, before));
+    step.before.as_ref().is_none_or(|before| wanted(before).as_ref() != Some(before))
+}
+
+/// Returns a step skipped. That is an error only if it would have changed something.
+fn skipped(step: &ReleaseStep, because: &Name) -> ReleaseStep {
+    let verb = if step.before.is_some() { "updated" } else { "created" };
+    let error = match step.after.iter().any(|it| it.service == *because) {
+        _ if !changes_spec(step) => String::new(),
+        true => format!("was not {verb}, because it depends on {because}"),
+        false => format!("was not {verb}, because {because} has failed"),
+    };
+    ReleaseStep { state: StepState::Skipped, error, ..step.clone() }
+}
+
+fn update_state(state: &State, step: &ReleaseStep) -> Option<UpdateState> {
+    Some(state.service(step.id).filter(|it| !it.stopped)?.update.as_ref()?.state)
+}
+
+/// Fails the rolling update that a step has begun, even if that has completed since.
+fn pause(
+    state: &State,
+    step: &ReleaseStep,
+    action: FailureAction,
+    why: &str,
+    seen: &Observed,
+) -> Option<Change> {
+    let service = state.service(step.id).filter(|it| {
+        // A change on top of a canary, such as a new version of a secret, must not promote it.
+        let is_own = members::same_content(&step.spec, &it.spec)
+            || action == FailureAction::Pause && state.canary(it).is_some();
+        step.has_acted() && !is_paused(it) && is_own
+    })?;
+    let update = service.update.as_ref().filter(|it| it.ended.is_none_or(|at| at >= step.since))?;
+    let failed = orchestrator::failed_update(state, service, update, action, why, seen.now);
+    (action != FailureAction::Continue).then(|| status_update(state, failed))
+}

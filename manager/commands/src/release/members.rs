@@ -1,0 +1,63 @@
+//! Finds the services of a stack, and compares them with those of a release.
+
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+use weft_core::store::{Claim, State};
+use weft_proto::Name;
+use weft_proto::object::{ObjectKey, Service};
+use weft_proto::spec::{RUN_LABEL, ServiceSpec, is_only_of_stack, stack_of};
+
+/// Checks whether a spec is part of a stack's releases. The jobs of `weft run` are not.
+pub(super) fn is_member(spec: &ServiceSpec, stack: &str) -> bool {
+    is_only_of_stack(&spec.labels, stack) && !spec.labels.contains_key(RUN_LABEL)
+}
+
+/// Returns the services of a stack, by name.
+pub fn of_stack<'a>(state: &'a State, stack: &Name) -> Vec<&'a Service> {
+    let all = state.services().map(|service| &**service);
+    let mut services: Vec<_> = all.filter(|it| is_member(&it.spec, stack.as_str())).collect();
+    services.sort_by_key(|service| &service.spec.name);
+    services
+}
+
+/// Returns the services of all stacks.
+pub(super) fn by_stack(state: &State) -> BTreeMap<&str, Vec<&Service>> {
+    let mut stacks: BTreeMap<&str, Vec<&Service>> = BTreeMap::new();
+    for service in state.services() {
+        if let Some(stack) =
+            stack_of(&service.spec.labels).filter(|it| is_member(&service.spec, it))
+        {
+            stacks.entry(stack).or_default().push(service);
+        }
+    }
+    stacks
+}
+
+/// Returns the stack's service of this name.
+pub(super) fn named<'a>(state: &'a State, stack: &Name, name: &Name) -> Option<&'a Service> {
+    let ObjectKey::Service(id) = state.holder(&Claim::ServiceName(name.folded()))? else {
+        return None;
+    };
+    state.service(id).map(|it| &**it).filter(|it| is_member(&it.spec, stack.as_str()))
+}
+
+/// Returns `spec` as it would be after the restarts that `current` has had.
+pub(super) fn restarted_like(spec: &ServiceSpec, current: &ServiceSpec) -> ServiceSpec {
+    let count = current.task.force_update;
+    // Writing to the task spec copies it.
+    let spec =
+        if spec.task.force_update == count { spec.clone() } else { spec.with_force_update(count) };
+    spec.written_like(current)
+}
+
+/// Returns `spec` as it would be after the restarts and the scaling that `current` has had.
+pub(super) fn scaled_like(spec: &ServiceSpec, current: &ServiceSpec) -> ServiceSpec {
+    let is_same_mode = discriminant(&spec.mode) == discriminant(&current.mode);
+    let mode = if is_same_mode { current.mode } else { spec.mode };
+    ServiceSpec { mode, ..restarted_like(spec, current) }
+}
+
+/// Checks whether two specs differ at most by restarts and scaling, which are no releases.
+pub(super) fn same_content(one: &ServiceSpec, other: &ServiceSpec) -> bool {
+    one == other || scaled_like(one, other) == *other
+}

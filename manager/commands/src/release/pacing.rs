@@ -1,0 +1,55 @@
+//! Holds a step back although the services that it waits for are running. Pure.
+
+use crate::release::verdict;
+use std::time::Duration;
+use weft_core::store::State;
+use weft_core::volumes::quorum;
+use weft_proto::object::{ReleaseStep, StackRelease, StepAction, StepGoal, StepState, Task};
+use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
+
+/// How long a member of a quorum runs before the next one stops, unless the release monitors for less:
+/// the election timeout of MongoDB, and longer than those of etcd and ZooKeeper.
+const REJOIN: Duration = Duration::from_secs(10);
+
+fn running<'a>(state: &'a State, step: &ReleaseStep) -> impl Iterator<Item = &'a Task> + use<'a> {
+    let tasks = verdict::tasks(state, step.id).into_iter();
+    tasks.filter(|task| task.is_wanted() && task.status.state == TaskState::Running)
+}
+
+/// Checks whether Docker would not have called a dependency healthy yet. Many checks pass before the
+/// server is ready, and work under Compose only because the first one comes late.
+pub(super) fn is_healthy_early(state: &State, dependency: &ReleaseStep, now: Timestamp) -> bool {
+    running(state, dependency).any(|task| {
+        let delay = task.status.dependents_delay;
+        !delay.is_zero() && now < task.status.at.after(delay)
+    })
+}
+
+/// Returns a member of the step's quorum that the release has updated, and that is not back yet. A
+/// service that is down has nothing to lose by going ahead.
+pub(super) fn absent_peer<'a>(
+    state: &State,
+    release: &'a StackRelease,
+    step: &ReleaseStep,
+    now: Timestamp,
+) -> Option<&'a ReleaseStep> {
+    let service = state.service(step.id).filter(|it| it.defaults.follows_compose())?;
+    if step.goal != StepGoal::Deploy || step.spec.task.keeps_tasks_of(&service.spec.task) {
+        return None;
+    }
+    running(state, step).next()?;
+    let is_absent = |peer: &ReleaseStep| match peer.state {
+        StepState::Applied => true,
+        // The others may have to go back too before it can work.
+        StepState::Failed => !release.goes_back(),
+        StepState::Ready => {
+            running(state, peer).any(|task| now < task.status.at.after(REJOIN.min(peer.monitor)))
+        }
+        StepState::Pending | StepState::Skipped => false,
+    };
+    // A new member may need the others to be told of it.
+    let mut updated =
+        release.steps().iter().filter(|it| it.has_acted() && it.action != StepAction::Create);
+    updated.find(|it| quorum::are_peers(&step.spec, &it.spec) && is_absent(it))
+}

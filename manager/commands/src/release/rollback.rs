@@ -1,0 +1,234 @@
+//! Decides where a stack goes back to, and whether a failed release may do so by itself.
+
+use crate::release::error::ReleaseError;
+use crate::release::history::{History, is_good};
+use crate::release::{members, start, verdict};
+use std::sync::Arc;
+use weft_core::orchestrator;
+use weft_core::store::State;
+use weft_proto::defaults;
+use weft_proto::object::{
+    ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, StackRelease, StepAction,
+    StepDependency, StepGoal, StepState,
+};
+use weft_proto::spec::ServiceSpec;
+
+/// Returns the release of this number, or with 0 the last good one before the current content.
+pub fn target(history: &History, number: u64) -> Result<&Arc<StackRelease>, ReleaseError> {
+    let stack = history.stack.clone();
+    match number {
+        0 => previous(history).ok_or(ReleaseError::NoEarlier(stack)),
+        number => history.get(number).ok_or(ReleaseError::Unknown { stack, number }),
+    }
+}
+
+fn previous(history: &History) -> Option<&Arc<StackRelease>> {
+    let newest_first = || history.releases.iter().rev();
+    let current = newest_first().find(|it| it.started && it.state != ReleaseState::RolledBack)?;
+    let mut good = newest_first().filter(|release| is_good(release));
+    if is_good(current) {
+        good.find(|it| {
+            origin(it) < origin(current) && it.number < origin(current) && differs(it, current)
+        })
+    } else {
+        // A rollback that has not succeeded is tried again.
+        good.find(|it| current.restores.is_none_or(|restored| origin(it) <= restored))
+    }
+}
+
+/// Returns the number of the release that first had this content.
+fn origin(release: &StackRelease) -> u64 {
+    release.restores.unwrap_or(release.number)
+}
+
+fn differs(one: &StackRelease, other: &StackRelease) -> bool {
+    let running = |step: &&ReleaseStep| step.content().is_some() && !step.stopped;
+    let lacks = |one: &StackRelease, other: &StackRelease| {
+        one.services.iter().filter(running).any(|step| {
+            let same = other.step(&step.spec.name).filter(running);
+            same.is_none_or(|same| !members::same_content(&step.spec, &same.spec))
+        })
+    };
+    lacks(one, other) || lacks(other, one)
+}
+
+/// Says why a stack cannot return to a release.
+pub(super) fn obstacle(state: &State, release: &StackRelease) -> Option<String> {
+    // What people did by hand has no steps that could be missing.
+    if !is_good(release) && release.kind != ReleaseKind::Manual {
+        return Some("it has not succeeded".to_owned());
+    }
+    release.services.iter().filter_map(ReleaseStep::content).find_map(|spec| missing(state, spec))
+}
+
+fn missing(state: &State, spec: &ServiceSpec) -> Option<String> {
+    let task = &spec.task;
+    let file = task.files.iter().find(|file| {
+        let found = state.secret_or_config(file.secret_or_config);
+        found.is_none_or(|found| !found.versions.contains_key(&file.version))
+    });
+    let what = match file {
+        Some(file) => format!("{} {}", file.kind, file.name),
+        None if task.stored_image().is_some_and(|id| state.image(id).is_none()) => {
+            "the image".to_owned()
+        }
+        None if task.networks.iter().any(|it| !orchestrator::is_there(state, it.id)) => {
+            "a network".to_owned()
+        }
+        None => return None,
+    };
+    Some(format!("{what} of service {} was removed", spec.name))
+}
+
+/// Returns a waiting release with the content of `target`.
+pub fn release(
+    state: &State,
+    history: &History,
+    target: &StackRelease,
+    source: ReleaseSource,
+) -> Result<StackRelease, ReleaseError> {
+    if let Some(why) = obstacle(state, target) {
+        return Err(ReleaseError::CannotReturn {
+            stack: history.stack.clone(),
+            number: target.number,
+            why,
+        });
+    }
+    let step = |old: &ReleaseStep| {
+        let exists = members::named(state, &history.stack, &old.spec.name).is_some();
+        // A job that has not completed must not look as if it had.
+        let is_undone = old.runs_once()
+            && (old.state != StepState::Ready || !old.has_acted() && old.unproven_before);
+        let goal = match (
+            old.stopped,
+            old.one_shot || old.has_run && !old.spec.mode.is_job() || is_undone,
+        ) {
+            (true, _) => StepGoal::Stop,
+            (false, true) => StepGoal::Leave,
+            (false, false) => StepGoal::Deploy,
+        };
+        let spec = old.content().filter(|_| exists || goal == StepGoal::Deploy)?;
+        Some(returning(state, old, goal, spec))
+    };
+    Ok(StackRelease {
+        restores: Some(origin(target)),
+        services: target.services.iter().filter_map(step).collect(),
+        ..history.next(
+            ReleaseKind::Rollback,
+            ReleaseSource { commit: target.source.commit.clone(), ..source },
+        )
+    })
+}
+
+/// Returns a step that goes back to a spec. That has worked before, so it is monitored only briefly,
+/// and no failure of another service keeps it from returning.
+fn returning(state: &State, old: &ReleaseStep, goal: StepGoal, spec: &ServiceSpec) -> ReleaseStep {
+    let optional = |it: &StepDependency| StepDependency { required: false, ..it.clone() };
+    let monitor = state.cluster().map(|cluster| cluster.settings.release_monitor());
+    ReleaseStep {
+        after: old.after.iter().map(optional).collect(),
+        monitor: monitor.unwrap_or_default().min(defaults::MONITOR),
+        ..ReleaseStep::new(goal, old.id, spec.clone())
+    }
+}
+
+/// Lists what a rollback to `target` does not undo.
+pub fn warnings(state: &State, history: &History, target: &StackRelease) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for release in history.releases.iter().filter(|it| it.number > origin(target)) {
+        warnings.extend(release.services.iter().filter(|step| step.has_run).map(|step| {
+            format!(
+                "{} ran in release {}, and what it did is not undone",
+                step.spec.name, release.number
+            )
+        }));
+    }
+    warnings.extend(target.services.iter().filter(|step| !step.runs_once()).filter_map(|step| {
+        let service = members::named(state, &history.stack, &step.spec.name)?;
+        let data = orchestrator::exclusive_data_of_service(state, service)?;
+        has_other_image(step.content()?, &service.spec).then(|| {
+            format!("{} gets its earlier image, and {data} stays as it is", step.spec.name)
+        })
+    }));
+    warnings
+}
+
+fn has_other_image(one: &ServiceSpec, other: &ServiceSpec) -> bool {
+    let images = one.task.image.as_ref().zip(other.task.image.as_ref());
+    images.is_some_and(|(one, other)| {
+        one.digest != other.digest || one.digest.is_none() && one.reference != other.reference
+    })
+}
+
+/// Checks whether the tasks of a step may leave data that earlier code cannot read.
+pub(super) fn may_change_data(state: &State, release: &StackRelease, step: &ReleaseStep) -> bool {
+    let has_data = || {
+        state
+            .service(step.id)
+            .is_some_and(|it| orchestrator::exclusive_data_of_service(state, it).is_some())
+    };
+    // A renamed service has the data of one that the release has stopped or removed.
+    let mut predecessors = release.services.iter().filter(|it| {
+        matches!(it.action, StepAction::Stop | StepAction::Remove)
+            && weft_deploy::plan::takes_over(step.before.as_ref(), &step.spec, &it.spec).is_some()
+    });
+    step.has_acted()
+        && step.goal == StepGoal::Deploy
+        && (step.runs_once()
+            || step.before.as_ref().is_some_and(|old| has_other_image(old, &step.spec))
+                && has_data()
+            || predecessors.any(|old| has_other_image(&old.spec, &step.spec)))
+}
+
+/// Returns the steps that undo a failed release, or why that is left to a person.
+pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Vec<ReleaseStep>, String> {
+    let mut steps = Vec::new();
+    let mut added = Vec::new();
+    for step in release.services.iter().filter(|step| step.has_acted()) {
+        if let Some(risk) = risk(state, release, step) {
+            return Err(risk);
+        }
+        let service = state.service(step.id);
+        match &step.before {
+            None => added.extend(service),
+            Some(_) if step.one_shot => {}
+            Some(before) => {
+                let goal = if step.action == StepAction::Start {
+                    StepGoal::Stop
+                } else {
+                    StepGoal::Deploy
+                };
+                let spec = if goal == StepGoal::Stop { &step.spec } else { before };
+                steps.push(ReleaseStep {
+                    stopped: step.stopped,
+                    ..returning(state, step, goal, spec)
+                });
+            }
+        }
+    }
+    let retired: Vec<_> =
+        added.iter().map(|it| start::retired(state, release, &steps, it)).collect();
+    Ok([retired, steps].concat())
+}
+
+fn risk(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<String> {
+    let name = &step.spec.name;
+    let is_own = |spec: &ServiceSpec| {
+        [&step.spec].into_iter().chain(&step.before).any(|own| members::same_content(own, spec))
+    };
+    if step.has_run {
+        Some(format!("{name} has run, so the earlier code may not fit the data"))
+    } else if may_change_data(state, release, step) && verdict::has_started(state, step) {
+        Some(format!("{name} has started on a new image, so the earlier one may not fit its data"))
+    } else if let Some((service, before)) = state.service(step.id).zip(step.before.as_ref())
+        && let Some(obstacle) = orchestrator::data_obstacle(state, service, before)
+    {
+        Some(format!("{name} {obstacle}"))
+    } else if step.unproven_before {
+        Some(format!("{name} had not been rolled out successfully before it either"))
+    } else if !state.service(step.id).map_or(step.goal == StepGoal::Remove, |it| is_own(&it.spec)) {
+        Some(format!("another command has changed {name}"))
+    } else {
+        missing(state, step.before.as_ref()?)
+    }
+}

@@ -1,0 +1,137 @@
+//! Completes a release when its turn comes, with the stack as it is then.
+
+use crate::release::{members, verdict};
+use prost::Message;
+use weft_core::orchestrator;
+use weft_core::store::State;
+use weft_deploy::plan::takes_over;
+use weft_proto::object::{ReleaseState, ReleaseStep, Service, StackRelease, StepGoal, StepState};
+use weft_proto::spec::RestartCondition;
+use weft_proto::wire;
+
+/// Maximum size of a release. It shares a log entry of 1 MiB with a service, which has two specs.
+const MAX_BYTES: usize = 700 << 10;
+/// Maximum length of a step's error, in bytes.
+pub(super) const MAX_ERROR: usize = 512;
+
+/// Returns the release running, with a step for every service of the stack.
+pub(super) fn started(state: &State, waiting: &StackRelease) -> StackRelease {
+    let mut release =
+        StackRelease { started: true, state: ReleaseState::Running, ..waiting.clone() };
+    let services = members::of_stack(state, &release.stack);
+    let others = services.iter().filter(|service| waiting.step(&service.spec.name).is_none());
+    // These come first, because the others may need their ports and routes.
+    release.services.splice(0..0, others.map(|service| unlisted(state, waiting, service)));
+    let history = state.releases_of(release.stack.as_str());
+    let last = history.iter().rfind(|earlier| earlier.started);
+    let goes_back = release.goes_back();
+    for step in &mut release.services {
+        let Some(service) = members::named(state, &release.stack, &step.spec.name) else {
+            continue;
+        };
+        let earlier =
+            last.and_then(|last| last.step(&step.spec.name)).filter(|it| it.id == service.id);
+        observe(state, step, service, earlier);
+        // Any new spec would run it again.
+        if goes_back && step.one_shot && step.goal == StepGoal::Deploy {
+            step.goal = StepGoal::Leave;
+        }
+        if step.goal != StepGoal::Deploy {
+            step.spec = service.spec.clone();
+        }
+    }
+    release
+}
+
+/// Records the service as the release finds it.
+fn observe(
+    state: &State,
+    step: &mut ReleaseStep,
+    service: &Service,
+    earlier: Option<&ReleaseStep>,
+) {
+    let has_completed = state.tasks_of_service(service.id).any(|it| service.is_completed_by(it));
+    let has_failed = |it: &ReleaseStep| {
+        it.state == StepState::Failed
+            && it.has_acted()
+            && members::same_content(&it.spec, &service.spec)
+    };
+    let has_become_server = earlier.is_some_and(|it| it.state == StepState::Ready)
+        && verdict::live_tasks(state, service.id) > 0;
+    step.one_shot = (has_completed || earlier.is_some_and(|it| it.one_shot) && !has_become_server)
+        && !service.spec.mode.is_job()
+        && step.spec.task.restart.condition != RestartCondition::Any
+        // A server that has once exited with 0 is still a server.
+        && !takes_requests(state, service);
+    step.id = service.id;
+    step.before = Some(service.spec.clone());
+    step.stopped = service.stopped && earlier.is_some_and(|it| it.stopped);
+    step.unproven_before =
+        !verdict::is_rolled_out(state, service) || earlier.is_some_and(has_failed);
+}
+
+/// Checks whether a service has a published port or a route.
+pub(super) fn takes_requests(state: &State, service: &Service) -> bool {
+    !service.spec.published_targets().is_empty() || state.service_routes(service.id).is_some()
+}
+
+/// Returns the step for a service that the release does not name.
+fn unlisted(state: &State, release: &StackRelease, service: &Service) -> ReleaseStep {
+    let step = |goal| ReleaseStep::new(goal, service.id, service.spec.clone());
+    if release.goes_back() {
+        return retired(state, release, &release.services, service);
+    }
+    match successor(state, release, &release.services, service) {
+        _ if release.unselected.contains(&service.spec.name) => step(StepGoal::Leave),
+        _ if release.prune => step(StepGoal::Remove),
+        // It serves until its successor's turn.
+        Some(successor) => ReleaseStep { after: successor.after.clone(), ..step(StepGoal::Stop) },
+        None => step(StepGoal::Leave),
+    }
+}
+
+/// Returns the step of a rollback for a service that was added later. One with data of its own is
+/// only stopped, since a new service would not get its anonymous volumes back.
+pub(super) fn retired(
+    state: &State,
+    release: &StackRelease,
+    steps: &[ReleaseStep],
+    service: &Service,
+) -> ReleaseStep {
+    let has_data = !service.spec.mode.is_job()
+        && orchestrator::exclusive_data_of_service(state, service).is_some()
+        && successor(state, release, steps, service).is_none();
+    let goal = if has_data { StepGoal::Stop } else { StepGoal::Remove };
+    ReleaseStep::new(goal, service.id, service.spec.clone())
+}
+
+/// Returns the first of the steps that starts writing to the data of a service.
+fn successor<'a>(
+    state: &State,
+    release: &StackRelease,
+    steps: &'a [ReleaseStep],
+    service: &Service,
+) -> Option<&'a ReleaseStep> {
+    steps.iter().find(|step| succeeds(state, release, step, &service.spec))
+}
+
+/// Checks whether a step starts writing to the data of another spec.
+pub(super) fn succeeds(
+    state: &State,
+    release: &StackRelease,
+    step: &ReleaseStep,
+    writer: &weft_proto::spec::ServiceSpec,
+) -> bool {
+    let old = members::named(state, &release.stack, &step.spec.name).filter(|old| !old.stopped);
+    step.goal == StepGoal::Deploy
+        && takes_over(old.map(|old| &old.spec), &step.spec, writer).is_some()
+}
+
+/// Checks whether a release that has just started can be stored, whatever becomes of it.
+pub(super) fn fits(release: &StackRelease) -> bool {
+    let undo = release
+        .services
+        .iter()
+        .map(|step| step.before.as_ref().unwrap_or(&step.spec).encoded_len() + 2 * MAX_ERROR);
+    wire::StackRelease::from(release).encoded_len() + undo.sum::<usize>() <= MAX_BYTES
+}

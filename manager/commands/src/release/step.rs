@@ -1,0 +1,233 @@
+//! Takes one step of a release, with the functions that decide a user's own requests.
+
+use crate::error::ApiError;
+use crate::image::registry_login;
+use crate::image::registry_login::NewId;
+use crate::release::{members, verdict};
+use crate::service;
+use weft_core::admission;
+use weft_core::caller::Scope;
+
+use weft_core::images::registry_logins;
+use weft_core::store::State;
+use weft_core::transaction::Decision;
+use weft_core::{orchestrator, store};
+use weft_deploy::plan::{ended_in_failure, is_paused, is_repeated, is_replaced};
+use weft_proto::command::{Change, Command};
+use weft_proto::object::{
+    JobRun, Object, ReleaseStep, Service, StackRelease, StepAction, StepGoal, StepState,
+};
+use weft_proto::spec::ServiceSpec;
+use weft_proto::time::Timestamp;
+use weft_proto::{CommandId, ServiceId};
+
+/// Writes services with the rights of a release's author.
+#[derive(Clone, Copy)]
+pub struct Writer<'a> {
+    pub(super) scope: &'a Scope,
+    pub now: Timestamp,
+    pub(super) new_id: NewId<'a>,
+}
+
+impl Writer<'_> {
+    /// Returns the changes of a step, and the step as it is afterwards.
+    pub(super) fn take(
+        self,
+        state: &State,
+        release: &StackRelease,
+        step: &ReleaseStep,
+    ) -> Result<Decision<ReleaseStep>, ApiError> {
+        let old = members::named(state, &release.stack, &step.spec.name);
+        let mut taken = ReleaseStep { state: StepState::Applied, since: self.now, ..step.clone() };
+        let (action, changes) = match (step.goal, old) {
+            (StepGoal::Stop, Some(old)) if !old.stopped => {
+                taken.stopped = true;
+                (
+                    StepAction::Stop,
+                    service::switch(state, self.scope, old.id.as_str(), true)?.changes,
+                )
+            }
+            (StepGoal::Remove, Some(old)) => {
+                (StepAction::Remove, service::remove(state, self.scope, old.id.as_str())?.changes)
+            }
+            (StepGoal::Leave | StepGoal::Stop | StepGoal::Remove, _) => {
+                (StepAction::Keep, Vec::new())
+            }
+            (StepGoal::Deploy, old) => {
+                let (action, written) = self.deploy(state, release, step, old)?;
+                taken.id = written.outcome.id;
+                taken.spec = written.outcome.spec;
+                taken.stopped = false;
+                (action, written.changes)
+            }
+        };
+        Ok(Decision { changes, outcome: ReleaseStep { action, ..taken } })
+    }
+
+    /// Returns the state after some changes.
+    pub(super) fn apply(self, state: &State, changes: &[Change]) -> Result<State, ApiError> {
+        let id = CommandId::from_entropy((self.new_id)());
+        let command = Command { id, at: self.now, changes: changes.to_vec(), actor: None };
+        let applied = store::apply(state, state.index() + 1, &command);
+        applied.result?;
+        Ok(applied.state)
+    }
+
+    fn deploy(
+        self,
+        state: &State,
+        release: &StackRelease,
+        step: &ReleaseStep,
+        old: Option<&Service>,
+    ) -> Result<(StepAction, Decision<Service>), ApiError> {
+        let stopped = old.is_some_and(|old| old.stopped) && !step.stopped;
+        let (mut action, mut written) = match old {
+            None => (StepAction::Create, self.create(state, release, step)?),
+            Some(old) if replaces(release, step, old) => {
+                let removal = service::remove(state, self.scope, old.id.as_str())?.changes;
+                let mut created = self.create(&self.apply(state, &removal)?, release, step)?;
+                created.changes.splice(0..0, removal);
+                (StepAction::Replace, created)
+            }
+            Some(old) if release.goes_back() => self.restore(state, release, step, old)?,
+            Some(old) => self.update(state, step, old)?,
+        };
+        if written.outcome.stopped != stopped {
+            let switch = if stopped { orchestrator::stopped } else { orchestrator::started };
+            amend(&mut written, |service| *service = switch(service));
+            action = if stopped { action } else { StepAction::Start };
+        }
+        if release.goes_back() && action != StepAction::Keep {
+            // A scheduled job goes on with its run, and no other one starts.
+            let is_new = |run: &JobRun| step.runs_once() || run.started == Timestamp::default();
+            amend(&mut written, |service| {
+                service.run.iter_mut().filter(|run| is_new(run)).for_each(|run| run.closed = true);
+            });
+        }
+        // Whether a failed release may be undone has been decided as a whole.
+        if release.undo.is_empty() {
+            service::data_check::check(state, old, &mut written, release.force)?;
+        }
+        // The login was stored under the ID that the service had then, or before it had one.
+        let image = step.spec.task.image.as_ref().filter(|_| written.outcome.id != step.id);
+        let sent =
+            image.and_then(|it| registry_logins::of_service(state, step.id, &it.reference)?.data());
+        Ok((
+            action,
+            registry_login::with_login(state, self.scope, written, old, sent, self.new_id)?,
+        ))
+    }
+
+    fn create(
+        self,
+        state: &State,
+        release: &StackRelease,
+        step: &ReleaseStep,
+    ) -> Result<Decision<Service>, ApiError> {
+        // The users of a stack can make any release fail, and must get nothing back by that.
+        let is_limited = !release.undo.is_empty() && state.is_confined(release.stack.as_str());
+        let scope = if is_limited { &Scope::stack(release.stack.clone()) } else { self.scope };
+        service::create(
+            state,
+            scope,
+            ServiceId::from_entropy((self.new_id)()),
+            &(&step.spec).into(),
+        )
+    }
+
+    fn update(
+        self,
+        state: &State,
+        step: &ReleaseStep,
+        old: &Service,
+    ) -> Result<(StepAction, Decision<Service>), ApiError> {
+        let mut spec = members::restarted_like(&step.spec, &old.spec);
+        if step.keeps_digest {
+            keep_digest(&mut spec, &old.spec);
+        }
+        let is_same = spec == old.spec;
+        let has_failed =
+            is_repeated(old, step.awaited) && ended_in_failure(old, &verdict::tasks(state, old.id));
+        let action = match (is_same, has_failed) {
+            (false, _) => StepAction::Update,
+            (true, _) if is_paused(old) => StepAction::Resume,
+            (true, true) => StepAction::Restart,
+            (true, false) if step.unproven_before && !old.spec.mode.is_job() && !old.stopped => {
+                StepAction::Resume
+            }
+            (true, false) => return Ok(unchanged(old)),
+        };
+        // The routers still count the errors that failed its running tasks.
+        let has_errors = action == StepAction::Resume
+            && state.service_routes(old.id).is_some()
+            && state.tasks_of_service(old.id).any(|it| it.is_wanted() && it.spec == old.spec.task);
+        if has_failed || has_errors {
+            spec.task.force_update = spec.task.force_update.saturating_add(1);
+        }
+        let mut written = service::update(state, self.scope, old.id.as_str(), 0, &(&spec).into())?;
+        // A change of the replicas alone is taken for scaling, which resumes nothing.
+        if is_paused(&written.outcome) {
+            let scaled = &written.outcome;
+            let same = admission::update(state, self.scope, scaled, scaled.spec.clone())?;
+            amend(&mut written, |service| *service = orchestrator::updated(state, service, same));
+        }
+        Ok((action, written))
+    }
+
+    fn restore(
+        self,
+        state: &State,
+        release: &StackRelease,
+        step: &ReleaseStep,
+        old: &Service,
+    ) -> Result<(StepAction, Decision<Service>), ApiError> {
+        let mut spec = members::scaled_like(&step.spec, &old.spec);
+        if let Some(failed) =
+            release.services.iter().find(|it| it.id == old.id && !release.undo.is_empty())
+        {
+            // The failed release's own scaling is undone too, unless a user has scaled since.
+            spec.mode = if failed.spec.mode == old.spec.mode { step.spec.mode } else { spec.mode };
+            admission::automatic_rollback(state, old, spec.clone())?;
+        }
+        let action = match (spec == old.spec, is_paused(old)) {
+            (true, false) => return Ok(unchanged(old)),
+            (true, true) => StepAction::Resume,
+            (false, _) => StepAction::Update,
+        };
+        Ok((action, service::restore(state, self.scope, old, spec)?))
+    }
+}
+
+/// Checks whether a step creates its service anew.
+pub(super) fn replaces(release: &StackRelease, step: &ReleaseStep, old: &Service) -> bool {
+    let awaited = step.awaited || release.goes_back();
+    step.goal == StepGoal::Deploy && is_replaced(&old.spec, step.spec.mode.is_job(), awaited)
+}
+
+fn unchanged(service: &Service) -> (StepAction, Decision<Service>) {
+    (StepAction::Keep, Decision { changes: Vec::new(), outcome: service.clone() })
+}
+
+/// Takes over the digest that a release has given the service while this one waited.
+fn keep_digest(spec: &mut ServiceSpec, old: &ServiceSpec) {
+    if let (Some(image), Some(old)) = (&mut spec.task.image, &old.task.image)
+        && image.reference == old.reference
+        && image.digest.is_some()
+    {
+        image.digest.clone_from(&old.digest);
+        image.processors.clone_from(&old.processors);
+        image.stored = old.stored;
+    }
+}
+
+/// Changes the service that a transaction writes.
+fn amend(written: &mut Decision<Service>, change: impl FnOnce(&mut Service)) {
+    change(&mut written.outcome);
+    for change in &mut written.changes {
+        if let Change::Put { object: Object::Service(service), .. } = change {
+            service.clone_from(&written.outcome);
+            return;
+        }
+    }
+    written.changes.push(Change::update(written.outcome.clone()));
+}

@@ -1,0 +1,267 @@
+//! Admits a release as a whole, and puts it into the queue of its stack.
+
+use crate::error::ApiError;
+use crate::error_kind::ErrorKind;
+use crate::image::registry_login;
+use crate::release::error::ReleaseError;
+use crate::release::history::History;
+use crate::release::step::Writer;
+use crate::release::verdict::{Observed, Verdict};
+use crate::release::{advance, members, start, verdict};
+use crate::secret_or_config::SecretOrConfigError;
+use crate::service;
+use crate::service::warnings;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use weft_core::store::State;
+use weft_core::transaction::Decision;
+
+use weft_proto::command::Change;
+use weft_proto::convert::ConvertError;
+use weft_proto::object::{
+    Data, ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, Service, StackRelease,
+    StepDependency, StepGoal,
+};
+use weft_proto::{Name, ServiceId, wire};
+
+/// Maximum number of open releases of a stack. Only those of different services queue up.
+const MAX_OPEN: usize = 20;
+
+/// Returns the waiting release that a request describes.
+pub fn read(
+    state: &State,
+    writer: Writer<'_>,
+    history: &History,
+    request: &wire::SubmitReleaseRequest,
+    source: ReleaseSource,
+) -> Result<StackRelease, ApiError> {
+    let mut release = history.next(ReleaseKind::Deploy, source);
+    if request.canary == Some(0) {
+        return Err(ConvertError::at("canary", "is 0: expected at least one task").into());
+    }
+    release.canary = request.canary;
+    release.prune = request.prune;
+    release.force = request.force;
+    // No service can have a name that cannot be read.
+    release.unselected = request.unselected.iter().filter_map(|name| name.parse().ok()).collect();
+    let mut earlier = BTreeSet::new();
+    for sent in &request.services {
+        let mut step = read_step(state, writer, &history.stack, sent)?;
+        // So the steps cannot wait for each other.
+        step.after.retain(|dependency| earlier.contains(&dependency.service));
+        if !earlier.insert(step.spec.name.clone()) {
+            return Err(
+                ConvertError::at("services", format!("has {} twice", step.spec.name)).into()
+            );
+        }
+        release.services.push(step);
+    }
+    Ok(release)
+}
+
+fn read_step(
+    state: &State,
+    writer: Writer<'_>,
+    stack: &Name,
+    sent: &wire::SubmittedService,
+) -> Result<ReleaseStep, ApiError> {
+    let cluster = crate::cluster::get(state)?;
+    let spec = sent.spec.as_ref().ok_or(ApiError::Incomplete("service spec"))?;
+    let old = spec.name.parse().ok().and_then(|name| members::named(state, stack, &name));
+    let held = old.map(|old| &*old.spec.task);
+    let spec =
+        service::read(state, writer.scope, spec, held).map_err(|it| refused(&spec.name, it))?;
+    if !members::is_member(&spec, stack.as_str()) {
+        return Err(
+            ReleaseError::ForeignService { stack: stack.clone(), service: spec.name }.into()
+        );
+    }
+    let id = old.map_or_else(|| ServiceId::from_entropy((writer.new_id)()), |old| old.id);
+    let monitor = sent.monitor_ms.map(Duration::from_millis);
+    Ok(ReleaseStep {
+        after: sent
+            .after
+            .iter()
+            .cloned()
+            .map(StepDependency::try_from)
+            .collect::<Result<_, _>>()?,
+        awaited: sent.awaited,
+        keeps_digest: sent.keeps_digest,
+        rolls_back: cluster.settings.safe_deploys && !sent.stays_on_failure,
+        monitor: monitor.unwrap_or(cluster.settings.release_monitor()),
+        ..ReleaseStep::new(StepGoal::Deploy, id, spec)
+    })
+}
+
+fn refused(service: &str, error: ApiError) -> ApiError {
+    let kind = match error.downcast_ref() {
+        // A concurrent deployment has replaced it, so the client writes it again.
+        Some(SecretOrConfigError::VersionGone { .. }) => ErrorKind::Aborted,
+        _ => error.kind(),
+    };
+    ReleaseError::Refused { service: service.to_owned(), refusal: kind.with(error.message()) }
+        .into()
+}
+
+/// What a release would do if its turn came now.
+pub struct DryRun {
+    /// With all steps taken.
+    pub taken: StackRelease,
+    pub(super) after: State,
+    pub warnings: Vec<String>,
+}
+
+/// Takes all steps on a copy of the state, and gives `release` the specs as they were admitted.
+pub fn dry_run(
+    state: &State,
+    writer: Writer<'_>,
+    release: &mut StackRelease,
+) -> Result<DryRun, ApiError> {
+    let mut taken = start::started(state, release);
+    if !start::fits(&taken) {
+        return Err(ReleaseError::TooLarge(taken.stack).into());
+    }
+    let mut after = state.clone();
+    let mut pending: Vec<usize> = (0..taken.services.len()).collect();
+    // A step that is refused may need a port or a route that a later one frees.
+    while !pending.is_empty() {
+        let count = pending.len();
+        let mut refusal = None;
+        for at in std::mem::take(&mut pending) {
+            let step = &taken.services[at];
+            let written = writer.take(&after, &taken, step);
+            match written.and_then(|it| Ok((writer.apply(&after, &it.changes)?, it.outcome))) {
+                Ok(done) => (after, taken.services[at]) = done,
+                Err(error) => {
+                    refusal = refusal.or(Some(refused(step.spec.name.as_str(), error)));
+                    pending.push(at);
+                }
+            }
+        }
+        if let Some(error) = refusal.filter(|_| pending.len() == count) {
+            return Err(error);
+        }
+    }
+    for step in &mut release.services {
+        if let Some(admitted) = taken.step(&step.spec.name) {
+            step.spec.clone_from(&admitted.spec);
+        }
+    }
+    let written = taken.services.iter().filter(|it| it.has_acted() && it.goal == StepGoal::Deploy);
+    let written: Vec<&Service> = written.filter_map(|it| Some(&**after.service(it.id)?)).collect();
+    let warnings = warnings::release_warnings(state, &after, writer.scope, &written);
+    Ok(DryRun { taken, after, warnings })
+}
+
+/// Stores the registry logins that came with the services of a release, in their order.
+pub fn store_logins(
+    state: &State,
+    writer: Writer<'_>,
+    release: &StackRelease,
+    dry_run: &DryRun,
+    logins: &[Option<Data>],
+) -> Result<Vec<Change>, ApiError> {
+    let mut changes = Vec::new();
+    for (step, login) in release.services.iter().zip(logins) {
+        if let Some(service) = members::named(&dry_run.after, &release.stack, &step.spec.name) {
+            let written = Decision { changes, outcome: Service { id: step.id, ..service.clone() } };
+            changes = registry_login::with_login(
+                state,
+                writer.scope,
+                written,
+                None,
+                login.as_ref(),
+                writer.new_id,
+            )?
+            .changes;
+        }
+    }
+    Ok(changes)
+}
+
+/// Refuses a release that would replace what a later command has deployed since `newest_seen`: the
+/// pipeline of an older commit may take longer to build.
+pub fn check_not_overtaken(
+    history: &History,
+    release: &StackRelease,
+    newest_seen: u64,
+) -> Result<(), ReleaseError> {
+    let conflicts = |step: &ReleaseStep| {
+        let own = release.step(&step.spec.name).filter(|_| step.goal == StepGoal::Deploy);
+        own.is_some_and(|own| !members::same_content(&own.spec, &step.spec))
+    };
+    let later = history.releases.iter().rfind(|it| {
+        it.number > newest_seen
+            && it.source.at > release.source.at
+            && !matches!(it.state, ReleaseState::RolledBack | ReleaseState::Cancelled)
+            && it.services.iter().any(conflicts)
+    });
+    later.map_or(Ok(()), |it| {
+        Err(ReleaseError::Overtaken { number: it.number, author: it.source.author_name.clone() })
+    })
+}
+
+/// Stores a release. The outcome is the number of the one to watch; 0 if there is nothing to do.
+pub fn enqueue(
+    state: &State,
+    history: &History,
+    release: StackRelease,
+    dry_run: &DryRun,
+    seen: &Observed,
+) -> Result<Decision<u64>, ReleaseError> {
+    let open = state.open_releases(release.stack.as_str());
+    let is_done = |step: &ReleaseStep| {
+        let works = || verdict::judge(state, &dry_run.taken, step, seen).0 == Verdict::Works;
+        step.goal == StepGoal::Leave || !step.has_acted() && works()
+    };
+    // After a failure, the history should show that the stack is well again.
+    let is_settled = history.current().is_some_and(|current| {
+        current.meta.version == 0
+            || matches!(current.state, ReleaseState::Succeeded | ReleaseState::RolledBack)
+    });
+    if open.is_empty() && is_settled && dry_run.taken.services.iter().all(is_done) {
+        return Ok(Decision { changes: Vec::new(), outcome: 0 });
+    }
+    if let Some(same) = open.last().filter(|last| is_repeated_by(last, &release)) {
+        return Ok(Decision { changes: Vec::new(), outcome: same.number });
+    }
+    let mut changes = Vec::new();
+    for waiting in open.iter().filter(|it| !it.started && covers(&release, it)) {
+        let mut waiting = StackRelease {
+            reason: advance::superseded_by(&release),
+            ..StackRelease::clone(waiting)
+        };
+        advance::ended(&mut waiting, ReleaseState::Superseded);
+        changes.push(Change::update(waiting));
+    }
+    if open.len() - changes.len() >= MAX_OPEN {
+        return Err(ReleaseError::TooManyWaiting(release.stack));
+    }
+    let number = release.number;
+    changes.extend(history.record());
+    changes.push(Change::create(release));
+    Ok(Decision { changes, outcome: number })
+}
+
+/// Checks whether nothing would remain of `older` after `newer`.
+fn covers(newer: &StackRelease, older: &StackRelease) -> bool {
+    newer.goes_back()
+        || older.services.iter().all(|step| {
+            let name = &step.spec.name;
+            newer.step(name).is_some() || newer.prune && !newer.unselected.contains(name)
+        })
+}
+
+/// Checks whether a command asks for what is already on its way, as a retried pipeline does.
+fn is_repeated_by(open: &StackRelease, new: &StackRelease) -> bool {
+    let is_same = |step: &ReleaseStep| {
+        open.step(&step.spec.name).is_some_and(|it| {
+            it.goal == step.goal && members::restarted_like(&step.spec, &it.spec) == it.spec
+        })
+    };
+    (open.kind, open.restores, open.canary, open.prune, open.force)
+        == (new.kind, new.restores, new.canary, new.prune, new.force)
+        && open.closing.is_none()
+        && open.services.iter().all(|step| step.error.is_empty())
+        && new.services.iter().all(is_same)
+}

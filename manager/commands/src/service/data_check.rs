@@ -1,0 +1,117 @@
+//! Refuses a change that gives a service other data, or warns of it. Pure.
+
+use crate::error::ApiError;
+use weft_core::membership::recovery_check;
+use weft_core::store::State;
+use weft_core::transaction::Decision;
+use weft_core::volumes;
+use weft_proto::command::Change;
+use weft_proto::object::{Feature, Object, Service, Task};
+use weft_proto::spec::ServiceSpec;
+
+/// Maximum number of paths that a message names. Each replica may have its own volume.
+const MAX_LISTED: usize = 8;
+
+/// With safe deploys, refuses to replace `old` unless that keeps its data, or is forced.
+pub fn check(
+    state: &State,
+    old: Option<&Service>,
+    written: &mut Decision<Service>,
+    force: bool,
+) -> Result<(), ApiError> {
+    let Some(old) = old.filter(|_| state.has_safe_deploys()) else { return Ok(()) };
+    if force {
+        // For the nodes, which check the image. An older manager would drop it.
+        if state.manager_without(Feature::DataPaths).is_none() {
+            mark_forced(written);
+        }
+        return Ok(());
+    }
+    match changes(state, old, &written.outcome) {
+        Some(changes) => Err(ApiError::OtherData { service: old.spec.name.clone(), changes }),
+        None => Ok(()),
+    }
+}
+
+/// As [`check`], for a request to update a service. Docker's clients and older ones express `--force`
+/// only by the counter in the spec, which a restart raises too.
+pub fn check_update(
+    state: &State,
+    written: &mut Decision<Service>,
+    force: bool,
+) -> Result<(), ApiError> {
+    let (old, new) = (state.service(written.outcome.id), &written.outcome.spec);
+    let by_counter = old.is_some_and(|old| {
+        let count = old.spec.task.force_update;
+        new.task.force_update > count && new.with_force_update(count).task != old.spec.task
+    });
+    check(state, old.map(|old| &**old), written, force || by_counter)
+}
+
+fn mark_forced(written: &mut Decision<Service>) {
+    for change in &mut written.changes {
+        if let Change::Put { object: Object::Service(service), .. } = change
+            && let Some(update) = service.update.as_mut().filter(|it| !it.state.has_ended())
+        {
+            update.forced = true;
+            written.outcome.update.clone_from(&service.update);
+        }
+    }
+}
+
+fn changes(state: &State, old: &Service, new: &Service) -> Option<String> {
+    let changed = volumes::data_changes(state, old, new).into_iter().map(|it| it.to_string());
+    let texts: Vec<String> =
+        changed.chain(removed_volumes(state, old, new)).take(MAX_LISTED).collect();
+    (!texts.is_empty()).then(|| texts.join("; "))
+}
+
+/// Names the volumes that a rollback would create again.
+fn removed_volumes(state: &State, old: &Service, new: &Service) -> Vec<String> {
+    let goes_back = new.update.as_ref().is_some_and(|update| update.state.is_rollback());
+    if !goes_back || old.spec.task.mounts == new.spec.task.mounts {
+        return Vec::new();
+    }
+    let [before, after] = [old, new].map(|it| Task::planned(it.id, &it.spec, 1));
+    let kept = before.data_mounts(None);
+    after
+        .data_mounts(None)
+        .into_iter()
+        .filter(|it| it.volume.is_some() && !after.spec.deploys_files_to(&it.source))
+        .map(|mount| mount.source)
+        .filter(|it| {
+            kept.iter().all(|old| old.source != *it) && state.volume_named(it.as_str()).is_none()
+        })
+        .map(|volume| format!("volume {volume} no longer exists, and starts empty"))
+        .collect()
+}
+
+/// Returns the warnings about the data of a service that is written to `before`, which gives `after`.
+pub(crate) fn warnings(before: &State, after: &State, new: &Service) -> Vec<String> {
+    let old = before.service(new.id);
+    let name = &new.spec.name;
+    let changed = old.and_then(|old| changes(before, old, new));
+    let changed =
+        changed.map(|it| format!("service {name} gets other data, and none is deleted: {it}"));
+    let mut warnings = Vec::from_iter(changed);
+    if recovery_check::is_on_hold(after) {
+        warnings.push(format!("{name} gets no new tasks while the cluster is on hold after its recovery: see \"weft status\""));
+    }
+    if old.is_none_or(|old| placement(&old.spec) != placement(&new.spec)) {
+        warnings.extend(volumes::sharing_notes(after, new));
+    }
+    warnings
+}
+
+/// Returns the settings that decide with whom a service shares files.
+fn placement(spec: &ServiceSpec) -> impl PartialEq {
+    let task = &spec.task;
+    (
+        spec.mode,
+        &task.mounts,
+        &task.constraints,
+        &task.preferences,
+        task.max_per_node,
+        &task.host_ports,
+    )
+}

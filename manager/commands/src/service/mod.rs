@@ -1,0 +1,371 @@
+//! Creates, updates, rolls back, rebalances and removes services.
+
+pub mod applied_endpoints;
+pub mod attached_run;
+pub mod data_check;
+pub mod dns_conflicts;
+pub(crate) mod file_refs;
+pub mod follow_tag;
+pub mod image_volumes;
+pub(crate) mod mode_validation;
+pub mod mount_changes;
+pub(crate) mod unrunnable_specs;
+pub mod update_order;
+pub mod warnings;
+
+use crate::error::ApiError;
+use crate::image::registry_login;
+use crate::secret_or_config::placeholders;
+use crate::volume::dump_author;
+use crate::{feature_gate, http_routes, lookup, port_validation, size_limit};
+use std::sync::Arc;
+use weft_core::allocator::{GivenPorts, Growth, Vips, check_host_ports, choose_ports, choose_vips};
+use weft_core::caller::Scope;
+use weft_core::orchestrator::Count;
+use weft_core::store::{Claim, State};
+use weft_core::transaction::{Decision, chunks};
+use weft_core::{admission, orchestrator, scheduler};
+use weft_proto::command::{Change, Precondition};
+use weft_proto::convert::resolve_networks;
+use weft_proto::object::{Feature, ObjectKey, Service, Task};
+use weft_proto::spec::{HOST_NETWORK, NetworkRef, ServiceSpec, TaskSpec, stack_of};
+use weft_proto::time::Timestamp;
+use weft_proto::{NetworkId, ServiceId, wire};
+
+/// Creates a service with its virtual IPs and published ports. A service that has this ID already
+/// was created by the same request.
+pub fn create(
+    state: &State,
+    scope: &Scope,
+    id: ServiceId,
+    spec: &wire::ServiceSpec,
+) -> Result<Decision<Service>, ApiError> {
+    create_as(state, scope, id, spec, false)
+}
+
+/// As [`create`]; the service has no tasks until it is started.
+pub fn create_stopped(
+    state: &State,
+    scope: &Scope,
+    id: ServiceId,
+    spec: &wire::ServiceSpec,
+) -> Result<Decision<Service>, ApiError> {
+    feature_gate::check(state, Feature::StoppedServices)?;
+    create_as(state, scope, id, spec, true)
+}
+
+fn create_as(
+    state: &State,
+    scope: &Scope,
+    id: ServiceId,
+    spec: &wire::ServiceSpec,
+    stopped: bool,
+) -> Result<Decision<Service>, ApiError> {
+    if let Some(created) = state.service(id).filter(|created| scope.has(&created.spec.labels)) {
+        return Ok(Decision { changes: Vec::new(), outcome: Service::clone(created) });
+    }
+    let copied = registry_login::predecessor(state, scope, None, spec);
+    let mut spec = read(state, scope, spec, None)?;
+    own_networks_first(state, &mut spec);
+    let admitted = admission::create(state, scope, id, spec, copied.as_deref())?;
+    let mut service = Service { stopped, ..orchestrator::created(id, admitted) };
+    let spec = &service.spec;
+    let taken = state.holder(&Claim::ServiceName(spec.name.folded()));
+    if let Some(ObjectKey::Service(other)) = taken {
+        // Report the existing service's spelling, which may differ in case.
+        let other = state.service(other).map(|other| other.spec.name.clone());
+        let name = other.unwrap_or_else(|| spec.name.clone());
+        return Err(ApiError::NameTaken { kind: "service", name });
+    }
+    unrunnable_specs::check(state, None, spec)?;
+    check_host_ports(state, id, &spec.task.host_ports)?;
+    let mut changes = guards(state, spec);
+    let mut growth = Growth::default();
+    service.vips = choose_vips(state, spec, &Vips::new(), &mut growth)?;
+    changes.extend(growth.changes());
+    service.ports = choose_ports(state, id, &spec.ports, &[], &GivenPorts::new())?;
+    http_routes::router_ports::check(state, scope, None, &service)?;
+    service.routes = http_routes::check(state, scope, id, None, spec)?;
+    service.dump_authors = dump_author::of_service(state, scope, None, spec);
+    service.defaults = weft_core::volumes::generation::of_new_service(state, id, spec);
+    changes.push(Change::create(service.clone()));
+    Ok(Decision { changes, outcome: service })
+}
+
+/// Replaces a service's spec. `version` is that of the service the caller saw (optimistic
+/// concurrency); 0 accepts any. Addresses and automatic ports that are still requested stay the
+/// same.
+pub fn update(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+    version: u64,
+    spec: &wire::ServiceSpec,
+) -> Result<Decision<Service>, ApiError> {
+    let old = find_at_version(state, scope, target, version)?;
+    let mut spec = read(state, scope, spec, Some(&old.spec.task))?;
+    crate::image::digest::keep_digest(&mut spec, &old.spec);
+    if spec.name != old.spec.name {
+        return Err(ApiError::Rename(old.spec.name.clone()));
+    }
+    mode_validation::same_mode(&old, &spec)?;
+    unrunnable_specs::check(state, Some(&old.spec), &spec)?;
+    let admitted = admission::update(state, scope, &old, spec)?;
+    write(state, scope, &old, orchestrator::updated(state, &old, admitted))
+}
+
+/// Finds running tasks that the scheduler would place elsewhere today, in chunks that fit one
+/// transaction.
+pub fn misplaced(state: &State, id: ServiceId, now: Timestamp) -> Vec<Vec<Arc<Task>>> {
+    let service = state.service(id);
+    let misplaced = service.map(|service| scheduler::misplaced(state, service, now));
+    chunks(misplaced.unwrap_or_default(), |task| mark_moving(task))
+}
+
+/// Marks these tasks as moving, unless they are being replaced anyway.
+pub fn rebalance(state: &State, tasks: &[Arc<Task>]) -> Decision<()> {
+    let present = tasks.iter().filter_map(|task| {
+        let now = state.task(task.id)?;
+        (now.is_wanted() && !now.moving).then(|| mark_moving(now))
+    });
+    Decision { changes: present.collect(), outcome: () }
+}
+
+fn mark_moving(task: &Task) -> Change {
+    Change::update(Task { moving: true, ..task.clone() })
+}
+
+/// Restores the spec before the last update.
+pub fn rollback(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+    version: u64,
+) -> Result<Decision<Service>, ApiError> {
+    let old = find_at_version(state, scope, target, version)?;
+    let target = orchestrator::rollback_target(&old)
+        .map_err(|none| ApiError::NoPrevious { name: old.spec.name.clone(), why: none.0 })?;
+    restore(state, scope, &old, target)
+}
+
+/// Rolls a service back to a spec that it has had.
+pub(crate) fn restore(
+    state: &State,
+    scope: &Scope,
+    old: &Service,
+    target: ServiceSpec,
+) -> Result<Decision<Service>, ApiError> {
+    feature_gate::check_task_options(state, &target.task)?;
+    let admitted = admission::rollback(state, scope, old, target)?;
+    let service = orchestrator::rolled_back(state, old, admitted);
+    let networks = &service.spec.task.networks;
+    if let Some(gone) = networks.iter().find(|n| !orchestrator::is_there(state, n.id)) {
+        return Err(ApiError::RollbackImpossible { name: old.spec.name.clone(), network: gone.id });
+    }
+    file_refs::check_files_exist(state, &service)?;
+    write(state, scope, old, service)
+}
+
+/// Stops or starts a service. Does nothing if it is already in that state.
+pub fn switch(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+    stop: bool,
+) -> Result<Decision<Service>, ApiError> {
+    if stop {
+        feature_gate::check(state, Feature::StoppedServices)?;
+    }
+    let old = lookup::service(state, scope, target)?;
+    let service = if stop { orchestrator::stopped(&old) } else { orchestrator::started(&old) };
+    http_routes::router_ports::check(state, scope, Some(&old), &service)?;
+    let changes = if service == *old { Vec::new() } else { vec![Change::update(service.clone())] };
+    Ok(Decision { changes, outcome: service })
+}
+
+/// Returns a warning for users who write a service whose ports are withheld.
+pub(crate) fn standby_warning(service: &Service) -> Option<String> {
+    let name = &service.spec.name;
+    let label = service.withholding_label()?;
+    let is_interval = service.spec.labels.get(label)?.starts_with(|c: char| c.is_ascii_digit());
+    let misplaced =
+        if is_interval { " (a standby of its data is a label of the volume)" } else { "" };
+    Some(format!(
+        "service {name} is on standby{misplaced}: it takes its published ports with \"weft service \
+         update --label-rm {label} {name}\""
+    ))
+}
+
+/// Finds a service and checks that it has the version that the caller saw.
+fn find_at_version(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+    version: u64,
+) -> Result<Arc<Service>, ApiError> {
+    let old = lookup::service(state, scope, target)?;
+    if version != 0 && version != old.meta.version {
+        return Err(ApiError::Outdated {
+            name: old.spec.name.clone(),
+            found: old.meta.version,
+            expected: version,
+        });
+    }
+    Ok(old)
+}
+
+/// Writes `service` in place of `old`, with addresses and ports allocated for its spec.
+fn write(
+    state: &State,
+    scope: &Scope,
+    old: &Service,
+    mut service: Service,
+) -> Result<Decision<Service>, ApiError> {
+    check_host_ports(state, old.id, &service.spec.task.host_ports)?;
+    let mut changes = guards(state, &service.spec);
+    let mut growth = Growth::default();
+    service.vips = choose_vips(state, &service.spec, &old.vips, &mut growth)?;
+    changes.extend(growth.changes());
+    let (requested, given) = (&service.spec.ports, GivenPorts::new());
+    service.ports = choose_ports(state, old.id, requested, &old.ports, &given)?;
+    http_routes::router_ports::check(state, scope, Some(old), &service)?;
+    service.routes = http_routes::check(state, scope, old.id, Some(old), &service.spec)?;
+    service.dump_authors = dump_author::of_service(state, scope, Some(old), &service.spec);
+    if service == *old {
+        changes.clear();
+    } else {
+        changes.push(Change::update(service.clone()));
+    }
+    Ok(Decision { changes, outcome: service })
+}
+
+/// Removes a service; the orchestrator stops its tasks.
+pub fn remove(state: &State, scope: &Scope, target: &str) -> Result<Decision<ServiceId>, ApiError> {
+    let service = lookup::service(state, scope, target)?;
+    Ok(Decision { changes: vec![Change::remove(Service::clone(&service))], outcome: service.id })
+}
+
+/// Lists one service, or all of them by name when `target` is empty, with task counts.
+pub(crate) fn list(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+) -> Result<Vec<(Arc<Service>, Count)>, ApiError> {
+    let mine = |service: &&Arc<Service>| scope.has(&service.spec.labels);
+    let mut services: Vec<_> = if target.is_empty() {
+        state.services().filter(mine).cloned().collect()
+    } else {
+        vec![lookup::service(state, scope, target)?]
+    };
+    services.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
+    Ok(services
+        .into_iter()
+        .map(|service| {
+            let count = orchestrator::count(state, &service);
+            (service, count)
+        })
+        .collect())
+}
+
+/// Lists services as API messages.
+pub fn listings(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+) -> Result<Vec<wire::ServiceListing>, ApiError> {
+    let services = list(state, scope, target)?;
+    let listing = |(service, count): &(Arc<Service>, Count)| wire::ServiceListing {
+        service: Some((&**service).into()),
+        running: count.running,
+        wanted: count.wanted,
+        completed: count.completed,
+    };
+    Ok(services.iter().map(listing).collect())
+}
+
+/// Validates a spec for this cluster, with names resolved to IDs. The caller can name the objects
+/// in `scope`, and those that the service's current task spec `held` has.
+pub(crate) fn read(
+    state: &State,
+    scope: &Scope,
+    spec: &wire::ServiceSpec,
+    held: Option<&TaskSpec>,
+) -> Result<ServiceSpec, ApiError> {
+    let mut spec = spec.clone();
+    spec.take_prefer_label().map_err(ApiError::Field)?;
+    spec.apply_schedule_label().map_err(ApiError::Field)?;
+    mode_validation::set_defaults(&mut spec);
+    file_refs::resolve(state, scope, held, &mut spec)?;
+    let lookup = |target: &str| find_network(state, scope, held, target);
+    host_network(&mut spec, |name| lookup(name).is_ok());
+    let mut spec = resolve_networks(spec, lookup)?;
+    update_order::drop_automatic_if_off(state, &mut spec);
+    attached_run::drop_if_unsupported(state, &mut spec);
+    feature_gate::drop_start_interval_if_unsupported(state, &mut spec);
+    feature_gate::check_task_options(state, &spec.task)?;
+    feature_gate::check_service(state, &spec)?;
+    follow_tag::check_label(state, &spec)?;
+    orchestrator::reschedule_delay(&spec)?;
+    weft_core::problems::is_muted_by_label(&spec)?;
+    crate::volume::check_mounts(state, &spec.task)?;
+    port_validation::check(state, &spec.ports, &spec.task.host_ports)?;
+    placeholders::resolve_placeholders(state, &mut spec, None)?;
+    size_limit::service(&spec)?;
+    Ok(spec)
+}
+
+fn find_network(
+    state: &State,
+    scope: &Scope,
+    held: Option<&TaskSpec>,
+    target: &str,
+) -> Result<NetworkId, ApiError> {
+    let mut attached = held.into_iter().flat_map(|task| &task.networks).map(|network| network.id);
+    match attached.find(|id| id.as_str() == target && orchestrator::is_there(state, *id)) {
+        Some(id) => Ok(id),
+        None => Ok(lookup::network(state, scope, target)?.id),
+    }
+}
+
+/// Translates the network `host` into the host network, as in Docker, unless there `is` a network
+/// of this name.
+fn host_network(spec: &mut wire::ServiceSpec, is: impl Fn(&str) -> bool) {
+    let Some(task) = &mut spec.task else {
+        return;
+    };
+    let is_host = |network: &wire::NetworkAttachment| network.network_id == HOST_NETWORK;
+    if task.networks.iter().any(is_host) && !is(HOST_NETWORK) {
+        task.networks.retain(|network| !is_host(network));
+        task.options.get_or_insert_default().host_network = true;
+    }
+}
+
+/// Puts the networks of the service's own stack before shared ones, since DNS resolves a name on
+/// the first network that has it.
+fn own_networks_first(state: &State, spec: &mut ServiceSpec) {
+    let Some(stack) = stack_of(&spec.labels).map(str::to_owned) else {
+        return;
+    };
+    let is_shared = |network: &NetworkRef| {
+        let network = state.network(network.id);
+        network.is_none_or(|network| stack_of(&network.spec.labels) != Some(&stack))
+    };
+    if !spec.task.networks.is_sorted_by_key(is_shared) {
+        spec.task.networks.sort_by_key(is_shared);
+    }
+}
+
+/// Guards the transaction: networks, secrets and configs must still exist, unmodified, when the
+/// service is written.
+fn guards(state: &State, spec: &ServiceSpec) -> Vec<Change> {
+    spec.task
+        .networks
+        .iter()
+        .map(|attachment| {
+            let key = ObjectKey::Network(attachment.id);
+            let expect = state.version(key).map_or(Precondition::Any, Precondition::Version);
+            Change::Guard { key, expect }
+        })
+        .chain(file_refs::guards(state, spec))
+        .collect()
+}

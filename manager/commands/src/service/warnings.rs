@@ -1,0 +1,80 @@
+//! Collects the warnings about a service that was written.
+
+use crate::http_routes::dependents;
+use crate::image::registry_login;
+use crate::service::{data_check, dns_conflicts, image_volumes, mount_changes, update_order};
+use crate::{http_routes, port_validation, service};
+use weft_core::caller::Scope;
+use weft_core::store::State;
+use weft_core::volumes;
+use weft_proto::object::Service;
+use weft_proto::spec::Prefer;
+
+/// Returns warnings about what the change of a service does to its data, and to the routes of others.
+pub fn effects(
+    before: Option<&State>,
+    after: Option<&State>,
+    scope: &Scope,
+    service: &Service,
+) -> Vec<String> {
+    let mut all = dependents::warnings(before, after, scope, Some(service.id));
+    if let Some((before, after)) = before.zip(after) {
+        all.extend(data_check::warnings(before, after, service));
+        all.extend(volumes::bypasses(after, service).pop_first().map(|it| it.text));
+    }
+    all
+}
+
+/// Returns warnings about a release that writes these services.
+pub(crate) fn release_warnings(
+    before: &State,
+    after: &State,
+    scope: &Scope,
+    written: &[&Service],
+) -> Vec<String> {
+    let mut all = dependents::warnings(Some(before), Some(after), scope, None);
+    for service in written {
+        all.extend(warnings(after, scope, service, false));
+        if before.service(service.id).is_some() {
+            all.extend(image_volumes::warnings(before, service));
+        }
+        all.extend(data_check::warnings(before, after, service));
+    }
+    all
+}
+
+/// Returns warnings about the last change of a service.
+pub fn warnings(state: &State, scope: &Scope, service: &Service, sent_login: bool) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if sent_login {
+        warnings.extend(registry_login::not_stored_warning(state));
+    }
+    if dns_conflicts::may_have_changed(service) {
+        warnings.extend(dns_conflicts::warnings(state, scope, service));
+    }
+    if http_routes::may_have_changed(service) {
+        warnings.extend(http_routes::warnings(state, scope, service));
+    }
+    warnings.extend(service::standby_warning(service));
+    warnings.extend(volumes::generation::inherited_warning(state, service));
+    warnings.extend(update_order::warning(state, service));
+    warnings.extend(port_validation::warning(&service.spec));
+    warnings.extend(mount_changes::ignored_options(state, service));
+    warnings.extend(crate::volume::unrestored(state, scope, service));
+    // The users of a stack may not probe the labels of all nodes.
+    warnings.extend(unknown_zone_label(state, service).filter(|_| scope.only().is_none()));
+    warnings
+}
+
+/// Warns if a service prefers tasks by a label that no node has, which is probably a typo.
+fn unknown_zone_label(state: &State, service: &Service) -> Option<String> {
+    let Prefer::Label(key) = &service.spec.prefer else {
+        return None;
+    };
+    state.nodes().all(|node| !node.spec.labels.contains_key(key)).then(|| {
+        format!(
+            "no node has the label {key}, so each node prefers only its own tasks: add it with \
+             \"weft node update --label-add {key}=VALUE NODE\""
+        )
+    })
+}

@@ -1,0 +1,119 @@
+//! Lists tasks, with what each of them waits for.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use weft_core::caller::Scope;
+use weft_core::orchestrator;
+use weft_core::store::State;
+use weft_proto::object::{DataReport, Node, Task};
+use weft_proto::task_state::DesiredState;
+use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, ServiceId, TaskId, wire};
+
+/// Lists the tasks of a service, of a node, of a service on a node, or all, by service and slot,
+/// the newest of a slot first. Tasks of removed services are only listed with a node's tasks, where
+/// they take up resources until they have ended.
+pub fn list(state: &State, service: Option<ServiceId>, node: Option<NodeId>) -> Vec<Arc<Task>> {
+    list_with_waits(state, service, node).0
+}
+
+/// Lists the same tasks, and until when the waiting ones wait.
+pub fn list_with_waits(
+    state: &State,
+    service: Option<ServiceId>,
+    node: Option<NodeId>,
+) -> (Vec<Arc<Task>>, Waits) {
+    let mut tasks: Vec<Arc<Task>> = match (service, node) {
+        (Some(service), None) => state.tasks_of_service(service).cloned().collect(),
+        (Some(service), Some(node)) => {
+            state.tasks_of_node(node).filter(|task| task.service == service).cloned().collect()
+        }
+        (None, Some(node)) => {
+            state.tasks_of_node(node).filter(|task| task.standalone.is_none()).cloned().collect()
+        }
+        (None, None) => {
+            state.tasks().filter(|task| state.service(task.service).is_some()).cloned().collect()
+        }
+    };
+    tasks.sort_by(|a, b| order(a).cmp(&order(b)));
+    let waits = set_messages(state, &mut tasks);
+    (tasks, waits)
+}
+
+/// Maps waiting tasks to the end of their wait, as far as it is known.
+pub(crate) type Waits = BTreeMap<TaskId, Option<Timestamp>>;
+
+/// Sets task messages: for terminated tasks, what happens to their slot next; for tasks being
+/// replaced, what they wait for; for tasks on nodes that are down, that fact.
+fn set_messages(state: &State, tasks: &mut [Arc<Task>]) -> Waits {
+    let services: BTreeSet<ServiceId> = tasks
+        .iter()
+        .filter(|task| task.desired == DesiredState::Running || task.is_suspended())
+        .map(|task| task.service)
+        .collect();
+    let mut notes = BTreeMap::new();
+    for service in services {
+        notes.extend(orchestrator::pending_reasons(state, service));
+    }
+    let mut waits = Waits::new();
+    for task in tasks.iter_mut() {
+        if let Some(note) = notes.remove(&task.id) {
+            waits.insert(task.id, note.until);
+            Arc::make_mut(task).status.set_message(note.why);
+        } else if let Some(node) = orchestrator::lost_with(state, task) {
+            // Its last reported status is stale.
+            let away = node.is_away();
+            let node = &node.description.hostname;
+            let message = match task.desired {
+                DesiredState::Running if away => format!("the daemon of {node} is not responding"),
+                DesiredState::Running => format!("its node {node} is down"),
+                DesiredState::Shutdown if task.is_suspended() => {
+                    format!(
+                        "its node {node} is down; it stays if that returns before it is replaced"
+                    )
+                }
+                DesiredState::Shutdown | DesiredState::Remove => {
+                    format!("stops when its node {node} is back")
+                }
+            };
+            Arc::make_mut(task).status.set_message(message);
+        }
+    }
+    waits
+}
+
+pub fn order(task: &Task) -> impl Ord + '_ {
+    let newest = Reverse((task.meta.created_at, task.meta.version));
+    (&task.service_name, task.slot, newest, task.id)
+}
+
+/// Checks whether a task's service is in the scope. Tasks of removed services are only visible
+/// without a limit.
+pub fn in_scope(state: &State, scope: &Scope, task: &Task) -> bool {
+    match state.service(task.service) {
+        Some(service) => scope.has(&service.spec.labels),
+        None => scope.only().is_none(),
+    }
+}
+
+/// Returns a node as the caller may see it. Its data has the names of all stacks' volumes and
+/// services.
+pub fn shown_node(scope: &Scope, node: &Node) -> wire::Node {
+    if scope.only().is_none() {
+        return node.into();
+    }
+    let mut node = node.clone();
+    node.description.volumes.clear();
+    node.description.data = DataReport::default();
+    node.volume_removals.clear();
+    node.data_choices.clear();
+    node.recovery = None;
+    (&node).into()
+}
+
+/// Returns the nodes of these tasks, as far as they still exist.
+pub fn nodes_of(state: &State, tasks: &[Arc<Task>]) -> Vec<Arc<Node>> {
+    let ids: BTreeSet<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
+    ids.into_iter().filter_map(|id| state.node(id).cloned()).collect()
+}

@@ -1,0 +1,5 @@
+//! Tests commands and controllers together.
+
+mod data_life;
+mod equivalent_specs;
+mod labels;

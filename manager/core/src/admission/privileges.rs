@@ -1,0 +1,93 @@
+//! Lists what the tasks of a spec have that the users of a stack could not give them.
+
+use crate::admission::refusal::Reach;
+use crate::admission::team::Team;
+use crate::admission::{node_access, volumes};
+use std::collections::BTreeSet;
+use weft_proto::ServiceId;
+use weft_proto::object::Allowance;
+use weft_proto::spec::{ContainerOptions, Labels, MountSource, ServiceSpec, TaskSpec, stack_of};
+
+/// The only security option that reduces privileges.
+const NO_NEW_PRIVILEGES: &str = "no-new-privileges";
+
+/// Limits that, above zero, let a process take the CPU from the node's own programs.
+const PRIORITY_LIMITS: [&str; 2] = ["rtprio", "nice"];
+
+/// Lists the privileges on nodes, and the objects of others that the tasks use.
+pub(super) fn all(team: &Team<'_>, id: ServiceId, spec: &ServiceSpec) -> BTreeSet<Reach> {
+    let mut found = on_node(team, &spec.task);
+    found.extend(volumes::foreign(team, id, spec));
+    for file in &spec.task.files {
+        let object = team.state.secret_or_config(file.secret_or_config);
+        if object.is_some_and(|object| !team.owns(&object.spec.labels)) {
+            found.insert(Reach::of(format!("{} {}", file.kind, file.name)));
+        }
+    }
+    let networks = spec.task.networks.iter().filter_map(|network| team.state.network(network.id));
+    let foreign = networks.filter(|network| !team.owns(&network.spec.labels));
+    found.extend(foreign.map(|network| Reach::of(format!("network {}", network.spec.name))));
+    // These labels would put a volume, or the metrics of a container, into another stack.
+    let is_foreign = |labels: &Labels| stack_of(labels).is_some() && !team.owns(labels);
+    if is_foreign(&spec.task.options.labels) {
+        found.insert(Reach::of("a container label of another stack"));
+    }
+    for mount in &spec.task.mounts {
+        if matches!(&mount.source, MountSource::Volume(volume) if is_foreign(&volume.labels)) {
+            let what = format!("a label of another stack on the volume at {}", mount.target);
+            found.insert(Reach::of(what));
+        }
+    }
+    found
+}
+
+/// Lists what lets a task escape its isolation.
+pub(super) fn on_node(team: &Team<'_>, task: &TaskSpec) -> BTreeSet<Reach> {
+    let mounts = task.mounts.iter().filter_map(|mount| match &mount.source {
+        MountSource::Bind(bind) => {
+            let access = if mount.read_only { "read-only " } else { "" };
+            Some(format!("{access}directory {} of the node", bind.path))
+        }
+        // The options of a volume may name any directory or device of the node.
+        MountSource::Volume(volume)
+            if volume.driver.is_some() || !volume.driver_options.is_empty() =>
+        {
+            let name = volume.name.as_ref().unwrap_or(&mount.target);
+            Some(format!("a driver or options for volume {name}"))
+        }
+        MountSource::Volume(_) | MountSource::Tmpfs(_) => None,
+    });
+    let mut found: BTreeSet<Reach> =
+        mounts.chain(options(&task.options, team.strict)).map(Reach::of).collect();
+    found.extend(node_access::beyond(team, task));
+    if task.image.is_none() && team.strict && !team.is_allowed(|one| *one == Allowance::NoImage) {
+        let what = "a view of the node's files (no image)".to_owned();
+        found.insert(Reach::unless_allowed(what, "add --image", "no-image"));
+    }
+    found
+}
+
+fn options(options: &ContainerOptions, strict: bool) -> Vec<String> {
+    let security = options
+        .security_opt
+        .iter()
+        .filter(|option| !option.starts_with(NO_NEW_PRIVILEGES) || option.ends_with("false"));
+    let priorities = options
+        .ulimits
+        .iter()
+        .filter(|limit| strict && limit.hard != 0 && PRIORITY_LIMITS.contains(&&*limit.name));
+    let score = options.oom_score_adj.filter(|score| *score < 0);
+    let mut found = Vec::new();
+    found.extend(options.host_pid.then(|| "the processes of the node".to_owned()));
+    found.extend(options.host_ipc.then(|| "the shared memory of the node".to_owned()));
+    found.extend(options.privileged.then(|| "privileged mode".to_owned()));
+    found.extend(options.host_network.then(|| "the network of the node".to_owned()));
+    found.extend(options.devices.iter().map(|device| format!("device {}", device.source)));
+    found.extend(options.gpus.iter().map(|_| "GPUs of the node".to_owned()));
+    found.extend(options.cap_add.iter().map(|name| format!("capability {name}")));
+    found.extend(security.map(|option| format!("security option {option}")));
+    found.extend(options.log_driver.iter().map(|driver| format!("log driver {}", driver.name)));
+    found.extend(score.map(|score| format!("OOM score {score}")));
+    found.extend(priorities.map(|limit| format!("ulimit {}", limit.name)));
+    found
+}

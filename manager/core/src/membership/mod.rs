@@ -1,0 +1,5 @@
+//! Counts the managers, and holds a recovered cluster until its nodes have reported.
+
+pub mod managers;
+pub mod quorum;
+pub mod recovery_check;

@@ -1,0 +1,190 @@
+//! Applies a new spec to a service, and starts the rolling update, rollback or job run that follows
+//! from it. The leader fills in the times.
+
+use crate::admission::Admitted;
+use crate::orchestrator::{job, restored};
+use crate::store::State;
+use std::collections::BTreeMap;
+use weft_proto::ServiceId;
+use weft_proto::object::{Feature, JobRun, Meta, Service, UpdateState, UpdateStatus};
+use weft_proto::spec::ServiceSpec;
+use weft_proto::time::Timestamp;
+
+/// The service has no previous spec, with the reason.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("there is no previous spec: {0}")]
+pub struct NoPrevious(pub &'static str);
+
+/// Returns a new service, without addresses and ports yet.
+pub fn created(id: ServiceId, spec: Admitted) -> Service {
+    let spec = spec.into_spec();
+    Service {
+        meta: Meta::default(),
+        id,
+        vips: BTreeMap::new(),
+        ports: Vec::new(),
+        run: first_run(&spec),
+        routes: None,
+        spec_version: None,
+        followed: None,
+        dump_authors: BTreeMap::new(),
+        defaults: weft_proto::Generation::FIRST,
+        spec,
+        previous: None,
+        update: None,
+        stopped: false,
+    }
+}
+
+/// Returns the first run, if it is a job.
+pub fn first_run(spec: &ServiceSpec) -> Option<JobRun> {
+    spec.mode.is_job().then(|| JobRun::new(1))
+}
+
+/// Returns the run of a job after a change of its spec. A change to what its tasks run starts a new
+/// run, unless the job has a schedule, in which case the next scheduled run uses it.
+fn run_after_change(state: &State, old: &Service, spec: &ServiceSpec) -> Option<JobRun> {
+    let mut run = old.run.unwrap_or(JobRun::new(0));
+    if *spec == old.spec {
+        return Some(run);
+    }
+    if spec.schedule.is_none() && !spec.task.keeps_tasks_of(&old.spec.task) {
+        return Some(JobRun::new(run.iteration.saturating_add(1)));
+    }
+    if spec.schedule != old.spec.schedule {
+        run.scheduled = spec.schedule.as_ref().map(|_| Timestamp::default());
+    }
+    run.closed = match &spec.schedule {
+        Some(_) => run.closed || job::is_over(state, old),
+        None => run.closed && spec.mode == old.spec.mode,
+    };
+    Some(run)
+}
+
+fn begun(state: UpdateState, message: &str, restart_from: Option<u64>) -> Option<UpdateStatus> {
+    Some(UpdateStatus {
+        state,
+        started: Timestamp::default(),
+        ended: None,
+        message: message.to_owned(),
+        restart_from,
+        automatic: false,
+        forced: false,
+    })
+}
+
+/// Returns the service with a new spec, with an update started if its tasks change, and with the
+/// spec that a rollback returns to. An equivalent spec changes nothing.
+pub fn updated(state: &State, old: &Service, spec: impl Into<Admitted>) -> Service {
+    with_spec(state, old, spec.into().into_spec())
+}
+
+fn with_spec(state: &State, old: &Service, spec: ServiceSpec) -> Service {
+    let spec = spec.written_like(&old.spec);
+    let mut service = old.clone();
+    if spec.mode.is_job() {
+        // A forced update starts a run immediately.
+        let forced = spec.task.force_update != old.spec.task.force_update;
+        let next = || JobRun::new(old.run.map_or(1, |run| run.iteration.saturating_add(1)));
+        service.run = if forced { Some(next()) } else { run_after_change(state, old, &spec) };
+    }
+    let rolls = spec.task != old.spec.task;
+    let restart_from = set_previous(state, &mut service, &spec);
+    let state = old.update.as_ref().map(|status| status.state);
+    let paused =
+        state.filter(|state| matches!(state, UpdateState::Paused | UpdateState::RollbackPaused));
+    let only_scaled = paused.is_some()
+        && spec != old.spec
+        && spec == ServiceSpec { mode: spec.mode, ..old.spec.clone() };
+    if spec.mode.is_job() {
+        // A job has runs instead of updates.
+    } else if rolls {
+        service.update = begun(UpdateState::Updating, "", restart_from);
+    } else if let (Some(paused), false) = (paused, only_scaled) {
+        let resumed =
+            if paused.is_rollback() { UpdateState::RollingBack } else { UpdateState::Updating };
+        service.update = begun(resumed, "resumed", restart_from);
+    } else if let (Some(_), true, Some(update)) = (paused, only_scaled, &mut service.update) {
+        // Do not report the earlier pause as the outcome of this scaling.
+        update.ended = None;
+    }
+    service.spec = spec;
+    service
+}
+
+/// Sets the spec that a rollback returns to, for a service that is about to get `spec`. Returns
+/// [`UpdateStatus::restart_from`] for the update that this starts or resumes.
+fn set_previous(state: &State, service: &mut Service, spec: &ServiceSpec) -> Option<u64> {
+    // The number of replicas is not part of a rollback.
+    let content = restored(&service.spec, spec);
+    if content == service.spec {
+        return service.restart_from();
+    }
+    let update = service.update.as_ref().map(|status| status.state);
+    let unfinished = matches!(update, Some(UpdateState::Updating | UpdateState::Paused));
+    // A spec whose update never completed is no target for a rollback.
+    if unfinished && service.fallback_spec().is_some() {
+        return None;
+    }
+    let count = service.spec.task.force_update;
+    let settled = service.restart_from().filter(|_| unfinished).unwrap_or(count);
+    if service.previous.is_some()
+        && content.with_force_update(count) == service.spec
+        // An older leader would answer a failed restart with the previous spec.
+        && state.manager_without(Feature::Releases).is_none()
+    {
+        return Some(settled);
+    }
+    service.previous = Some(Box::new(match settled == count {
+        true => service.spec.clone(),
+        false => service.spec.with_force_update(settled),
+    }));
+    None
+}
+
+/// Returns the service with new versions of the secrets and configs it uses, which starts a rolling
+/// update. A job continues its run, and new tasks get the new versions.
+pub fn refreshed(state: &State, old: &Service, spec: impl Into<Admitted>) -> Service {
+    let spec = spec.into().into_spec();
+    if spec.mode.is_job() { Service { spec, ..old.clone() } } else { with_spec(state, old, spec) }
+}
+
+/// Returns the spec that a rollback returns to.
+///
+/// # Errors
+/// If it has no previous spec.
+pub fn rollback_target(old: &Service) -> Result<ServiceSpec, NoPrevious> {
+    let update = old.update.as_ref().map(|status| status.state);
+    let Some(previous) = old.previous.as_deref() else {
+        let reason = match update {
+            Some(state) if state.is_rollback() => "it was rolled back already",
+            Some(_) | None => "it was not changed since it was created",
+        };
+        return Err(NoPrevious(reason));
+    };
+    Ok(restored(&old.spec, previous))
+}
+
+/// Returns the service with a rollback to its [`rollback_target`] started.
+pub fn rolled_back(state: &State, old: &Service, target: Admitted) -> Service {
+    let update = old.update.as_ref().map(|status| status.state);
+    let mut service = Service { spec: target.into_spec(), ..old.clone() };
+    // Toggles between two specs whose updates completed; forgets one that did not.
+    let succeeded = match update {
+        None | Some(UpdateState::Completed | UpdateState::RollbackCompleted) => true,
+        Some(
+            UpdateState::Updating
+            | UpdateState::Paused
+            | UpdateState::RollingBack
+            | UpdateState::RollbackPaused,
+        ) => false,
+    };
+    service.previous =
+        (succeeded || old.restart_from().is_some()).then(|| Box::new(old.spec.clone()));
+    if service.spec.mode.is_job() {
+        service.run = run_after_change(state, old, &service.spec);
+    } else {
+        service.update = begun(UpdateState::RollingBack, "requested by a user", None);
+    }
+    service
+}

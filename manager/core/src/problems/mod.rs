@@ -1,0 +1,22 @@
+//! Decides what is wrong with the cluster. Every view of problems reads this one list. Pure, except
+//! `judge`.
+//!
+//! ```text
+//! state, routers' reports ─► rules ─► timeline ─► status, console, top, doctor, metrics, notifications
+//!                                        └──────► history
+//! ```
+
+pub mod history;
+mod observations;
+mod problem;
+mod rules;
+#[cfg(test)]
+mod tests;
+mod timeline;
+
+pub use observations::Observations;
+pub use problem::Problem;
+pub use rules::{find, is_muted_by_label, no_majority};
+#[cfg(test)]
+pub(crate) use tests::reported_titles;
+pub use timeline::Timeline;

@@ -1,0 +1,106 @@
+//! Handles the RPCs that list, update and remove nodes.
+
+use crate::api::blocking::block_in_place_if_large;
+use crate::api::control_service::{ControlService, RpcResult, removed_id};
+use crate::consensus::propose::retry::Consistency;
+use crate::request_context;
+use std::sync::Arc;
+use weft_commands::error::ApiError;
+use weft_commands::idempotency::RequestId;
+use weft_commands::node;
+use weft_commands::node::join_token;
+use weft_core::caller::Scope;
+use weft_core::store::State;
+use weft_core::volumes;
+use weft_proto::wire;
+
+pub(super) async fn list(
+    api: &ControlService,
+    _: &Scope,
+    request: wire::ListNodesRequest,
+) -> RpcResult<wire::ListNodesResponse> {
+    let view = api.read(request.read).await?;
+    let nodes: Vec<wire::Node> = block_in_place_if_large(&view, || {
+        node::list(&view).iter().map(|node| (&**node).into()).collect()
+    });
+    Ok(wire::ListNodesResponse {
+        nodes,
+        leader_node_id: api.leader(),
+        self_node_id: api.members.this_node().to_string(),
+        members: api.members.members(),
+        shown: api.shown(&view),
+        waiting: join_token::waiting(&view),
+        data_ports: Some(view.data_ports().into()),
+    })
+}
+
+pub(super) async fn update(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::UpdateNodeRequest,
+) -> RpcResult<wire::UpdateNodeResponse> {
+    if request.role.is_some() && !scope.is_admin() {
+        return Err(ApiError::RoleChangeNeedsAdmin.into());
+    }
+    let edit = node::NodeEdit::read(&request)?;
+    let id = RequestId::read(&request.request_id)?.command("update node");
+    let this = api.members.this_node();
+    if request.role() == wire::NodeRole::Worker
+        && let Ok(blobs) = api.blobs()
+        && let Ok(node) = node::find(&api.proposer.local_view(), &request.target, this)
+    {
+        blobs.check_departure(node.id).await?;
+    }
+    // Several nodes may share a host name, which only a linearizable read shows.
+    let mut notes = Vec::new();
+    let mut volumes_can_move = false;
+    let done = api
+        .transact_idempotent(id, Consistency::Linearizable, |state| {
+            let node = node::find(state, &request.target, this)?;
+            node::check_version(&node, request.version)?;
+            notes = if edit.drains() { node::drain_notes(state, &node) } else { Vec::new() };
+            volumes_can_move = edit.drains() && node::volumes_can_move(state, &node);
+            if request.role() == wire::NodeRole::Manager {
+                notes.extend(node::promotion_note(&node));
+            }
+            node::update(state, &node, &edit, &api.members.members())
+        })
+        .await?;
+    let (decided, view) = done.parts();
+    let node = match (decided, view) {
+        (Some(node), view) => {
+            tracing::info!(node = %node.id, availability = %node.spec.availability, role = %node.spec.role, "node updated");
+            view.and_then(|view| view.node(node.id).cloned()).unwrap_or_else(|| Arc::new(node))
+        }
+        (None, Some(view)) => node::find(&view, &request.target, this)?,
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+    };
+    Ok(wire::UpdateNodeResponse { node: Some((&*node).into()), notes, volumes_can_move })
+}
+
+pub(super) async fn remove(
+    api: &ControlService,
+    _: &Scope,
+    request: wire::RemoveNodeRequest,
+) -> RpcResult<wire::RemoveNodeResponse> {
+    let this = api.members.this_node();
+    let id = RequestId::read(&request.request_id)?.command("remove node");
+    let mut loss = volumes::Loss::default();
+    let remove = |state: &State| {
+        let node = node::find(state, &request.target, this)?;
+        loss = volumes::without_node(state, node.id);
+        let members = api.members.members();
+        if request.revoke {
+            request_context::set_summary(format!("revoked node {}", node.description.hostname));
+            return node::revoke(state, &node, this, &members);
+        }
+        node::remove(state, &node, request.force, &members)
+    };
+    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    let (lost_volumes, warnings) = loss.effects();
+    Ok(wire::RemoveNodeResponse {
+        node_id: removed_id(removed, "node", &request.target),
+        lost_volumes,
+        warnings,
+    })
+}

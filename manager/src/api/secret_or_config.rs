@@ -1,0 +1,171 @@
+//! Handles the RPCs for secrets and configs, which differ only in their kind.
+
+use crate::api::control_service::{ControlService, RpcResult, removed_id};
+use crate::consensus::propose::retry::Consistency;
+use tonic::Request;
+use weft_commands::error::ApiError;
+use weft_commands::idempotency::RequestId;
+use weft_commands::secret_or_config::{noun, relabel};
+use weft_commands::{lookup, secret_or_config};
+use weft_core::caller::Scope;
+use weft_core::store::State;
+use weft_proto::convert::labels;
+use weft_proto::object::{Data, SecretOrConfig};
+use weft_proto::spec::{Labels, SecretOrConfigKind, SecretOrConfigSpec};
+use weft_proto::{SecretOrConfigId, wire};
+
+pub(super) async fn create(
+    api: &ControlService,
+    scope: &Scope,
+    kind: SecretOrConfigKind,
+    request: wire::CreateMaterialRequest,
+) -> RpcResult<wire::CreateMaterialResponse> {
+    let data = Data::new(request.data);
+    let name = RequestId::read(&request.request_id)?;
+    let spec = request.spec.ok_or(ApiError::Incomplete("spec"))?;
+    let spec = SecretOrConfigSpec::try_from(spec).map_err(ApiError::Field)?;
+    let call = create_call(kind);
+    let id = SecretOrConfigId::from_entropy(name.object(call, || api.bits()));
+    let create = |state: &State| secret_or_config::create(state, scope, kind, id, &spec, &data);
+    let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
+    let (decided, view) = done.parts();
+    if decided.is_some() {
+        tracing::info!(%id, name = %spec.name, %kind, "created");
+    }
+    let secret_or_config = view
+        .and_then(|view| view.secret_or_config(id).map(|m| SecretOrConfig::clone(m)))
+        .or(decided)
+        .ok_or(ApiError::CreatedButRemoved(noun(kind)))?;
+    Ok(wire::CreateMaterialResponse { material: Some(shown(secret_or_config)) })
+}
+
+/// Updates the data of a secret or config, and its labels if the request has any, atomically.
+pub(super) async fn update(
+    api: &ControlService,
+    scope: &Scope,
+    kind: SecretOrConfigKind,
+    mut request: wire::UpdateMaterialRequest,
+) -> RpcResult<wire::UpdateMaterialResponse> {
+    let Some(given) = request.labels.take() else {
+        return update_data(api, scope, kind, request, None).await;
+    };
+    let given = labels(given.labels).map_err(ApiError::Field)?;
+    if !request.data.is_empty() {
+        return update_data(api, scope, kind, request, Some(&given)).await;
+    }
+    let wire::UpdateMaterialRequest { target, request_id, .. } = &request;
+    let id = RequestId::read(request_id)?.command(match kind {
+        SecretOrConfigKind::Secret => "label secret",
+        SecretOrConfigKind::Config => "label config",
+    });
+    let change = |state: &State| relabel::relabel(state, scope, kind, target, &given);
+    let done = api.transact_idempotent(id, Consistency::Linearizable, change).await?;
+    let (decided, view) = done.parts();
+    let stored = view
+        .map(|view| lookup::secret_or_config(&view, scope, kind, target))
+        .transpose()
+        .map_err(ApiError::from)?;
+    let object = stored
+        .map(|stored| SecretOrConfig::clone(&stored))
+        .or(decided)
+        .ok_or(ApiError::CreatedButRemoved("change"))?;
+    Ok(wire::UpdateMaterialResponse {
+        material: Some((&object.without_data()).into()),
+        services: Vec::new(),
+    })
+}
+
+async fn update_data(
+    api: &ControlService,
+    scope: &Scope,
+    kind: SecretOrConfigKind,
+    request: wire::UpdateMaterialRequest,
+    labels: Option<&Labels>,
+) -> RpcResult<wire::UpdateMaterialResponse> {
+    let data = Data::new(request.data);
+    let id = RequestId::read(&request.request_id)?.command(update_call(kind));
+    let target = &*request.target;
+    let update = |state: &State| {
+        let deferred = &request.deferred_services;
+        let done = secret_or_config::update(state, scope, kind, target, &data, deferred)?;
+        match labels {
+            Some(labels) => relabel::with_labels(scope, kind, done, labels),
+            None => Ok(done),
+        }
+    };
+    let (decided, view) =
+        api.transact_idempotent(id, Consistency::Linearizable, update).await?.parts();
+    let (secret_or_config, services) = match (decided, view) {
+        (Some(done), view) => {
+            let version = done.secret_or_config.current();
+            tracing::info!(id = %done.secret_or_config.id, name = %done.secret_or_config.spec.name, %kind, version, "updated");
+            let stored =
+                view.and_then(|view| view.secret_or_config(done.secret_or_config.id).cloned());
+            let stored = stored.map(|stored| SecretOrConfig::clone(&stored));
+            (stored.unwrap_or(done.secret_or_config), done.services)
+        }
+        (None, Some(view)) => {
+            let found =
+                lookup::secret_or_config(&view, scope, kind, target).map_err(ApiError::from)?;
+            let users = weft_core::secret_or_config::users(&view, found.id)
+                .filter(|service| scope.has(&service.spec.labels))
+                .map(|service| service.spec.name.to_string());
+            (SecretOrConfig::clone(&found), users.collect())
+        }
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+    };
+    Ok(wire::UpdateMaterialResponse { material: Some(shown(secret_or_config)), services })
+}
+
+pub(super) async fn list(
+    api: &ControlService,
+    scope: &Scope,
+    kind: SecretOrConfigKind,
+    request: wire::ListMaterialsRequest,
+) -> RpcResult<wire::ListMaterialsResponse> {
+    let view = api.read(request.read).await?;
+    let listed = secret_or_config::list(&view, scope, kind, &request.target)?;
+    let listed = listed.iter().map(|(secret_or_config, users)| wire::MaterialListing {
+        material: Some(secret_or_config.into()),
+        used_by: users.clone(),
+    });
+    Ok(wire::ListMaterialsResponse { materials: listed.collect(), shown: api.shown(&view) })
+}
+
+pub(super) async fn remove(
+    api: &ControlService,
+    scope: &Scope,
+    kind: SecretOrConfigKind,
+    request: wire::RemoveMaterialRequest,
+) -> RpcResult<wire::RemoveMaterialResponse> {
+    let wire::RemoveMaterialRequest { target, request_id } = request;
+    let id = RequestId::read(&request_id)?.command(remove_call(kind));
+    let remove = |state: &State| secret_or_config::remove(state, scope, kind, &target);
+    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    Ok(wire::RemoveMaterialResponse { id: removed_id(removed, noun(kind), &target) })
+}
+
+fn create_call(kind: SecretOrConfigKind) -> &'static str {
+    match kind {
+        SecretOrConfigKind::Secret => "create secret",
+        SecretOrConfigKind::Config => "create config",
+    }
+}
+
+fn remove_call(kind: SecretOrConfigKind) -> &'static str {
+    match kind {
+        SecretOrConfigKind::Secret => "remove secret",
+        SecretOrConfigKind::Config => "remove config",
+    }
+}
+
+fn update_call(kind: SecretOrConfigKind) -> &'static str {
+    match kind {
+        SecretOrConfigKind::Secret => "update secret",
+        SecretOrConfigKind::Config => "update config",
+    }
+}
+
+fn shown(secret_or_config: SecretOrConfig) -> wire::Material {
+    (&secret_or_config.without_data()).into()
+}

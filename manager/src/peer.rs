@@ -1,0 +1,264 @@
+//! Implements `weft.v1.Peer`: serves other managers with forwarded proposals, presence reports and
+//! relayed logs.
+
+use crate::agents::Unreachable;
+use crate::agents::access::{AccessBroker, Frames};
+use crate::agents::logs::LogBroker;
+use crate::agents::trace::TraceBroker;
+use crate::consensus::propose::Proposer;
+use crate::consensus::{ClusterProposer, scan_nodes};
+use crate::judge::Judge;
+use crate::leader::{AgentBalancer, Liveness, RebalancePlan, answering};
+use futures::{Stream, StreamExt};
+use std::pin::Pin;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tonic::{Request, Response, Status, Streaming};
+use weft_proto::convert::ConvertError;
+use weft_proto::wire::access_frame::Kind as AccessKind;
+use weft_proto::wire::peer_server::Peer;
+use weft_proto::{NodeId, wire};
+use weft_raft::RaftNode;
+
+/// Implements the gRPC service `weft.v1.Peer`.
+#[derive(Clone)]
+pub struct PeerService {
+    raft: RaftNode,
+    proposer: Arc<ClusterProposer>,
+    liveness: Arc<Liveness>,
+    balance: Arc<AgentBalancer>,
+    logs: Arc<LogBroker>,
+    traces: TraceBroker,
+    locked_at: Option<watch::Receiver<u64>>,
+    access: AccessBroker,
+    judge: Option<Arc<Judge>>,
+}
+
+impl std::fmt::Debug for PeerService {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("PeerService").field("raft", &self.raft).finish_non_exhaustive()
+    }
+}
+
+impl PeerService {
+    /// Creates the service of this manager.
+    pub fn new(
+        raft: RaftNode,
+        proposer: Arc<ClusterProposer>,
+        liveness: Arc<Liveness>,
+        balance: Arc<AgentBalancer>,
+        logs: Arc<LogBroker>,
+    ) -> Self {
+        PeerService {
+            raft,
+            proposer,
+            liveness,
+            balance,
+            logs,
+            traces: TraceBroker::default(),
+            locked_at: None,
+            access: AccessBroker::default(),
+            judge: None,
+        }
+    }
+
+    fn record_presence(
+        &self,
+        caller: Option<NodeId>,
+        heard: &[wire::Heard],
+        now: Instant,
+    ) -> wire::PresenceResponse {
+        self.liveness.heard(heard, now);
+        let RebalancePlan { move_to, agents } =
+            caller.map(|caller| self.balance.hear(caller, heard, now)).unwrap_or_default();
+        let progress = self.liveness.progress(&self.proposer.local_view());
+        let behind = progress.behind.into_iter();
+        let answering = answering(&self.raft.status().borrow(), now);
+        wire::PresenceResponse {
+            answering: answering.into_iter().collect(),
+            move_to: move_to.iter().map(ToString::to_string).collect(),
+            agents,
+            keys_awaited: self.liveness.keys_awaited().iter().map(ToString::to_string).collect(),
+            refused: self.liveness.refused(now),
+            programmed: progress.all,
+            behind: behind
+                .map(|(node, revision)| wire::NodeBehind { node_id: node.to_string(), revision })
+                .collect(),
+        }
+    }
+
+    /// Adds access to the nodes' kernels, for `weft explain`.
+    #[must_use]
+    pub fn with_traces(mut self, traces: TraceBroker) -> Self {
+        self.traces = traces;
+        self
+    }
+
+    /// Adds the revision up to which this manager's keys are locked according to the state.
+    #[must_use]
+    pub fn with_locks(mut self, locked_at: watch::Receiver<u64>) -> Self {
+        self.locked_at = Some(locked_at);
+        self
+    }
+
+    /// Adds the list of problems.
+    #[must_use]
+    pub(crate) fn with_judge(mut self, judge: Arc<Judge>) -> Self {
+        self.judge = Some(judge);
+        self
+    }
+
+    /// Adds access to the tasks of the nodes.
+    #[must_use]
+    pub fn with_access(mut self, access: AccessBroker) -> Self {
+        self.access = access;
+        self
+    }
+}
+
+#[tonic::async_trait]
+impl Peer for PeerService {
+    async fn propose(
+        &self,
+        request: Request<wire::ProposeRequest>,
+    ) -> Result<Response<wire::ProposeResponse>, Status> {
+        let response = self.proposer.serve_proposal(request.into_inner()).await?;
+        Ok(Response::new(response))
+    }
+
+    async fn propose_many(
+        &self,
+        request: Request<wire::ProposeManyRequest>,
+    ) -> Result<Response<wire::ProposeManyResponse>, Status> {
+        self.raft.expedite_commits();
+        let response = self.proposer.serve_proposals(request.into_inner()).await;
+        Ok(Response::new(response))
+    }
+
+    async fn read_index(
+        &self,
+        _: Request<wire::ReadIndexRequest>,
+    ) -> Result<Response<wire::ReadIndexResponse>, Status> {
+        self.raft.expedite_commits();
+        Ok(Response::new(self.proposer.serve_read_index().await?))
+    }
+
+    async fn presence(
+        &self,
+        request: Request<wire::PresenceRequest>,
+    ) -> Result<Response<wire::PresenceResponse>, Status> {
+        if !self.raft.status().borrow().is_leader {
+            return Err(Status::unavailable("this manager is not the leader"));
+        }
+        let now = Instant::now();
+        let caller = weft_pki::peer_of(request.extensions()).and_then(|peer| peer.node);
+        let wire::PresenceRequest { heard, overloaded } = request.into_inner();
+        if overloaded {
+            self.liveness.manager_overloaded(now);
+        }
+        let (this, caller) = (self.clone(), caller.map(|caller| caller.node));
+        let response = scan_nodes(&self.proposer.local_view(), move || {
+            this.record_presence(caller, &heard, now)
+        })
+        .await;
+        response.map(Response::new).ok_or_else(|| Status::unavailable("this manager is stopping"))
+    }
+
+    type RelayLogsStream = Pin<Box<dyn Stream<Item = Result<wire::LogLine, Status>> + Send>>;
+
+    async fn relay_logs(
+        &self,
+        request: Request<wire::RelayLogsRequest>,
+    ) -> Result<Response<Self::RelayLogsStream>, Status> {
+        Ok(Response::new(Box::pin(self.logs.relay(request.into_inner()).map(Ok))))
+    }
+
+    async fn follow_lock(
+        &self,
+        request: Request<wire::FollowLockRequest>,
+    ) -> Result<Response<wire::FollowLockResponse>, Status> {
+        let revision = request.into_inner().revision;
+        let mut locked_at =
+            self.locked_at.clone().ok_or_else(|| Status::unimplemented("no keys are locked"))?;
+        if locked_at.wait_for(|at| *at >= revision).await.is_ok() {
+            Ok(Response::new(wire::FollowLockResponse {}))
+        } else {
+            Err(Status::unavailable("this manager is stopping"))
+        }
+    }
+
+    async fn relay_trace(
+        &self,
+        request: Request<wire::RelayTraceRequest>,
+    ) -> Result<Response<wire::RelayTraceResponse>, Status> {
+        let (node, query) = read_trace(request.into_inner())
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let trace = match self.traces.ask(node, query).await {
+            Ok(trace) => Some(trace),
+            Err(Unreachable::NoSession | Unreachable::OlderManager(_)) => None,
+            Err(error @ Unreachable::Silent) => {
+                return Err(Status::deadline_exceeded(error.to_string()));
+            }
+        };
+        Ok(Response::new(wire::RelayTraceResponse { trace }))
+    }
+
+    async fn find_session(
+        &self,
+        request: Request<wire::FindSessionRequest>,
+    ) -> Result<Response<wire::FindSessionResponse>, Status> {
+        let node = request.get_ref().node_id.parse();
+        let here = node.is_ok_and(|node| self.access.holds(node));
+        Ok(Response::new(wire::FindSessionResponse { here }))
+    }
+
+    async fn copy_problems(
+        &self,
+        request: Request<wire::HistoryPosition>,
+    ) -> Result<Response<wire::ProblemRecords>, Status> {
+        let is_leader = self.raft.status().borrow().is_leader;
+        let judge = self.judge.as_ref().filter(|_| is_leader);
+        let judge = judge.ok_or_else(|| Status::unavailable("this manager is not the leader"))?;
+        judge.refresh().await;
+        Ok(Response::new(judge.records(request.into_inner())))
+    }
+
+    type RelayAccessStream = Frames;
+
+    async fn relay_access(
+        &self,
+        request: Request<Streaming<wire::AccessFrame>>,
+    ) -> Result<Response<Self::RelayAccessStream>, Status> {
+        let mut frames = request.into_inner();
+        let first = frames.message().await?.and_then(|frame| frame.kind);
+        let node = match first {
+            Some(AccessKind::NodeId(node)) => node.parse().ok(),
+            Some(_) | None => None,
+        };
+        let node =
+            node.ok_or_else(|| Status::invalid_argument("the first frame must specify the node"))?;
+        let link = self.access.open(node).await.map_err(|error| match error {
+            Unreachable::Silent => Status::deadline_exceeded(error.to_string()),
+            Unreachable::NoSession | Unreachable::OlderManager(_) => {
+                Status::not_found(error.to_string())
+            }
+        })?;
+        // Runs until either side closes. The other manager can buffer a whole window.
+        tokio::spawn(async move {
+            while let Ok(Some(frame)) = frames.message().await {
+                if link.to_agent.send(frame).await.is_err() {
+                    return;
+                }
+            }
+        });
+        Ok(Response::new(link.from_agent))
+    }
+}
+
+fn read_trace(wire: wire::RelayTraceRequest) -> Result<(NodeId, wire::TraceRequest), ConvertError> {
+    let node =
+        wire.node_id.parse().map_err(|_| ConvertError::at("node_id", "is not a valid ID"))?;
+    let query = wire.request.ok_or_else(|| ConvertError::at("request", "is missing"))?;
+    Ok((node, query))
+}
