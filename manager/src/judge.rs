@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, fs, io};
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use weft_core::http_routing::cluster_of_router;
@@ -58,6 +58,7 @@ const WRITE_RATE: u32 = 32 << 10;
 /// What a judge works with.
 pub(crate) struct JudgeConfig {
     pub(crate) me: NodeId,
+    pub(crate) single_thread: bool,
     /// Random, and new with each start.
     pub(crate) instance: u64,
     pub(crate) file: PathBuf,
@@ -116,35 +117,41 @@ impl Judge {
         Arc::new(judge)
     }
 
-    /// Judges and saves until `stop`.
-    pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let judge = async {
-            loop {
-                sleep(INTERVAL).await;
-                self.refresh().await;
+    /// Judges at an interval.
+    pub(crate) async fn run(self: Arc<Self>) {
+        loop {
+            sleep(INTERVAL).await;
+            self.refresh().await;
+        }
+    }
+
+    /// Writes the history to its file when it changes, and a last time after `stop`. This is apart from
+    /// judging, which must go on when the disk stalls.
+    pub(crate) async fn save(self: Arc<Self>, stop: CancellationToken) {
+        let mut saved = self.history.lock().changes();
+        let mut pause = INTERVAL;
+        while !stop.is_cancelled() {
+            stop.run_until_cancelled(sleep(pause)).await;
+            let changes = self.history.lock().changes();
+            if changes == saved {
+                continue;
             }
-        };
-        // Apart from judging, which must go on when the disk stalls.
-        let save = async {
-            let mut saved = self.history.lock().changes();
-            let mut pause = INTERVAL;
-            while !stop.is_cancelled() {
-                stop.run_until_cancelled(sleep(pause)).await;
-                let changes = self.history.lock().changes();
-                if changes == saved {
-                    continue;
-                }
-                let bytes = self.records(wire::HistoryPosition::default()).encode_to_vec();
-                pause = INTERVAL.max(Duration::from_secs(bytes.len() as u64) / WRITE_RATE);
-                let this = Arc::clone(&self);
-                match spawn_blocking(move || write(&this.config, &bytes)).await {
-                    Ok(Ok(())) => saved = changes,
-                    // A disk that fails is a problem of its own.
-                    failed => tracing::debug!(?failed, "cannot save the history of problems"),
-                }
+            let bytes = self.records(wire::HistoryPosition::default()).encode_to_vec();
+            pause = INTERVAL.max(Duration::from_secs(bytes.len() as u64) / WRITE_RATE);
+            let this = Arc::clone(&self);
+            match spawn_blocking(move || write(&this.config, &bytes)).await {
+                Ok(Ok(())) => saved = changes,
+                // A disk that fails is a problem of its own.
+                failed => tracing::debug!(?failed, "cannot save the history of problems"),
             }
-        };
-        tokio::join!(stop.run_until_cancelled(judge), save);
+        }
+    }
+
+    async fn offload<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, JoinError> {
+        if self.config.single_thread { Ok(work()) } else { spawn_blocking(work).await }
     }
 
     /// Returns the result of the last round.
@@ -230,7 +237,7 @@ impl Judge {
         let before = self.timeline();
         let observations = Arc::clone(&last.observations);
         let history = Arc::clone(&self.history);
-        let judged = spawn_blocking(move || {
+        let judged = self.offload(move || {
             let began = Instant::now();
             let mut timeline = Timeline::clone(&before);
             if may_miss {
@@ -279,7 +286,7 @@ impl Judge {
         let reports = join_all(asked).await.into_iter().flatten().collect();
         let now = self.config.clock.timestamp();
         let (known, state) = (Arc::clone(&last.observations), Arc::clone(state));
-        if let Ok(next) = spawn_blocking(move || known.updated(&state, reports, now)).await {
+        if let Ok(next) = self.offload(move || known.updated(&state, reports, now)).await {
             last.observations = Arc::new(next);
         }
         last.observed = Some(Instant::now());

@@ -16,7 +16,7 @@ pub mod leader;
 pub mod membership;
 pub mod metrics;
 mod notifier;
-pub mod peer;
+mod peer;
 pub mod registries;
 pub mod request_context;
 pub mod run;

@@ -23,46 +23,19 @@ use weft_raft::RaftNode;
 
 /// Implements the gRPC service `weft.v1.Peer`.
 #[derive(Clone)]
-pub struct PeerService {
-    raft: RaftNode,
-    proposer: Arc<ClusterProposer>,
-    liveness: Arc<Liveness>,
-    balance: Arc<AgentBalancer>,
-    logs: Arc<LogBroker>,
-    traces: TraceBroker,
-    locked_at: Option<watch::Receiver<u64>>,
-    access: AccessBroker,
-    judge: Option<Arc<Judge>>,
-}
-
-impl std::fmt::Debug for PeerService {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("PeerService").field("raft", &self.raft).finish_non_exhaustive()
-    }
+pub(crate) struct PeerService {
+    pub(crate) raft: RaftNode,
+    pub(crate) proposer: Arc<ClusterProposer>,
+    pub(crate) liveness: Arc<Liveness>,
+    pub(crate) balance: Arc<AgentBalancer>,
+    pub(crate) logs: Arc<LogBroker>,
+    pub(crate) traces: TraceBroker,
+    pub(crate) locked_at: watch::Receiver<u64>,
+    pub(crate) access: AccessBroker,
+    pub(crate) judge: Arc<Judge>,
 }
 
 impl PeerService {
-    /// Creates the service of this manager.
-    pub fn new(
-        raft: RaftNode,
-        proposer: Arc<ClusterProposer>,
-        liveness: Arc<Liveness>,
-        balance: Arc<AgentBalancer>,
-        logs: Arc<LogBroker>,
-    ) -> Self {
-        PeerService {
-            raft,
-            proposer,
-            liveness,
-            balance,
-            logs,
-            traces: TraceBroker::default(),
-            locked_at: None,
-            access: AccessBroker::default(),
-            judge: None,
-        }
-    }
-
     fn record_presence(
         &self,
         caller: Option<NodeId>,
@@ -86,34 +59,6 @@ impl PeerService {
                 .map(|(node, revision)| wire::NodeBehind { node_id: node.to_string(), revision })
                 .collect(),
         }
-    }
-
-    /// Adds access to the nodes' kernels, for `weft explain`.
-    #[must_use]
-    pub fn with_traces(mut self, traces: TraceBroker) -> Self {
-        self.traces = traces;
-        self
-    }
-
-    /// Adds the revision up to which this manager's keys are locked according to the state.
-    #[must_use]
-    pub fn with_locks(mut self, locked_at: watch::Receiver<u64>) -> Self {
-        self.locked_at = Some(locked_at);
-        self
-    }
-
-    /// Adds the list of problems.
-    #[must_use]
-    pub(crate) fn with_judge(mut self, judge: Arc<Judge>) -> Self {
-        self.judge = Some(judge);
-        self
-    }
-
-    /// Adds access to the tasks of the nodes.
-    #[must_use]
-    pub fn with_access(mut self, access: AccessBroker) -> Self {
-        self.access = access;
-        self
     }
 }
 
@@ -179,8 +124,7 @@ impl Peer for PeerService {
         request: Request<wire::FollowLockRequest>,
     ) -> Result<Response<wire::FollowLockResponse>, Status> {
         let revision = request.into_inner().revision;
-        let mut locked_at =
-            self.locked_at.clone().ok_or_else(|| Status::unimplemented("no keys are locked"))?;
+        let mut locked_at = self.locked_at.clone();
         if locked_at.wait_for(|at| *at >= revision).await.is_ok() {
             Ok(Response::new(wire::FollowLockResponse {}))
         } else {
@@ -217,11 +161,11 @@ impl Peer for PeerService {
         &self,
         request: Request<wire::HistoryPosition>,
     ) -> Result<Response<wire::ProblemRecords>, Status> {
-        let is_leader = self.raft.status().borrow().is_leader;
-        let judge = self.judge.as_ref().filter(|_| is_leader);
-        let judge = judge.ok_or_else(|| Status::unavailable("this manager is not the leader"))?;
-        judge.refresh().await;
-        Ok(Response::new(judge.records(request.into_inner())))
+        if !self.raft.status().borrow().is_leader {
+            return Err(Status::unavailable("this manager is not the leader"));
+        }
+        self.judge.refresh().await;
+        Ok(Response::new(self.judge.records(request.into_inner())))
     }
 
     type RelayAccessStream = Frames;

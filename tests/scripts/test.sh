@@ -21,7 +21,7 @@ on_uml_kernel="($on_debian_disk | binary(/^(guests?|services_in_guests)$/) | kin
 # subject NAME: prints its filter.
 subject() {
     case $1 in
-    cluster) crates='package(/^weft-(manager|raft|pki|history|sim|chaos)$/)' ;;
+    cluster) crates='package(/^weft-(manager|core|commands|raft|pki|history|sim|chaos)$/)' ;;
     data) crates='package(/^weft-(snapshot|restic|archive)$/) | test(volume) | test(backup)' ;;
     docker) crates='package(weft-docker)' ;;
     http) crates='package(/^weft-(router|routes|http)$/) | test(http_rout)' ;;

@@ -28,6 +28,7 @@ pub struct DryRun {
 }
 
 impl DryRun {
+    /// Starts from a state.
     pub fn new(state: State, scope: Scope, now: Timestamp) -> Self {
         DryRun { before: state.clone(), written: Vec::new(), state, scope, now }
     }

@@ -46,6 +46,7 @@ fn node_has_volumes(
 /// Describes a rejected request. Nothing has changed, except after [`ProposeError::NoLeader`], when
 /// the outcome is unknown, and after [`ProposeError::Unseen`].
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum ApiError {
     /// The error of one subject, such as images or releases.
     #[error("{0}")]

@@ -5,6 +5,7 @@
 
 pub mod audit;
 pub mod cluster;
+pub mod controller;
 pub mod dry_run;
 pub mod enrollment;
 pub mod error;

@@ -15,6 +15,7 @@ const MAX_LISTED: usize = 5;
 
 /// Describes a target that does not identify a single object.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum TargetError {
     #[error("missing {kind}: give its name or identifier")]
     Empty { kind: &'static str },

@@ -19,6 +19,7 @@ const MAX_LISTED: usize = 1_000;
 /// Maximum number of mutes; they are part of the cluster's record.
 const MAX_MUTES: usize = 500;
 
+/// Lists the problems of a stack, or of the cluster.
 pub fn list(timeline: &Timeline, stack: Option<&Name>) -> Vec<wire::Problem> {
     let mut listed: Vec<_> = timeline.listed().filter(|(it, _)| it.concerns(stack)).collect();
     listed.sort_by_key(|(problem, _)| problem.mute.is_some());
@@ -31,6 +32,7 @@ fn only(stacks: Vec<String>, stack: Option<&Name>) -> Vec<String> {
     stacks.into_iter().filter(|it| stack.is_none_or(|own| own.as_str() == it)).collect()
 }
 
+/// Selects records from the history of problems.
 pub fn history(
     state: &State,
     records: Vec<wire::HistoryRecord>,

@@ -83,6 +83,7 @@ fn set_messages(state: &State, tasks: &mut [Arc<Task>]) -> Waits {
     waits
 }
 
+/// Returns the key by which tasks are listed.
 pub fn order(task: &Task) -> impl Ord + '_ {
     let newest = Reverse((task.meta.created_at, task.meta.version));
     (&task.service_name, task.slot, newest, task.id)

@@ -1,13 +1,13 @@
 //! Measures scheduling throughput and the cost per task. Runs planner rounds on a state with 1,000
 //! nodes, and encodes, decodes and applies every transaction as the log does, but without disks or
-//! other managers. Run with `cargo bench -p weft-core --bench placing`.
+//! other managers. Run with `cargo bench -p weft-core --features test-util`.
 #![expect(clippy::unwrap_used, reason = "a benchmark aborts on errors")]
 #![expect(clippy::cast_precision_loss, reason = "the figures are only printed")]
 
 use std::net::{IpAddr, Ipv4Addr};
+use weft_core::fixture::TestStore;
 use weft_core::planner::Planner;
 use weft_core::store::State;
-use weft_manager::store::Store;
 use weft_proto::addr::NodeNumber;
 use weft_proto::command::{Change, Command, StoreSnapshot};
 use weft_proto::object::*;
@@ -21,7 +21,7 @@ const NODES: u16 = 1_000;
 const BATCH: usize = 1_000;
 
 struct Bench {
-    store: Store,
+    store: TestStore,
     planner: Planner,
     seen: Option<u64>,
     ids: u128,
@@ -97,7 +97,7 @@ fn main() {
 /// Builds a cluster by creating the services one after another.
 fn create(services: u32, replicas: u32) -> Bench {
     let mut bench = Bench {
-        store: Store::default(),
+        store: TestStore::default(),
         planner: Planner::default(),
         seen: None,
         ids: 0,

@@ -17,6 +17,7 @@ pub struct TooNew {
 
 /// The part of a request that an older node does not support.
 #[derive(Debug)]
+#[expect(missing_docs, reason = "the names describe the variants")]
 pub enum Unsupported {
     /// A feature that this manager, or future manager, lacks.
     OnManager(Feature),

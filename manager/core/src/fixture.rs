@@ -3,6 +3,7 @@
 
 pub use weft_proto::fixture::*;
 
+use crate::problems::{Observations, find};
 use crate::store::{ChangeSet, History, Lagged, State, View, apply};
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -91,4 +92,10 @@ impl TestStore {
         self.view.replace(View::new(state));
         result
     }
+}
+
+/// Returns the titles of the problems that are listed.
+pub fn reported_titles(state: &State, now: Timestamp) -> Vec<String> {
+    let found = find(state, &Observations::default(), now).into_iter();
+    found.filter(|problem| !problem.inhibited).map(|problem| problem.title).collect()
 }

@@ -29,7 +29,7 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 const SETTLE_POLL: Duration = Duration::from_secs(1);
 
 /// The cluster's ACME account.
-pub struct AcmeClient(Account);
+pub(crate) struct AcmeClient(Account);
 
 impl fmt::Debug for AcmeClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -43,7 +43,7 @@ impl AcmeClient {
     ///
     /// # Errors
     /// The CA rejects the request or is unreachable.
-    pub async fn register(
+    pub(crate) async fn register(
         client: Box<dyn HttpClient>,
         directory: &str,
         email: &str,
@@ -64,7 +64,10 @@ impl AcmeClient {
     ///
     /// # Errors
     /// The CA is unreachable.
-    pub async fn open(client: Box<dyn HttpClient>, credentials: &Data) -> Result<Self, OrderError> {
+    pub(crate) async fn open(
+        client: Box<dyn HttpClient>,
+        credentials: &Data,
+    ) -> Result<Self, OrderError> {
         let credentials = serde_json::from_slice(credentials.bytes()).map_err(Error::from)?;
         let builder = Account::builder_with_http(client);
         Ok(Self(builder.from_credentials(credentials).await?))
@@ -74,7 +77,7 @@ impl AcmeClient {
     ///
     /// # Errors
     /// The CA rejects the request or is unreachable.
-    pub async fn set_email(&self, email: &str) -> Result<(), OrderError> {
+    pub(crate) async fn set_email(&self, email: &str) -> Result<(), OrderError> {
         Ok(self.0.update_contacts(&[&contact(email)]).await?)
     }
 
@@ -83,7 +86,7 @@ impl AcmeClient {
     ///
     /// # Errors
     /// The CA rejects the request or is unreachable.
-    pub async fn order(
+    pub(crate) async fn order(
         &self,
         hosts: &BTreeSet<String>,
         replaces: Option<&Data>,
@@ -104,7 +107,7 @@ fn contact(email: &str) -> String {
 }
 
 /// An order that the CA accepted.
-pub struct Order {
+pub(crate) struct Order {
     order: instant_acme::Order,
     hosts: BTreeSet<String>,
 }
@@ -121,7 +124,7 @@ impl Order {
     ///
     /// # Errors
     /// The CA does not offer this challenge type, or is unreachable.
-    pub async fn challenges(
+    pub(crate) async fn challenges(
         &mut self,
         proof: Challenge,
         chosen: &(dyn Fn(&str) -> bool + Sync),
@@ -154,7 +157,7 @@ impl Order {
     ///
     /// # Errors
     /// The CA is unreachable, or rejects the order as a whole.
-    pub async fn validate(
+    pub(crate) async fn validate(
         &mut self,
         proof: &(dyn Fn(&str) -> Challenge + Sync),
     ) -> Result<BTreeMap<String, String>, Failure> {
@@ -223,7 +226,7 @@ impl Order {
     ///
     /// # Errors
     /// The CA rejects the request or is unreachable.
-    pub async fn finish(mut self) -> Result<Issued, Failure> {
+    pub(crate) async fn finish(mut self) -> Result<Issued, Failure> {
         let failed = |error| Failure::of_request(error, &self.hosts);
         let key = Zeroizing::new(self.order.finalize().await.map_err(failed)?);
         let chain = self.order.poll_certificate(&POLL_POLICY).await.map_err(failed)?;

@@ -17,13 +17,13 @@ use x509_parser::extensions::ParsedExtension;
 use x509_parser::prelude::FromDer;
 
 /// How often to ask unless the CA says otherwise, and the bounds of what it may say (RFC 9773, 4.3).
-pub const CHECK_PERIOD: Duration = Duration::from_secs(6 * 3600);
+pub(crate) const CHECK_PERIOD: Duration = Duration::from_secs(6 * 3600);
 const MIN_PERIOD: Duration = Duration::from_secs(60);
 const MAX_PERIOD: Duration = Duration::from_secs(24 * 3600);
 
 /// The CA's advice about a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Advice {
+pub(crate) struct Advice {
     /// When to renew it.
     pub renew_at: Timestamp,
     /// When to ask again.
@@ -35,7 +35,7 @@ pub struct Advice {
 ///
 /// # Errors
 /// The CA is unreachable, or its response is invalid.
-pub async fn advice(
+pub(crate) async fn advice(
     client: &dyn HttpClient,
     directory: &str,
     pem: &Data,

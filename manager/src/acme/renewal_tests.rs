@@ -7,7 +7,6 @@ use http::{Request, Response};
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 use std::pin::Pin;
 use std::time::Duration;
-use weft_core::http_routing::acme::*;
 use weft_proto::object::Data;
 use weft_proto::time::Timestamp;
 

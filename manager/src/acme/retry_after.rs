@@ -1,8 +1,6 @@
 //! Reads how long a CA asks its client to wait.
 
 use bytes::Bytes;
-use chrono::DateTime;
-use http::header::RETRY_AFTER;
 use http::{HeaderMap, Request};
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 use parking_lot::Mutex;
@@ -14,16 +12,16 @@ use weft_proto::time::Timestamp;
 
 /// Remembers the headers of the last error response, which the ACME library does not pass on.
 #[derive(Clone, Debug, Default)]
-pub struct RetryAfter(Arc<Mutex<HeaderMap>>);
+pub(crate) struct RetryAfter(Arc<Mutex<HeaderMap>>);
 
 impl RetryAfter {
     /// Returns a client whose responses it watches.
-    pub fn watch(&self, client: Box<dyn HttpClient>) -> Box<dyn HttpClient> {
+    pub(crate) fn watch(&self, client: Box<dyn HttpClient>) -> Box<dyn HttpClient> {
         Box::new(Watched { client, seen: self.clone() })
     }
 
     /// Returns the wait that was asked for since the last call.
-    pub fn take(&self, now: Timestamp) -> Option<Duration> {
+    pub(crate) fn take(&self, now: Timestamp) -> Option<Duration> {
         parse(&std::mem::take(&mut *self.0.lock()), now)
     }
 }

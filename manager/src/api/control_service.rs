@@ -41,26 +41,28 @@ pub(super) fn with_scope<T>(mut request: Request<T>) -> Result<(Scope, T), Statu
 
 /// Implements the gRPC service `weft.v1.Control`, the same on every manager.
 pub struct ControlService {
-    pub(super) proposer: Arc<dyn Proposer>,
-    ids: Arc<dyn Entropy>,
-    pub(super) clock: Arc<dyn Clock>,
-    pub(super) logs: Arc<dyn LogSource>,
-    pub(super) members: Arc<dyn Members>,
-    pub(super) replica: Replica,
-    users: Option<Arc<UserService>>,
-    pub(super) tracing: Option<ClusterTraces>,
-    pub(super) images: Option<Arc<dyn ImageRegistries>>,
-    pub(super) registry_timeouts: RegistryTimeouts,
-    pub(super) locks: Option<Arc<dyn ManagerLocks>>,
-    pub(super) access: Option<ClusterAccess>,
-    pub(super) tickets: Tickets,
-    blobs: Option<Arc<Blobs>>,
-    judge: Option<Arc<Judge>>,
-    pub(super) http_clients: Arc<dyn AuthorityClients>,
+    pub(crate) proposer: Arc<dyn Proposer>,
+    pub(crate) ids: Arc<dyn Entropy>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) logs: Arc<dyn LogSource>,
+    pub(crate) members: Arc<dyn Members>,
+    pub(crate) replica: Replica,
+    pub(crate) users: UserService,
+    pub(crate) tracing: Option<ClusterTraces>,
+    pub(crate) images: Option<Arc<dyn ImageRegistries>>,
+    pub(crate) registry_timeouts: RegistryTimeouts,
+    pub(crate) locks: Option<Arc<dyn ManagerLocks>>,
+    pub(crate) access: Option<ClusterAccess>,
+    pub(crate) tickets: Tickets,
+    pub(crate) blobs: Option<Arc<Blobs>>,
+    pub(crate) judge: Option<Arc<Judge>>,
+    pub(crate) http_clients: Arc<dyn AuthorityClients>,
 }
 
 impl ControlService {
-    /// Creates the service. Changes go through `proposer`, IDs come from `ids`, `clock` decides
+    /// Creates a service that reaches neither nodes nor anything outside the cluster.
+    ///
+    /// Changes go through `proposer`, IDs come from `ids`, `clock` decides
     /// when tokens expire, task output comes from `logs`, `members` knows the managers, and watches
     /// follow `replica`.
     pub fn new(
@@ -72,13 +74,14 @@ impl ControlService {
         replica: Replica,
     ) -> Self {
         Self {
+            users: UserService::new(proposer.clone(), clock.clone(), ids.clone()),
             proposer,
             ids,
             clock,
             logs,
             members,
             replica,
-            users: None,
+
             tracing: None,
             images: None,
             registry_timeouts: RegistryTimeouts::default(),
@@ -91,74 +94,12 @@ impl ControlService {
         }
     }
 
-    /// Adds the service that manages users.
-    #[must_use]
-    pub fn with_users(mut self, users: UserService) -> Self {
-        self.users = Some(Arc::new(users));
-        self
-    }
-
-    /// Adds access to the nodes' kernels, for `weft explain`.
-    #[must_use]
-    pub fn with_tracing(mut self, tracing: ClusterTraces) -> Self {
-        self.tracing = Some(tracing);
-        self
-    }
-
-    /// Adds access to running tasks, for `weft exec`, `weft cp` and `weft forward`.
-    #[must_use]
-    pub fn with_access(mut self, access: ClusterAccess) -> Self {
-        self.access = Some(access);
-        self
-    }
-
-    /// Adds access to image registries, if this node has any.
-    #[must_use]
-    pub fn with_images(mut self, images: Option<Arc<dyn ImageRegistries>>) -> Self {
-        self.images = images;
-        self
-    }
-
-    /// Adds the autolock status of the managers.
-    #[must_use]
-    pub fn with_locks(mut self, locks: Arc<dyn ManagerLocks>) -> Self {
-        self.locks = Some(locks);
-        self
-    }
-
-    /// Adds the data of stored images.
-    #[must_use]
-    pub fn with_blobs(mut self, blobs: Arc<Blobs>) -> Self {
-        self.blobs = Some(blobs);
-        self
-    }
-
-    /// Adds access to the receivers of notifications and to the DNS provider.
-    #[must_use]
-    pub fn with_http_clients(mut self, clients: Arc<dyn AuthorityClients>) -> Self {
-        self.http_clients = clients;
-        self
-    }
-
-    /// Adds the list of problems.
-    #[must_use]
-    pub(crate) fn with_judge(mut self, judge: Arc<Judge>) -> Self {
-        self.judge = Some(judge);
-        self
-    }
-
     pub(super) fn judge(&self) -> Result<&Arc<Judge>, Status> {
         self.judge.as_ref().ok_or_else(|| Status::unimplemented("this manager lists no problems"))
     }
 
     pub(super) fn blobs(&self) -> Result<&Blobs, Status> {
         self.blobs.as_deref().ok_or_else(|| Status::unimplemented("this manager stores no images"))
-    }
-
-    pub(super) fn users(&self) -> Result<&UserService, Status> {
-        self.users
-            .as_deref()
-            .ok_or_else(|| Status::unimplemented("this manager does not manage users"))
     }
 
     pub(super) fn now(&self) -> Timestamp {

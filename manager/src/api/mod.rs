@@ -16,7 +16,7 @@ mod blocking;
 mod ca_rotation;
 mod certificates;
 mod cluster;
-mod control_service;
+pub(crate) mod control_service;
 mod dry_run;
 mod explain;
 mod flow_control;

@@ -2,7 +2,6 @@
 
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::consensus::propose::retry::Consistency;
-use tonic::Request;
 use weft_commands::error::ApiError;
 use weft_commands::idempotency::RequestId;
 use weft_commands::secret_or_config::{noun, relabel};

@@ -17,7 +17,7 @@ pub(super) async fn create(
     let name = RequestId::read(&request.request_id)?;
     let call = "create user";
     let named = name.command(call).map(|id| (id, name.object(call, || 0)));
-    Ok(api.users()?.create(&request, named).await?)
+    Ok(api.users.create(&request, named).await?)
 }
 
 pub(super) async fn list(
@@ -37,7 +37,7 @@ pub(super) async fn update(
     request: wire::UpdateUserRequest,
 ) -> RpcResult<wire::UpdateUserResponse> {
     let id = RequestId::read(&request.request_id)?.command("update user");
-    Ok(api.users()?.update(&request, id).await?)
+    Ok(api.users.update(&request, id).await?)
 }
 
 pub(super) async fn remove(
@@ -46,7 +46,7 @@ pub(super) async fn remove(
     request: wire::RemoveUserRequest,
 ) -> RpcResult<wire::RemoveUserResponse> {
     let target = request.target;
-    Ok(api.users()?.remove(&target).await?)
+    Ok(api.users.remove(&target).await?)
 }
 
 pub(super) async fn renew(
@@ -57,7 +57,7 @@ pub(super) async fn renew(
         .and_then(|peer| peer.user)
         .ok_or_else(|| Status::unauthenticated("only users can renew their certificate"))?;
     let request = request.into_inner();
-    let response = api.users()?.renew(&caller, &request.csr_der).await?;
+    let response = api.users.renew(&caller, &request.csr_der).await?;
     Ok(response)
 }
 
@@ -66,7 +66,7 @@ pub(super) async fn sign_in(
     request: Request<wire::SignInRequest>,
 ) -> RpcResult<wire::SignInResponse> {
     let local = api.read(Some(wire::ReadOptions { stale: true, min_revision: 0 })).await?;
-    api.users()?.sign_in(&local, request.get_ref()).await?;
+    api.users.sign_in(&local, request.get_ref()).await?;
     Ok(wire::SignInResponse {})
 }
 
@@ -75,7 +75,7 @@ pub(super) async fn sign_out(
     request: Request<wire::SignOutRequest>,
 ) -> RpcResult<wire::SignOutResponse> {
     if let Some(token) = ConsoleCaller::of(request.metadata().as_ref()).session {
-        api.users()?.sign_out(&token).await?;
+        api.users.sign_out(&token).await?;
     }
     Ok(wire::SignOutResponse {})
 }

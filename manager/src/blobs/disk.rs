@@ -18,10 +18,10 @@ use std::sync::Arc;
 use std::{fs, io};
 use tonic::Status;
 use weft_commands::image::push::Uploader;
+use weft_proto::ImageId;
 use weft_proto::object::Blob;
 use weft_proto::oci::Compression;
 use weft_proto::spec::Digest;
-use weft_proto::{ImageId, Name};
 
 /// Blobs leave a tenth of the disk free for the Raft log, but no more than this. A small server
 /// often has only a few GB left, and must still take a deployment.

@@ -1,37 +1,22 @@
-//! Removes the records that have expired, and the files that nothing lists.
+//! Removes the files that nothing lists.
 
 use crate::blobs::Blobs;
 use crate::blobs::disk::{BlobStore, entries};
-use crate::consensus::propose::retry::transact;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 use tonic::Status;
-use weft_core::images::lookup_and_expiry;
 use weft_core::store::State;
-use weft_core::transaction::Decision;
-use weft_proto::command::Change;
-use weft_proto::object::StoredImage;
 
 /// How long the remains of an unfinished push are kept, for a second attempt.
 const UNFINISHED_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
-/// Maximum number of records that one transaction removes.
-const BATCH: usize = 100;
 
 impl Blobs {
     /// Needs a quorum: a manager that is behind would take new blobs for garbage.
     pub(super) async fn collect_garbage(&self) -> Result<(), Status> {
         let (proposer, clock) = (&*self.config.proposer, &self.config.clock);
-        let remove = |state: &State| {
-            let expired =
-                lookup_and_expiry::expired(state, clock.timestamp()).into_iter().take(BATCH);
-            let changes = expired.map(|image| Change::remove(StoredImage::clone(image))).collect();
-            Ok::<_, Status>(Decision { changes, outcome: () })
-        };
-        if self.is_leader() && !remove(&proposer.local_view())?.changes.is_empty() {
-            transact(proposer, remove).await?;
-        }
+
         // Listed before the state is read, so that a newer pin is not taken for that of an old record.
         let pins = self.on_disk(|store| Ok(store.exists().then(|| entries(&store.pins())))).await?;
         let Some(pins) = pins else {

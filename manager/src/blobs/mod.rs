@@ -119,10 +119,6 @@ impl Blobs {
         let view = self.config.proposer.local_view();
         view.node(node).map_or_else(|| node.to_string(), |node| node.description.hostname.clone())
     }
-
-    fn is_leader(&self) -> bool {
-        self.config.peers.managers().iter().any(|peer| peer.leader && peer.channel.is_none())
-    }
 }
 
 async fn blocking<T: Send + 'static>(

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tracing::{debug, warn};
-use weft_core::store::State;
+use weft_core::images::lookup_and_expiry::fingerprint;
 use weft_proto::object::{Blob, ImageOrigin};
 use weft_proto::wire::blobs_client::BlobsClient;
 use weft_proto::{ImageId, NodeId, wire};
@@ -221,11 +221,6 @@ impl Blobs {
             None => Ok(()),
         }
     }
-}
-
-/// Changes whenever a record does.
-fn fingerprint(state: &State) -> (usize, Option<u64>) {
-    (state.images().count(), state.images().map(|image| image.meta.version).max())
 }
 
 pub(super) fn reason(status: &Status) -> String {

@@ -11,10 +11,10 @@ use weft_proto::defaults::CONTROL_PORT;
 use weft_proto::object::{NodeState, is_private};
 
 /// Returns true if a machine answers at an address, even if it refuses the connection.
-pub type Probe = dyn Fn(SocketAddr) -> BoxFuture<'static, bool> + Send + Sync;
+pub(super) type Probe = dyn Fn(SocketAddr) -> BoxFuture<'static, bool> + Send + Sync;
 
 /// Lists the addresses at which a joining machine must answer, each with the error if it does not.
-pub fn required(state: &State, joining: &JoiningNode) -> Vec<(SocketAddr, CaError)> {
+pub(super) fn required(state: &State, joining: &JoiningNode) -> Vec<(SocketAddr, CaError)> {
     let external = joining.description.external;
     let Some(observed) = external.observed else {
         return Vec::new();
@@ -34,7 +34,7 @@ pub fn required(state: &State, joining: &JoiningNode) -> Vec<(SocketAddr, CaErro
 }
 
 /// Returns true if a manager behind another NAT has this address too, and would answer the probe.
-pub fn is_of_another(state: &State, joining: &JoiningNode, addr: SocketAddr) -> bool {
+pub(super) fn is_of_another(state: &State, joining: &JoiningNode, addr: SocketAddr) -> bool {
     let outside = joining.description.external.addr();
     let mut managers = state.managers().filter(|node| node.status.state != NodeState::Down);
     managers.any(|node| node.data_addr == addr.ip() && node.description.external.addr() != outside)

@@ -3,9 +3,6 @@
 use super::{Dns, Operation, POLL, Provider, exec};
 use hickory_proto::op::Message;
 use hickory_proto::rr::{RData, RecordType};
-use std::collections::BTreeSet;
-use std::fmt;
-use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_core::public_dns::provider::{DnsError, Mark, Records, Update};

@@ -1,43 +1,33 @@
-//! Runs the leader's control loops, each level-triggered: read the state, plan in a pure function,
-//! propose, wait for a change or the resync period.
+//! Starts the control loops when this manager becomes the leader, and stops them when it is deposed.
 
 use crate::acme::http_client::AuthorityClients;
-use crate::leader::leadership::{LeaderTerm, Outcome};
+use crate::agents::trace::ClusterTraces;
+use crate::judge::Judge;
+use crate::leader::leadership::LeaderTerm;
 use crate::leader::liveness::{DOWN_AFTER, Liveness};
 use crate::leader::loop_counts::LoopCounts;
 use crate::leader::machine_probe::{MachineProbe, MachineProbes};
 use crate::leader::membership;
 use crate::leader::membership::MembershipStep;
+use crate::registries::ImageRegistries;
 use crate::store::Store;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::{JoinError, JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
+use weft_commands::controller::Controller;
 use weft_core::entropy::Entropy;
-use weft_core::planner::{Planner, Round};
-use weft_core::store::{ChangeSet, View};
+use weft_core::store::ChangeSet;
+use weft_proto::NodeId;
 use weft_proto::command::Change;
 use weft_proto::object::ObjectKey;
 use weft_proto::time::Clock;
-use weft_proto::{NodeId, TaskId};
 use weft_raft::{RaftId, RaftNode, RaftStatus};
 
-/// Resync period: loops run again even without an event, so a lost event only causes a delay.
-const RESYNC: Duration = Duration::from_secs(10);
 /// Backoff after a rejected or unanswered proposal.
 const RETRY: Duration = Duration::from_millis(100);
-/// Period after which the planner scans all objects, not only changed ones.
-const FULL_RESYNC: Duration = Duration::from_secs(60);
-/// Maximum pause between two planning rounds.
-const MAX_PAUSE: Duration = Duration::from_millis(250);
-/// After a round without result, the planner pauses for this many times its duration
-/// (backpressure).
-const YIELD_FACTOR: u32 = 4;
-/// Rounds with more changed objects than this, or on a state with more tasks, run on a blocking
-/// thread: one change can concern a service with a task on every node.
-const OFFLOAD_ABOVE: usize = 1_000;
 /// Period of the node liveness check.
 const LIVENESS: Duration = Duration::from_millis(250);
 /// The same for each node of a large cluster, since a check looks at all: a second with 5,000.
@@ -59,34 +49,36 @@ const CATCH_UP: Duration = Duration::from_secs(10);
 
 /// Dependencies of the control loops.
 #[derive(Clone)]
-pub struct ControlLoops {
+pub(crate) struct ControlLoops {
+    /// Makes the controllers for each term.
+    pub(crate) controllers: fn() -> Vec<Box<dyn Controller>>,
+    /// Lists the problems.
+    pub(crate) judge: Arc<Judge>,
+    /// Asks nodes for their traffic.
+    pub(crate) nodes: Arc<ClusterTraces>,
+    /// Resolves the tags that services follow.
+    pub(crate) registries: Option<Arc<dyn ImageRegistries>>,
     /// The Raft node.
-    pub raft: RaftNode,
+    pub(crate) raft: RaftNode,
     /// The replicated state.
-    pub store: Arc<Store>,
+    pub(crate) store: Arc<Store>,
     /// Heartbeats of nodes.
-    pub liveness: Arc<Liveness>,
+    pub(crate) liveness: Arc<Liveness>,
     /// Distinguishes dead machines from those whose daemon is not running.
-    pub machines: Arc<dyn MachineProbe>,
+    pub(crate) machines: Arc<dyn MachineProbe>,
     /// Connects to ACME servers.
-    pub authorities: Arc<dyn AuthorityClients>,
+    pub(crate) authorities: Arc<dyn AuthorityClients>,
     /// Time for timestamps in changes.
-    pub clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<dyn Clock>,
     /// Randomness for new IDs.
-    pub entropy: Arc<dyn Entropy>,
+    pub(crate) entropy: Arc<dyn Entropy>,
     /// Metrics of the loops.
-    pub counts: LoopCounts,
-}
-
-impl std::fmt::Debug for ControlLoops {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ControlLoops").field("raft", &self.raft).finish_non_exhaustive()
-    }
+    pub(crate) counts: LoopCounts,
 }
 
 impl ControlLoops {
     /// Runs the loops whenever this manager is the leader, until `stop`.
-    pub async fn run(self, stop: CancellationToken) {
+    pub(crate) async fn run(self, stop: CancellationToken) {
         loop {
             let term = tokio::select! {
                 biased;
@@ -161,78 +153,16 @@ fn may_change_members(sets: &[Arc<ChangeSet>]) -> bool {
 impl LeaderTerm {
     fn spawn(&self) -> JoinSet<()> {
         let mut loops = JoinSet::new();
-        loops.spawn(self.clone().plan_tasks());
+        for controller in (self.loops.controllers)() {
+            loops.spawn(self.clone().drive(controller));
+        }
+        // These wait for other machines in the middle of their decisions.
         loops.spawn(self.clone().detect_down_nodes());
         loops.spawn(self.clone().reconcile_membership());
-        loops.spawn(self.clone().rotate_root_ca());
-        loops.spawn(self.clone().rotate_keys());
-        loops.spawn(self.clone().release_drained_tasks());
+        loops.spawn(self.clone().follow_tags());
         loops.spawn(self.clone().order_certificates());
         loops.spawn(self.clone().follow_nodes_in_dns());
         loops
-    }
-
-    /// Plans tasks incrementally for each new state.
-    async fn plan_tasks(mut self) {
-        let mut planner = Planner::default();
-        let mut views = self.loops.store.subscribe();
-        let (mut seen, mut full_resync): (Option<u64>, _) = (None, Instant::now());
-        loop {
-            let view = views.borrow_and_update().clone();
-            // Read after the view was taken: it may contain more than the view, never less.
-            let changed = seen
-                .filter(|_| full_resync.elapsed() < FULL_RESYNC)
-                .and_then(|seen| self.loops.store.changes_since(seen).ok());
-            if changed.is_none() {
-                full_resync = Instant::now();
-            }
-            seen = Some(view.revision());
-            let started = Instant::now();
-            let round;
-            (planner, round) = match self.round(planner, &view, changed).await {
-                Ok(done) => done,
-                Err(broke) => {
-                    tracing::error!(%broke, "the planner failed");
-                    return;
-                }
-            };
-            self.loops.counts.rounds.observe(started.elapsed());
-            match self.propose("tasks", &view, round.changes).await {
-                // Plans again immediately for what was just committed.
-                Outcome::Committed => continue,
-                Outcome::Retry => {
-                    planner.resync();
-                    continue;
-                }
-                Outcome::Unchanged => {}
-            }
-            // Backpressure: if frequent changes keep triggering rounds without result, yield most
-            // of the time.
-            sleep((started.elapsed() * YIELD_FACTOR).min(MAX_PAUSE)).await;
-            let wait = round.wake_at.map_or(RESYNC, |at| {
-                at.since(self.loops.clock.timestamp()).clamp(Duration::from_millis(1), RESYNC)
-            });
-            drop(timeout(wait, views.changed()).await);
-        }
-    }
-
-    /// Runs one planning round; a long one on a blocking thread, so that it delays no heartbeat.
-    async fn round(
-        &self,
-        mut planner: Planner,
-        view: &View,
-        changed: Option<Vec<Arc<ChangeSet>>>,
-    ) -> Result<(Planner, Round), JoinError> {
-        let (view, now, entropy) =
-            (view.clone(), self.loops.clock.timestamp(), self.loops.entropy.clone());
-        let objects: usize = changed.iter().flatten().map(|set| set.changed.len()).sum();
-        let long = objects.max(view.count_tasks()) > OFFLOAD_ABOVE;
-        let work = move || {
-            let mut new_id = || TaskId::from_entropy(entropy.bits());
-            let round = planner.round(&view, changed.as_deref(), now, &mut new_id);
-            (planner, round)
-        };
-        if long { spawn_blocking(work).await } else { Ok(work()) }
     }
 
     async fn detect_down_nodes(mut self) {
@@ -318,4 +248,4 @@ fn out_of_raft(status: &RaftStatus) -> BTreeSet<NodeId> {
 
 #[cfg(test)]
 #[path = "control_loops_tests.rs"]
-mod tests;
+pub(crate) mod tests;

@@ -1,7 +1,6 @@
 use super::*;
-use crate::acme::http_client::NoAuthorities;
 use crate::consensus::{Alone, StoreMachine};
-use crate::leader::machine_probe::NoMachines;
+use crate::run::{Assembly, AssemblyConfig};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -127,19 +126,8 @@ async fn decisions_of_earlier_loops_are_not_repeated() {
     });
     let logged = status.wait_for(|now| now.last_log > before).await.unwrap().last_log;
 
-    let next = AtomicU64::new(1_000);
-    let loops = ControlLoops {
-        raft: raft.clone(),
-        store: store.clone(),
-        liveness: Arc::default(),
-        machines: Arc::new(NoMachines),
-        authorities: Arc::new(NoAuthorities),
-        clock: Arc::new(SystemClock),
-        entropy: Arc::new(move || u128::from(next.fetch_add(1, Ordering::Relaxed))),
-        counts: LoopCounts::default(),
-    };
-    let stop = CancellationToken::new();
-    let running = tokio::spawn(loops.run(stop.clone()));
+    let config = isolated(&raft, &store, dir.path());
+    let _manager = Assembly::start(config);
     // Loops that do not wait have decided by now.
     drop(status.wait_for(|now| now.last_log > logged).await.unwrap());
     drop(open);
@@ -148,7 +136,36 @@ async fn decisions_of_earlier_loops_are_not_repeated() {
     let view =
         views.wait_for(|view| view.tasks_of_service(db.id).next().is_some()).await.unwrap().clone();
     assert_eq!(view.tasks_of_service(service_id(1)).count(), 1);
-    stop.cancel();
-    running.await.unwrap();
+
+    raft.shutdown().await;
+}
+
+fn isolated(raft: &RaftNode, store: &Arc<Store>, dir: &std::path::Path) -> AssemblyConfig {
+    let next = AtomicU64::new(1_000);
+    let entropy = Arc::new(move || u128::from(next.fetch_add(1, Ordering::Relaxed)));
+    AssemblyConfig::isolated(raft, store, Arc::new(Alone), Arc::new(SystemClock), entropy, dir)
+}
+
+/// Starts a cluster of one manager, with an empty state.
+pub(crate) async fn lone_manager(dir: &std::path::Path) -> Assembly {
+    let store = Arc::new(Store::default());
+    let config = RaftConfig::new(me(), ClusterId::from_entropy(1), dir);
+    let machine = Arc::new(StoreMachine::new(store.clone()));
+    let raft = RaftNode::start(config, machine, Arc::new(Alone)).await.unwrap();
+    raft.bootstrap().await.unwrap();
+    Assembly::start(isolated(&raft, &store, dir))
+}
+
+#[tokio::test]
+async fn a_transaction_of_an_earlier_term_is_not_committed() {
+    let dir = tempfile::tempdir().unwrap();
+    let manager = lone_manager(dir.path()).await;
+    let ControlLoops { raft, store, .. } = &manager.loops;
+    let term = raft.status().wait_for(|now| now.is_leader).await.unwrap().term;
+    for (term, services) in [(term - 1, 0), (term, 1)] {
+        let leader = LeaderTerm::new(manager.loops.clone(), term);
+        leader.commit("test", &store.view(), vec![Change::create(service(1, 0))].into()).await;
+        assert_eq!(store.view().services().count(), services);
+    }
     raft.shutdown().await;
 }

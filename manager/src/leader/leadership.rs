@@ -5,8 +5,10 @@ use crate::leader::batch::{Batch, Batches};
 use crate::leader::control_loops::ControlLoops;
 use crate::leader::rejected_changes::{RejectedChanges, Rejection};
 use crate::leader::submit::{BatchResult, Log, submit_all};
+use crate::request_context::RequestContext;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use weft_commands::controller::Transaction;
 use weft_core::store::State;
 use weft_proto::CommandId;
 use weft_proto::command::{Change, Command, ConflictKind};
@@ -84,6 +86,31 @@ impl LeaderTerm {
         outcome
     }
 
+    /// Proposes one transaction, fenced in the same way. Returns whether it was committed.
+    pub(super) async fn commit(
+        &self,
+        name: &'static str,
+        state: &State,
+        transaction: Transaction,
+    ) -> bool {
+        let Transaction { changes, audit } = transaction;
+        let me = self.loops.raft.status().borrow().me.node_id;
+        let actor = audit.map(|audit| RequestContext::from(audit).actor(state, me, &changes));
+        let command =
+            Command { id: self.next_id(), at: self.loops.clock.timestamp(), changes, actor };
+        let log = TermFencedLog { leader: self, name };
+        let outcome = match log.append(command.encode(), command.changes.len()).await {
+            BatchResult::Committed => Outcome::Committed,
+            BatchResult::Retry => Outcome::Retry,
+            BatchResult::Rejected(_) => Outcome::Unchanged,
+        };
+        self.loops.counts.count_plan(name, outcome);
+        if outcome == Outcome::Committed {
+            command.changes.iter().for_each(|change| log_progress(state, change));
+        }
+        outcome == Outcome::Committed
+    }
+
     /// Waits until no earlier proposal is in flight, from this term or an earlier one, by
     /// committing an empty command (a Raft barrier). Without it, a plan whose response was lost
     /// would be repeated while the first one still commits.
@@ -117,9 +144,14 @@ struct TermFencedLog<'a> {
 
 impl Log for TermFencedLog<'_> {
     async fn write(&self, batch: &Batch) -> BatchResult {
+        let command = batch.command(self.leader.next_id(), self.leader.loops.clock.timestamp());
+        self.append(command, batch.changes()).await
+    }
+}
+
+impl TermFencedLog<'_> {
+    async fn append(&self, command: Vec<u8>, count: usize) -> BatchResult {
         let TermFencedLog { leader, name } = *self;
-        let count = batch.changes();
-        let command = batch.command(leader.next_id(), leader.loops.clock.timestamp());
         let applied = match leader.loops.raft.propose_in_term(leader.term, command).await {
             Ok(applied) => applied,
             Err(err @ ProposeError::TooLarge { .. }) => {
@@ -168,4 +200,16 @@ fn in_flight(changes: &[Change]) -> usize {
         }
     });
     if only_tasks { IN_FLIGHT } else { 1 }
+}
+
+/// Logs the steps of operations that take long.
+fn log_progress(before: &State, change: &Change) {
+    if let Change::Put { object: Object::VolumeJob(job), .. } = change {
+        tracing::debug!(id = %job.id, phase = %job.phase, error = job.error, "{}", job.describe());
+    } else if let Change::Put { object: Object::Cluster(cluster), .. } = change
+        && before.cluster().is_some_and(|old| old.rotation != cluster.rotation)
+    {
+        let stage = cluster.rotation.as_ref().map(|rotation| rotation.stage.to_string());
+        tracing::info!(stage = stage.as_deref().unwrap_or("done"), "root CA rotation advanced");
+    }
 }

@@ -1,5 +1,5 @@
-//! Runs the control loops while this manager is the Raft leader: planning tasks, node liveness,
-//! Raft membership, key and root rotation, draining.
+//! Runs the control loops while this manager is the Raft leader: the controllers, node liveness,
+//! Raft membership, certificates, DNS names and followed tags.
 //!
 //! A loop that outlives its leadership for a moment does no harm: proposals are fenced by term, and
 //! carry the versions of what they read (optimistic concurrency), so a newer leader's changes make
@@ -10,12 +10,12 @@ mod acme_orders;
 mod acme_renewal_info;
 mod batch;
 mod clock_skew;
-mod control_loops;
+pub(crate) mod control_loops;
 mod dns_names;
-mod drain_loop;
+mod driver;
 mod duplicate_identity;
 mod failing_starts;
-mod key_rotation_loop;
+pub(crate) mod follow_tags;
 mod leadership;
 mod liveness;
 mod loop_counts;
@@ -23,11 +23,10 @@ mod machine_probe;
 mod membership;
 mod node_conditions;
 mod rejected_changes;
-mod root_rotation_loop;
 mod session_balance;
 mod submit;
 
-pub use control_loops::ControlLoops;
+pub(crate) use control_loops::ControlLoops;
 pub use liveness::{Liveness, Progress};
 pub use loop_counts::LoopCounts;
 pub use machine_probe::{MachineProbe, NetworkProbe, NoMachines, TcpProbe};

@@ -1,4 +1,4 @@
-//! Sends notifications. Runs on every manager: the leader reports the problems and sends
+//! Sends notifications. Runs on every manager: the leader empties the outboxes and sends
 //! heartbeats, and a manager without a leader reports that.
 
 mod attempt;
@@ -20,7 +20,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use weft_core::entropy::Entropy;
-use weft_core::notifications::{Destination, Failure, Message, enqueue, receivers, update};
+use weft_core::notifications::{Destination, Failure, Message, receivers};
 use weft_proto::object::Receiver;
 use weft_proto::time::Clock;
 use weft_proto::{CommandId, NodeId, SecretOrConfigId};
@@ -47,9 +47,7 @@ pub(crate) struct Notifier {
 impl Notifier {
     /// Runs until `stop`.
     pub(crate) async fn run(self, stop: CancellationToken) {
-        let this = Arc::new(self);
-        let both = async { tokio::join!(this.follow_receivers(), this.fill_outboxes()) };
-        stop.run_until_cancelled(both).await;
+        stop.run_until_cancelled(Arc::new(self).follow_receivers()).await;
     }
 
     /// Keeps one task for each receiver, so that one that is away delays no other.
@@ -87,32 +85,6 @@ impl Notifier {
                 self.empty_outbox(id, &receiver, &destination),
                 self.watch_majority(&receiver, &destination)
             );
-        }
-    }
-
-    /// Fills the outboxes after each judgment, while this manager is the leader.
-    async fn fill_outboxes(&self) {
-        let mut seen = None;
-        loop {
-            sleep(TICK).await;
-            let timeline = self.judge.timeline();
-            if !(self.is_leader)() || seen == Some(timeline.judged_at()) {
-                continue;
-            }
-            seen = Some(timeline.judged_at());
-            let view = self.proposer.local_view();
-            let mut changes = Vec::new();
-            for (secret, receiver) in receivers(&view) {
-                let next = enqueue(&view, receiver, &timeline, &mut || self.new_id());
-                changes.extend(next.map(|next| update(secret, next)));
-            }
-            drop(view);
-            for change in changes {
-                // The next round decides again.
-                if let Err(error) = self.proposer.propose(vec![change]).await {
-                    tracing::debug!(%error, "a notification has to wait");
-                }
-            }
         }
     }
 

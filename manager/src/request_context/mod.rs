@@ -2,7 +2,7 @@
 //!
 //! The layer in front of every service ([`crate::auth::authz`]) identifies the caller once per request.
 //! Proposers then stamp it into each command that the request causes, and the state keeps it
-//! ([`crate::store::State::audit`]), so handlers need no code for it. Control loops and agent
+//! ([`State::audit`]), so handlers need no code for it. Control loops and agent
 //! sessions run in tasks of their own, outside of any request; their commands have no actor.
 //!
 //! A handler can override what is derived from its changes: [`set_summary`], [`set_actor`].
@@ -11,6 +11,7 @@ mod audit_summary;
 mod log_limiter;
 
 pub use log_limiter::LogLimiter;
+use weft_commands::controller::Audit;
 use weft_core::caller::Grant;
 
 use parking_lot::Mutex;
@@ -90,7 +91,7 @@ impl RequestContext {
     }
 
     /// Builds the audit entry for `changes` to `state`, proposed at the manager `here`.
-    fn actor(&self, state: &State, here: NodeId, changes: &[Change]) -> Actor {
+    pub(crate) fn actor(&self, state: &State, here: NodeId, changes: &[Change]) -> Actor {
         let origin = match self.origin {
             Origin::Remote(addr) => addr.to_string(),
             Origin::Socket => format!("socket of {}", audit_summary::node(state, here, changes)),
@@ -105,6 +106,13 @@ impl RequestContext {
             call: cut(self.call.clone()),
             summary: cut(reported.unwrap_or_else(|| audit_summary::of(state, changes))),
         }
+    }
+}
+
+impl From<Audit> for RequestContext {
+    fn from(audit: Audit) -> Self {
+        let context = RequestContext::new(audit.identity, Origin::Manager, audit.call);
+        RequestContext { summary: Mutex::new(audit.summary), ..context }
     }
 }
 

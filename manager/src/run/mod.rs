@@ -1,6 +1,7 @@
-//! Assembles a manager from consensus, state, control loops and services, and shuts it down.
+//! Runs a manager in the daemon, with its log, its threads and the control port, and shuts it down.
 
 mod announce_addr;
+mod assembly;
 mod autolock;
 mod bulk_channels;
 mod console_sessions;
@@ -20,8 +21,8 @@ mod start_error;
 mod threads;
 mod user_directory;
 
+pub use assembly::{Assembly, AssemblyConfig};
 pub use control_endpoint::ControlEndpoint;
-pub use presence_report::PresenceReporter;
 pub use start_error::StartError;
 
 #[cfg(test)]
@@ -31,38 +32,23 @@ pub use crate::consensus::vault::{Vault, key_file};
 pub use weft_raft::KeyFileError;
 
 use crate::acme::http_client::AuthorityClients;
-use crate::agents::access::{AccessBroker, ClusterAccess};
-use crate::agents::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
-use crate::agents::logs::{ClusterLogs, LogBroker};
 use crate::agents::sessions::SessionRegistry;
-use crate::agents::trace::{ClusterTraces, TraceBroker};
-use crate::api::{ControlService, FlowControl, Replica};
+use crate::api::FlowControl;
 use crate::auth::authz::{Authorize, AuthorizeLayer};
-use crate::auth::users::UserService;
-use crate::blobs::{BlobService, BlobStore, Blobs, BlobsConfig, DiskSpace, Upstream};
-use crate::ca::{CaService, CertifyError, certify, certify_host};
+use crate::blobs::Upstream;
+use crate::ca::{CertifyError, certify, certify_host};
 use crate::consensus::propose::{ProposeError, Proposer};
 use crate::consensus::{
     ClusterProposer, ConsensusDialer, ManagerDialer, StoreMachine, raft_config,
 };
-use crate::judge::{Judge, JudgeConfig};
-use crate::leader::{
-    AgentBalancer, ControlLoops, Liveness, LoopCounts, MachineProbe, NetworkProbe, TcpProbe,
-};
-use crate::membership::service::MembershipService;
+use crate::leader::{NetworkProbe, TcpProbe};
 use crate::metrics::{CallCounts, ManagerMetrics, count_leaders};
-use crate::notifier::Notifier;
-use crate::peer::PeerService;
 use crate::registries::ImageRegistries;
-use crate::run::autolock::LockFollowers;
-use crate::run::bulk_channels::BulkChannels;
 use crate::run::console_sessions::ConsoleSessions;
 use crate::run::control_port::ControlPort;
 use crate::run::host_names::host_names;
-use crate::run::manager_peers::ManagerPeers;
 use crate::run::threads::Threads;
 use crate::store::Store;
-use crate::volume_jobs::VolumeJobService;
 use async_recursion::async_recursion as boxed;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -74,9 +60,7 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
 use tonic::transport::Channel;
 use tower::Layer;
 use weft_core::entropy::Entropy;
@@ -87,26 +71,13 @@ use weft_proto::defaults::CONTROL_PORT;
 use weft_proto::metrics::{Counter, Registry};
 use weft_proto::object::Node;
 use weft_proto::time::Clock;
-use weft_proto::wire::blobs_server::BlobsServer;
-use weft_proto::wire::ca_server::CaServer;
 use weft_proto::wire::control_server::ControlServer;
-use weft_proto::wire::membership_server::MembershipServer;
-use weft_proto::wire::peer_server::PeerServer;
-use weft_proto::wire::volume_jobs_server::VolumeJobsServer;
 use weft_proto::{ClusterId, NodeId};
 use weft_raft::{Dialer, Member, RaftId, RaftNode};
 
-/// Maximum size of a message between managers: the largest command and its envelope.
-const MAX_MESSAGE: usize = 8 << 20;
 /// Time for agents to reconnect to other managers before this one stops; then their sessions are
 /// closed.
 const AGENT_HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Maximum size of a request to join or to renew: ten times what a regular one needs.
-const MAX_CA_MESSAGE: usize = 64 << 10;
-
-/// The history of problems. It is beside the log, and so is removed with it.
-const PROBLEMS_FILE: &str = "problems";
 
 /// Holds the configuration of a manager.
 pub struct ManagerConfig {
@@ -201,166 +172,80 @@ impl Manager {
     pub async fn start(config: ManagerConfig) -> Result<Manager, StartError> {
         let store = Arc::new(Store::default());
         let dialer = Arc::new(ManagerDialer(config.credentials.clone(), Handle::current()));
-        let threads = Threads::start().map_err(StartError::Threads)?;
+        let threads = Arc::new(Threads::start().map_err(StartError::Threads)?);
         let consensus_dialer =
             Arc::new(ConsensusDialer(config.credentials.clone(), threads.consensus.clone()));
         let raft = consensus(&config, &store, consensus_dialer.clone(), &threads.consensus).await?;
         let stop = CancellationToken::new();
-        let (proposer, proposals) = ClusterProposer::new(
-            raft.clone(),
-            store.clone(),
-            consensus_dialer,
-            config.clock.clone(),
-            config.entropy.clone(),
-        );
-        let presence = Arc::new(SessionRegistry::default());
-        let broker = Arc::new(LogBroker::new(store.clone(), presence.clone()));
-        let traces = TraceBroker::new(presence.clone());
-        let access = AccessBroker::new(presence.clone());
-        let liveness = Arc::new(Liveness::default());
-        let balance = Arc::new(AgentBalancer::new(store.clone()));
-        let peers = Arc::new(ManagerPeers::new(raft.clone(), store.clone(), liveness.clone()));
-        let channels = Arc::new(BulkChannels::new(raft.clone(), dialer.clone()));
-        let dispatcher = Dispatcher::new(DispatcherConfig {
-            store: store.clone(),
-            proposer: proposer.clone(),
-            clock: config.clock.clone(),
-            logs: broker.clone(),
-            traces: traces.clone(),
-            access: access.clone(),
-            sessions: presence.clone(),
-            shutdown: stop.clone(),
-            timings: SessionTimings::default(),
-        });
-        let control = ControlService::new(
-            proposer.clone(),
-            config.entropy.clone(),
-            config.clock.clone(),
-            Arc::new(ClusterLogs::new(broker.clone(), channels.clone())),
-            peers.clone(),
-            Replica::new(&store, &stop),
-        );
-        let (clock, entropy) = (config.clock.clone(), config.entropy.clone());
-        let users = UserService::new(proposer.clone(), clock.clone(), entropy.clone());
-        let tracing = ClusterTraces::new(traces.clone(), channels.clone());
-        let control =
-            control.with_users(users).with_tracing(tracing).with_images(config.images.clone());
-        let status = raft.status();
-        let judge = Judge::open(JudgeConfig {
-            me: config.node,
-            instance: u64::try_from(entropy.bits() >> 64).unwrap_or_default(),
-            file: config.dir.join(PROBLEMS_FILE),
-            key: config.local_key,
-            proposer: proposer.clone(),
-            leader: Box::new(move || status.borrow().leader.map(|leader| leader.node_id)),
-            peers: channels.clone(),
-            nodes: ClusterTraces::new(traces.clone(), channels.clone()),
-            clock: clock.clone(),
-        });
-        let control = control.with_judge(judge.clone());
         let (followed, locked_at) = watch::channel(0);
-        let control = control.with_locks(Arc::new(LockFollowers {
-            raft: raft.clone(),
-            proposer: proposer.clone(),
-            locked_at: locked_at.clone(),
-        }));
-        let control = control.with_access(ClusterAccess::new(access.clone(), channels.clone()));
-        let blobs = Blobs::new(BlobsConfig {
-            store: BlobStore::new(config.image_dir, DiskSpace::of),
-            proposer: proposer.clone(),
-            // A large copy would otherwise delay the keystrokes of `weft exec`.
-            peers: Arc::new(BulkChannels::new(raft.clone(), dialer.clone())),
+        let Assembly {
+            proposer,
+            control,
+            services,
+            mut tasks,
+            loops,
+            blobs,
+            membership,
+            sessions: presence,
+            load,
+        } = Assembly::start(AssemblyConfig {
+            consensus_dialer,
+            threads: Some(threads.clone()),
+            image_dir: config.image_dir,
+            local_key: config.local_key,
+            locked_at,
+            images: config.images,
             upstream: config.upstream,
-            clock: clock.clone(),
+            authorities: config.authorities,
+            machines: Arc::new(NetworkProbe {
+                tcp: TcpProbe { port: CONTROL_PORT },
+                answering: config.answering,
+            }),
             stop: stop.clone(),
+            ..AssemblyConfig::isolated(
+                &raft,
+                &store,
+                dialer.clone(),
+                config.clock.clone(),
+                config.entropy,
+                &config.dir,
+            )
         });
-        let control = control.with_http_clients(config.authorities.clone());
-        let control = Arc::new(control.with_blobs(blobs.clone()));
-        let follow_tags = control.clone().follow_tags(stop.clone());
-        let releases = control.clone().run_releases(stop.clone());
-        let control = FlowControl::new(ControlServer::from_arc(control), store.clone());
-        let peer = PeerService::new(
-            raft.clone(),
-            proposer.clone(),
-            liveness.clone(),
-            balance.clone(),
-            broker.clone(),
-        )
-        .with_traces(traces)
-        .with_judge(judge.clone())
-        .with_locks(locked_at)
-        .with_access(access);
-        let volume_jobs = VolumeJobService::new(proposer.clone(), clock.clone(), entropy.clone());
-        let ca = CaService::new(proposer.clone(), clock, entropy)
-            .with_node(config.node)
-            .with_probe(|addr| TcpProbe { port: addr.port() }.answers(addr.ip()));
+        load.watch(threads.sessions.clone());
+
+        let calls = CallCounts::default();
         let metrics = ManagerMetrics {
             raft: raft.clone(),
             store: store.clone(),
-            members: peers.clone(),
+            members: control.members.clone(),
             sessions: presence.clone(),
             leaders: Counter::default(),
-            loops: LoopCounts::default(),
-            calls: CallCounts::default(),
-            judge: judge.clone(),
+            loops: loops.counts,
+            calls: calls.clone(),
+            judge: loops.judge.clone(),
             clock: config.clock.clone(),
         };
-        let (calls, loop_counts) = (metrics.calls.clone(), metrics.loops.clone());
-        let membership =
-            MembershipService::new(proposer.clone(), peers.clone()).with_blobs(blobs.clone());
-        let announced = membership.clone();
+        let control = FlowControl::new(ControlServer::from_arc(control), store.clone());
+        let services = services.add_service(control.clone());
         let authorize = AuthorizeLayer::tls(store.clone());
-        let sessions = ConsoleSessions { store: store.clone(), clock: config.clock.clone() };
-        let services = Routes::new(raft.service())
-            .add_service(peer_server(peer))
-            .add_service(dispatcher.service())
-            .add_service(BlobsServer::new(BlobService(blobs.clone())))
-            .add_service(VolumeJobsServer::from_arc(volume_jobs.clone()))
-            .add_service(CaServer::new(ca).max_decoding_message_size(MAX_CA_MESSAGE))
-            .add_service(MembershipServer::new(membership))
-            .add_service(control.clone());
-        let reporter =
-            PresenceReporter::new(&raft, &store, &proposer, &presence, &liveness, &balance);
-        reporter.load.watch(threads.sessions.clone());
+        let sessions = ConsoleSessions { store: store.clone(), clock: config.clock };
         let port = ControlPort {
             services,
             calls: calls.clone(),
             authorize: authorize.clone(),
             credentials: config.credentials.clone(),
-            load: reporter.load.clone(),
+            load,
             stop: stop.clone(),
         };
-        let mut tasks = JoinSet::new();
-        port.serve(config.listener, &threads, &mut tasks).map_err(StartError::Threads)?;
-        tasks.spawn(proposals.run(threads.consensus.clone(), stop.clone()));
-        tasks.spawn(blobs.run());
-        tasks.spawn(follow_tags);
-        tasks.spawn(releases);
-        tasks.spawn(judge.clone().run(stop.clone()));
-        let status = raft.status();
-        let is_leader = move || status.borrow().is_leader;
-        let notifier = Notifier {
-            judge,
-            me: config.node,
-            proposer: proposer.clone(),
-            is_leader: Box::new(is_leader.clone()),
-            logs: Arc::new(ClusterLogs::new(broker.clone(), channels.clone())),
-            peers: channels,
-            clients: config.authorities.clone(),
-            clock: config.clock.clone(),
-            entropy: config.entropy.clone(),
-        };
-        tasks.spawn(notifier.run(stop.clone()));
-        tasks.spawn(volume_jobs.lead(store.subscribe(), is_leader, stop.clone()));
-        tasks.spawn(publish(metrics, config.metrics, stop.clone()));
-        tasks.spawn_on(async move { dispatcher.run().await }, &threads.sessions);
 
-        let record = move |response| peers.record_report(response, Instant::now());
-        tasks.spawn_on(reporter.run(record, stop.clone()), &threads.reports);
+        port.serve(config.listener, &threads, &mut tasks).map_err(StartError::Threads)?;
+        tasks.spawn(blobs.run());
+        tasks.spawn(loops.judge.save(stop.clone()));
+        tasks.spawn(publish(metrics, config.metrics, stop.clone()));
         tasks.spawn(announce_addr::keep(
             store.clone(),
             raft.clone(),
-            announced,
+            membership,
             dialer.clone(),
             config.addr,
             stop.clone(),
@@ -381,20 +266,7 @@ impl Manager {
         // It looks at every entry, which would otherwise wake a second thread on each follower.
         let previous_root = previous_root::follow(store.clone(), config.credentials, stop.clone());
         tasks.spawn_on(previous_root, &threads.consensus);
-        let loops = ControlLoops {
-            raft: raft.clone(),
-            store: store.clone(),
-            liveness,
-            machines: Arc::new(NetworkProbe {
-                tcp: TcpProbe { port: CONTROL_PORT },
-                answering: config.answering,
-            }),
-            authorities: config.authorities,
-            clock: config.clock,
-            entropy: config.entropy,
-            counts: loop_counts,
-        };
-        tasks.spawn(loops.run(stop.clone()));
+
         Ok(Manager {
             raft,
             store,
@@ -406,7 +278,7 @@ impl Manager {
             stop,
             locked: locked_seen,
             tasks: Arc::new(Mutex::new(tasks)),
-            threads: Arc::new(threads),
+            threads,
         })
     }
 
@@ -566,13 +438,6 @@ async fn publish(metrics: ManagerMetrics, registry: Registry, stop: Cancellation
     let leaders = count_leaders(metrics.raft.status(), metrics.leaders.clone());
     let _published = registry.add("manager", Arc::new(metrics));
     stop.run_until_cancelled(leaders).await;
-}
-
-/// The largest commands travel between managers.
-fn peer_server(service: PeerService) -> PeerServer<PeerService> {
-    PeerServer::new(service)
-        .max_decoding_message_size(MAX_MESSAGE)
-        .max_encoding_message_size(MAX_MESSAGE)
 }
 
 /// Starts the Raft node, which applies its log to `store`.

@@ -44,7 +44,7 @@ const SEND_AWAY_EACH: Duration = Duration::from_millis(2);
 
 /// Holds the sources of the reports, and their consumers when this manager is the leader.
 #[derive(Clone, Debug)]
-pub struct PresenceReporter {
+pub(super) struct PresenceReporter {
     /// Knows the leader.
     pub raft: RaftNode,
     /// Local state.
@@ -62,7 +62,7 @@ pub struct PresenceReporter {
 
 impl PresenceReporter {
     /// Creates a reporter from these parts, in the runtime of the control loops.
-    pub fn new(
+    pub(super) fn new(
         raft: &RaftNode,
         store: &Arc<Store>,
         proposer: &Arc<ClusterProposer>,
@@ -83,7 +83,11 @@ impl PresenceReporter {
 
     /// Reports the connected agents to the leader until `stop`, and moves those agents that it
     /// wants elsewhere. Each response goes to `record`.
-    pub async fn run(self, record: impl Fn(wire::PresenceResponse), stop: CancellationToken) {
+    pub(super) async fn run(
+        self,
+        record: impl Fn(wire::PresenceResponse),
+        stop: CancellationToken,
+    ) {
         let isolation = Mutex::default();
         tokio::select! {
             () = stop.cancelled() => {}

@@ -1,7 +1,5 @@
-//! Runs volume jobs: serves `weft.v1.VolumeJobs` to the nodes, and on the leader starts and advances
-//! the jobs. The decisions are in [`crate::volumes::jobs`].
+//! Serves `weft.v1.VolumeJobs` to the nodes. The decisions are in [`weft_core::volume_jobs`].
 
-mod leader_loop;
 mod relay;
 
 use crate::consensus::propose::retry::transact;
@@ -28,7 +26,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 const CHUNK_BLOBS: usize = 1_000;
 
 /// Implements the gRPC service `weft.v1.VolumeJobs`.
-pub struct VolumeJobService {
+pub(crate) struct VolumeJobService {
     proposer: Arc<dyn Proposer>,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
@@ -43,7 +41,7 @@ impl fmt::Debug for VolumeJobService {
 
 impl VolumeJobService {
     /// Creates it. No job starts or advances without [`VolumeJobService::lead`].
-    pub fn new(
+    pub(crate) fn new(
         proposer: Arc<dyn Proposer>,
         clock: Arc<dyn Clock>,
         entropy: Arc<dyn Entropy>,

@@ -351,7 +351,7 @@ pub fn description(place: SimAddr) -> wire::NodeDescription {
         version: "0.1.0".to_owned(),
         resources: Some(wire::Resources { nano_cpus: 4_000_000_000, memory_bytes: 8 << 30 }),
         runtimes: vec!["process".to_owned()],
-        features: [Feature::PreparedTasks, Feature::NodeHealth]
+        features: [Feature::PreparedTasks, Feature::NodeHealth, Feature::Releases]
             .map(|it| it.name().to_owned())
             .into(),
         ..wire::NodeDescription::default()

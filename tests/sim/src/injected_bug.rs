@@ -6,9 +6,11 @@ use parking_lot::Mutex;
 use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
+use weft_commands::controller;
 use weft_core::store::View;
 use weft_manager::agents::dispatcher::SessionTimings;
 use weft_manager::consensus::propose::{BoxFuture, ProposeError, Proposer};
+use weft_manager::run::AssemblyConfig;
 use weft_manager::store::Store;
 use weft_proto::CommandId;
 use weft_proto::command::{Change, Command};
@@ -38,18 +40,20 @@ pub enum InjectedBug {
     NoNodeHealth,
     /// An agent counts as its node almost at once, wherever it runs.
     NoProbation,
+    /// The leader does not advance releases.
+    NoReleases,
 }
 
 impl InjectedBug {
-    /// Returns the timings of a manager's sessions with this bug.
-    pub(crate) fn timings(self) -> SessionTimings {
-        let usual = SessionTimings::default();
-        let probation = if self == InjectedBug::NoProbation {
-            Duration::from_millis(100)
-        } else {
-            usual.probation
-        };
-        SessionTimings { probation, ..usual }
+    /// Changes the parts of a manager for this bug.
+    pub(crate) fn configure(self, config: &mut AssemblyConfig) {
+        if self == InjectedBug::NoProbation {
+            config.timings.probation = Duration::from_millis(100);
+        }
+        if self == InjectedBug::NoReleases {
+            config.controllers =
+                || controller::all().into_iter().filter(|it| it.name() != "releases").collect();
+        }
     }
 
     /// Changes the first objects of a cluster for this bug.
@@ -73,6 +77,7 @@ impl InjectedBug {
             | InjectedBug::AgentsIgnoreMoves
             | InjectedBug::NoNodeHealth
             | InjectedBug::NoProbation
+            | InjectedBug::NoReleases
             | InjectedBug::ReadsWithoutReadIndex => inner,
             InjectedBug::ForgetsCommands
             | InjectedBug::AppliesDifferently
@@ -117,6 +122,7 @@ impl BuggyMachine {
             | InjectedBug::AgentsIgnoreMoves
             | InjectedBug::NoNodeHealth
             | InjectedBug::NoProbation
+            | InjectedBug::NoReleases
             | InjectedBug::ReadsWithoutReadIndex => {}
         }
         command

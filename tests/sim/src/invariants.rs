@@ -112,6 +112,9 @@ pub fn unconverged(cluster: &Cluster) -> Option<String> {
             return Some(format!("node {} is {}", place.0, node.status.state));
         }
     }
+    if let Some(open) = first.releases().find(|release| !release.state.has_ended()) {
+        return Some(format!("release {} is {}", open.number, open.state));
+    }
     first.services().find_map(|service| {
         let spec = wire::ServiceSpec::from(&service.spec);
         let replicas = spec.replicated.map_or(0, |mode| mode.replicas);

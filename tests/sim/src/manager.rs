@@ -17,20 +17,14 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::Request;
+use tonic::service::InterceptorLayer;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Server};
 use weft_core::entropy::Entropy;
-use weft_manager::acme::http_client::NoAuthorities;
-use weft_manager::agents::access::AccessBroker;
-use weft_manager::agents::dispatcher::{Dispatcher, DispatcherConfig};
-use weft_manager::agents::logs::LogBroker;
-use weft_manager::agents::sessions::SessionRegistry;
-use weft_manager::agents::trace::TraceBroker;
+use weft_manager::api::ControlService;
 use weft_manager::consensus::propose::Proposer;
 use weft_manager::consensus::{ClusterProposer, StoreMachine};
-use weft_manager::leader::{AgentBalancer, ControlLoops, Liveness, LoopCounts, NoMachines};
-use weft_manager::peer::PeerService;
-use weft_manager::run::PresenceReporter;
+use weft_manager::run::{Assembly, AssemblyConfig};
 use weft_manager::store::Store;
 use weft_pki::{NodeIdentity, PeerIdentity};
 use weft_proto::time::Clock;
@@ -144,10 +138,8 @@ pub struct RunningManager {
     pub store: Arc<Store>,
     /// Proposer for changes and reads.
     pub proposer: Arc<dyn Proposer>,
-    /// Source of random identifiers.
-    pub entropy: Arc<dyn Entropy>,
-    /// Clock.
-    pub clock: Arc<dyn Clock>,
+    /// The service for users.
+    pub control: Arc<ControlService>,
     /// Cancelled when the process dies.
     pub dead: CancellationToken,
     /// Name of this process, with its number of restarts.
@@ -249,77 +241,32 @@ impl ManagerHost {
         let before = self.dir.join((self.started - 1).to_string());
         // A killed process may still finish a snapshot, which must not disturb this one.
         copy_snapshot(&before, &dir);
-        let mut config = RaftConfig::new(me, cluster_id(), dir);
+        let mut config = RaftConfig::new(me, cluster_id(), &dir);
         config.snapshot_every = SNAPSHOT_EVERY;
         config.keep_entries = KEEP;
         let dialer: Arc<dyn Dialer> = Arc::new(SimDialer(life.clone()));
         let (machine, disk) = (Arc::new(machine), &self.disk);
         let raft = RaftNode::start_simulated(config, disk, machine, dialer.clone()).await?;
         let entropy: Arc<dyn Entropy> = Arc::new(SimEntropy(self.rng.fork()));
-        let clock: Arc<dyn Clock> = self.clock.clone();
-        let (cluster, proposals) = ClusterProposer::new(
-            raft.clone(),
-            store.clone(),
-            dialer,
-            clock.clone(),
-            entropy.clone(),
-        );
-        let mut proposer: Arc<dyn Proposer> = cluster.clone();
+        let mut config =
+            AssemblyConfig::isolated(&raft, &store, dialer, self.clock.clone(), entropy, &dir);
+        config.stop = dead.clone();
+        self.bug.configure(&mut config);
+        let Assembly { proposer, control, services, mut tasks, .. } = Assembly::start(config);
+        let mut proposer: Arc<dyn Proposer> = proposer;
         if self.bug == InjectedBug::ReadsWithoutReadIndex {
-            proposer = Arc::new(BuggyProposer { inner: cluster.clone(), store: store.clone() });
+            proposer = Arc::new(BuggyProposer { inner: proposer, store: store.clone() });
         }
-        let presence = Arc::new(SessionRegistry::default());
-        let broker = Arc::new(LogBroker::new(store.clone(), presence.clone()));
-        let liveness = Arc::new(Liveness::default());
-        let balance = Arc::new(AgentBalancer::new(store.clone()));
-        let dispatcher = Dispatcher::new(DispatcherConfig {
-            store: store.clone(),
-            proposer: proposer.clone(),
-            clock: clock.clone(),
-            logs: broker.clone(),
-            traces: TraceBroker::new(presence.clone()),
-            access: AccessBroker::new(presence.clone()),
-            sessions: presence.clone(),
-            shutdown: dead.clone(),
-            timings: self.bug.timings(),
-        });
-        let agents = InterceptedService::new(dispatcher.service(), identified);
-        let peer = PeerServer::new(PeerService::new(
-            raft.clone(),
-            cluster.clone(),
-            liveness.clone(),
-            balance.clone(),
-            broker,
-        ));
         let serving = Server::builder()
-            .add_service(raft.service())
-            .add_service(peer)
-            .add_service(agents)
+            .layer(InterceptorLayer::new(identified))
+            .add_routes(services)
             .serve_with_incoming(UnboundedReceiverStream::new(life.listen()));
-        let mut tasks = JoinSet::new();
         tasks.spawn(async move { drop(serving.await) });
-        tasks.spawn(proposals.run(tokio::runtime::Handle::current(), dead.clone()));
-        tasks.spawn(async move { dispatcher.run().await });
-        let reporting =
-            PresenceReporter::new(&raft, &store, &cluster, &presence, &liveness, &balance);
-        tasks.spawn(reporting.run(drop, dead.clone()));
-        let loops = ControlLoops {
-            raft: raft.clone(),
-            store: store.clone(),
-            liveness,
-            machines: Arc::new(NoMachines),
-            authorities: Arc::new(NoAuthorities),
-            clock: clock.clone(),
-            entropy: entropy.clone(),
-            counts: LoopCounts::default(),
-        };
-        tasks.spawn(loops.run(dead.clone()));
         Ok(RunningManager {
             raft,
             store,
             proposer,
-            entropy,
-            clock,
+            control,
             dead,
             who,
             tasks: Arc::new(parking_lot::Mutex::new(tasks)),

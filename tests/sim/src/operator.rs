@@ -12,10 +12,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::sleep;
 use tonic::{Code, Request, Status};
+use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_manager::agents::logs::{LogLines, LogQuery, LogSource};
 use weft_manager::api::{ControlService, Replica};
 use weft_manager::membership::members::Members;
+use weft_proto::spec::STACK_LABEL;
 use weft_proto::wire::control_server::Control;
 use weft_proto::{NodeId, wire};
 
@@ -83,7 +85,10 @@ impl Operator {
     }
 
     async fn work(&self, manager: &RunningManager) {
-        let api = api(manager);
+        let api = &manager.control;
+        if self.rng.per_mille(150) {
+            return self.count(&self.deploy(api).await);
+        }
         let number = self.rng.below(SERVICES);
         let target = format!("web-{number}");
         let replicas = u32::try_from(self.rng.between(1, 4)).unwrap_or(1);
@@ -98,20 +103,20 @@ impl Operator {
                 spec: Some(spec),
                 ..wire::CreateNetworkRequest::default()
             };
-            let reply = api.create_network(Request::new(request)).await;
+            let reply = api.create_network(as_root(request)).await;
             self.count(&reply.map(drop));
             return;
         }
         // Unknown until the response arrives.
         let before = self.known.lock().insert(target.clone(), Err(()));
         let reply = match (requested, before) {
-            (9, _) => self.remove(&api, &target).await,
+            (9, _) => self.remove(api, &target).await,
             (_, Some(Ok(Some(_)))) | (1..5, Some(Err(()))) => {
-                self.update(&api, &target, replicas).await
+                self.update(api, &target, replicas).await
             }
             (_, None | Some(Ok(None) | Err(()))) => {
                 let fresh = self.unconfirmed.lock().insert(target.clone());
-                let reply = self.create(&api, &target, replicas).await;
+                let reply = self.create(api, &target, replicas).await;
                 if fresh && reply.as_ref().map_or_else(refused, |()| true) {
                     self.unconfirmed.lock().remove(&target);
                 }
@@ -168,6 +173,27 @@ impl Operator {
         }
     }
 
+    /// Deploys a stack whose second service waits for the first.
+    async fn deploy(&self, api: &ControlService) -> Result<(), Status> {
+        let mut services = ["shop_db", "shop_web"].map(|name| {
+            let mut spec = self.spec(name, 1);
+            spec.labels =
+                vec![wire::Label { key: STACK_LABEL.to_owned(), value: "shop".to_owned() }];
+            wire::SubmittedService { spec: Some(spec), monitor_ms: Some(500), ..Default::default() }
+        });
+        services[1].after = vec![wire::StepDependency {
+            service: "shop_db".to_owned(),
+            waits: true,
+            required: true,
+        }];
+        let request = wire::SubmitReleaseRequest {
+            stack: "shop".to_owned(),
+            services: services.into(),
+            ..Default::default()
+        };
+        api.submit_release(as_root(request)).await.map(drop)
+    }
+
     async fn create(
         &self,
         api: &ControlService,
@@ -178,7 +204,7 @@ impl Operator {
             spec: Some(self.spec(target, replicas)),
             ..wire::CreateServiceRequest::default()
         };
-        api.create_service(Request::new(request)).await.map(drop)
+        api.create_service(as_root(request)).await.map(drop)
     }
 
     async fn update(
@@ -192,7 +218,7 @@ impl Operator {
             spec: Some(self.spec(target, replicas)),
             ..wire::UpdateServiceRequest::default()
         };
-        api.update_service(Request::new(request)).await.map(drop)
+        api.update_service(as_root(request)).await.map(drop)
     }
 
     async fn remove(&self, api: &ControlService, target: &str) -> Result<(), Status> {
@@ -201,7 +227,7 @@ impl Operator {
             target: target.to_owned(),
             ..wire::RemoveServiceRequest::default()
         };
-        api.remove_service(Request::new(request)).await.map(drop)
+        api.remove_service(as_root(request)).await.map(drop)
     }
 
     fn count(&self, reply: &Result<(), Status>) {
@@ -244,37 +270,8 @@ fn refused(status: &Status) -> bool {
     )
 }
 
-/// Stub for logs and other managers.
-struct NoPeers;
-
-impl LogSource for NoPeers {
-    fn logs(&self, _: LogQuery) -> LogLines {
-        Box::pin(futures::stream::empty())
-    }
-}
-
-impl Members for NoPeers {
-    fn this_node(&self) -> NodeId {
-        NodeId::from_entropy(0)
-    }
-
-    fn leader(&self) -> Option<NodeId> {
-        None
-    }
-
-    fn members(&self) -> Vec<wire::ManagerMember> {
-        Vec::new()
-    }
-}
-
-/// Returns the API of a manager.
-pub(crate) fn api(manager: &RunningManager) -> ControlService {
-    ControlService::new(
-        manager.proposer.clone(),
-        manager.entropy.clone(),
-        manager.clock.clone(),
-        Arc::new(NoPeers),
-        Arc::new(NoPeers),
-        Replica::new(&manager.store, &manager.dead),
-    )
+pub(crate) fn as_root<T>(message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.extensions_mut().insert(Scope::Root);
+    request
 }

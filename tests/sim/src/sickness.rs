@@ -10,7 +10,7 @@ use crate::agent::Agent;
 use crate::cluster::Cluster;
 use crate::invariants::unconverged;
 use crate::manager::{ManagerHost, RunningManager};
-use crate::operator::api;
+use crate::operator::as_root;
 use crate::rng::SimRng;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -226,7 +226,7 @@ impl SickMachines<'_> {
         let request = wire::CreateServiceRequest { spec: Some(spec), ..Default::default() };
         let deadline = Instant::now() + STARTS_WITHIN;
         loop {
-            match api(&manager).create_service(Request::new(request.clone())).await {
+            match manager.control.create_service(as_root(request.clone())).await {
                 Err(status) if status.code() == tonic::Code::AlreadyExists => return Ok(()),
                 Err(status) if Instant::now() > deadline => {
                     return Err(format!("{name} is not created: {status} (S2)"));

@@ -17,7 +17,9 @@ const CRATES: &[(&str, &[&str])] = &[
     ("proto/http", &[]),
     ("proto/restic", &["proto"]),
     ("pki", &["proto"]),
-    ("manager", &["proto", "http", "pki", "raft", "routes", "units", "deploy"]),
+    ("manager/core", &["proto", "pki", "routes", "units"]),
+    ("manager/commands", &["core", "proto", "pki", "routes", "units", "deploy"]),
+    ("manager", &["commands", "core", "proto", "http", "pki", "raft", "routes", "units", "deploy"]),
     ("manager/raft", &["proto", "pki"]),
     ("worker", &["proto", "pki", "kernel", "wireguard", "routes", "runtime", "restic", "snapshot"]),
     ("worker/runtime", &["proto", "archive", "kernel"]),
@@ -90,6 +92,19 @@ fn violations(member: &Path, manifest: &str) -> Vec<String> {
 fn every_crate_has_only_allowed_dependencies_and_the_workspace_lints() {
     let members = members();
     assert_none(members.iter().flat_map(|dir| violations(dir, &read(&dir.join("Cargo.toml")))));
+}
+
+#[test]
+fn the_decisions_of_managers_do_no_io() {
+    for member in ["manager/core", "manager/commands"] {
+        for (module, text) in product_modules(member) {
+            let code = product_code(&text);
+            let found = ["async ", "tokio::", "tonic::", "std::fs", "std::process", "SystemClock"]
+                .into_iter()
+                .filter(|word| code.contains(word));
+            assert_none(found.map(|word| format!("{member}: {module} has `{word}`")));
+        }
+    }
 }
 
 #[test]

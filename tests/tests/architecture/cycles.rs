@@ -1,4 +1,4 @@
-//! Checks that the commands, and the modules that they share, do not import each other in a cycle.
+//! Checks that modules do not import each other in a cycle.
 
 use crate::imports::{own_paths, owner, product_code};
 use crate::tree::{assert_none, product_modules};
@@ -29,18 +29,43 @@ fn is_in_cycle(graph: &Graph<'_>, module: &str) -> bool {
     reached.contains(module)
 }
 
-fn violations(modules: &[(String, String)]) -> Vec<String> {
-    let graph = graph(modules);
+/// Merges the files of each top-level module.
+fn top_level<'a>(files: &Graph<'a>) -> Graph<'a> {
+    let top = |module: &&'a str| module.split("::").next().unwrap_or_default();
+    let mut graph = Graph::new();
+    for (file, imports) in files {
+        graph
+            .entry(top(file))
+            .or_default()
+            .extend(imports.iter().map(top).filter(|it| *it != top(file)));
+    }
+    graph
+}
+
+fn violations(graph: &Graph<'_>) -> Vec<String> {
     graph
         .iter()
-        .filter(|(module, _)| is_in_cycle(&graph, module))
+        .filter(|(module, _)| is_in_cycle(graph, module))
         .map(|(module, imports)| format!("{module} is in an import cycle; it imports {imports:?}"))
         .collect()
 }
 
 #[test]
 fn the_files_of_the_command_line_form_no_cycle() {
-    assert_none(violations(&product_modules("client/cli")));
+    assert_none(violations(&graph(&product_modules("client/cli"))));
+}
+
+#[test]
+fn the_modules_of_managers_form_no_cycle() {
+    for member in ["manager/core", "manager/commands", "manager"] {
+        assert_none(violations(&top_level(&graph(&product_modules(member)))));
+    }
+}
+
+#[test]
+fn a_cycle_of_modules_is_found_although_their_files_have_none() {
+    let files = Graph::from([("a::x", ["b::y"].into()), ("b::z", ["a::w"].into())]);
+    assert_eq!(violations(&top_level(&files)).len(), 2);
 }
 
 #[test]
@@ -48,7 +73,7 @@ fn a_cycle_is_found_also_through_a_parent_module() {
     let count = |files: &[(&str, &str)]| {
         let modules: Vec<_> =
             files.iter().map(|&(module, text)| (module.to_owned(), text.to_owned())).collect();
-        violations(&modules).len()
+        violations(&graph(&modules)).len()
     };
     assert_eq!(count(&[("a", "use crate::b::B;"), ("b", "")]), 0);
     assert_eq!(count(&[("a", "use crate::b::B;"), ("b", "use crate::a::A;"), ("c", "")]), 2);

@@ -23,11 +23,11 @@ const DELETIONS: [(&str, &str, &[&str]); 6] = [
         ],
     ),
     // `weft volume rm`.
-    ("manager", "volume_removals.insert", &["api::volume::removal"]),
+    ("manager", "volume_removals.insert", &["volume::removal"]),
     // `weft volume discard`, and what `retention` finds needless.
-    ("manager", "discard(planner", &["api::volume::job", "volumes::jobs::schedule"]),
+    ("manager", "discard(planner", &["volume::job", "volume_jobs::schedule"]),
     // `weft backup rm`, and what `retention` finds expired.
-    ("manager", "answer.expired =", &["volumes::jobs::report"]),
+    ("manager", "answer.expired =", &["volume_jobs::report"]),
 ];
 
 #[test]
@@ -35,7 +35,13 @@ fn data_is_deleted_only_in_the_known_places() {
     assert_none(DELETIONS.into_iter().filter_map(|(member, text, allowed)| {
         let deletes =
             |source: &str| source.split("#[cfg(test)]\nmod tests {").next().unwrap().contains(text);
-        let modules = product_modules(member).into_iter().filter(|(_, source)| deletes(source));
+        let crates: &[&str] = if member == "manager" {
+            &["manager", "manager/commands", "manager/core"]
+        } else {
+            &[member]
+        };
+        let modules =
+            crates.iter().flat_map(|it| product_modules(it)).filter(|(_, source)| deletes(source));
         let mut found: Vec<String> = modules.map(|(module, _)| module).collect();
         let mut allowed = allowed.to_vec();
         found.sort();

@@ -1,14 +1,11 @@
-//! Checks the imports within `manager` and `worker` against their tables.
+//! Checks the imports within `worker` against its table.
 
 use crate::imports::{own_paths, owner, paths_from, product_code};
-use crate::manager_layers::MANAGER;
 use crate::tree::{assert_none, product_modules};
 use crate::worker_layers::WORKER;
 
 /// Everything, for composition roots.
 pub(crate) const ANY: &[&str] = &["*"];
-
-const TABLES: [(&str, &[Layer]); 2] = [("manager", MANAGER), ("worker", WORKER)];
 
 /// Writes files atomically, and is no interface of the kernel that a module could misuse.
 const DURABLE: &str = "weft_kernel::durable";
@@ -47,31 +44,17 @@ fn violations(table: &[Layer], module: &str, text: &str) -> Vec<String> {
 
 #[test]
 fn every_module_imports_only_what_it_may() {
-    for (member, table) in TABLES {
-        let modules = product_modules(member);
-        assert_none(modules.iter().flat_map(|(module, text)| violations(table, module, text)));
-    }
+    let modules = product_modules("worker");
+    assert_none(modules.iter().flat_map(|(module, text)| violations(WORKER, module, text)));
 }
 
 #[test]
 fn every_row_names_modules_that_exist() {
-    for (member, table) in TABLES {
-        let modules = product_modules(member);
-        for name in table.iter().flat_map(|layer| layer.imports.iter().chain([&layer.module])) {
-            let exists = modules.iter().any(|(module, _)| owner([*name], module).is_some());
-            assert!(*name == "*" || exists, "{member} has no module {name}");
-        }
+    let modules = product_modules("worker");
+    for name in WORKER.iter().flat_map(|layer| layer.imports.iter().chain([&layer.module])) {
+        let exists = modules.iter().any(|(module, _)| owner([*name], module).is_some());
+        assert!(*name == "*" || exists, "there is no module {name}");
     }
-}
-
-#[test]
-fn a_forbidden_module_a_forbidden_crate_and_a_missing_row_are_found() {
-    let count = |module, text| violations(MANAGER, module, text).len();
-    assert_eq!(count("scheduler::spread", "use crate::store::{State, View};"), 0);
-    assert_eq!(count("scheduler::spread", "use crate::orchestrator::Slot;"), 1);
-    assert_eq!(count("scheduler::spread", "use super::super::allocator::Ipam;"), 1);
-    assert_eq!(count("allocator::ipam", "use tonic::Status;"), 1);
-    assert_eq!(count("surprise", ""), 1);
 }
 
 #[test]
@@ -80,6 +63,7 @@ fn the_agent_and_the_reconciler_do_not_import_each_other() {
     assert_eq!(count("agent::session", "use crate::reconciler::Loop;"), 1);
     assert_eq!(count("reconciler::order", "use crate::agent::Session;"), 1);
     assert_eq!(count("agent::report", "use weft_kernel::Netns;"), 1);
+    assert_eq!(count("surprise", ""), 1);
 }
 
 #[test]

@@ -11,7 +11,6 @@ mod imports;
 mod labels;
 mod layers;
 mod links;
-mod manager_layers;
 mod portability;
 mod sentences;
 mod tree;

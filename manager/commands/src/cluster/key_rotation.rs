@@ -29,6 +29,7 @@ pub struct KeyUpdateOutcome {
 }
 
 impl KeyUpdate {
+    /// Validates a request.
     pub fn read(request: &wire::UpdateKeysRequest) -> Result<Self, ApiError> {
         let every = request.rotation_ms.map(Duration::from_millis);
         if let Some(every) = every.filter(|every| !KEY_ROTATIONS.contains(every)) {

@@ -8,6 +8,7 @@ use weft_core::network::nat;
 use weft_core::store::State;
 use weft_proto::object::{ExternalAddrs, Node, NodeDescription, NodeState};
 
+/// Flag of the data path address.
 pub const DATA: &str = "--data-path-addr";
 pub(super) const ADVERTISE: &str = "--advertise-addr";
 

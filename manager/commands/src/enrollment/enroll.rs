@@ -25,8 +25,11 @@ const MAX_GENERIC: usize = 64;
 /// Describes a machine that is joining.
 #[derive(Clone, Debug)]
 pub struct JoiningNode {
+    /// Its ID.
     pub id: NodeId,
+    /// Description of its machine.
     pub description: NodeDescription,
+    /// Its data path address.
     pub data_addr: IpAddr,
     /// Set only for a manager.
     pub advertise_addr: Option<SocketAddr>,

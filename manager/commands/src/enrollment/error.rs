@@ -85,6 +85,7 @@ pub enum AddressError {
 
 /// Explains why a certificate was not issued. Nothing was written.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum CaError {
     #[error(transparent)]
     TokenText(#[from] ParseTokenError),

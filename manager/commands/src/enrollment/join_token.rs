@@ -12,9 +12,10 @@ use weft_proto::time::Timestamp;
 /// Holds what a valid token permits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Admission {
+    /// Role of the new node.
     pub role: Role,
     /// The token, unless it is one of the two default ones.
-    pub(super) issued: Option<Arc<IssuedToken>>,
+    pub issued: Option<Arc<IssuedToken>>,
 }
 
 /// Validates a token. It must match the default token of its role, or one that was created for that

@@ -25,6 +25,7 @@ const MIN_PREFIX: usize = 4;
 
 /// Describes a rejected request about stored images.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum ImageError {
     #[error("cannot push an image as {0}: choose a name like app:1 with --name")]
     Name(ImageRef),

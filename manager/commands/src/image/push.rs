@@ -37,6 +37,7 @@ pub type Layers = BTreeMap<Digest, (Blob, Compression)>;
 pub struct Push {
     name: ImageRef,
     stack: Option<Name>,
+    /// Whose uploads it may use.
     pub uploader: Uploader,
     /// Sorted by platform, each with its bytes.
     configs: Vec<(Config, Vec<u8>)>,
@@ -46,6 +47,7 @@ pub struct Push {
 }
 
 impl Push {
+    /// Validates a request.
     pub fn read(
         state: &State,
         scope: &Scope,

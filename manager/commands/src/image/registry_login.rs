@@ -24,7 +24,7 @@ use weft_proto::time::Timestamp;
 use weft_proto::{SecretOrConfigId, wire};
 
 /// Provides random bits for the ID of a new secret.
-pub(crate) type NewId<'a> = &'a (dyn Fn() -> u128 + Sync);
+pub(crate) type NewId<'a> = &'a dyn Fn() -> u128;
 
 /// Validates the credentials of a request.
 pub fn read(sent: wire::RegistryCredentials) -> Result<Credentials, ApiError> {

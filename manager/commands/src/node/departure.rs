@@ -10,6 +10,7 @@ use weft_proto::command::Change;
 use weft_proto::object::Node;
 use weft_proto::{NodeId, wire};
 
+/// Removes a node at its own request. The outcome is the warnings about lost data.
 pub fn plan_departure(
     state: &State,
     id: NodeId,

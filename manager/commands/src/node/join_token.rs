@@ -62,8 +62,11 @@ impl TokenRequest {
 }
 
 /// Holds a new token. Its text is returned once and stored nowhere.
+#[expect(missing_debug_implementations, reason = "it holds a secret")]
 pub struct NewToken {
+    /// What the user passes to `weft cluster join`.
     pub text: String,
+    /// What the cluster stores.
     pub token: IssuedToken,
 }
 
@@ -159,10 +162,14 @@ fn all_waiting(state: &State) -> impl Iterator<Item = (&Arc<IssuedToken>, &Pendi
 /// Identifies a node that was accepted or rejected.
 #[derive(Clone, Debug)]
 pub struct DecidedNode {
-    pub(crate) id: NodeId,
+    /// Its ID.
+    pub id: NodeId,
+    /// Host name of the node.
     pub hostname: String,
-    pub(crate) role: Role,
-    pub(crate) token: JoinTokenId,
+    /// Role of the new node.
+    pub role: Role,
+    /// What the cluster stores.
+    pub token: JoinTokenId,
 }
 
 /// Accepts or rejects a waiting node.

@@ -9,6 +9,7 @@ use weft_proto::object::PublicName;
 
 /// Why a name cannot be added, resumed or removed.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum NameError {
     #[error("the cluster does not manage {0}: \"weft dns ls\" lists its names")]
     Unknown(PublicName),

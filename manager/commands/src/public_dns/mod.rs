@@ -30,11 +30,13 @@ const TTLS: RangeInclusive<u32> = 1..=600;
 /// Number of managers that keep a quorum when one dies.
 const REDUNDANT_MANAGERS: usize = 3;
 
+/// Parses a public name.
 pub fn read_name(text: &str) -> Result<PublicName, ApiError> {
     let invalid = |why| ConvertError::new(format!("invalid DNS name \"{text:.80}\": {why}"));
     Ok(text.parse().map_err(invalid)?)
 }
 
+/// Validates a TTL, and returns it in seconds.
 pub fn read_ttl(millis: u64) -> Result<u32, ApiError> {
     let seconds = u32::try_from(millis / 1000).ok();
     seconds
@@ -45,9 +47,13 @@ pub fn read_ttl(millis: u64) -> Result<u32, ApiError> {
 /// A request to make this cluster the owner of a name.
 #[derive(Debug)]
 pub struct Claim {
+    /// The name.
     pub name: PublicName,
-    ttl: Option<u32>,
-    take_over: bool,
+    /// TTL of its records, in seconds.
+    pub ttl: Option<u32>,
+    /// Replaces foreign addresses and marks.
+    pub take_over: bool,
+    /// The name is managed already, and paused.
     pub resumes: bool,
 }
 
@@ -108,6 +114,7 @@ impl Claim {
     }
 }
 
+/// Describes the changes to the records, for the response.
 pub fn describe(
     state: &State,
     choice: &Choice<'_>,
@@ -135,6 +142,7 @@ pub fn describe(
     }
 }
 
+/// Stops managing a name.
 pub fn remove(state: &State, name: &PublicName) -> Result<Decision<()>, ApiError> {
     public_dns::find(state, name).ok_or_else(|| NameError::Unknown(name.clone()))?;
     let changes = public_dns::changes(state, |dns| {
@@ -146,6 +154,7 @@ pub fn remove(state: &State, name: &PublicName) -> Result<Decision<()>, ApiError
     Ok(Decision { changes, outcome: () })
 }
 
+/// Lists the managed names.
 pub fn list(state: &State, now: Timestamp) -> wire::ListDnsNamesResponse {
     let Some(dns) = state.cluster().map(|it| &it.public_dns).filter(|it| !it.names.is_empty())
     else {

@@ -71,6 +71,7 @@ pub fn read(
     Ok(new_secret(id, receiver, &request.url, &request.headers).ok_or_else(too_long)?)
 }
 
+/// Adds a receiver.
 pub fn add(state: &State, secret: &SecretOrConfig) -> Result<Decision<()>, ApiError> {
     feature_gate::check(state, Feature::Notifications)?;
     if secret.receiver.as_deref().is_some_and(Receiver::needs_options) {
@@ -96,6 +97,7 @@ pub fn find<'a>(state: &'a State, name: &str) -> Result<&'a SecretOrConfig, ApiE
     found.map(|(secret, _)| secret).ok_or(ApiError::NoReceiver(name))
 }
 
+/// Removes a receiver.
 pub fn remove(state: &State, name: &str) -> Result<Decision<()>, ApiError> {
     Ok(Decision { changes: vec![Change::remove(find(state, name)?.clone())], outcome: () })
 }

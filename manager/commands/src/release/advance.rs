@@ -24,7 +24,12 @@ use weft_proto::spec::FailureAction;
 
 /// Returns the next transaction; none if the releases can only wait. The outcome is whether it takes
 /// a step in the name of the release's author.
-pub fn advance(state: &State, stack: &Name, seen: &Observed, new_id: NewId<'_>) -> Decision<bool> {
+pub(crate) fn advance(
+    state: &State,
+    stack: &Name,
+    seen: &Observed,
+    new_id: NewId<'_>,
+) -> Decision<bool> {
     let open = state.open_releases(stack.as_str());
     let Some((old, waiting)) = open.split_first() else {
         return Decision { changes: Vec::new(), outcome: false };

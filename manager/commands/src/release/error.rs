@@ -3,7 +3,9 @@
 use crate::error_kind::{Classify, ErrorKind, Rejection};
 use weft_proto::Name;
 
+/// Explains why a request about releases is refused.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum ReleaseError {
     #[error("you are limited to stack {own}, and have no access to stack {stack}")]
     OtherStack { stack: Name, own: Name },

@@ -23,6 +23,7 @@ const QUIET: Duration = Duration::from_secs(3);
 const OUTCOME_KEPT: Duration = Duration::from_secs(30);
 
 /// The releases of a stack, oldest first.
+#[derive(Debug)]
 pub struct History {
     pub(super) stack: Name,
     /// The last one may be a manual change that is not stored yet, with version 0.
@@ -30,6 +31,7 @@ pub struct History {
 }
 
 impl History {
+    /// Reads the history of a stack.
     pub fn of(state: &State, stack: &Name, now: Timestamp) -> History {
         History::with_services(state, stack, &members::of_stack(state, stack), now)
     }

@@ -11,6 +11,7 @@ use weft_proto::object::{
 use weft_proto::spec::{RestartCondition, ServiceSpec};
 use weft_proto::{Name, wire};
 
+/// Describes a release for clients.
 pub fn release(
     state: &State,
     history: &History,

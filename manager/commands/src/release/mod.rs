@@ -2,11 +2,12 @@
 //!
 //! `submit` and `rollback` make a release. On the leader, `advance` decides its next transaction:
 //! `step` writes one service as its author would, and `verdict` says whether that service works.
-//! All of them are pure; `handlers` and `leader_loop` commit what they decide.
+//! `requests` has the entry points for users, and `controller::releases` that of the leader.
 
-pub mod advance;
+pub(crate) mod advance;
 pub mod commands;
 pub mod error;
+pub(crate) mod error_rate;
 pub mod history;
 pub mod listing;
 pub mod members;
@@ -14,6 +15,6 @@ mod pacing;
 pub mod requests;
 pub mod rollback;
 mod start;
-pub mod step;
-pub mod submit;
+mod step;
+mod submit;
 pub mod verdict;

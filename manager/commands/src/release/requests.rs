@@ -1,17 +1,27 @@
 //! Decides the requests that create releases.
 
 use crate::error::ApiError;
+use crate::feature_gate;
+use crate::image::registry_login;
+use crate::image::registry_login::NewId;
 use crate::release::error::ReleaseError;
+use crate::release::history::History;
+use crate::release::step::Writer;
+use crate::release::verdict::Observed;
+use crate::release::{listing, rollback, submit};
 use std::sync::Arc;
+use std::time::Duration;
 use weft_core::caller::Scope;
 use weft_core::store::State;
-use weft_proto::Name;
+use weft_core::transaction::Decision;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::{Author, StackRelease};
+use weft_proto::object::{Author, Data, Feature, ReleaseSource, StackRelease};
+use weft_proto::time::Timestamp;
+use weft_proto::{Name, wire};
 
 /// Maximum length of a message, in characters. Pipelines pass whole commit messages, so a longer one
 /// is cut and not refused.
-pub const MAX_MESSAGE: usize = 1000;
+const MAX_MESSAGE: usize = 1000;
 
 /// Reads the name of a stack that the caller may see.
 pub fn stack(name: &str, scope: &Scope) -> Result<Name, ApiError> {
@@ -23,6 +33,7 @@ pub fn stack(name: &str, scope: &Scope) -> Result<Name, ApiError> {
     }
 }
 
+/// Returns the name of the caller, as a history shows it.
 pub fn caller_name(state: &State, scope: &Scope) -> String {
     match scope.author() {
         Some(Author::User(id)) => {
@@ -41,4 +52,103 @@ pub fn submitted_by<'a>(
     let own =
         state.releases_of(stack.as_str()).into_iter().find(|it| it.source.request_id == request_id);
     own.or_else(|| state.open_releases(stack.as_str()).pop())
+}
+
+/// A request for a new release of a stack.
+#[derive(Debug)]
+pub struct NewRelease<'a> {
+    scope: &'a Scope,
+    /// The stack.
+    pub stack: Name,
+    source: ReleaseSource,
+}
+
+impl<'a> NewRelease<'a> {
+    /// Checks that the caller may deploy the stack, and that the managers know releases.
+    pub fn read(
+        state: &State,
+        scope: &'a Scope,
+        name: &str,
+        message: &str,
+        request_id: &str,
+        now: Timestamp,
+    ) -> Result<Self, ApiError> {
+        let stack = stack(name, scope)?;
+        feature_gate::check(state, Feature::Releases)?;
+        let source = ReleaseSource {
+            author: scope.author(),
+            author_name: caller_name(state, scope),
+            at: now,
+            message: message.chars().take(MAX_MESSAGE).collect(),
+            commit: String::new(),
+            request_id: request_id.to_owned(),
+        };
+        Ok(NewRelease { scope, stack, source })
+    }
+
+    /// Queues a deployment, with the registry login that was sent for each service.
+    pub fn deploy(
+        &self,
+        state: &State,
+        request: &wire::SubmitReleaseRequest,
+        logins: &[Option<Data>],
+        seen: &Observed,
+        new_id: NewId<'_>,
+    ) -> Result<Decision<Deployed>, ApiError> {
+        let writer = Writer { scope: self.scope, now: seen.now, new_id };
+        let history = History::of(state, &self.stack, seen.now);
+        let mut source = self.source.clone();
+        source.at = source.at.before(Duration::from_millis(request.age_ms));
+        source.commit = request.commit.chars().take(MAX_MESSAGE).collect();
+        let mut release = submit::read(state, writer, &history, request, source)?;
+        let mut dry_run = submit::dry_run(state, writer, &mut release)?;
+        submit::check_not_overtaken(&history, &release, request.newest_seen.unwrap_or(u64::MAX))?;
+        let mut changes = submit::store_logins(state, writer, &release, &dry_run, logins)?;
+        let queued = submit::enqueue(state, &history, release, &dry_run, seen)?;
+        if logins.iter().any(Option::is_some) {
+            dry_run.warnings.extend(registry_login::not_stored_warning(state));
+        }
+        let is_new = !queued.changes.is_empty();
+        changes.extend(queued.changes);
+        let outcome = Deployed { number: queued.outcome, is_new, warnings: dry_run.warnings };
+        Ok(Decision { changes, outcome })
+    }
+
+    /// Queues a return to an earlier release.
+    pub fn roll_back(
+        &self,
+        state: &State,
+        request: &wire::RollbackStackRequest,
+        seen: &Observed,
+        new_id: NewId<'_>,
+    ) -> Result<Decision<wire::RollbackStackResponse>, ApiError> {
+        let writer = Writer { scope: self.scope, now: seen.now, new_id };
+        let history = History::of(state, &self.stack, seen.now);
+        let target = rollback::target(&history, request.to)?;
+        let mut release = rollback::release(state, &history, target, self.source.clone())?;
+        release.force = request.force;
+        let dry_run = submit::dry_run(state, writer, &mut release)?;
+        let queued = match request.dry_run {
+            true => Decision { changes: Vec::new(), outcome: 0 },
+            false => submit::enqueue(state, &history, release, &dry_run, seen)?,
+        };
+        let outcome = wire::RollbackStackResponse {
+            number: queued.outcome,
+            to: target.number,
+            changes: listing::changes(&dry_run.taken),
+            warnings: [rollback::warnings(state, &history, target), dry_run.warnings].concat(),
+        };
+        Ok(Decision { changes: queued.changes, outcome })
+    }
+}
+
+/// The outcome of a deployment.
+#[derive(Debug)]
+pub struct Deployed {
+    /// Number of its release; 0 if the stack is up to date.
+    pub number: u64,
+    /// The release was not queued already.
+    pub is_new: bool,
+    /// Warnings for the caller.
+    pub warnings: Vec<String>,
 }

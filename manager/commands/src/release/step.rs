@@ -23,9 +23,9 @@ use weft_proto::{CommandId, ServiceId};
 
 /// Writes services with the rights of a release's author.
 #[derive(Clone, Copy)]
-pub struct Writer<'a> {
+pub(super) struct Writer<'a> {
     pub(super) scope: &'a Scope,
-    pub now: Timestamp,
+    pub(super) now: Timestamp,
     pub(super) new_id: NewId<'a>,
 }
 

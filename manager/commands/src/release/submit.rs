@@ -28,7 +28,7 @@ use weft_proto::{Name, ServiceId, wire};
 const MAX_OPEN: usize = 20;
 
 /// Returns the waiting release that a request describes.
-pub fn read(
+pub(super) fn read(
     state: &State,
     writer: Writer<'_>,
     history: &History,
@@ -104,15 +104,15 @@ fn refused(service: &str, error: ApiError) -> ApiError {
 }
 
 /// What a release would do if its turn came now.
-pub struct DryRun {
+pub(super) struct DryRun {
     /// With all steps taken.
-    pub taken: StackRelease,
+    pub(super) taken: StackRelease,
     pub(super) after: State,
-    pub warnings: Vec<String>,
+    pub(super) warnings: Vec<String>,
 }
 
 /// Takes all steps on a copy of the state, and gives `release` the specs as they were admitted.
-pub fn dry_run(
+pub(super) fn dry_run(
     state: &State,
     writer: Writer<'_>,
     release: &mut StackRelease,
@@ -154,7 +154,7 @@ pub fn dry_run(
 }
 
 /// Stores the registry logins that came with the services of a release, in their order.
-pub fn store_logins(
+pub(super) fn store_logins(
     state: &State,
     writer: Writer<'_>,
     release: &StackRelease,
@@ -181,7 +181,7 @@ pub fn store_logins(
 
 /// Refuses a release that would replace what a later command has deployed since `newest_seen`: the
 /// pipeline of an older commit may take longer to build.
-pub fn check_not_overtaken(
+pub(super) fn check_not_overtaken(
     history: &History,
     release: &StackRelease,
     newest_seen: u64,
@@ -202,7 +202,7 @@ pub fn check_not_overtaken(
 }
 
 /// Stores a release. The outcome is the number of the one to watch; 0 if there is nothing to do.
-pub fn enqueue(
+pub(super) fn enqueue(
     state: &State,
     history: &History,
     release: StackRelease,

@@ -34,11 +34,19 @@ const SHORT_LIFE: Duration = Duration::from_secs(2 * 60);
 /// What a verdict depends on besides the state.
 #[derive(Debug, Default)]
 pub struct Observed {
+    /// The time.
     pub now: Timestamp,
     /// The revision that each node's kernel has applied, if that is known.
-    pub(super) applied: Option<BTreeMap<NodeId, u64>>,
+    pub(crate) applied: Option<BTreeMap<NodeId, u64>>,
     /// Services whose new tasks answer with errors, and how many.
-    pub(super) error_rates: BTreeMap<ServiceId, String>,
+    pub(crate) error_rates: BTreeMap<ServiceId, String>,
+}
+
+impl Observed {
+    /// Returns observations without error rates.
+    pub fn at(now: Timestamp, applied: Option<BTreeMap<NodeId, u64>>) -> Self {
+        Observed { now, applied, error_rates: BTreeMap::new() }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

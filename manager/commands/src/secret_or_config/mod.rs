@@ -218,6 +218,7 @@ pub(crate) fn template(
 /// Holds the outcome of an update.
 #[derive(Debug)]
 pub struct Updated {
+    /// The object after the update.
     pub secret_or_config: SecretOrConfig,
     /// Names of the services that are updated with it, as far as the caller may see them.
     pub services: Vec<String>,

@@ -1,5 +1,10 @@
 //! Tests commands and controllers together.
 
-mod data_life;
 mod equivalent_specs;
 mod labels;
+mod releases;
+mod root_rotation;
+mod seeds;
+mod updates;
+mod volume_jobs;
+mod world;

@@ -18,6 +18,7 @@ use weft_proto::object::{
 use weft_proto::time::Timestamp;
 use weft_proto::{BackupTargetId, SecretText, wire};
 
+/// Finds a target.
 pub fn find<'a>(state: &'a State, name: &str) -> Result<&'a BackupTarget, ApiError> {
     let missing =
         || format!("there is no backup target {name:?}: \"weft backup target ls\" lists them");
@@ -87,6 +88,7 @@ fn other_defaults(state: &State, target: &BackupTarget) -> Vec<Change> {
     others.map(|it| Change::update(BackupTarget { is_default: false, ..(**it).clone() })).collect()
 }
 
+/// Changes the settings of a target.
 pub fn update(
     state: &State,
     request: &wire::UpdateBackupTargetRequest,

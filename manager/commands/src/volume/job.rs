@@ -196,6 +196,7 @@ fn hostname(state: &State, node: Option<NodeId>) -> String {
     node.and_then(|id| state.node(id)).map(|it| it.description.hostname.clone()).unwrap_or_default()
 }
 
+/// Describes a job for a caller.
 pub fn listing(state: &State, scope: &Scope, job: &VolumeJob, now: Timestamp) -> wire::JobListing {
     let restart = volume_jobs::restart(state, job, now);
     let mut shown = VolumeJob { error: redacted(scope, &job.error), ..job.clone() };

@@ -51,7 +51,7 @@ impl Admitted {
 }
 
 /// Tests of the control loops have no caller.
-#[cfg(test)]
+#[cfg(any(test, feature = "test-util"))]
 impl From<ServiceSpec> for Admitted {
     fn from(spec: ServiceSpec) -> Self {
         Admitted(spec)

@@ -121,6 +121,11 @@ pub fn in_use(state: &State) -> BTreeSet<ImageId> {
     specs.filter_map(|spec| record_of(spec.image.as_ref()?)).collect()
 }
 
+/// Changes whenever a record does.
+pub fn fingerprint(state: &State) -> (usize, Option<u64>) {
+    (state.images().count(), state.images().map(|image| image.meta.version).max())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

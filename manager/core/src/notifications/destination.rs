@@ -93,8 +93,10 @@ pub fn parse_header(text: &str) -> Result<(HeaderName, HeaderValue), &'static st
 /// Where and how the messages of a receiver are sent.
 #[derive(Clone, Debug)]
 pub struct Destination {
+    /// The URL, which may contain a token.
     pub url: SecretText,
     pub(super) headers: http::HeaderMap,
+    /// The format of messages.
     pub format: MessageFormat,
     pub(super) options: ReceiverOptions,
 }

@@ -21,6 +21,7 @@ const MAX_MAILBOX: usize = 320;
 
 /// How the connection to a mail server is protected. None falls back to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names describe the variants")]
 pub enum Encryption {
     Tls,
     StartTls,
@@ -30,9 +31,13 @@ pub enum Encryption {
 /// A server that takes emails.
 #[derive(Debug)]
 pub struct MailServer {
+    /// Name or address of the server.
     pub host: String,
+    /// Its port.
     pub port: u16,
+    /// How the connection is encrypted.
     pub encryption: Encryption,
+    /// User name and password.
     pub login: Option<(String, SecretText)>,
 }
 

@@ -17,6 +17,7 @@ pub const LOG_LINES: u8 = 10;
 /// What is sent at once: one notification, or a burst of them.
 #[derive(Debug)]
 pub struct Message {
+    /// The most important notification.
     pub first: Notification,
     pub(super) others: Vec<Notification>,
     /// Last lines of tasks, by the key of the problem that they explain.
@@ -46,11 +47,13 @@ impl Text {
 }
 
 impl Message {
+    /// Creates a message with one notification.
     pub fn new(state: &State, first: Notification) -> Message {
         let (cluster, console) = (state.cluster().cloned(), console_url(state));
         Message { first, others: Vec::new(), logs: BTreeMap::new(), cluster, console }
     }
 
+    /// Returns its notifications.
     pub fn all(&self) -> impl Iterator<Item = &Notification> {
         [&self.first].into_iter().chain(&self.others)
     }

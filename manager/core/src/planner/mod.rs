@@ -144,9 +144,6 @@ mod growth_tests;
 mod data_tests;
 
 #[cfg(test)]
-mod update_tests;
-
-#[cfg(test)]
 mod ingress_tests;
 
 #[cfg(test)]

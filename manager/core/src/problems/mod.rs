@@ -17,6 +17,5 @@ mod timeline;
 pub use observations::Observations;
 pub use problem::Problem;
 pub use rules::{find, is_muted_by_label, no_majority};
-#[cfg(test)]
-pub(crate) use tests::reported_titles;
+
 pub use timeline::Timeline;

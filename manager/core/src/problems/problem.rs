@@ -19,7 +19,9 @@ pub struct Problem {
     pub key: String,
     /// A string, since the leader may be of a newer release.
     pub cause: String,
+    /// How urgent it is.
     pub severity: Severity,
+    /// What it is about.
     pub object: wire::ObjectRef,
     pub(crate) title: String,
     pub(super) evidence: Vec<String>,

@@ -29,6 +29,7 @@ pub fn active(state: &State) -> impl Iterator<Item = (&PublicName, &ManagedName)
     names(state).filter(|(_, managed)| managed.pause.is_none())
 }
 
+/// Finds a managed name.
 pub fn find<'a>(state: &'a State, name: &PublicName) -> Option<&'a ManagedName> {
     state.cluster()?.public_dns.names.get(name)
 }

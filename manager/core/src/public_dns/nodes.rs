@@ -28,8 +28,11 @@ const LABEL: &str = KnownLabel::PublicAddr.key();
 /// A node, and whether names list it.
 #[derive(Debug)]
 pub struct Candidate<'a> {
+    /// The node.
     pub node: &'a Node,
+    /// Its public addresses.
     pub addresses: Vec<IpAddr>,
+    /// Why it is left out, if it is.
     pub omission: Option<Omission>,
 }
 

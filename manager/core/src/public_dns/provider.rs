@@ -10,6 +10,7 @@ use weft_proto::object::PublicName;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct DnsError {
+    /// What went wrong.
     pub text: String,
     /// The provider does not accept the credentials.
     pub refused: bool,
@@ -18,10 +19,12 @@ pub struct DnsError {
 }
 
 impl DnsError {
+    /// Creates an error that may be retried at once.
     pub fn new(text: String) -> Self {
         Self { text, refused: false, retry_after: Duration::ZERO }
     }
 
+    /// Creates the error for a name that is a CNAME.
     pub fn alias(name: &PublicName) -> Self {
         Self::new(format!(
             "a CNAME record answers for {name}: delete it, or add the name that it points to"
@@ -34,7 +37,8 @@ const MARK_PREFIX: &str = "weft-owner=";
 /// The TXT record that says which cluster manages a name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Mark {
-    pub(crate) owner: String,
+    /// ID of the cluster, or of its recovery.
+    pub owner: String,
     /// Grows with each write of the mark, so that a name server can refuse an outdated update.
     pub serial: u64,
 }
@@ -66,9 +70,11 @@ impl fmt::Display for Mark {
 /// What a provider has for a name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Records {
+    /// The A and AAAA records.
     pub addresses: BTreeSet<IpAddr>,
     /// The longest time in seconds for which a client may cache one of them.
     pub ttl: u32,
+    /// The marks of the clusters that claim the name.
     pub marks: BTreeSet<Mark>,
     /// Clients get the addresses of the provider's proxy instead.
     pub proxied: bool,
@@ -79,9 +85,11 @@ pub struct Records {
 /// What a name is to have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Update {
+    /// The A and AAAA records.
     pub addresses: BTreeSet<IpAddr>,
     /// In seconds.
     pub ttl: u32,
+    /// This cluster's mark.
     pub mark: Mark,
     /// The mark is written even where it cannot guard the update.
     pub claims: bool,

@@ -20,6 +20,7 @@ const FIRST_CHECK: Duration = Duration::from_secs(1);
 
 /// What the leader does about the records that it has found.
 #[derive(Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names describe the variants")]
 pub enum Step {
     Keep,
     Write(Update),
@@ -50,10 +51,12 @@ fn owner(state: &State) -> String {
     })
 }
 
+/// Checks whether the records have the mark of another cluster.
 pub fn has_other_owner(state: &State, found: &Records) -> bool {
     found.marks.iter().any(|mark| mark.owner != owner(state))
 }
 
+/// Returns the mark for this cluster's next write.
 pub fn next_mark(state: &State, found: &Records) -> Mark {
     let last = found.marks.iter().map(|mark| mark.serial).max().unwrap_or(0);
     Mark { owner: owner(state), serial: last.wrapping_add(1) }

@@ -30,8 +30,6 @@ mod restore;
 mod round;
 mod schedule;
 mod start;
-#[cfg(test)]
-mod tests;
 mod volume_labels;
 
 pub use crate::volume_jobs::former_data::Present;

@@ -3,19 +3,16 @@
 
 use crate::api::control_service::ControlService;
 use crate::registries::RegistryError;
-use std::fmt;
-use weft_commands::image::digest::{FoundImage, keep_digest, unresolved};
+use weft_commands::image::digest::{keep_digest, unresolved};
 use weft_commands::image::registry_login;
 use weft_core::admission;
 use weft_core::caller::Scope;
 use weft_core::images::lookup_and_expiry::Visible;
 use weft_core::images::registry_logins;
 use weft_core::store::State;
-use weft_proto::login::{Credentials, Login, LoginOwner, LoginScope};
-use weft_proto::object::{Data, StoredImage};
-use weft_proto::spec::{
-    Digest, Image, ImageRef, PullPolicy, STACK_LABEL, ServiceSpec, TaskSpec, stack_of,
-};
+use weft_proto::login::{Login, LoginOwner, LoginScope};
+use weft_proto::object::Data;
+use weft_proto::spec::{Image, ImageRef, STACK_LABEL, ServiceSpec, TaskSpec, stack_of};
 use weft_proto::wire;
 
 impl ControlService {

@@ -10,7 +10,7 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
 use std::time::Duration;
 use tokio::time::timeout;
-use tonic::{Request, Status};
+use tonic::Status;
 use weft_commands::error::ApiError;
 use weft_commands::image::push;
 use weft_commands::image::push::{Layers, Push, Uploader};

@@ -15,7 +15,7 @@ const FAILURE_WINDOW: Duration = Duration::from_secs(60);
 
 /// Registries that timed out, and when.
 #[derive(Debug, Default)]
-pub(in crate::api) struct RegistryTimeouts(Mutex<BTreeMap<String, Instant>>);
+pub(crate) struct RegistryTimeouts(Mutex<BTreeMap<String, Instant>>);
 
 impl RegistryTimeouts {
     /// Awaits a registry's response; `None` on timeout.

@@ -1,6 +1,5 @@
 //! Joins the nodes' measurements with the state: names, reservations, limits and sums. Pure.
 
-pub(super) mod error_rate;
 pub(super) mod handlers;
 
 use std::collections::{BTreeMap, BTreeSet};

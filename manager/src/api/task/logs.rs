@@ -7,7 +7,7 @@ use futures::StreamExt;
 use weft_commands::error::ApiError;
 use weft_commands::lookup::TargetError;
 use weft_commands::release::requests;
-use weft_commands::{feature_gate, lookup, release, task};
+use weft_commands::{feature_gate, lookup, task};
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::convert::ConvertError;

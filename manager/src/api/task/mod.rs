@@ -12,12 +12,10 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
 use tonic::Status;
-use tonic::metadata::MetadataValue;
 use weft_commands::error::ApiError;
 use weft_commands::{lookup, node, task};
 use weft_core::caller::Scope;
 use weft_proto::log_order::without_past_end;
-use weft_proto::log_pattern::SEARCH_HEADER;
 use weft_proto::time::Timestamp;
 use weft_proto::{TaskId, wire};
 

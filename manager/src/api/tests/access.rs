@@ -39,7 +39,7 @@ fn bed() -> TestBed {
     let sessions = Arc::new(SessionRegistry::default());
     let broker = AccessBroker::new(Arc::clone(&sessions));
     let access = ClusterAccess::new(broker.clone(), Arc::new(FixedPeers::default()));
-    harness.control = harness.control.with_access(access);
+    harness.control.access = Some(access);
     let session = sessions.register(node_id(1), 0);
     TestBed { harness, broker, session }
 }

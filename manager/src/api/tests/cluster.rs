@@ -146,7 +146,7 @@ impl ManagerLocks for OneBehind {
 #[tokio::test]
 async fn autolock_change_reports_lagging_managers() {
     let mut harness = harness(vec![node(1).into(), node(2).into()]);
-    harness.control = harness.control.with_locks(Arc::new(OneBehind));
+    harness.control.locks = Some(Arc::new(OneBehind));
     let request = wire::SetAutolockRequest { autolock: true };
     let response = harness.control.set_autolock(rpc(request)).await;
     assert_eq!(response.unwrap().into_inner().behind, ["n2"]);

@@ -33,7 +33,7 @@ fn digest_of(service: &wire::Service) -> &str {
 async fn digest_changes_only_with_a_new_image_or_replaced_tasks() {
     let mut harness = harness(vec![]);
     let registries = Arc::new(Registries::default());
-    harness.control = harness.control.with_images(Some(registries.clone()));
+    harness.control.images = Some(registries.clone());
     let mut requested = spec(1, &[], &[]);
     let task = requested.task.as_mut().unwrap();
     task.command.clear();
@@ -65,7 +65,7 @@ async fn digest_changes_only_with_a_new_image_or_replaced_tasks() {
 async fn same_image_is_resolved_again_on_request() {
     let mut harness = harness(vec![]);
     let registries = Arc::new(Registries::default());
-    harness.control = harness.control.with_images(Some(registries.clone()));
+    harness.control.images = Some(registries.clone());
     let mut requested = spec(1, &[], &[]);
     let task = requested.task.as_mut().unwrap();
     task.command.clear();
@@ -91,7 +91,7 @@ async fn same_image_is_resolved_again_on_request() {
 async fn a_moved_tag_is_found_without_changing_the_service() {
     let mut harness = harness(vec![]);
     let registries = Arc::new(Registries::default());
-    harness.control = harness.control.with_images(Some(registries.clone()));
+    harness.control.images = Some(registries.clone());
     let [old, new] = ["a", "b"].map(|digit| format!("sha256:{}", digit.repeat(64)));
     let mut requested = spec(1, &[], &[]);
     let task = requested.task.as_mut().unwrap();
@@ -114,7 +114,7 @@ async fn requested_architectures_are_kept_until_the_image_changes() {
     for digest in [None, Some(Digest::of(b"1"))] {
         let mut harness = harness(vec![]);
         let registries = Arc::new(Registries(Mutex::new(digest)));
-        harness.control = harness.control.with_images(Some(registries));
+        harness.control.images = Some(registries);
         let of = |reference: &str| {
             let mut requested = spec(1, &[], &[]);
             let task = requested.task.as_mut().unwrap();

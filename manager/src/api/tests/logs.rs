@@ -1,5 +1,4 @@
 use crate::agents::logs::LogQuery;
-use crate::api::task::logs;
 use crate::api::tests::{Harness, harness, refused, rpc};
 use futures::StreamExt;
 use tonic::{Code, Status};

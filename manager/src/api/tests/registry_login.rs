@@ -244,7 +244,7 @@ impl ImageRegistries for Registry {
 
 fn with_registry() -> Harness {
     let mut harness = harness(vec![]);
-    harness.control = harness.control.with_images(Some(Arc::new(Registry)));
+    harness.control.images = Some(Arc::new(Registry));
     harness
 }
 

@@ -4,6 +4,7 @@ use crate::api::image::put_layer;
 use crate::api::tests::stack_users::{as_user, of_shop};
 use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::blobs::tests::blobs_in;
+use crate::leader::follow_tags::TagChecker;
 use crate::registries::{ImageRegistries, RegistryError};
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
@@ -11,6 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tempfile::TempDir;
 use tonic::{Code, Status};
+use weft_commands::controller::tags;
 use weft_commands::image::digest::FoundImage;
 use weft_core::fixture::{node, service, stack_user};
 use weft_proto::command::Change;
@@ -31,7 +33,7 @@ fn cluster() -> (Harness, TempDir) {
     cluster.settings.strict_access = true;
     harness.fake.write(vec![Change::update(cluster)]);
     let dir = tempfile::tempdir().unwrap();
-    harness.control = harness.control.with_blobs(blobs_in(dir.path(), harness.fake.clone()));
+    harness.control.blobs = Some(blobs_in(dir.path(), harness.fake.clone()));
     (harness, dir)
 }
 
@@ -112,8 +114,25 @@ impl Harness {
                 if is_rollback { UpdateState::RollbackCompleted } else { UpdateState::Completed };
             self.fake.write(vec![Change::update(service)]);
         }
-        self.control.check_tags(&mut BTreeMap::new()).await;
+        self.check_tags().await;
         self.only_service().spec.task.image.as_ref().unwrap().digest.clone()
+    }
+
+    async fn check_tags(&self) {
+        let checker = TagChecker { registries: self.control.images.as_deref(), entropy: &|| 0 };
+        for (source, followers) in checker.due(&self.fake.view(), &mut BTreeMap::new()) {
+            let (followers, found) = checker.check(source, followers).await;
+            for (service, image) in followers {
+                let update = tags::decide(
+                    &self.fake.view(),
+                    service.id,
+                    &image.reference,
+                    &found,
+                    self.control.now(),
+                );
+                update.into_iter().for_each(|update| _ = self.fake.write(update.changes));
+            }
+        }
     }
 }
 
@@ -258,7 +277,7 @@ fn following(image: &str, interval: &str) -> wire::ServiceSpec {
 async fn a_moved_tag_is_deployed_once_and_a_silent_registry_changes_nothing() {
     let (mut harness, _dir) = cluster();
     let registry = Arc::new(Registry::default());
-    harness.control = harness.control.with_images(Some(registry.clone()));
+    harness.control.images = Some(registry.clone());
     let [one, two, three] = ["1", "2", "3"].map(|text| Some(Digest::of(text.as_bytes())));
     let move_to = |digest: &Option<Digest>| registry.tag.lock().clone_from(digest);
     move_to(&one);
@@ -269,7 +288,7 @@ async fn a_moved_tag_is_deployed_once_and_a_silent_registry_changes_nothing() {
     move_to(&two);
     assert_eq!(harness.follow().await, two);
     move_to(&three);
-    harness.control.check_tags(&mut BTreeMap::new()).await;
+    harness.check_tags().await;
     assert_eq!(harness.only_service().followed.unwrap().digest, two, "not during an update");
     move_to(&two);
     harness.follow().await;
@@ -299,7 +318,7 @@ async fn a_pushed_image_is_followed_without_a_registry() {
 async fn following_changes_to_a_pushed_image_and_back_to_the_registry() {
     let (mut harness, _dir) = cluster();
     let registry = Arc::new(Registry::default());
-    harness.control = harness.control.with_images(Some(registry.clone()));
+    harness.control.images = Some(registry.clone());
     *registry.tag.lock() = Some(Digest::of(b"1"));
     harness.create(following("app:stable", "5m")).await.unwrap();
     let (fix, _) = harness.push("app:stable", "", &["fix"]).await;

@@ -10,7 +10,7 @@ use weft_proto::command::{Change, Conflict, ConflictKind};
 
 /// Maximum attempts of one transaction. Each conflict means that another writer made progress;
 /// eight in a row mean that the object is written continuously.
-const MAX_ATTEMPTS: u32 = 8;
+pub(crate) const MAX_ATTEMPTS: u32 = 8;
 /// The same for conflicts about a number, address or port: when many callers choose at once, only
 /// one succeeds each time and all others choose again.
 const MAX_ALLOCATION_ATTEMPTS: u32 = 64;

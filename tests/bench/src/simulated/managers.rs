@@ -14,9 +14,8 @@ use tokio_stream::wrappers::UnixListenerStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
-use weft_manager::acme::http_client::NoAuthorities;
 use weft_manager::consensus::StoreMachine;
-use weft_manager::leader::{ControlLoops, Liveness, LoopCounts, NoMachines};
+use weft_manager::run::{Assembly, AssemblyConfig};
 use weft_manager::store::Store;
 use weft_proto::command::{Change, Command, CommandResult};
 use weft_proto::convert::decode_result;
@@ -40,7 +39,7 @@ pub(crate) struct Managers {
 struct One {
     raft: RaftNode,
     store: Arc<Store>,
-    liveness: Arc<Liveness>,
+    assembly: Assembly,
 }
 
 /// Connects to members by their sockets.
@@ -95,7 +94,7 @@ impl Managers {
     }
 
     async fn add(&mut self, dir: &Path, cluster: ClusterId, number: u16) -> anyhow::Result<()> {
-        let sockets = Sockets(dir.to_owned());
+        let sockets = Arc::new(Sockets(dir.to_owned()));
         let me = Member {
             raft_id: RaftId(number.into()),
             node_id: NodeId::from_entropy(number.into()),
@@ -105,29 +104,22 @@ impl Managers {
         let store = Arc::new(Store::default());
         let config = RaftConfig::new(me, cluster, dir.join(number.to_string()));
         let machine = Arc::new(StoreMachine::new(store.clone()));
-        let raft = RaftNode::start(config, machine, Arc::new(sockets)).await?;
+        let raft = RaftNode::start(config, machine, sockets.clone()).await?;
+        let entropy = Arc::new(rand::random::<u128>);
+        let mut config =
+            AssemblyConfig::isolated(&raft, &store, sockets, Arc::new(SystemClock), entropy, dir);
+        config.stop = self.stop.clone();
+        let assembly = Assembly::start(config);
         let stop = self.stop.clone().cancelled_owned();
         let serving = tonic::transport::Server::builder()
-            .add_service(raft.service())
+            .add_routes(assembly.services.clone())
             .serve_with_incoming_shutdown(UnixListenerStream::new(listener), stop);
         self.tasks.spawn(async move {
             if let Err(error) = serving.await {
                 eprintln!("a simulated manager's server failed: {error}");
             }
         });
-        let liveness = Arc::new(Liveness::default());
-        let loops = ControlLoops {
-            raft: raft.clone(),
-            store: store.clone(),
-            liveness: liveness.clone(),
-            machines: Arc::new(NoMachines),
-            authorities: Arc::new(NoAuthorities),
-            clock: Arc::new(SystemClock),
-            entropy: Arc::new(rand::random::<u128>),
-            counts: LoopCounts::default(),
-        };
-        self.tasks.spawn(loops.run(self.stop.clone()));
-        self.members.push(One { raft, store, liveness });
+        self.members.push(One { raft, store, assembly });
         Ok(())
     }
 
@@ -157,7 +149,7 @@ impl Managers {
     /// Notifies all managers that these nodes sent a heartbeat.
     pub(crate) fn heard(&self, nodes: &[wire::Heard]) {
         for member in &self.members {
-            member.liveness.heard(nodes, Instant::now());
+            member.assembly.liveness().heard(nodes, Instant::now());
         }
     }
 

@@ -54,3 +54,9 @@ fn a_diverging_replica_is_found() {
 fn ignored_version_preconditions_are_found() {
     found(InjectedBug::IgnoresVersions, &[Fault::Isolate, Fault::Transfer]);
 }
+
+#[test]
+fn a_release_that_never_ends_is_found() {
+    let violation = found(InjectedBug::NoReleases, &[Fault::KillLeader]);
+    assert!(violation.contains("release"), "{violation}");
+}

@@ -1,9 +1,8 @@
 //! Tests which certificates are ordered and when, and what is remembered of an attempt.
 
 use super::*;
-use crate::fixture::*;
+use crate::fixture::{reported_titles, *};
 use crate::http_routing::{certificate_secret, wanted};
-use crate::problems::reported_titles;
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;

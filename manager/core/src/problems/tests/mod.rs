@@ -20,12 +20,6 @@ fn at(seconds: i64) -> Timestamp {
     Timestamp::from_millis(NOW_MS + seconds * 1_000)
 }
 
-/// Returns the titles of the problems that are listed.
-pub(crate) fn reported_titles(state: &State, now: Timestamp) -> Vec<String> {
-    let found = find(state, &Observations::default(), now).into_iter();
-    found.filter(|problem| !problem.inhibited).map(|problem| problem.title).collect()
-}
-
 /// Returns the problems that a receiver of this stack, or of the cluster, would hear of.
 fn reported(objects: Vec<Object>, stack: Option<&str>) -> Vec<Problem> {
     let stack = stack.map(fixture::name);

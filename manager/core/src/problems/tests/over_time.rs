@@ -1,6 +1,7 @@
 //! Tests the rules that depend on how long tasks live, and on requests.
 
 use super::*;
+use crate::fixture::reported_titles;
 use crate::store::apply;
 use TaskState::{Complete, Failed, Pending, Preparing, Running, Starting};
 use std::time::Duration;

@@ -1,0 +1,106 @@
+//! Releases and rollbacks that would give a service other data.
+
+use crate::tests::releases::stack::{plain, request, service};
+use crate::tests::world::World;
+use weft_core::fixture::node;
+use weft_proto::command::Change;
+use weft_proto::object::{Content, Node, Volume};
+use weft_proto::spec::{FailureAction, Mount, MountSource, VolumeSource};
+use weft_proto::wire;
+
+fn mounting(name: &str, command: &str, volumes: &[&str]) -> wire::SubmittedService {
+    let mount = |(at, name): (usize, &&str)| Mount {
+        target: format!("/data{at}"),
+        read_only: false,
+        source: MountSource::Volume(VolumeSource {
+            name: Some((*name).to_owned()),
+            ..Default::default()
+        }),
+    };
+    service(name, command, |spec| {
+        spec.task.mounts = volumes.iter().enumerate().map(mount).collect();
+        spec.update.failure_action = FailureAction::Rollback;
+    })
+}
+
+impl World {
+    /// Returns one in which `db` runs on volume `old`, and `new` has data too.
+    fn with_data() -> World {
+        let mut world = World::with(vec![mounting("db", "v1", &["old"]), plain("web", "v1")]);
+        let mut node = Node::clone(world.view().nodes().next().unwrap());
+        for name in ["old", "new"] {
+            node.description.data.copies.entry(name.parse().unwrap()).or_default().content =
+                Content::Data;
+        }
+        world.write(vec![Change::update(node)]);
+        world
+    }
+
+    fn force(&mut self, services: Vec<wire::SubmittedService>) -> String {
+        let forced = wire::SubmitReleaseRequest { force: true, ..request(services) };
+        let number = self.submit(forced).unwrap();
+        self.outcome(number)
+    }
+
+    fn has_new_volume(&self) -> bool {
+        let source = self.service_named("db").spec.task.mounts[0].source.clone();
+        matches!(source, MountSource::Volume(it) if it.name.as_deref() == Some("new"))
+    }
+}
+
+#[test]
+fn no_automatic_rollback_leaves_a_volume_that_a_task_has_run_on() {
+    for (db, web) in [("v2", "v2 3 1"), ("v2", "v2 missing"), ("v2 3 1", "v1")] {
+        let mut world = World::with_data();
+        let end = world.force(vec![mounting("db", db, &["new"]), plain("web", web)]);
+        assert!(end == "paused" && world.has_new_volume(), "{db}, {web}: {end}");
+        let reason = world.release(2).reason;
+        assert!(reason.contains("/data0 gets volume old instead of volume new"), "{reason}");
+    }
+}
+
+#[test]
+fn a_release_whose_task_never_ran_on_the_new_volume_is_rolled_back() {
+    let mut world = World::with_data();
+    let end = world.force(vec![mounting("db", "v2 missing", &["new"])]);
+    assert!(end == "rolled-back" && !world.has_new_volume(), "{end}");
+}
+
+#[test]
+fn only_safe_deploys_refuse_another_volume() {
+    let mut world = World::with_data();
+    let renamed = || vec![mounting("db", "v1", &["new"])];
+    let refusal = world.submit(request(renamed())).unwrap_err();
+    assert!(refusal.message().contains("gets volume new instead of volume old"), "{refusal}");
+    world.configure(wire::UpdateClusterRequest { safe_deploys: Some(false), ..Default::default() });
+    assert_eq!(world.deploy(renamed()), "succeeded");
+    let warnings = world.roll_back_to(1).unwrap().warnings.join("\n");
+    assert!(warnings.contains("gets volume old instead of volume new"), "{warnings}");
+}
+
+#[test]
+fn a_rollback_to_a_removed_volume_is_refused() {
+    let mut world = World::with_data();
+    assert_eq!(world.force(vec![mounting("db", "v2", &[])]), "succeeded");
+    let old = Volume::clone(world.view().volume_named("old").unwrap());
+    world.write(vec![Change::remove(old)]);
+    let refusal = world.roll_back_to(1).unwrap_err();
+    assert!(refusal.message().contains("volume old no longer exists"), "{refusal}");
+}
+
+#[test]
+fn a_service_that_is_yet_to_be_written_keeps_its_group_together() {
+    let mut world = World::with_node(vec![node(2).into(), node(3).into()]);
+    let after = ["back", "front"].map(|name| wire::StepDependency {
+        service: name.to_owned(),
+        waits: true,
+        required: true,
+    });
+    let proxy =
+        wire::SubmittedService { after: after.to_vec(), ..mounting("proxy", "v1", &["va", "vb"]) };
+    let services = vec![mounting("back", "v1", &["va"]), mounting("front", "v1", &["vb"]), proxy];
+    world.submit(request(services)).unwrap();
+    world.pass(3);
+    let nodes: Vec<_> = world.view().tasks().map(|task| task.node.unwrap()).collect();
+    assert!(nodes.len() >= 2 && nodes.iter().all(|node| *node == nodes[0]), "{nodes:?}");
+}

@@ -1,0 +1,158 @@
+//! What the history has, and where a rollback leads.
+
+use super::stack::refused;
+use crate::error_kind::ErrorKind;
+use crate::tests::releases::stack::{plain, request, service};
+use crate::tests::world::World;
+use crate::{image, secret_or_config};
+use weft_core::caller::Scope;
+use weft_core::fixture::{file, secret, stored_image};
+use weft_core::images::lookup_and_expiry;
+use weft_proto::command::Change;
+use weft_proto::object::{Data, StoredImage};
+use weft_proto::spec::{Image, Mode, TaskSpec};
+use weft_proto::time::Timestamp;
+use weft_proto::wire::update_release_request::Action;
+use weft_proto::{ServiceId, wire};
+
+#[test]
+fn rolling_back_again_goes_further_back_and_keeps_the_replicas() {
+    let mut world = World::with(vec![plain("web", "v1"), plain("old", "v1")]);
+    for command in ["v2", "v3 missing", "v4"] {
+        let pruning =
+            wire::SubmitReleaseRequest { prune: true, ..request(vec![plain("web", command)]) };
+        let number = world.submit(pruning).unwrap();
+        world.outcome(number);
+    }
+    world.update_service("web", |spec| spec.task.force_update += 1);
+    world.update_service("web", |spec| spec.mode = Mode::Replicated { replicas: 2 });
+    world.pass(15);
+    assert_eq!(world.history().len(), 4, "a restart and a scaling are no releases");
+    refused(world.roll_back_to(3), ErrorKind::FailedPrecondition, &["has not succeeded"]);
+    world.roll_back_to(0).unwrap();
+    assert_eq!(world.running(), "web:v2 web:v2");
+    world.roll_back_to(0).unwrap();
+    assert_eq!(world.running(), "old:v1 web:v1 web:v1");
+    refused(world.roll_back_to(0), ErrorKind::FailedPrecondition, &["no earlier"]);
+    world.roll_back_to(4).unwrap();
+    assert_eq!(world.running(), "web:v4 web:v4");
+}
+
+#[test]
+fn a_stack_from_before_releases_keeps_its_tasks_and_can_return_to_them() {
+    let mut world = World::with_node(Vec::new());
+    world.configure(wire::UpdateClusterRequest { safe_deploys: Some(false), ..Default::default() });
+    let spec = plain("web", "v1").spec.unwrap();
+    world
+        .commit(crate::service::create(&world.view(), &Scope::Root, ServiceId::FIRST, &spec))
+        .unwrap();
+    world.pass(10);
+    assert_eq!(world.deploy(vec![plain("web", "v1")]), "up to date");
+    assert_eq!(world.view().releases().count(), 0, "a downgrade is still possible");
+    world.deploy(vec![plain("web", "v2")]);
+    world.roll_back_to(0).unwrap();
+    assert_eq!(world.running(), "web:v1");
+}
+
+#[test]
+fn changes_to_single_services_are_in_the_history_without_their_values() {
+    let mut world = World::with(vec![plain("web", "v1"), plain("worker", "v1")]);
+    world.update_service("web", |spec| spec.task.env = vec!["PW=hunter2".to_owned()]);
+    world.pass(15);
+    world.write(vec![Change::remove(world.service_named("worker"))]);
+    world.pass(15);
+    let history = world.history();
+    assert_eq!(
+        Vec::from_iter(history.iter().map(|it| it.kind.as_str())),
+        ["deploy", "manual", "manual"]
+    );
+    assert_eq!(history[1].changes[0].keys, ["environment.PW (new)"]);
+    assert!(!format!("{history:?}").contains("hunter2"));
+    assert_eq!(world.roll_back_to(0).unwrap().to, 2);
+    assert_eq!(world.running(), "web:v1 worker:v1");
+
+    world.write(["web", "worker"].map(|name| Change::remove(world.service_named(name))).into());
+    world.pass(2);
+    assert_eq!(world.history(), [], "it ends with the stack");
+}
+
+#[test]
+fn kept_releases_keep_their_secrets_until_they_expire_or_are_forgotten() {
+    let password = secret(1, 1);
+    let mut world = World::with_node(vec![password.clone().into()]);
+    world.configure(wire::UpdateClusterRequest { release_history: Some(4), ..Default::default() });
+    let versions = |world: &World| {
+        Vec::from_iter(world.view().secret_or_config(password.id).unwrap().versions.keys().copied())
+    };
+    for version in 2..=7_u8 {
+        let (data, deferred) = (Data::new(vec![version]), ["web".to_owned()]);
+        let update = secret_or_config::update(
+            &world.view(),
+            &Scope::Root,
+            password.kind,
+            "pw1",
+            &data,
+            &deferred,
+        );
+        world.commit(update).unwrap();
+        world.deploy(vec![service("web", "v1", |spec| {
+            spec.task.files = vec![file(&password, version.into())]
+        })]);
+    }
+    assert_eq!(versions(&world), [4, 5, 6, 7]);
+    refused(world.command(Action::Forget, 6), ErrorKind::FailedPrecondition, &["current"]);
+    world.command(Action::Forget, 3).unwrap();
+    world.roll_back_to(4).unwrap();
+    assert_eq!(world.service_named("web").spec.task.files[0].version, 5);
+    assert_eq!(versions(&world), [5, 6, 7]);
+
+    world.deploy(vec![plain("web", "v2")]);
+    world
+        .commit(secret_or_config::remove(&world.view(), &Scope::Root, password.kind, "pw1"))
+        .unwrap();
+    refused(
+        world.roll_back_to(0),
+        ErrorKind::FailedPrecondition,
+        &["secret pw1 of service web was removed"],
+    );
+}
+
+#[test]
+fn failed_releases_do_not_push_the_last_good_one_out() {
+    let mut world = World::with(vec![plain("web", "v1")]);
+    world.configure(wire::UpdateClusterRequest {
+        release_history: Some(2),
+        safe_deploys: Some(false),
+        ..Default::default()
+    });
+    for version in 2..6 {
+        world.deploy(vec![plain("web", &format!("v{version} missing"))]);
+    }
+    world.pass(40);
+    assert_eq!(Vec::from_iter(world.history().iter().map(|it| it.number)), [1, 4, 5]);
+    assert_eq!(world.roll_back_to(0).unwrap().to, 1);
+}
+
+#[test]
+fn the_image_of_a_kept_release_neither_expires_nor_is_pruned() {
+    let old = StoredImage {
+        replaced: Some(Timestamp::default()),
+        ..stored_image("app:1", Some("shop"), "a")
+    };
+    let mut world = World::with_node(vec![old.clone().into()]);
+    let image = Image { digest: Some(old.digest.clone()), ..Image::of(old.name.clone()) };
+    let task = TaskSpec { command: vec!["v1".to_owned()], ..TaskSpec::of_image(image) };
+    world.deploy(vec![service("web", "v1", |spec| spec.task = task.into())]);
+    for command in ["v2", "v3"] {
+        world.deploy(vec![plain("web", command)]);
+    }
+    assert!(lookup_and_expiry::unwanted(&world.view()).is_empty());
+    let mut remove = |force| {
+        let request =
+            wire::RemoveImageRequest { target: old.id.to_string(), force, ..Default::default() };
+        world.commit(image::remove(&world.view(), &Scope::Root, &request, world.now()))
+    };
+    refused(remove(false), ErrorKind::FailedPrecondition, &["service web"]);
+    remove(true).unwrap();
+    refused(world.roll_back_to(1), ErrorKind::FailedPrecondition, &["the image of service web"]);
+}

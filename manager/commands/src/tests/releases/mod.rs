@@ -1,0 +1,8 @@
+//! Tests releases, from the request to the tasks that run.
+
+mod data;
+mod history;
+mod outcomes;
+mod pacing;
+mod queue;
+pub(super) mod stack;

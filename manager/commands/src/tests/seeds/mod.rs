@@ -1,0 +1,154 @@
+//! Takes random steps through the whole life of data, with the real controllers and commands, and
+//! simulated nodes and targets. `make data TRIAL=life` does the same on real daemons.
+//!
+//! Tasks append numbered records to their volumes. The checks see only those: on disks, in spare copies
+//! and in snapshots.
+
+mod checks;
+mod operations;
+mod recovery;
+mod releases;
+mod user;
+
+use super::world::leader::Fault;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use user::User;
+
+/// Steps of one seed, which last about half a year.
+const STEPS: usize = 100;
+
+/// What must have happened in a run, lest it pass by doing nothing.
+const EXPECTED: [&str; 21] = [
+    "election",
+    "sick",
+    "succeeded",
+    "rolled-back",
+    "paused",
+    "release",
+    "rollback",
+    "sharer",
+    "left",
+    "resumed",
+    "backup",
+    "restore",
+    "recover",
+    "move",
+    "standby",
+    "expired",
+    "discard",
+    "waited",
+    "rehearsal",
+    "recovery",
+    "asked",
+];
+
+/// Takes the steps of one seed, and returns the first violation.
+fn live(user: &mut User) -> Result<(), String> {
+    let steps = AssertUnwindSafe(|| (0..STEPS).try_for_each(|_| user.mixed_step()));
+    catch_unwind(steps).unwrap_or_else(|panic| {
+        let literal = panic.downcast_ref::<&str>().map(ToString::to_string);
+        Err(literal.or_else(|| panic.downcast_ref().cloned()).unwrap_or_default())
+    })
+}
+
+fn run(seeds: Range<u64>) {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    let mut violations = Vec::new();
+    for seed in seeds {
+        let mut user = User::new(seed);
+        if let Err(violation) = live(&mut user) {
+            println!("{}\nseed {seed}: {violation}", user.world.outside.log.join("\n"));
+            let view = user.world.view();
+            for node in view.nodes() {
+                let (it, state) = (&node.description, node.status.state);
+                println!("{} is {state}, with {:?}", it.hostname, it.data.copies);
+            }
+            println!("lost: {:?}", view.lost_copies());
+            violations.push((seed, violation));
+        }
+        for (what, count) in user.world.outside.counts {
+            *counts.entry(what).or_default() += count;
+        }
+    }
+    assert!(violations.is_empty(), "{violations:#?}");
+    println!("{counts:?}");
+    assert!(EXPECTED.iter().all(|what| counts.contains_key(*what)), "{counts:?}");
+}
+
+#[test]
+fn no_record_is_lost_unless_a_user_gives_it_up() {
+    run(0..10);
+}
+
+#[test]
+fn a_fault_in_any_controller_is_found() {
+    use Fault::{FastClock, IgnoresErrors, IgnoresLag, LostWrites};
+    let faults = [
+        ("tasks", LostWrites, "does not start"),
+        ("drains", LostWrites, "a task may stop"),
+        ("drains", IgnoresLag, "a task may stop"),
+        ("releases", LostWrites, "does not end"),
+        ("releases", FastClock, "release has"),
+        ("releases", IgnoresErrors, "a bad release"),
+        ("histories", LostWrites, "keeps growing"),
+        ("volume-jobs", LostWrites, "a volume job"),
+        ("keys", LostWrites, "a key is used"),
+        ("keys", IgnoresLag, "a key is used"),
+        ("root", LostWrites, "the old root"),
+        ("images", LostWrites, "an image stays"),
+        ("images", FastClock, "an image stays"),
+        ("notifications", LostWrites, "told once"),
+    ];
+    assert!(crate::controller::all().iter().all(|it| faults.iter().any(|row| row.0 == it.name())));
+    for (controller, fault, symptom) in faults {
+        let is_found = (0..20).any(|seed| {
+            let mut user = User::new(seed);
+            user.world.leader.fault = Some((controller, fault));
+            live(&mut user).is_err_and(|violation| violation.contains(symptom))
+        });
+        assert!(is_found, "{fault:?} in {controller}");
+    }
+}
+
+#[track_caller]
+fn replay(seed: u64) {
+    let mut user = User::new(seed);
+    assert_eq!((0..STEPS).try_for_each(|_| user.step()), Ok(()));
+}
+
+/// This seed restores an old state while the worker with a volume's data is off.
+#[test]
+fn no_task_starts_empty_before_every_worker_has_reported() {
+    replay(528);
+}
+
+/// Here the user chooses an empty copy meanwhile.
+#[test]
+fn a_choice_after_a_restore_outranks_the_copy_of_a_worker_that_returns_later() {
+    replay(862);
+}
+
+/// These have split shared volumes by an empty copy, or made an outdated copy current by a move.
+#[test]
+fn sharers_keep_one_copy_through_choices_and_moves() {
+    for seed in [13, 58, 100, 119, 160, 172, 227, 267, 345, 375, 407, 446, 591, 803, 904, 966] {
+        let mut user = User::new(seed);
+        assert_eq!((0..STEPS).try_for_each(|_| user.any_step()), Ok(()), "seed {seed}");
+    }
+}
+
+/// `SEEDS=FROM..TO` chooses others.
+#[test]
+#[ignore = "100,000 steps: make data TRIAL=planners"]
+#[expect(clippy::disallowed_methods, reason = "to repeat a seed")]
+fn no_record_is_lost_with_a_thousand_seeds() {
+    let seeds = std::env::var("SEEDS").unwrap_or_else(|_| "10..1010".to_owned());
+    let (from, to) = seeds.split_once("..").unwrap();
+    let (from, to): (u64, u64) = (from.parse().unwrap(), to.parse().unwrap());
+    std::thread::scope(|scope| {
+        scope.spawn(|| run(from..from.midpoint(to)));
+        run(from.midpoint(to)..to);
+    });
+}

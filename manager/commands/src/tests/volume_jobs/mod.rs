@@ -1,0 +1,6 @@
+//! Tests volume jobs together with the orchestrator and the scheduler.
+
+mod backups;
+mod history;
+mod moves;
+mod steps;

@@ -1,0 +1,78 @@
+//! Checks what must hold after every commit.
+
+use super::World;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use weft_core::store::State;
+use weft_proto::object::{NodeState, StackRelease, Task};
+use weft_proto::task_state::TaskState;
+use weft_proto::{TaskId, wire};
+
+pub(super) fn check(world: &mut World, before: &State) {
+    let after = world.view();
+    let stranded = after.tasks().filter(|task| task.node.is_some() && !is_up(&after, task));
+    world.stranded.extend(stranded.map(|task| task.id));
+    check_one_writer(&after, &world.stranded);
+    check_capacity(&after);
+    if !world.may_stop_early {
+        check_prepared_before_stop(before, &after);
+    }
+    for release in after.releases().filter(|it| it.meta.version == after.revision()) {
+        let stored = StackRelease::try_from(wire::StackRelease::from(&**release));
+        assert_eq!(stored.unwrap(), **release, "a release does not survive its encoding");
+    }
+}
+
+pub(crate) fn is_up(state: &State, task: &Task) -> bool {
+    task.node.and_then(|id| state.node(id)).is_some_and(|n| n.status.state == NodeState::Ready)
+}
+
+/// Returns the tasks that run, or that their agents may start at any moment.
+fn started(state: &State) -> impl Iterator<Item = &Arc<Task>> {
+    state.tasks().filter(|task| {
+        (TaskState::Assigned..=TaskState::Running).contains(&task.status.state)
+            && task.replaces.is_none()
+            && is_up(state, task)
+    })
+}
+
+/// The managers cannot wait for a task on a node that is down. If that returns, its agent stops the
+/// task before it starts another one on the same data.
+fn check_one_writer(state: &State, stranded: &BTreeSet<TaskId>) {
+    let mut slots = BTreeSet::new();
+    for task in started(state).filter(|task| !task.spec.mounts.is_empty()) {
+        if stranded.contains(&task.id) && !task.is_wanted() {
+            continue;
+        }
+        assert!(slots.insert((task.service, task.slot)), "{} has two writers", task.name());
+    }
+}
+
+fn check_capacity(state: &State) {
+    let (mut cpus, mut ports) = (BTreeMap::new(), BTreeSet::new());
+    for task in started(state) {
+        let node = state.node(task.node.unwrap()).unwrap();
+        let reserved = cpus.entry(node.id).or_insert(0);
+        *reserved += task.spec.reservations.nano_cpus;
+        assert!(*reserved <= node.description.resources.nano_cpus, "CPUs are booked twice");
+        for port in &task.spec.host_ports {
+            assert!(ports.insert((node.id, port.published)), "a port is booked twice");
+        }
+    }
+}
+
+fn check_prepared_before_stop(before: &State, after: &State) {
+    let serves = |task: &&Arc<Task>| task.is_wanted() && task.status.state == TaskState::Running;
+    for old in before.tasks().filter(serves) {
+        let updated = |task: &Arc<Task>| {
+            let reasons = ["the service was updated", "the service was rolled back"];
+            reasons.iter().any(|reason| task.status.message.starts_with(reason))
+        };
+        if after.task(old.id).is_some_and(updated) {
+            let prepared = after.tasks_of_service(old.service).any(|new| {
+                new.slot == old.slot && new.is_wanted() && new.status.state >= TaskState::Starting
+            });
+            assert!(prepared, "{} was stopped before its replacement was prepared", old.name());
+        }
+    }
+}

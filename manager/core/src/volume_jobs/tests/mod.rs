@@ -1,6 +1,0 @@
-//! Tests volume jobs together with the orchestrator and the scheduler.
-
-mod backups;
-mod history;
-mod moves;
-mod rig;

@@ -1,0 +1,192 @@
+//! Handles the RPCs about the releases of a stack.
+
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::consensus::propose::retry::{Committed, Consistency, Idempotent};
+use crate::request_context;
+use std::collections::BTreeSet;
+use weft_commands::error::ApiError;
+use weft_commands::feature_gate;
+use weft_commands::idempotency::RequestId;
+use weft_commands::image::registry_login;
+use weft_commands::release::error::ReleaseError;
+use weft_commands::release::history::History;
+use weft_commands::release::requests::{NewRelease, caller_name, stack, submitted_by};
+use weft_commands::release::verdict::Observed;
+use weft_commands::release::{commands, listing, members, rollback};
+use weft_core::caller::Scope;
+use weft_core::store::State;
+use weft_proto::object::{Feature, ReleaseStep};
+use weft_proto::wire;
+use weft_proto::wire::update_release_request::Action;
+
+impl ControlService {
+    pub(super) fn observed(&self) -> Observed {
+        Observed::at(self.now(), self.applied())
+    }
+}
+
+pub(super) async fn submit(
+    api: &ControlService,
+    scope: &Scope,
+    mut request: wire::SubmitReleaseRequest,
+) -> RpcResult<wire::SubmitReleaseResponse> {
+    let id = RequestId::read(&request.request_id)?.command("submit release");
+    let new = NewRelease::read(
+        &*api.view().await?,
+        scope,
+        &request.stack,
+        &request.message,
+        &request.request_id,
+        api.now(),
+    )?;
+    let stack = &new.stack;
+    let mut logins = Vec::new();
+    let mut warnings = Vec::new();
+    for sent in &mut request.services {
+        let spec = sent.spec.as_mut().ok_or(ApiError::Incomplete("service spec"))?;
+        let (name, login) = (spec.name.clone(), registry_login::take_sent(spec, scope)?);
+        warnings.extend(
+            api.pin_image(scope, spec, Some(&name), sent.resolve_image, login.as_ref()).await,
+        );
+        logins.push(login);
+    }
+    let decide = |state: &State| {
+        let decision = new.deploy(state, &request, &logins, &api.observed(), &|| api.bits())?;
+        if decision.outcome.is_new {
+            let number = decision.outcome.number;
+            request_context::set_summary(format!("deployed release {number} of stack {stack}"));
+        }
+        Ok(decision)
+    };
+    let (number, more) = match api.transact_idempotent(id, Consistency::Linearizable, decide).await
+    {
+        Ok(Idempotent::Applied(Committed { outcome, .. })) => (outcome.number, outcome.warnings),
+        Ok(Idempotent::Duplicate(view)) => {
+            (submitted_by(&view, stack, &request.request_id).map_or(0, |it| it.number), Vec::new())
+        }
+        Err(error) if matches!(error.downcast_ref(), Some(ReleaseError::TooLarge(_))) => {
+            return Ok(wire::SubmitReleaseResponse { too_large: true, ..Default::default() });
+        }
+        Err(error) => return Err(error.into()),
+    };
+    warnings.extend(more);
+    warnings.dedup();
+    Ok(wire::SubmitReleaseResponse { number, too_large: false, warnings })
+}
+
+pub(super) async fn roll_back(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::RollbackStackRequest,
+) -> RpcResult<wire::RollbackStackResponse> {
+    let id = RequestId::read(&request.request_id)?.command("roll back stack");
+    let new = NewRelease::read(
+        &*api.view().await?,
+        scope,
+        &request.stack,
+        &request.message,
+        &request.request_id,
+        api.now(),
+    )?;
+    let stack = &new.stack;
+    let decide = |state: &State| {
+        let decision = new.roll_back(state, &request, &api.observed(), &|| api.bits())?;
+        let to = decision.outcome.to;
+        request_context::set_summary(format!("rolled back stack {stack} to release {to}"));
+        Ok(decision)
+    };
+    Ok(match api.transact_idempotent(id, Consistency::Linearizable, decide).await? {
+        Idempotent::Applied(committed) => committed.outcome,
+        Idempotent::Duplicate(view) => {
+            let release = submitted_by(&view, stack, &request.request_id)
+                .ok_or(ApiError::CreatedButRemoved("release"))?;
+            let to = release.restores.unwrap_or_default();
+            wire::RollbackStackResponse { number: release.number, to, ..Default::default() }
+        }
+    })
+}
+
+pub(super) async fn update(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::UpdateReleaseRequest,
+) -> RpcResult<wire::UpdateReleaseResponse> {
+    let id = RequestId::read(&request.request_id)?.command("update release");
+    let stack = stack(&request.stack, scope)?;
+    let decide = |state: &State| {
+        feature_gate::check(state, Feature::Releases)?;
+        let history = History::of(state, &stack, api.now());
+        let decision = commands::apply(
+            &history,
+            request.number,
+            request.action(),
+            &caller_name(state, scope),
+        )?;
+        let verb = match request.action() {
+            Action::Promote => "promoted",
+            Action::Cancel | Action::Unspecified => "cancelled",
+            Action::Forget => "forgot the history up to",
+        };
+        request_context::set_summary(format!(
+            "{verb} release {} of stack {stack}",
+            decision.outcome
+        ));
+        Ok(decision)
+    };
+    let number = match api.transact_idempotent(id, Consistency::Linearizable, decide).await? {
+        Idempotent::Applied(committed) => committed.outcome,
+        Idempotent::Duplicate(_) if request.number != 0 => request.number,
+        Idempotent::Duplicate(view) => {
+            History::of(&view, &stack, api.now()).current().map_or(0, |it| it.number)
+        }
+    };
+    Ok(wire::UpdateReleaseResponse { number })
+}
+
+pub(super) async fn list(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::ListReleasesRequest,
+) -> RpcResult<wire::ListReleasesResponse> {
+    let stack = stack(&request.stack, scope)?;
+    let (view, seen) = (api.view().await?, api.observed());
+    let history = History::of(&view, &stack, seen.now);
+    let releases = match request.number {
+        0 => history.releases.iter().collect(),
+        number => vec![rollback::target(&history, number).map_err(ApiError::from)?],
+    };
+    let specs = releases.iter().flat_map(|release| release.specs());
+    let files: BTreeSet<String> =
+        specs.flat_map(|(_, spec)| &spec.task.files).map(|it| it.name.to_string()).collect();
+    Ok(wire::ListReleasesResponse {
+        releases: releases.iter().map(|it| listing::release(&view, &history, it, &seen)).collect(),
+        supported: feature_gate::check(&view, Feature::Releases).is_ok(),
+        files: files.into_iter().collect(),
+    })
+}
+
+pub(super) async fn diff(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::DiffReleasesRequest,
+) -> RpcResult<wire::DiffReleasesResponse> {
+    let stack = stack(&request.stack, scope)?;
+    let view = api.view().await?;
+    let history = History::of(&view, &stack, api.now());
+    let content = |number| {
+        let release = rollback::target(&history, number)?;
+        if !release.started {
+            return Err(ApiError::from(ReleaseError::NotStarted(number)));
+        }
+        Ok((
+            release.number,
+            Vec::from_iter(release.services.iter().filter_map(ReleaseStep::content)),
+        ))
+    };
+    let (from, before) = content(request.from)?;
+    let after = match request.to {
+        0 => members::of_stack(&view, &stack).into_iter().map(|service| &service.spec).collect(),
+        number => content(number)?.1,
+    };
+    Ok(wire::DiffReleasesResponse { from, changes: listing::differences(&before, &after) })
+}
