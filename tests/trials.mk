@@ -1,25 +1,35 @@
 # The benchmarks, soak tests and trials that `make test-all` leaves out. `make trials` lists them, and README.md in this
-# directory describes them.
+# directory describes them and their parameters.
 
 EXAMPLES := $(TARGET_DIR)/debug/examples
 IGNORED := $(CARGO) test --locked --workspace --test end_to_end -- --ignored --nocapture
+BUILD_OPTIMIZED := $(CARGO) build --release --locked --bin weft
+BINARY = WEFT_BINARY="$(abspath $(WEFT_BINARY))"
+OLD_WEFT = $$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)")
+RANDOM_STEPS = $(call option,steps,STEPS) $(call option,seed,SEED)
 comma := ,
+# $(call option,seed,SEED) is `--seed 7` with SEED=7, and empty without it.
+option = $(if $($(2)),--$(1) $($(2)))
+# `make TARGET TRIAL=NAME` runs the command in the variable TARGET.NAME. Make expands a whole recipe before it runs the
+# first line, so a wrong name fails before anything is built.
+trial = $(or $($@.$(TRIAL)),$(error make $@ needs TRIAL= with one of: $(names)))
+names = $(sort $(patsubst $@.%,%,$(filter $@.%,$(.VARIABLES))))
+# $(call for,NAMES,TEXT) is TEXT if TRIAL is one of NAMES.
+for = $(if $(filter $(1),$(TRIAL)),$(2))
 # The end-to-end tests of networking, except one that keeps four machines busy with certificates, keys and packet
 # captures: guests on one machine are too slow for it.
 GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|explain|doctor|drift)::/) \
 	- test(requests_stay_encrypted)
 
 .PHONY: release-check test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
-	data-upgrade stacks compose-judge traefik-judge docker-py discovery from-swarm sim chaos releases power-cuts calm \
-	keys-soak http-soak log-search log-shipping outages applications \
-	client-failover nat cycles fuzz data-model data-life data-life-planners volume-chaos postgres-trial \
-	postgres-move bucket-restore bench cost scale overload failover full-node large-image large-run million-files
+	applications stacks compose-judge traefik-judge docker-py discovery from-swarm log-shipping \
+	sim chaos soak releases nat outages fuzz data figures bench cost large
 
 ## Before a release
 
 release-check: ## run what a release needs beyond CI, with upgrades from the release of FROM=COMMIT
 	@[ -n "$(FROM)" ] || { echo 'release-check: name the commit of the last release, as in FROM=c6251847' >&2; exit 2; }
-	$(MAKE) --keep-going test-all guests engines console check-deploy sim upgrade data-upgrade first-evening cost
+	$(MAKE) --keep-going test-all guests engines console check-deploy sim upgrade data first-evening cost TRIAL=upgrade
 	$(MAKE) chaos KILLS=200
 	$(MAKE) chaos SICK=all MINUTES=60
 
@@ -55,27 +65,21 @@ emulated: ## try `make up` and power cuts on a box built here, without hardware 
 first-evening: deps ## set up three fresh Debian guests over SSH and deploy a folder; with [FROM=COMMIT] also upgrade them from its binary [WEFT_BINARY=..]
 	$(BUILD_WEFT) --bin weft-rig-init
 	tests/scripts/build-uml-kernel.sh >/dev/null && tests/scripts/build-debian-guest.sh --fresh >/dev/null
-	old=$(if $(FROM),$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)")) && \
+	old=$(if $(FROM),$(OLD_WEFT)) && \
 		WEFT_OLD_BINARY=$$old WEFT_BINARY=$(abspath $(WEFT_BINARY)) $(CARGO) test --locked --workspace --test end_to_end \
 		ssh::first_evening::$(if $(FROM),,two_commands) -- --ignored --nocapture --test-threads 1
 
 upgrade: ## upgrade a cluster under load, node by node, from the binary of FROM=COMMIT [ARGS=--workers-first]
 	$(BUILD_WEFT) --example chaos
-	old=$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)") && \
-		$(EXAMPLES)/chaos upgrade --from "$$old" $(ARGS)
-
-data-upgrade: deps ## check that containers keep their data in an upgrade from FROM=COMMIT [ARGS=--workers-first]
-	$(BUILD_WEFT) --example data
-	old=$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)") && \
-		$(EXAMPLES)/data upgrade --from "$$old" $(ARGS)
+	old=$(OLD_WEFT) && $(EXAMPLES)/chaos upgrade --from "$$old" $(ARGS)
 
 ## Against real peers
 
 applications: ## run real applications under Docker Compose and on Weft [ONLY=names] [SIDE=compose|weft] [ENGINE=docker-sid] [WEFT_BINARY=..]
 	@deploy/install-deps.sh applications
 	$(BUILD_WEFT) --example applications
-	ENGINE=$(ENGINE) WEFT_BINARY="$(abspath $(WEFT_BINARY))" tests/scripts/test-applications.sh $(EXAMPLES)/applications \
-		--logs $(TARGET_DIR)/applications $(if $(ONLY),--only $(ONLY)) $(if $(SIDE),--side $(SIDE)) $(ARGS)
+	ENGINE=$(ENGINE) $(BINARY) tests/scripts/test-applications.sh $(EXAMPLES)/applications \
+		--logs $(TARGET_DIR)/applications $(call option,only,ONLY) $(call option,side,SIDE) $(ARGS)
 
 stacks: ## check which stack files can be deployed [STACKS=directory] [DEPLOY=1: on a cluster]
 ifdef DEPLOY
@@ -102,7 +106,7 @@ docker-py: deps ## run docker-py's own tests of Swarm mode on Weft [PEER=1: on D
 
 discovery: deps ## run real Traefik and Prometheus with Docker's socket through an upgrade of the daemon [FROM=COMMIT]
 	$(BUILD_WEFT)
-	traefik=$$(tests/scripts/fetch-conda.sh traefik) && old=$(if $(FROM),$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)")) && \
+	traefik=$$(tests/scripts/fetch-conda.sh traefik) && old=$(if $(FROM),$(OLD_WEFT)) && \
 		TRAEFIK=$$traefik PROMETHEUS=$$(command -v prometheus) WEFT_FROM=$$old \
 		$(CARGO) test --locked --workspace --test end_to_end docker_socket::real_tools -- --ignored
 
@@ -110,6 +114,10 @@ from-swarm: ## type docs/start/from-swarm.md into a swarm with Traefik under loa
 	@deploy/install-deps.sh swarm
 	$(BUILD_WEFT)
 	traefik=$$(tests/scripts/fetch-conda.sh traefik) && python3 -B tests/from_swarm/check.py $(WEFT) "$$traefik"
+
+log-shipping: deps ## ship the output of tasks with examples/log-shipping
+	$(BUILD_WEFT)
+	$(IGNORED) logs::the_example_ships
 
 ## Faults and soak tests
 
@@ -121,49 +129,34 @@ chaos: ## soak with faults: [SEED=..] [KILLS=1000] [MINUTES=..] [MANAGERS=3] [FA
 	$(if $(SICK),@deploy/install-deps.sh patroni)
 	$(BUILD_WEFT) --example chaos
 	$(EXAMPLES)/chaos $(if $(SICK),sick $(addprefix --sicknesses ,$(filter-out all,$(SICK)))) \
-		$(if $(SEED),--seed $(SEED)) $(if $(KILLS),--kills $(KILLS)) $(if $(MINUTES),--minutes $(MINUTES)) \
-		$(if $(MANAGERS),--managers $(MANAGERS)) $(if $(FAULTS),--faults $(FAULTS)) $(ARGS)
+		$(call option,seed,SEED) $(call option,kills,KILLS) $(call option,minutes,MINUTES) \
+		$(call option,managers,MANAGERS) $(call option,faults,FAULTS) $(ARGS)
 
-client-failover: deps ## measure connected clients through [CUTS=30] power cuts, and a site through [KILLS=20] crashes without managers
-	$(BUILD_WEFT) --example chaos
-	$(EXAMPLES)/chaos clients --kills $(or $(CUTS),30)
-	$(EXAMPLES)/chaos no-managers --kills $(or $(KILLS),20)
+soak.calm = $(EXAMPLES)/chaos calm --minutes $(or $(MINUTES),10) $(call option,tasks,TASKS)
+soak.clients = $(EXAMPLES)/chaos clients --kills $(or $(CUTS),30) && $(EXAMPLES)/chaos no-managers --kills $(or $(KILLS),20)
+soak.cycles = WEFT_BINARY=$(TARGET_DIR)/release/weft $(EXAMPLES)/chaos cycles --cycles $(or $(CYCLES),200)
+soak.failover = WEFT_BINARY=$(TARGET_DIR)/release/weft $(EXAMPLES)/chaos failover --kills $(or $(KILLS),100)
+soak.keys = $(EXAMPLES)/chaos keys --minutes $(or $(MINUTES),10) $(call option,seed,SEED)
+soak.power-cuts = $(or $(CHAOS),$(EXAMPLES)/chaos) power-cuts --vagrant deploy/vagrant --kills $(or $(CUTS),10)
+soak: ## repeat one kind of fault or load: TRIAL=calm|clients|cycles|failover|keys|power-cuts
+	$(call for,clients,@deploy/install-deps.sh)
+	$(call for,cycles failover,$(BUILD_OPTIMIZED))
+	$(if $(call for,power-cuts,$(CHAOS)),,$(BUILD_WEFT) --example chaos)
+	$(trial)
 
 releases: deps ## check stacks under requests after each of [STEPS=500] good, bad and interrupted releases [SEED=..] [STACKS=12] [WEFT_BINARY=..]
 	$(BUILD_WEFT) --example chaos
-	$(EXAMPLES)/chaos releases $(if $(STEPS),--steps $(STEPS)) $(if $(SEED),--seed $(SEED)) $(if $(STACKS),--stacks $(STACKS))
-
-power-cuts: ## cut the power of their managers [CUTS=10] times under load, and check the history; needs libvirt
-	$(if $(CHAOS),,$(BUILD_WEFT) --example chaos)
-	$(or $(CHAOS),$(EXAMPLES)/chaos) power-cuts --vagrant deploy/vagrant --kills $(or $(CUTS),10)
-
-calm: ## write for [MINUTES=10] on busy cores and count elections [TASKS=500: while that many tasks start and stop]
-	$(BUILD_WEFT) --example chaos
-	$(EXAMPLES)/chaos calm --minutes $(or $(MINUTES),10) \
-		$(if $(TASKS),--tasks $(TASKS))
-
-keys-soak: ## rotate keys every second for [MINUTES=10] while leaders die and nodes sleep [SEED=..]
-	$(BUILD_WEFT) --example chaos
-	$(EXAMPLES)/chaos keys --minutes $(or $(MINUTES),10) \
-		$(if $(SEED),--seed $(SEED))
-
-http-soak: ## send [REQUESTS=1000000] to HTTP routes, [RATE=1500] per second, while their services and nodes change
-	@$(MAKE) bench ONLY=p26 ARGS="--requests $(or $(REQUESTS),1000000) --rate $(or $(RATE),1500)"
+	$(EXAMPLES)/chaos releases $(RANDOM_STEPS) $(call option,stacks,STACKS)
 
 nat: deps ## run clusters across clouds, home routers and relays [MACHINES=guests] [ONLY=part of a name] [IDLE=300] [WEFT_BINARY=..]
 	$(BUILD_WEFT) --bin weft-rig-init
 	kernel=$$(tests/scripts/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel WEFT_MACHINES=$(MACHINES) IDLE=$(IDLE) \
-		WEFT_BINARY="$(abspath $(WEFT_BINARY))" $(CARGO) nextest run --workspace --locked --run-ignored all --no-capture \
+		$(BINARY) $(CARGO) nextest run --workspace --locked --run-ignored all --no-capture \
 		-E 'binary(end_to_end) & test(/^[a-z]+::nat::.*$(ONLY)/)'
 
 outages: deps ## stage outages and harmless events, and check every view and message [ONLY=rows or clusters] [WEFT_BINARY=..]
 	$(BUILD_WEFT)
-	OUTAGES=$(ONLY) WEFT_BINARY="$(abspath $(WEFT_BINARY))" $(IGNORED) outages::
-
-cycles: ## create and remove networks, services and tasks [CYCLES=200] times, and check for leaks
-	$(CARGO) build --release --locked --bin weft
-	$(BUILD_WEFT) --example chaos
-	WEFT_BINARY=$(TARGET_DIR)/release/weft $(EXAMPLES)/chaos cycles --cycles $(or $(CYCLES),200)
+	OUTAGES=$(ONLY) $(BINARY) $(IGNORED) outages::
 
 fuzz: ## fuzz the parsers of HTTP routing for [MINUTES=10] each [TARGET=labels]
 	@command -v cargo-fuzz >/dev/null || $(CARGO) install --locked cargo-fuzz
@@ -176,97 +169,64 @@ fuzz: ## fuzz the parsers of HTTP routing for [MINUTES=10] each [TARGET=labels]
 
 ## Data
 
-data-model: deps ## check containers' data after each of [STEPS=2000] random steps [SEED=..] [ARGS=--keep-going]
-	$(BUILD_WEFT) --example data
-	$(EXAMPLES)/data model $(if $(STEPS),--steps $(STEPS)) $(if $(SEED),--seed $(SEED)) \
-		$(if $(SERVICES),--services $(SERVICES)) $(ARGS)
-
-data-life: deps ## check every record after each of [STEPS=200] random backups, losses and recoveries [SEED=..] [WEFT_BINARY=..] [ARGS=--keep-going]
-	$(BUILD_WEFT) --example data
-	$(EXAMPLES)/data life $(if $(STEPS),--steps $(STEPS)) $(if $(SEED),--seed $(SEED)) $(ARGS)
-
-data-life-planners: ## check every record after each of 100,000 random steps on the planners, with simulated nodes
-	$(CARGO) test --locked --workspace --lib data_life::no_record -- --ignored --nocapture
-
-volume-chaos: deps ## inject every fault in every phase of volume jobs [ROUNDS=..] [SEED=..] [ONLY=Move,PowerCut] [MACHINES=guests]
-	$(BUILD_WEFT) --bin weft-rig-init
-	$(if $(filter guests,$(MACHINES)),kernel=$$(tests/scripts/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel) \
-		$(if $(MACHINES),WEFT_MACHINES=$(MACHINES)) ROUNDS=$(ROUNDS) SEED=$(SEED) ONLY=$(ONLY) \
-		$(IGNORED) volume_jobs::faults::every_fault_in_every_phase
-
-postgres-trial: deps ## put PostgreSQL under load through updates and power cuts, and check every row
-	$(BUILD_WEFT) --example data
-	$(EXAMPLES)/data postgres $(ARGS)
-
-postgres-move: deps ## move PostgreSQL under load [MOVES=20] times, and check every row [SCALE=68: 1 GB] [WEFT_BINARY=..]
-	$(BUILD_WEFT)
-	MOVES=$(MOVES) SCALE=$(SCALE) WEFT_BINARY="$(abspath $(WEFT_BINARY))" $(IGNORED) volume_trials::postgres_moves
-
-bucket-restore: deps ## destroy a cluster with a database, and restore it from an S3 server [WEFT_BINARY=..]
-	$(BUILD_WEFT)
-	weed=$$(tests/scripts/fetch-conda.sh weed) && WEED=$$weed WEFT_BINARY="$(abspath $(WEFT_BINARY))" \
-		$(IGNORED) volume_trials::a_destroyed_cluster
+data.bucket-restore = weed=$$(tests/scripts/fetch-conda.sh weed) && WEED=$$weed $(BINARY) $(IGNORED) volume_trials::a_destroyed_cluster
+data.life = $(EXAMPLES)/data life $(RANDOM_STEPS) $(ARGS)
+data.model = $(EXAMPLES)/data model $(RANDOM_STEPS) $(call option,services,SERVICES) $(ARGS)
+data.planners = $(CARGO) test --locked --workspace --lib data_life::no_record -- --ignored --nocapture
+data.postgres = $(EXAMPLES)/data postgres $(ARGS)
+data.postgres-move = MOVES=$(MOVES) SCALE=$(SCALE) $(BINARY) $(IGNORED) volume_trials::postgres_moves
+data.upgrade = old=$(OLD_WEFT) && $(EXAMPLES)/data upgrade --from "$$old" $(ARGS)
+data.volume-faults = $(if $(filter guests,$(MACHINES)),kernel=$$(tests/scripts/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel) \
+	$(if $(MACHINES),WEFT_MACHINES=$(MACHINES)) ROUNDS=$(ROUNDS) SEED=$(SEED) ONLY=$(ONLY) \
+	$(IGNORED) volume_jobs::faults::every_fault_in_every_phase
+data: ## check that no data is lost: TRIAL=bucket-restore|life|model|planners|postgres|postgres-move|upgrade|volume-faults
+ifneq ($(TRIAL),planners)
+	@deploy/install-deps.sh
+	$(BUILD_WEFT) $(call for,life model postgres upgrade,--example data) $(call for,volume-faults,--bin weft-rig-init)
+endif
+	$(trial)
 
 ## Speed and size
 
-BUILD_BENCH = $(if $(PGO),CARGO="$(CARGO)" deploy/release/build-pgo.sh,$(CARGO) build --release --locked --bin weft --bin weft-bench --bin weft-rig-init)
+BUILD_BENCH = $(if $(PGO),CARGO="$(CARGO)" deploy/release/build-pgo.sh,$(BUILD_OPTIMIZED) --bin weft-bench --bin weft-rig-init)
 WITH_ETCD := etcd=$$(tests/scripts/fetch-engine.sh etcd) && PATH="$$etcd:$$PATH" &&
 WITH_NOMAD := nomad=$$(tests/scripts/fetch-conda.sh nomad) && PATH="$$PATH:$${nomad%/*}" &&
 # Not empty if ONLY selects one of these metrics.
-selects = $(if $(ONLY),$(filter $(1),$(subst P,p,$(subst $(comma), ,$(ONLY)))),all)
+selects = $(if $(ONLY),$(filter $(1),$(metrics)),all)
+metrics = $(subst P,p,$(subst $(comma), ,$(ONLY)))
 
-.PHONY: figures
 figures: ## measure what docs/reference/performance.md lacks for this build, then write it and the README's figures [ONLY=p1,p32: these, anew] [PGO=1]
 	@deploy/install-deps.sh bench
 	$(BUILD_BENCH)
 	@commit=$$(git describe --always --dirty) && $(WITH_ETCD) $(WITH_NOMAD) \
 		$(RELEASE)/weft-bench $(ONLY) --figures "$$commit$(if $(PGO), with PGO)" --out $(TARGET_DIR)/figures
 
-bench: ## benchmark against etcd, Nomad, Swarm mode and hand-built networks: ONLY=p1,p6 ROUNDS=3 ARGS=--quick [PGO=1] [FROM=COMMIT: beside its binary]
+bench.http-soak = p26 --requests $(or $(REQUESTS),1000000) --rate $(or $(RATE),1500)
+bench.overload = p31 $(call option,fleet,NODES)
+bench.scale = p28 --fleet $(or $(NODES),200$(comma)2000) $(call option,tasks-per-node,TASKS) $(call option,ingress-nodes,INGRESS)
+# weft-bench checks the numbers of metrics itself.
+benchmarks = $(or $(bench.$(ONLY)),$(if $(filter-out p%,$(metrics)), \
+	$(error make bench needs ONLY= with metrics such as p1$(comma)p6 or with one of: $(names)),$(ONLY)))
+bench: ## benchmark against etcd, Nomad, Swarm mode and hand-built networks: ONLY=p1,p6|http-soak|overload|scale ROUNDS=3 ARGS=--quick [PGO=1] [FROM=COMMIT: beside its binary]
 	@deploy/install-deps.sh bench
 	$(BUILD_BENCH)
 	@old=$(if $(FROM),$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)" release)) && \
 		$(if $(call selects,p1 p2 p3 p4 p6 p18 p19),$(WITH_ETCD)) $(if $(call selects,p32),$(WITH_NOMAD)) \
-		$(if $(call selects,p13),WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh)) $(RELEASE)/weft-bench $(ONLY) \
-		$(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(FROM),--builds "$$old") $(ARGS)
+		$(if $(call selects,p13),WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh)) $(RELEASE)/weft-bench $(benchmarks) \
+		$(call option,rounds,ROUNDS) $(if $(FROM),--builds "$$old") $(ARGS)
 
 cost: ## count the instructions of one write, one placement and one endpoint change, against their budgets
 	@deploy/install-deps.sh bench
-	$(CARGO) build --release --locked --bin weft --bin weft-bench --bin weft-rig-init
+	$(BUILD_OPTIMIZED) --bin weft-bench --bin weft-rig-init
 	@$(TARGET_DIR)/release/weft-bench --cost
 
-scale: ## measure three managers with [NODES=200,2000] simulated agents, [TASKS=30] each [INGRESS=number of ingress nodes]
-	@$(MAKE) bench ONLY=p28 ARGS="--fleet $(or $(NODES),200$(comma)2000) $(if $(TASKS),--tasks-per-node $(TASKS)) $(if $(INGRESS),--ingress-nodes $(INGRESS)) $(ARGS)"
-
-overload: ## flood three managers while [NODES=200] simulated agents return, and check that they only slow down
-	@$(MAKE) bench ONLY=p31 ARGS="$(if $(NODES),--fleet $(NODES)) $(ARGS)"
-
-failover: ## kill the leader [KILLS=100] times and time the next write
-	$(CARGO) build --release --locked --bin weft
-	$(BUILD_WEFT) --example chaos
-	WEFT_BINARY=$(TARGET_DIR)/release/weft $(EXAMPLES)/chaos failover --kills $(or $(KILLS),100)
-
-full-node: ## run [TASKS=1000] on one node with default settings, and reach every one
-	$(CARGO) build --release --locked --bin weft
-	$(BUILD_WEFT) --example full_node
-	$(EXAMPLES)/full_node "$(TARGET_DIR)/release/weft" $(or $(TASKS),1000)
-
-large-image: deps ## push 2 GB to three managers, and check that none holds an election or grows
-	$(BUILD_WEFT)
-	$(IGNORED) stored_images::breaks::a_push_of_two
-
-log-search: deps ## search 1 GB of logs, and print the time beside grep's, and the memory
-	$(BUILD_WEFT)
-	$(IGNORED) logs::a_gigabyte
-
-log-shipping: deps ## ship the output of tasks with examples/log-shipping
-	$(BUILD_WEFT)
-	$(IGNORED) logs::the_example_ships
-
-large-run: deps ## pass 1 GB through weft run in both directions, and check hashes and memory
-	$(BUILD_WEFT)
-	$(IGNORED) run::a_gigabyte
-
-million-files: ## copy [FILES=1000000] tiny files twice, in less than 200 MB of memory
-	$(BUILD_WEFT) --example million_files
-	$(EXAMPLES)/million_files $(FILES)
+large.files = $(EXAMPLES)/million_files $(FILES)
+large.image = $(IGNORED) stored_images::breaks::a_push_of_two
+large.logs = $(IGNORED) logs::a_gigabyte
+large.node = $(EXAMPLES)/full_node "$(TARGET_DIR)/release/weft" $(or $(TASKS),1000)
+large.run = $(IGNORED) run::a_gigabyte
+large: ## try a large input: TRIAL=files|image|logs|node|run
+	$(call for,image logs run,@deploy/install-deps.sh)
+	$(call for,node,$(BUILD_OPTIMIZED))
+	$(BUILD_WEFT) $(call for,files,--example million_files) $(call for,node,--example full_node)
+	$(trial)

@@ -93,7 +93,7 @@ step_connections() {
 }
 
 step_cuts() {
-    make power-cuts CHAOS=./chaos
+    make soak TRIAL=power-cuts CHAOS=./chaos
 }
 
 step_down() {

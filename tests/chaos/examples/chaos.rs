@@ -250,7 +250,7 @@ fn power_cuts(arguments: &Arguments) -> anyhow::Result<()> {
 
 fn keys(arguments: &Arguments) -> anyhow::Result<()> {
     let (seed, minutes) = (arguments.seed(), arguments.minutes.unwrap_or(10));
-    println!("make keys-soak SEED={seed} MINUTES={minutes}");
+    println!("make soak TRIAL=keys SEED={seed} MINUTES={minutes}");
     let time = Duration::from_secs(minutes * 60);
     println!("{}", weft_chaos::keys::soak("keys-soak", seed, time)?);
     Ok(())

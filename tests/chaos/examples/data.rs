@@ -1,5 +1,4 @@
-//! Runs the long tests of data: `make data-model`, `make data-life`, `make postgres-trial` and
-//! `make data-upgrade`.
+//! Runs the long tests of data: `make data` with `TRIAL=model`, `life`, `postgres` or `upgrade`.
 #![forbid(unsafe_code)]
 
 use clap::{Parser, Subcommand};

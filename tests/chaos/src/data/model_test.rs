@@ -1,4 +1,5 @@
-//! Runs a random history of steps, and checks the promises about data after each: `make data-model`.
+//! Runs a random history of steps, and checks the promises about data after each:
+//! `make data TRIAL=model`.
 
 use crate::data::generator;
 use crate::data::model::State;
@@ -34,7 +35,7 @@ impl Options {
     /// The command that repeats the run.
     pub fn command(&self) -> String {
         let Options { seed, steps, services, .. } = self;
-        format!("make data-model SEED={seed} STEPS={steps} SERVICES={services}")
+        format!("make data TRIAL=model SEED={seed} STEPS={steps} SERVICES={services}")
     }
 }
 

@@ -1,4 +1,5 @@
-//! Checks that services keep their tasks and their data through an upgrade: `make data-upgrade`.
+//! Checks that services keep their tasks and their data through an upgrade:
+//! `make data TRIAL=upgrade`.
 
 use crate::data::model::{RECORDS_THAT_TIE, Service};
 use crate::data::observation::Node;

@@ -1,5 +1,5 @@
 //! Checks the whole life of data on real daemons: backups, standbys, restores, lost machines and
-//! every kind of recovery, in random order. `make data-life` runs it.
+//! every kind of recovery, in random order. `make data TRIAL=life` runs it.
 //!
 //! Its user appends numbered records to the files that tasks see, and does what Weft's messages
 //! advise. After every step it looks at the tasks, at the disks, and with restic at the targets.

@@ -31,7 +31,7 @@ pub struct Options {
 impl Options {
     /// The command that repeats the run.
     pub fn command(&self) -> String {
-        format!("make data-life SEED={} STEPS={}", self.seed, self.steps)
+        format!("make data TRIAL=life SEED={} STEPS={}", self.seed, self.steps)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Runs a few kills of `make client-failover`.
+//! Runs a few kills of `make soak TRIAL=clients`.
 
 use std::time::Duration;
 

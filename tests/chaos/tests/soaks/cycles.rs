@@ -1,4 +1,4 @@
-//! Runs some cycles of creating and removing everything; `make cycles` runs more.
+//! Runs some cycles of creating and removing everything; `make soak TRIAL=cycles` runs more.
 
 use weft_chaos::cycles::soak;
 

@@ -1,4 +1,4 @@
-//! Runs a short model test of data in containers; `make data-model` runs longer ones.
+//! Runs a short model test of data in containers; `make data TRIAL=model` runs longer ones.
 
 use std::path::Path;
 use weft_chaos::data::model_test::{Options, run};

@@ -1,4 +1,4 @@
-//! Runs a short test of the whole life of data; `make data-life` runs longer ones.
+//! Runs a short test of the whole life of data; `make data TRIAL=life` runs longer ones.
 
 use std::path::Path;
 use weft_chaos::data_life::{Options, releases, run};

@@ -1,4 +1,4 @@
-//! Runs a short test of key rotation; `make keys-soak` runs longer ones.
+//! Runs a short test of key rotation; `make soak TRIAL=keys` runs longer ones.
 
 use std::time::Duration;
 use weft_chaos::keys::soak;

@@ -50,7 +50,7 @@ fn after_100_crashes_the_first_one_and_the_last_good_release_can_be_read() -> an
 }
 
 #[test]
-#[ignore = "writes a gigabyte: make log-search"]
+#[ignore = "writes a gigabyte: make large TRIAL=logs"]
 fn a_gigabyte_is_searched_in_little_memory() -> anyhow::Result<()> {
     const LINES: u32 = 4_000_000;
     let cluster = Cluster::start("log-search", 1, 0)?;

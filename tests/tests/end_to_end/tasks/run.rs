@@ -196,7 +196,7 @@ fn sha256(input: impl Into<Stdio>) -> io::Result<Child> {
 }
 
 #[test]
-#[ignore = "passes 6 GB: make large-run"]
+#[ignore = "passes 6 GB: make large TRIAL=run"]
 fn a_gigabyte_passes_in_both_directions_in_little_memory() -> anyhow::Result<()> {
     const MAX_GROWTH_MEGABYTES: u64 = 50;
     let (cluster, _engines) = start_cluster("largerun")?;

@@ -1,4 +1,4 @@
-//! Puts PostgreSQL under load through updates and power cuts: `make postgres-trial`.
+//! Puts PostgreSQL under load through updates and power cuts: `make data TRIAL=postgres`.
 
 mod pgbench;
 mod server_log;

@@ -17,7 +17,7 @@ use weft_tests::{Cluster, Machines, weft_binary};
 const JOB_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[test]
-#[ignore = "takes minutes: make postgres-move"]
+#[ignore = "takes minutes: make data TRIAL=postgres-move"]
 fn postgres_moves_ten_times_there_and_back() -> anyhow::Result<()> {
     let number = |name, default: usize| setting(name).map_or(Ok(default), |text| text.parse());
     // Each unit of pgbench's scale takes 15 MB.
@@ -28,7 +28,7 @@ fn postgres_moves_ten_times_there_and_back() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs SeaweedFS: make bucket-restore"]
+#[ignore = "needs SeaweedFS: make data TRIAL=bucket-restore"]
 fn a_destroyed_cluster_comes_back_from_a_bucket() -> anyhow::Result<()> {
     let Some(weed) = setting("WEED") else {
         anyhow::bail!("WEED is not set: tests/scripts/fetch-conda.sh weed prints the path for it");

@@ -172,7 +172,7 @@ fn a_manager_with_the_only_copy_of_an_image_is_not_demoted_and_a_push_mends_a_lo
 }
 
 #[test]
-#[ignore = "writes 10 GB: make large-image"]
+#[ignore = "writes 10 GB: make large TRIAL=image"]
 fn a_push_of_two_gigabytes_causes_no_election_and_needs_little_memory() -> anyhow::Result<()> {
     let cluster = Cluster::start("largepush", 3, 0)?;
     let station = Workstation::new(&cluster.client)?;
