@@ -24,7 +24,7 @@ mod whoami;
 use std::process::ExitCode;
 use weft_runtime::engine::oci;
 use weft_runtime::shim;
-use weft_worker::network::encryption;
+use weft_worker_network::encryption;
 
 /// Runs the subcommand given on the command line.
 pub fn main() -> ExitCode {

@@ -27,7 +27,7 @@ ring() {
 }
 
 # nextest calls a crate's own tests `crate::crate`, those of a test binary `crate::binary`.
-units='weft-[a-z]+::weft_[a-z]+\$|weft::|weft-(features|proto|pki|router)::|weft-tests::architecture|weft-bench::bin'
+units='weft-[a-z-]+::weft_[a-z_]+\$|weft::|weft-(features|proto|pki|router)::|weft-tests::architecture|weft-bench::bin'
 storage='weft-(raft|manager|history|sim)::'
 # shellcheck disable=SC2016 # a dollar sign precedes the name of the test
 guests='weft-(rig::guest\$|tests::(services_in_guests\$|end_to_end\$[a-z]+::(guests|ipvs|systemd)::)|worker::dataplane\$guest|kernel::guests\$)'

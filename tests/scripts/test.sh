@@ -27,7 +27,7 @@ subject() {
     http) crates='package(/^weft-(router|routes|http)$/) | test(http_rout)' ;;
     install) crates='package(/^weft(-rig)?$/) | binary(released)' ;;
     monitoring) crates='package(weft-console) | test(/^(problems|notifications|metrics|doctor)::/)' ;;
-    network) crates='package(/^weft-(kernel|wireguard|tun)$/) | binary(/^(dataplane|ingress|services_in_guests)$/)' ;;
+    network) crates='package(/^weft-(worker-network|kernel|wireguard|tun)$/) | binary(/^(dataplane|ingress|services_in_guests)$/)' ;;
     tasks) crates='package(/^weft-(runtime|stack|deploy)$/) | binary(/^(node|services_in_(docker|podman))$/)' ;;
     guests) crates="$on_uml_kernel | $on_debian_kernel" ;;
     *) fail "SUBJECT must be cluster, data, docker, guests, http, install, monitoring, network or tasks, not \"$1\"" ;;

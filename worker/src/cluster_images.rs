@@ -1,7 +1,6 @@
 //! Reads the images that the managers store, from whichever manager has them.
 
 use crate::agent::{Dial, status_message};
-use crate::desired::Desired;
 use futures::{StreamExt, stream};
 use rand::seq::SliceRandom;
 use std::fmt;
@@ -11,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status, Streaming};
+use weft_desired::Desired;
 use weft_proto::spec::Digest;
 use weft_proto::wire::blobs_client::BlobsClient;
 use weft_proto::wire::cache_image_response::State as CacheState;

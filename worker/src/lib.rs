@@ -1,13 +1,13 @@
 //! Implements a worker node: the agent, and the reconcilers that turn its assignments into running
-//! tasks and kernel state. Processes and containers are run by the `weft_runtime` crate.
+//! tasks and kernel state. Processes and containers are run by the `weft_runtime` crate, and the data
+//! plane is `weft_worker_network`.
 //!
 //! Assignments flow from the managers to the kernel, and task statuses flow back:
 //!
-//! - [`agent`]: holds the session with a manager, and publishes the [`desired`] state.
+//! - [`agent`]: holds the session with a manager, and publishes the desired state.
 //! - [`reconciler`]: reconciles tasks and networks with that state, and reports what it has
 //!   [`observed`].
 //! - [`task`]: the lifecycle of one task: launch configuration, state machine and health checks.
-//! - [`network`]: the data plane: overlay networks, virtual IPs, DNS, routing mesh and encryption.
 //! - [`attachments`]: connects standalone containers to overlay networks.
 //! - [`http_router`]: supervises the HTTP router process.
 //! - [`volumes`]: reports the node's data, guards it when tasks start, and deletes removed volumes.
@@ -33,15 +33,13 @@ pub mod attachments;
 mod cluster_images;
 pub mod db;
 pub mod describe;
-pub mod desired;
 #[cfg(test)]
-mod fixture;
+pub mod fixture;
 pub mod health;
 pub mod http_router;
 pub mod keys;
 mod log_owners;
 pub mod metrics;
-pub mod network;
 pub mod node;
 pub mod observed;
 pub mod reconciler;

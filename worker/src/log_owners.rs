@@ -1,9 +1,9 @@
 //! Tells the log store which service and stack each task belongs to.
 
-use crate::desired::Desired;
 use prost::Message;
 use std::sync::Arc;
 use tokio::sync::watch;
+use weft_desired::Desired;
 use weft_proto::object::Task;
 use weft_proto::wire;
 use weft_runtime::log::store::{LogOwner, LogStore};

@@ -6,12 +6,6 @@
 
 use crate::http_router;
 use crate::metrics::TableMetrics;
-use crate::network::dataplane::{DataPlane, DataPlaneConfig};
-use crate::network::dns::NamesOfTasks;
-use crate::network::ingress::{Ingress, IngressConfig};
-use crate::network::kernel_settings::{Need, SYSCTLS};
-use crate::network::kernel_tables::PROC;
-use crate::network::{dataplane, dns_standby, firewall, ingress, kernel_settings};
 use crate::reconciler::MachineStop;
 use crate::run::{RunError, WorkerConfig, clear, run};
 use async_recursion::async_recursion as boxed;
@@ -21,6 +15,14 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
+use weft_worker_network::dataplane::{DataPlane, DataPlaneConfig};
+use weft_worker_network::dns::NamesOfTasks;
+use weft_worker_network::ingress::{Ingress, IngressConfig};
+use weft_worker_network::kernel_settings::{Need, SYSCTLS};
+use weft_worker_network::kernel_tables::PROC;
+use weft_worker_network::{
+    dataplane, dns_standby, firewall, ingress, kernel_settings, router_ports,
+};
 
 /// The data plane of a node: networks in its kernel, the routing mesh, and the processes beside the daemon.
 #[derive(Debug)]
@@ -62,7 +64,7 @@ pub async fn open_data_plane(config: DataPlaneConfig) -> Result<NodeDataPlane, O
         host: config.host.clone(),
         cgroup_base: config.encryption.cgroup_base.clone(),
     };
-    let http_router = companion(http_router::dir_below(&config.run_dir));
+    let http_router = companion(router_ports::dir_below(&config.run_dir));
     let dns_standby = companion(dns_standby::dir_below(&config.run_dir));
     let (names, need) = (config.names.subscribe(), ingress.need());
     let kernel = DataPlane::open(config, ingress).await;

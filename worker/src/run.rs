@@ -7,14 +7,8 @@ use crate::agent::{
 use crate::attachments::{Attachments, ManagerAccess, WithContainers};
 use crate::cluster_images::ManagerImages;
 use crate::db::Db;
-use crate::desired::{Desired, DesiredView};
 use crate::health::{Health, MetricsPage};
-use crate::keys::KeyTable;
 use crate::metrics::{AgentMetrics, TaskMetrics, TrafficMetrics};
-use crate::network::NetnsPaths;
-use crate::network::dataplane::Network;
-use crate::network::dns::NodeResolvers;
-use crate::network::peers::PeerHealth;
 use crate::reconciler::{
     DRAIN_TIMEOUT, LISTEN_TIMEOUT, MachineStop, NETWORK_TIMEOUT, Reconciler, ReconcilerConfig,
     RoundCounts,
@@ -32,6 +26,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
+use weft_desired::{Desired, DesiredView, KeyTable};
 use weft_pki::tunnel::TunnelSecret;
 use weft_pki::{Expect, Keystore, LiveCredentials, LocalKey};
 use weft_proto::NodeId;
@@ -43,6 +38,10 @@ use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
 use weft_runtime::engine::{ClusterImages, ImageLink, ImageSupport};
 use weft_runtime::log::store::{LogStore, RecordKey};
+use weft_worker_network::NetnsPaths;
+use weft_worker_network::dataplane::Network;
+use weft_worker_network::dns::NodeResolvers;
+use weft_worker_network::peers::PeerHealth;
 
 /// Capacity of the channel for status reports from the reconciler.
 const REPORTS: usize = 256;

@@ -1,15 +1,15 @@
 use super::*;
 use crate::agent::fake_manager::FakeManager;
-use crate::fixture::{desired, node_id, task, task_id};
-use crate::network::dataplane::ReconcileOutcome;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use weft_desired::fixture::{desired, node_id, task, task_id};
 use weft_pki::{Credentials, NodeIdentity, PrivateKey, Root};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::SystemClock;
 use weft_proto::{ClusterId, Role, TaskId};
 use weft_runtime::TaskObservation;
 use weft_runtime::fake::FakeRuntime;
+use weft_worker_network::dataplane::ReconcileOutcome;
 
 #[derive(Debug)]
 struct AnyNetwork;
@@ -55,7 +55,7 @@ fn config(dir: &Path, root: &Root, managers: Vec<SocketAddr>) -> WorkerConfig {
         health_addr: None,
         metrics_addr: None,
         metrics: Registry::default(),
-        assignments: crate::desired::DesiredView::default(),
+        assignments: weft_desired::DesiredView::default(),
         peers: watch::channel(PeerHealth::default()).1,
         repairs: watch::channel(0).1,
         rules_missing: watch::Sender::default(),

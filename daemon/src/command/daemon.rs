@@ -16,8 +16,8 @@ use weft_cli::value::generic_resource::GenericResource;
 use weft_kernel::netns::Netns;
 use weft_proto::defaults;
 use weft_runtime::engine::{EngineChoice, ImageLimits};
-use weft_worker::network::dataplane::VipChoice;
-use weft_worker::network::encryption::WireguardChoice;
+use weft_worker_network::encryption::WireguardChoice;
+use weft_worker_network::task::vip::VipChoice;
 
 /// Options of `weft daemon`.
 #[derive(Debug, Args)]

@@ -3,6 +3,7 @@
 
 use clap::Args;
 use std::path::PathBuf;
+use weft_worker_network::dns_standby;
 
 /// Options of `weft dns-standby`.
 #[derive(Debug, Args)]
@@ -13,5 +14,5 @@ pub(crate) struct DnsStandbyArgs {
 
 /// Waits for the daemon to exit, then answers queries until the next daemon takes over.
 pub(crate) fn run(args: &DnsStandbyArgs) -> anyhow::Result<()> {
-    Ok(weft_worker::network::dns_standby::run(&args.dir)?)
+    Ok(dns_standby::run(&args.dir)?)
 }

@@ -6,7 +6,7 @@ use weft_proto::addr::IngressSlice;
 use weft_proto::finding::Finding;
 use weft_proto::object::{ClusterSettings, Feature, Node};
 use weft_proto::wire;
-use weft_worker::network::host_network::HostNetwork;
+use weft_worker_network::host_network::HostNetwork;
 
 const ABOUT: &str = "room";
 const ADD: &str = "weft cluster update --ingress-addr-pool-add";
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
     use weft_proto::finding::Grade;
     use weft_proto::{defaults, fixture};
-    use weft_worker::network::host_network::OnLink;
+    use weft_worker_network::host_network::OnLink;
 
     fn found(added: &[&str], nodes: &[Node]) -> Finding {
         let ingress_ranges = added.iter().map(|range| range.parse().unwrap()).collect();

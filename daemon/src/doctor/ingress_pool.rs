@@ -3,7 +3,7 @@
 use ipnet::IpNet;
 use weft_proto::finding::Finding;
 use weft_proto::wire;
-use weft_worker::network::host_network::{HostNetwork, OnLink, overlap};
+use weft_worker_network::host_network::{HostNetwork, OnLink, overlap};
 
 const ABOUT: &str = "pool";
 const REMEDY: &str = "move that network, or create the cluster anew with \"weft cluster init \

@@ -13,7 +13,7 @@ use weft_proto::finding::Finding;
 use weft_proto::object::{VipBackend, WireguardKind};
 use weft_proto::wire;
 use weft_runtime::cgroup::Cgroups;
-use weft_worker::network::encryption::{WireguardChoice, probe};
+use weft_worker_network::encryption::{WireguardChoice, probe};
 
 /// Kernel features, detected by probing.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! Checks the kernel's settings that the daemon keeps, and how full its tables are.
 
 use weft_proto::finding::Finding;
-use weft_worker::network::kernel_settings::{
+use weft_worker_network::kernel_settings::{
     Low, Need, SYSCTLS, closed_interfaces, low, visible_need,
 };
-use weft_worker::network::kernel_tables::{PROC, TableUse, counted, inotify};
+use weft_worker_network::kernel_tables::{PROC, TableUse, counted, inotify};
 
 /// The same share as in the alert `WeftKernelTableFull`.
 const FULL_PERCENT: u64 = 90;

@@ -32,7 +32,7 @@ use weft_proto::error_chain::error_chain;
 use weft_proto::finding::{Finding, Findings};
 use weft_proto::time::Timestamp;
 use weft_proto::{defaults, wire};
-use weft_worker::network::host_network::HostNetwork;
+use weft_worker_network::host_network::HostNetwork;
 
 /// Facts about a node that all checks start from.
 #[derive(Debug)]

@@ -15,8 +15,8 @@ use weft_kernel::netns::Netns;
 use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::finding::Finding;
 use weft_proto::wire;
-use weft_worker::network::encryption::{netns_path, tunnel_mtu, tunnel_peers};
-use weft_worker::network::ping::largest_replies;
+use weft_worker_network::encryption::{netns_path, tunnel_mtu, tunnel_peers};
+use weft_worker_network::ping::largest_replies;
 
 /// Common path MTUs: tunnels and VLAN tags reduce it. The smallest passes everywhere.
 const COMMON_MTUS: [u16; 16] =

@@ -15,12 +15,15 @@ const QUIET: &str = "openraft=error,openraft::replication=off,openraft::raft::ap
 pub(super) fn log_filter(filter: &str) -> anyhow::Result<EnvFilter> {
     let whole =
         if filter.contains(ENGINE) { filter.to_owned() } else { format!("{filter},{QUIET}") };
-    EnvFilter::try_new(whole).with_context(|| {
-        format!(
-            "invalid log filter {filter:?}: expected a level or directives, e.g. info or \
+    // The data plane was a module of the worker up to 0.4.0.
+    EnvFilter::try_new(whole.replace("weft_worker::network", "weft_worker_network")).with_context(
+        || {
+            format!(
+                "invalid log filter {filter:?}: expected a level or directives, e.g. info or \
              weft=debug,info"
-        )
-    })
+            )
+        },
+    )
 }
 
 #[cfg(test)]
@@ -38,6 +41,7 @@ mod tests {
             .with_writer(move || writer.clone())
             .finish();
         tracing::subscriber::with_default(log, || {
+            tracing::debug!(target: "weft_worker_network::dns", "a query");
             tracing::info!(target: "openraft::engine::engine_impl", "inner state");
             tracing::warn!(target: "openraft::core::heartbeat::worker", "no heartbeat");
             tracing::warn!(target: "openraft::replication", "no entries");
@@ -55,6 +59,13 @@ mod tests {
         assert!(usual.contains("the disk failed"));
         assert!(usual.contains("another manager is not responding"));
         assert_eq!(logged("info,openraft=debug").lines().count(), 6);
+    }
+
+    #[test]
+    fn filters_for_the_worker_cover_the_data_plane() {
+        for filter in ["weft_worker=debug", "weft_worker::network::dns=debug"] {
+            assert!(logged(filter).contains("a query"), "{filter}");
+        }
     }
 
     #[test]

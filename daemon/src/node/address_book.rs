@@ -6,9 +6,9 @@ use crate::node::paths::Paths;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use weft_desired::{Desired, DesiredView};
 use weft_pki::{Alternative, LiveCredentials};
 use weft_proto::NodeId;
-use weft_worker::desired::{Desired, DesiredView};
 
 /// Makes connections with these credentials try all addresses of a manager. The worker starts with
 /// its saved assignments, so this needs no quorum.

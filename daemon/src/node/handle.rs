@@ -24,6 +24,7 @@ use tokio::sync::{Mutex, Notify, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
+use weft_desired::DesiredView;
 use weft_manager::acme::http_client;
 use weft_manager::run::{Manager, ManagerConfig, Vault};
 use weft_pki::{Keystore, LiveCredentials, NodeIdentity};
@@ -33,7 +34,6 @@ use weft_proto::time::{Clock, Timestamp};
 use weft_proto::{NodeId, Role, wire};
 use weft_worker::agent::Membership;
 use weft_worker::attachments::Attachments;
-use weft_worker::desired::DesiredView;
 
 /// Shutdown timeout, after which the process exits anyway.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);

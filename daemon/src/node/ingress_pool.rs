@@ -4,7 +4,7 @@ use anyhow::bail;
 use ipnet::{IpNet, Ipv4Net};
 use std::net::Ipv4Addr;
 use weft_proto::defaults;
-use weft_worker::network::host_network::{HostNetwork, overlap};
+use weft_worker_network::host_network::{HostNetwork, overlap};
 
 /// Number of /16s in a new cluster's pool: 16,383 slices, for as many nodes, or for 3,276 full ones.
 const DEFAULT_SIZE: usize = 64;
@@ -73,7 +73,7 @@ fn overlaps(host: &HostNetwork, pool: Ipv4Net) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_worker::network::host_network::OnLink;
+    use weft_worker_network::host_network::OnLink;
 
     fn routing(nets: &[&str]) -> HostNetwork {
         let route = |net: &&str| OnLink { net: net.parse().unwrap(), link: "tun0".to_owned() };

@@ -12,7 +12,7 @@ use weft_manager::ca::{BootstrapParams, bootstrap};
 use weft_pki::{LiveCredentials, UnlockKey};
 use weft_proto::object::ClusterSettings;
 use weft_proto::{defaults, wire};
-use weft_worker::network::host_network::HostNetwork;
+use weft_worker_network::host_network::HostNetwork;
 
 /// How long a new cluster waits for its node's container engine, which usually responds at once.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use weft_desired::Desired;
 use weft_proto::NodeId;
 use weft_proto::assignment::PeerRecord;
 use weft_proto::object::{PeerPath, PeerPaths};
-use weft_worker::desired::Desired;
 
 /// How long a new node may take to work: enough to try each address of a manager, for 5 s each.
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -125,7 +125,7 @@ mod tests {
     use weft_proto::spec::GenericResources;
     use weft_proto::time::SystemClock;
     use weft_runtime::engine::{EngineChoice, ImageLimits};
-    use weft_worker::network::encryption::WireguardChoice;
+    use weft_worker_network::encryption::WireguardChoice;
 
     /// Builds a node that is not part of a cluster.
     fn node(dir: &Path) -> Arc<NodeHandle> {

@@ -49,7 +49,7 @@ use weft_proto::object::VipBackend;
 use weft_proto::spec::GenericResources;
 use weft_proto::time::SystemClock;
 use weft_runtime::engine::{EngineChoice, ImageLimits};
-use weft_worker::network::encryption::{WireguardChoice, probe};
+use weft_worker_network::encryption::{WireguardChoice, probe};
 
 /// Configuration of the daemon.
 #[derive(Clone, Debug)]

@@ -3,12 +3,12 @@
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use weft_desired::Desired;
 use weft_proto::addr::IngressSlice;
 use weft_proto::assignment::PeerRecord;
 use weft_proto::object::{PeerPath, PeerPaths};
 use weft_proto::spec::Protocol;
 use weft_proto::{NodeId, wire};
-use weft_worker::desired::Desired;
 
 /// Returns `None` until the node is part of the routing mesh.
 pub(super) fn node_network(

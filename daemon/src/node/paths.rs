@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_manager::run::Vault;
 use weft_proto::defaults;
+use weft_worker_network::router_ports;
 
 /// How long to wait for the lock of a daemon that is exiting.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,7 +54,7 @@ impl Paths {
 
     /// Socket on which the HTTP router serves its metrics.
     pub(crate) fn router_metrics(&self) -> PathBuf {
-        weft_worker::http_router::dir_below(&self.run_dir).join("metrics.sock")
+        router_ports::dir_below(&self.run_dir).join("metrics.sock")
     }
 
     /// Locks the state directory against other daemons. A daemon that was just killed may hold the

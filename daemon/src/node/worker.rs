@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use weft_desired::{Desired, DesiredView};
 use weft_kernel::netns::Netns;
 use weft_pki::{LiveCredentials, NodeIdentity};
 use weft_proto::finding::Finding;
@@ -20,14 +21,13 @@ use weft_runtime::engine::{
 use weft_runtime::{ProcessRuntime, ProcessRuntimeConfig, Runtime, Runtimes};
 use weft_worker::db::Db;
 use weft_worker::describe::describe;
-use weft_worker::desired::{Desired, DesiredView};
 use weft_worker::keys::own_key;
-use weft_worker::network::dataplane::{CHECK_EVERY, DataPlaneConfig};
-use weft_worker::network::dns::NodeResolvers;
-use weft_worker::network::encryption::EncryptionConfig;
 use weft_worker::node::{NodeDataPlane, clear_node, open_data_plane, run_node};
 use weft_worker::reconciler::MachineStop;
 use weft_worker::run::WorkerConfig;
+use weft_worker_network::dataplane::{CHECK_EVERY, DataPlaneConfig};
+use weft_worker_network::dns::NodeResolvers;
+use weft_worker_network::encryption::EncryptionConfig;
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 

@@ -25,6 +25,17 @@ pub(crate) const fn layer(
     Layer { module, imports, forbidden }
 }
 
+/// Returns the modules of `worker`, with those of `worker/network` below the name `network`.
+fn worker_modules() -> Vec<(String, String)> {
+    let own = product_modules("worker")
+        .into_iter()
+        .map(|(module, text)| (module, text.replace("weft_worker_network", "crate::network")));
+    let network = product_modules("worker/network").into_iter().map(|(module, text)| {
+        (format!("network::{module}"), text.replace("crate::", "crate::network::"))
+    });
+    own.chain(network).collect()
+}
+
 fn violations(table: &[Layer], module: &str, text: &str) -> Vec<String> {
     if module == "lib" {
         return Vec::new();
@@ -44,13 +55,13 @@ fn violations(table: &[Layer], module: &str, text: &str) -> Vec<String> {
 
 #[test]
 fn every_module_imports_only_what_it_may() {
-    let modules = product_modules("worker");
+    let modules = worker_modules();
     assert_none(modules.iter().flat_map(|(module, text)| violations(WORKER, module, text)));
 }
 
 #[test]
 fn every_row_names_modules_that_exist() {
-    let modules = product_modules("worker");
+    let modules = worker_modules();
     for name in WORKER.iter().flat_map(|layer| layer.imports.iter().chain([&layer.module])) {
         let exists = modules.iter().any(|(module, _)| owner([*name], module).is_some());
         assert!(*name == "*" || exists, "there is no module {name}");

@@ -84,5 +84,5 @@ fn the_rules_see_the_real_tree() {
     for member in &members {
         assert!(!sources(member).is_empty(), "no sources in {}", member.display());
     }
-    assert!(product_modules("worker").iter().any(|(module, _)| module == "network::dns"));
+    assert!(product_modules("worker").iter().any(|(module, _)| module == "agent::session"));
 }

@@ -1,4 +1,4 @@
-//! Which module of `worker` may import which. `network` stands for the modules of that directory
+//! Which module of `worker` may import which. `network` stands for the modules of `worker/network`
 //! that have no row of their own.
 
 use crate::layers::{ANY, Layer, layer};
@@ -13,25 +13,20 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("run", ANY, &[]),
     layer("node", ANY, &[]),
     layer("bin", ANY, &[]),
-    layer(
-        "agent",
-        &["desired", "observed", "db", "describe", "keys", "stats", "volumes"],
-        NO_LINUX,
-    ),
-    layer("attachments", &["agent", "desired", "network", "network::dataplane"], &[]),
-    layer("cluster_images", &["agent", "desired"], NO_LINUX),
+    layer("agent", &["observed", "db", "describe", "keys", "stats", "volumes"], NO_LINUX),
+    layer("attachments", &["agent", "network", "network::dataplane"], &[]),
+    layer("cluster_images", &["agent"], NO_LINUX),
     layer("describe", &[], NO_CLUSTER),
-    layer("log_owners", &["desired"], NO_LINUX),
+    layer("log_owners", &[], NO_LINUX),
     layer(
         "reconciler",
-        &["desired", "observed", "network", "network::dataplane", "network::dns", "task"],
+        &["observed", "network", "network::dataplane", "network::dns", "task"],
         NO_CLUSTER,
     ),
     // Reconciles everything that connects tasks. The ingress is injected through a trait.
     layer(
         "network::dataplane",
         &[
-            "desired",
             "network",
             "network::dns",
             "network::encryption",
@@ -44,22 +39,22 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("network::drift", &["network::rules"], NO_CLUSTER_OR_RUNTIME),
     layer("network::firewall", &["network::host_network"], NO_CLUSTER_OR_RUNTIME),
     layer("network::host_network", &[], NO_CLUSTER_OR_RUNTIME),
-    layer("network::peers", &["desired", "network::rules"], NO_CLUSTER_OR_RUNTIME),
+    layer("network::peers", &["network::rules"], NO_CLUSTER_OR_RUNTIME),
     // Its process runs alongside the task supervisors, so it needs the runtime.
     layer(
         "network::encryption",
-        &["desired", "keys", "network", "network::peers", "network::rules"],
+        &["keys", "network", "network::peers", "network::rules"],
         NO_CLUSTER,
     ),
     layer(
         "network::ingress",
-        &["desired", "network", "network::dataplane", "network::rules", "network::diff"],
+        &["network", "network::dataplane", "network::rules", "network::diff"],
         NO_CLUSTER_OR_RUNTIME,
     ),
     // The resolver of a task is part of its network namespace.
     layer(
         "network",
-        &["desired", "network::dns", "network::host_network", "network::rules", "network::diff"],
+        &["network::dns", "network::host_network", "network::rules", "network::diff"],
         NO_CLUSTER_OR_RUNTIME,
     ),
     layer("network::rules", &["network::diff"], NO_CLUSTER_OR_RUNTIME),
@@ -67,19 +62,17 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("network::dns", &[], NO_CLUSTER_OR_RUNTIME),
     layer("network::dns_standby", &["network", "network::dns"], NO_CLUSTER),
     layer("task", &[], NO_CLUSTER),
-    layer("desired", &[], NO_LINUX),
     layer("observed", &[], NO_LINUX),
-    layer("volumes", &["desired", "task"], NO_CLUSTER),
+    layer("volumes", &["task"], NO_CLUSTER),
     // Copies volumes to other nodes and to backup targets, as the managers order.
-    layer("volume_jobs", &["agent", "desired", "volumes"], &[]),
-    layer("db", &["desired"], NO_LINUX),
+    layer("volume_jobs", &["agent", "volumes"], &[]),
+    layer("db", &[], NO_LINUX),
     layer("keys", &[], NO_LINUX),
     // Inspects what the others have set up, for `weft explain`.
     layer(
         "trace",
         &[
             "agent",
-            "desired",
             "keys",
             "network",
             "network::dns",
@@ -90,19 +83,12 @@ pub(crate) const WORKER: &[Layer] = &[
         ],
         NO_CLUSTER,
     ),
-    layer("http_router", &["desired", "network", "network::peers"], NO_CLUSTER),
+    layer("http_router", &["network", "network::peers"], NO_CLUSTER),
     layer(
         "metrics",
-        &[
-            "desired",
-            "network",
-            "network::encryption",
-            "network::ingress",
-            "network::peers",
-            "reconciler",
-        ],
+        &["network", "network::encryption", "network::ingress", "network::peers", "reconciler"],
         NO_CLUSTER,
     ),
-    layer("stats", &["desired"], NO_CLUSTER),
-    layer("health", &["agent", "desired", "network::peers"], NO_LINUX),
+    layer("stats", &[], NO_CLUSTER),
+    layer("health", &["agent", "network::peers"], NO_LINUX),
 ];

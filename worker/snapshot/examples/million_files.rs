@@ -1,5 +1,5 @@
 //! Copies many tiny files twice, and fails if that takes too much memory. Run by
-//! `make million-files`; the argument is the number of files.
+//! `make large TRIAL=files`; the argument is the number of files.
 #![forbid(unsafe_code)]
 
 use std::error::Error;

@@ -1,7 +1,6 @@
 //! Renews the node's certificate and follows rotations of the cluster's root certificates.
 
 use crate::agent::{Dial, status_message};
-use crate::desired::Desired;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
@@ -13,6 +12,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
+use weft_desired::Desired;
 use weft_pki::renewal::{Policy, RenewalAction, renewal_action};
 use weft_pki::{
     CertificateChain, ChainError, Credentials, CredentialsError, KeyError, Keystore, KeystoreError,

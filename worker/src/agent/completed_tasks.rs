@@ -2,12 +2,12 @@
 //! that, the tasks would count as lost, and a job would run twice.
 
 use crate::agent::status_outbox::Outbox;
-use crate::desired::Desired;
 use std::path::PathBuf;
 use std::{fs, io};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tracing::warn;
+use weft_desired::Desired;
 use weft_kernel::durable;
 use weft_proto::task_state::TaskState;
 
@@ -65,7 +65,7 @@ impl CompletedTasks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{desired, status, task, task_id};
+    use weft_desired::fixture::{desired, status, task, task_id};
 
     #[tokio::test]
     async fn a_task_that_completed_before_a_reboot_is_reported_and_not_started_again() {

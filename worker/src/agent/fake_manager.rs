@@ -1,6 +1,5 @@
 //! Mocks the manager's dispatcher service, for tests of agent sessions.
 
-use crate::fixture::desired;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +10,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
+use weft_desired::fixture::desired;
 use weft_pki::LiveCredentials;
 use weft_proto::assignment::Assignments;
 use weft_proto::object::Task;

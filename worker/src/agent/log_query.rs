@@ -1,10 +1,10 @@
 //! Answers a log request: selects tasks, and merges their lines by time.
 
-use crate::desired::Desired;
 use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use weft_desired::Desired;
 use weft_proto::error_chain::error_chain;
 use weft_proto::log_order::{past_end, past_first, without_past_end};
 use weft_proto::log_pattern::{InvalidPattern, LogPattern};

@@ -1,7 +1,6 @@
 //! Streams task logs to a manager that subscribed to them, with backpressure from the session.
 
 use crate::agent::log_query::{LogOutput, NodeLogs, refusal};
-use crate::desired::Desired;
 use futures::{FutureExt, StreamExt};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,6 +9,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 use tracing::warn;
+use weft_desired::Desired;
 use weft_proto::wire::agent_message::Kind;
 use weft_proto::{NodeId, wire};
 use weft_runtime::log::store::LogStore;

@@ -1,6 +1,6 @@
 //! Chooses the paths to other nodes that are worth reporting to the managers. Pure.
 
-use crate::desired::Desired;
+use weft_desired::Desired;
 use weft_proto::NodeId;
 use weft_proto::object::{MAX_PEER_PATHS, PeerPath, PeerPaths};
 

@@ -1,13 +1,13 @@
 //! Persists the latest assignments to disk, debounced.
 
 use crate::db::Db;
-use crate::desired::Desired;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
+use weft_desired::Desired;
 
 /// Changes within this period are written together: an fsync takes milliseconds, and after a lost
 /// write the cluster simply resends the assignments.
@@ -92,7 +92,7 @@ async fn save(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{desired, task};
+    use weft_desired::fixture::{desired, task};
 
     #[tokio::test]
     async fn the_last_change_is_saved_on_graceful_shutdown() {

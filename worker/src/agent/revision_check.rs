@@ -1,7 +1,7 @@
 //! Checks the revision of assignments, so that a stale manager cannot roll back this node's state
 //! (fencing). Pure.
 
-use crate::desired::Desired;
+use weft_desired::Desired;
 use weft_proto::assignment::Assignments;
 
 /// The result of checking an assignments message.
@@ -33,7 +33,7 @@ pub fn check_revision(present: &Desired, step: &Assignments, begun: bool) -> Rev
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::desired;
+    use weft_desired::fixture::desired;
 
     #[test]
     fn state_never_regresses() {

@@ -4,8 +4,6 @@
 use crate::agent::access::AccessStreams;
 use crate::agent::session::{Session, SessionControl, SessionEnd, Successor};
 use crate::agent::{Managers, Membership, Outbox, Tracer};
-use crate::desired::Desired;
-use crate::keys::KeyTable;
 use crate::stats::Sampler;
 use crate::volumes::VolumeLink;
 use rand::rngs::StdRng;
@@ -21,6 +19,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tracing::{debug, info, warn};
+use weft_desired::{Desired, KeyTable};
 use weft_pki::renewal::Policy;
 use weft_proto::key::TunnelKey;
 use weft_proto::metrics::OpenCount;

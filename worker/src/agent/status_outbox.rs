@@ -1,10 +1,10 @@
 //! Holds task status reports until the cluster has recorded them (at-least-once delivery).
 
-use crate::desired::Desired;
 use crate::observed::TaskReport;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
+use weft_desired::Desired;
 use weft_proto::TaskId;
 use weft_proto::object::TaskStatus;
 use weft_proto::task_state::TaskState;
@@ -71,7 +71,7 @@ fn remove_acknowledged(outbox: &mut Outbox, desired: &Desired) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{desired, status, task, task_id};
+    use weft_desired::fixture::{desired, status, task, task_id};
 
     #[test]
     fn a_report_is_kept_until_the_cluster_shows_it() {

@@ -2,14 +2,13 @@
 //! requests for the use of resources (`weft stats`).
 
 use crate::agent::Agent;
-use crate::desired::Desired;
-use crate::keys::KeyTable;
 use async_trait::async_trait;
 use std::fmt;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tracing::warn;
+use weft_desired::{Desired, KeyTable};
 use weft_proto::trace::{ConnectionQuery, PortQuery, PortTrace, Trace, TraceQuery};
 use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind;

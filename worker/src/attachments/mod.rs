@@ -11,8 +11,6 @@ mod view;
 pub use network::WithContainers;
 
 use crate::agent::Dial;
-use crate::desired::Desired;
-use crate::network::NetnsPaths;
 use async_recursion::async_recursion as boxed;
 use network::Connected;
 use std::collections::BTreeMap;
@@ -23,11 +21,13 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tonic::Status;
+use weft_desired::Desired;
 use weft_kernel::netns::Netns;
 use weft_proto::attachment::{Attachment, AttachmentSpec};
 use weft_proto::error_chain::error_chain;
 use weft_proto::object::Task;
 use weft_proto::{TaskId, wire};
+use weft_worker_network::NetnsPaths;
 
 /// Timeout for a change to reach this node's kernel once the managers have stored it.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(20);

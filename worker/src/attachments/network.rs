@@ -1,17 +1,17 @@
 //! Adds the namespaces of standalone containers to those that the data plane connects.
 
-use crate::desired::Desired;
-use crate::network::NetnsPaths;
-use crate::network::dataplane::{Network, ReconcileOutcome};
-use crate::network::task::standalone;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
+use weft_desired::Desired;
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 use weft_proto::error_chain::error_chain;
 use weft_proto::object::Task;
+use weft_worker_network::NetnsPaths;
+use weft_worker_network::dataplane::{Network, ReconcileOutcome};
+use weft_worker_network::task::standalone;
 
 /// Delay before a container that could not be connected is tried again.
 const RETRY: Duration = Duration::from_secs(1);

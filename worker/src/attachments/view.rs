@@ -1,10 +1,10 @@
 //! Reads the attachments of this node out of its desired state. Pure.
 
-use crate::desired::Desired;
-use crate::network::{derived_ipv6, mac_of};
+use weft_desired::Desired;
 use weft_proto::TaskId;
 use weft_proto::attachment::{Attachment, AttachmentSpec, Interface, StandaloneContainer};
 use weft_proto::object::Task;
+use weft_worker_network::{derived_ipv6, mac_of};
 
 /// Derives the ID of the attachment of one run of a container, so that a restarted daemon finds it
 /// without a record of its own. A container's ID is random.

@@ -8,7 +8,6 @@
 mod journal;
 mod legacy_format;
 
-use crate::desired::Desired;
 use journal::Next;
 use parking_lot::Mutex;
 use prost::Message;
@@ -19,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 use tracing::warn;
+use weft_desired::Desired;
 use weft_kernel::durable;
 use weft_pki::LocalKey;
 use weft_proto::assignment::{Assignment, Assignments};

@@ -1,7 +1,7 @@
 //! Decides who may read the metrics, which contain the names of services, nodes and hosts. Pure.
 
-use crate::desired::Desired;
 use std::net::IpAddr;
+use weft_desired::Desired;
 use weft_proto::assignment::PeerRecord;
 use weft_proto::ipv6::of_mesh;
 use weft_proto::spec::NodeAccess;

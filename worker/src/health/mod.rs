@@ -19,13 +19,13 @@ pub use metrics_page::MetricsPage;
 pub use server::{Metrics, serve};
 
 use crate::agent::Membership;
-use crate::desired::Desired;
-use crate::network::peers::{PeerHealth, reaches_no_backend};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::watch;
+use weft_desired::Desired;
 use weft_proto::NodeId;
 use weft_proto::metrics::OpenCount;
+use weft_worker_network::peers::{PeerHealth, reaches_no_backend};
 
 /// The state that readiness depends on.
 #[derive(Clone, Debug)]

@@ -1,6 +1,5 @@
 //! Serves `/healthz`, `/readyz` and `/metrics`.
 
-use crate::desired::Desired;
 use crate::health::{Health, MetricsPage, metrics_access};
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
 use http::{Request, Response, StatusCode};
@@ -19,6 +18,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
+use weft_desired::Desired;
 
 /// Maximum number of concurrent connections. A further one replaces the oldest: if it were refused,
 /// idle connections would make load balancers take a healthy node out of service.

@@ -2,11 +2,11 @@
 //! reports.
 
 use super::progress::{Progress, Reached};
-use crate::desired::Desired;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::{info, warn};
+use weft_desired::Desired;
 
 /// Publishes in `applied` the revision that both the kernel and the router have applied. A node
 /// without routes does not wait for a router. Returns when one of its inputs closes.

@@ -1,7 +1,7 @@
 //! Selects what the router needs of the node's desired state. Pure.
 
-use crate::desired::{Desired, compare};
 use std::collections::BTreeMap;
+use weft_desired::{Desired, compare};
 use weft_proto::SecretOrConfigId;
 use weft_proto::assignment::{Assignment, Assignments, SecretOrConfigRecord};
 

@@ -20,13 +20,10 @@ mod session;
 #[cfg(test)]
 mod tests;
 
-pub use crate::network::router_ports::dir_below;
 pub use error::RouterError;
 pub use problems::findings;
 pub use process::{ENVIRONMENT, clear};
 
-use crate::desired::Desired;
-use crate::network::peers::PeerHealth;
 use process::RouterProcess;
 use progress::Progress;
 use std::path::Path;
@@ -36,11 +33,13 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
+use weft_desired::Desired;
 use weft_proto::NodeId;
 use weft_proto::backoff::Backoff;
 use weft_proto::error_chain::error_chain;
 use weft_proto::wire::{RouterPort, RouterReport};
 use weft_runtime::companion::CompanionConfig;
+use weft_worker_network::peers::PeerHealth;
 
 /// Backoff before an exited router is restarted; doubled each time it exits early.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(10));

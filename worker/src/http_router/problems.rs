@@ -1,17 +1,17 @@
 //! Reports problems that prevent the router from serving routes: once in the log, and to `weft
 //! doctor` and the managers while they last.
 
-use super::dir_below;
-use crate::desired::Desired;
-use crate::network::router_ports;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use tokio::sync::watch;
 use tracing::{info, warn};
+use weft_desired::Desired;
 use weft_proto::finding::Finding;
 use weft_proto::spec::Protocol;
 use weft_proto::wire;
+use weft_worker_network::router_ports;
+use weft_worker_network::router_ports::dir_below;
 
 /// File in the router's directory that has the current problems with their remedies, as JSON.
 const FILE: &str = "problems";
@@ -114,7 +114,7 @@ pub fn findings(run_dir: &Path) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::desired;
+    use weft_desired::fixture::desired;
     use weft_proto::assignment::PublishedRecord;
 
     fn report(port: u32, error: &str) -> wire::RouterReport {

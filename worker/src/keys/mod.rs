@@ -9,7 +9,5 @@
 //! who can read the disk would get both.
 
 mod key_pair;
-mod table;
 
 pub use key_pair::{OwnKeyError, own_key};
-pub use table::KeyTable;

@@ -1,16 +1,16 @@
 //! Writes the metrics of the agent and the reconciler.
 
-use crate::desired::Desired;
-use crate::network::peers::{PeerHealth, SMALL_CLUSTER};
 use crate::reconciler::RoundCounts;
 use futures::future::{BoxFuture, ready};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use weft_desired::Desired;
 use weft_proto::NodeId;
 use weft_proto::metrics::{Kind, OpenCount, Page, Source};
 use weft_proto::object::{NodeCertificate, NodeDescription, PeerPath, PeerPaths};
+use weft_worker_network::peers::{PeerHealth, SMALL_CLUSTER};
 
 /// Metrics of the agent and the reconciler.
 #[derive(Debug)]
@@ -150,8 +150,8 @@ impl AgentMetrics {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{desired, node_id, task};
-    use crate::network::peers::PeerState;
+    use weft_desired::fixture::{desired, node_id, task};
+    use weft_worker_network::peers::PeerState;
 
     #[tokio::test]
     async fn agent_metrics_include_revisions_and_unreachable_peers() {

@@ -1,9 +1,9 @@
 //! Exports how full the kernel's tables are.
 
-use crate::network::kernel_tables::counted;
 use futures::future::BoxFuture;
 use std::path::PathBuf;
 use weft_proto::metrics::{Kind, Page, Source};
+use weft_worker_network::kernel_tables::counted;
 
 /// The metrics of the tables below this directory.
 #[derive(Debug)]

@@ -1,12 +1,12 @@
 //! Writes the metrics of this node's tasks: resource usage, state, and terminations.
 
-use crate::desired::Desired;
 use crate::reconciler::RoundCounts;
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
+use weft_desired::Desired;
 use weft_proto::TaskId;
 use weft_proto::metrics::{Kind, Page, Source};
 use weft_proto::object::Task;
@@ -143,8 +143,8 @@ fn to_f64(number: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{desired, status, task, task_id};
     use std::time::Duration;
+    use weft_desired::fixture::{desired, status, task, task_id};
     use weft_proto::task_state::DesiredState;
 
     #[test]

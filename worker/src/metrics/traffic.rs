@@ -1,10 +1,6 @@
 //! Writes the traffic between nodes: of each network, of the routing mesh, and the tunnels below
 //! them.
 
-use crate::desired::Desired;
-use crate::network::encryption::{tunnel_address, tunnel_peers};
-use crate::network::peers::SMALL_CLUSTER;
-use crate::network::{NetnsPaths, ingress, overlay};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use std::collections::BTreeMap;
@@ -14,11 +10,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tracing::debug;
+use weft_desired::Desired;
 use weft_kernel::netlink::Counters;
 use weft_proto::NetworkId;
 use weft_proto::error_chain::error_chain;
 use weft_proto::metrics::{Kind, Page, Source};
 use weft_proto::time::Clock;
+use weft_worker_network::encryption::{tunnel_address, tunnel_peers};
+use weft_worker_network::peers::SMALL_CLUSTER;
+use weft_worker_network::{NetnsPaths, ingress, overlay};
 
 /// Number of networks read concurrently. Entering the namespace of each takes a thread.
 const CONCURRENT_NETWORKS: usize = 8;

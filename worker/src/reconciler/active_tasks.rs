@@ -1,7 +1,7 @@
 //! Selects the tasks whose networks must exist. Pure.
 
-use crate::desired::Desired;
 use std::collections::{BTreeMap, BTreeSet};
+use weft_desired::Desired;
 use weft_proto::TaskId;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_runtime::TaskObservation;
@@ -37,8 +37,8 @@ pub(super) fn active_tasks(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{desired, task, task_id};
     use std::time::UNIX_EPOCH;
+    use weft_desired::fixture::{desired, task, task_id};
     use weft_runtime::{Exit, ExitReason};
 
     #[test]

@@ -4,10 +4,10 @@
 //! and that nothing else changes either. To the cluster, the restarted task has been running all along,
 //! so it is nothing that the managers do not already allow for on a node that is cut off.
 
-use crate::desired::Desired;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
+use weft_desired::Desired;
 use weft_proto::TaskId;
 use weft_proto::object::Task;
 use weft_proto::spec::RestartCondition;
@@ -144,8 +144,8 @@ fn may_restart(task: &Task, state: TaskState, attempts: &[Instant]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{desired, task};
     use TaskState::{Complete, Failed, Orphaned, Running, Starting};
+    use weft_desired::fixture::{desired, task};
 
     /// Returns the seconds of the first half minute at which a task is restarted, if it always ends
     /// in `state` at once.

@@ -1,6 +1,5 @@
 //! Stops this node's tasks gracefully before the machine shuts down.
 
-use crate::desired::Desired;
 use crate::task::stop_policy;
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
+use weft_desired::Desired;
 use weft_kernel::durable;
 use weft_proto::TaskId;
 use weft_proto::task_state::DesiredState;

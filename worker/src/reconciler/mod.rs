@@ -13,10 +13,6 @@ mod round_counts;
 pub use machine_stop::MachineStop;
 pub use round_counts::RoundCounts;
 
-use crate::desired::Desired;
-use crate::network::dataplane::{Network, ReconcileOutcome};
-use crate::network::dns::ResolvConf;
-use crate::network::task_files;
 use crate::observed::TaskReport;
 use crate::task::{
     Controller, DataGuard, HealthChecker, Job, NodeFacts, PortReadiness, TaskHealth, TaskStep,
@@ -33,6 +29,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
+use weft_desired::Desired;
 use weft_proto::metrics::OpenCount;
 use weft_proto::object::{Task, TaskStatus};
 use weft_proto::reason::TaskReason;
@@ -42,6 +39,9 @@ use weft_proto::time::Clock;
 use weft_proto::{TaskId, defaults};
 use weft_runtime::log::store::LogStore;
 use weft_runtime::{Runtime, StopPolicy, TaskLaunch, TaskObservation};
+use weft_worker_network::dataplane::{Network, ReconcileOutcome};
+use weft_worker_network::dns::ResolvConf;
+use weft_worker_network::task_files;
 
 /// Number of SIGTERM, the stop signal of a task whose spec is unknown.
 const SIGTERM: i32 = 15;

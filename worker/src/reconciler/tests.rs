@@ -1,8 +1,8 @@
 use super::*;
-use crate::fixture::{desired, node_facts, task, task_id};
-use crate::network::dataplane::ReconcileOutcome;
+use crate::fixture::node_facts;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
+use weft_desired::fixture::{desired, task, task_id};
 use weft_proto::SecretOrConfigId;
 use weft_proto::assignment::SecretOrConfigRecord;
 use weft_proto::object::{Data, PortSource, TaskPort, TaskStatus};
@@ -11,6 +11,7 @@ use weft_proto::task_state::DesiredState;
 use weft_proto::time::SystemClock;
 use weft_runtime::fake::{Call, FakeRuntime};
 use weft_runtime::{ExitReason, LogLines, LogQuery, Port, RuntimeError, TaskLaunch};
+use weft_worker_network::dataplane::ReconcileOutcome;
 
 #[derive(Clone, Debug, Default)]
 struct FakeNetwork(Arc<Mutex<NetworkState>>);

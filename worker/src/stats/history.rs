@@ -1,10 +1,10 @@
 //! Turns stored samples into the histories of a report, within the size of a message. Pure.
 
-use crate::desired::Desired;
 use crate::stats::sample::{Amounts, MAX_SERVICES, Sample};
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use weft_desired::Desired;
 use weft_proto::ServiceId;
 use weft_proto::stats::history_end;
 use weft_proto::time::Timestamp;

@@ -13,7 +13,6 @@ mod sample;
 mod tests;
 mod traffic;
 
-use crate::desired::Desired;
 use archive::Archive;
 use history::Histories;
 use parking_lot::Mutex;
@@ -28,6 +27,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use traffic::{Traffic, TrafficMeter};
+use weft_desired::Desired;
 use weft_proto::metrics::Registry;
 use weft_proto::stats::{POINTS, RECENT_POINTS, Range, SETTLE, STEP, last_step_end};
 use weft_proto::time::{Clock, Timestamp};

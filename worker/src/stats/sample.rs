@@ -1,6 +1,5 @@
 //! Defines what a node stores about one step, and how short steps add up to a long one. Pure.
 
-use crate::desired::Desired;
 use crate::stats::report::Span;
 use crate::stats::traffic::Traffic;
 use prost::Message;
@@ -8,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
+use weft_desired::Desired;
 use weft_proto::stats::STEP;
 use weft_proto::time::Timestamp;
 use weft_proto::wire::HttpTraffic;

@@ -1,9 +1,9 @@
 //! Turns the router's counters into the traffic of each step. Pure.
 
-use crate::desired::Desired;
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::time::Duration;
+use weft_desired::Desired;
 use weft_proto::ServiceId;
 use weft_proto::stats::RECENT_POINTS;
 use weft_proto::time::Timestamp;
@@ -161,7 +161,7 @@ fn sample(line: &str) -> Option<(&str, &str, &str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::routed;
+    use weft_desired::fixture::routed;
 
     /// Returns the errors of each step for a daemon that starts at second 100, given the start and
     /// the count of the router at each.

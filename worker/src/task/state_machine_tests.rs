@@ -40,7 +40,7 @@ struct World {
 
 impl World {
     fn new(reported: TaskState, desired: DesiredState, seen: Option<TaskObservation>) -> Self {
-        let mut task = fixture::task(1);
+        let mut task = weft_desired::fixture::task(1);
         task.status.state = reported;
         task.desired = desired;
         World {
@@ -119,7 +119,7 @@ fn every_report_is_a_valid_transition_for_an_agent() {
 
 fn replacement(reported: TaskState, seen: Option<TaskObservation>) -> (Vec<TaskState>, TaskStep) {
     let mut world = World::new(reported, DesiredState::Running, seen);
-    world.task.replaces = Some(fixture::task_id(2));
+    world.task.replaces = Some(weft_desired::fixture::task_id(2));
     world.settle()
 }
 

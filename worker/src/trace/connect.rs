@@ -1,6 +1,5 @@
 //! Tests a TCP connection and large packets to another task, from a given network namespace.
 
-use crate::network::ping::largest_replies;
 use crate::trace::targets::Location;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -9,6 +8,7 @@ use tokio::net::TcpSocket;
 use tokio::time::timeout;
 use weft_kernel::netns::Netns;
 use weft_proto::trace::ProbeResult;
+use weft_worker_network::ping::largest_replies;
 
 /// Connection timeout, enough for three attempts: the kernel retransmits the SYN after one second,
 /// and after two more.

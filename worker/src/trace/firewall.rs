@@ -1,14 +1,14 @@
 //! Finds the chain of another program's firewall that keeps clients from a port.
 
-use crate::desired::Desired;
-use crate::network::firewall::{Firewall, Flow};
-use crate::network::host_network::HostNetwork;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use tracing::warn;
+use weft_desired::Desired;
 use weft_kernel::netlink::Family;
 use weft_proto::error_chain::error_chain;
 use weft_proto::spec::Protocol;
 use weft_proto::trace::{PortQuery, PortTrace};
+use weft_worker_network::firewall::{Firewall, Flow};
+use weft_worker_network::host_network::HostNetwork;
 
 /// Adds the firewall to the trace of a port, which leads to `task` or to the HTTP router.
 pub(super) async fn trace_firewall(

@@ -12,9 +12,6 @@ mod resolve;
 mod targets;
 
 use crate::agent::{NodeSnapshot, Tracer};
-use crate::network::overlay::PathEnd;
-use crate::network::task::vip::balancer_status;
-use crate::network::{NetnsPaths, encryption, overlay};
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
@@ -32,6 +29,9 @@ use weft_proto::trace::{
     ConnectionQuery, NameAnswer, NetworkPath, PathElement, PortQuery, PortTrace, Trace,
 };
 use weft_runtime::Runtime;
+use weft_worker_network::overlay::PathEnd;
+use weft_worker_network::task::vip::balancer_status;
+use weft_worker_network::{NetnsPaths, encryption, overlay};
 
 /// Maximum number of targets in one trace: enough to diagnose a larger service.
 const TARGETS_MAX: usize = 64;

@@ -5,13 +5,11 @@ use super::firewall::trace_firewall;
 use super::targets::Location;
 use super::{CONCURRENT_TARGETS, KernelTracer, connect};
 use crate::agent::NodeSnapshot;
-use crate::desired::Desired;
-use crate::network::ingress::PathEnd;
-use crate::network::{encryption, ingress};
 use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use tracing::warn;
+use weft_desired::Desired;
 use weft_kernel::netns::Netns;
 use weft_proto::addr::IngressSlice;
 use weft_proto::error_chain::error_chain;
@@ -20,6 +18,8 @@ use weft_proto::spec::Protocol;
 use weft_proto::task_state::TaskState;
 use weft_proto::trace::{NetworkPath, PathElement, PortQuery, PortTrace, ProbeResult};
 use weft_proto::{NodeId, TaskId};
+use weft_worker_network::ingress::PathEnd;
+use weft_worker_network::{encryption, ingress};
 
 /// A task behind the port, with its location.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -183,7 +183,7 @@ fn location(desired: &Desired, me: NodeId, task: TaskId, to: SocketAddrV4) -> Op
 mod tests {
     use super::*;
     use crate::fixture;
-    use crate::fixture::{node_id, task_id};
+    use weft_desired::fixture::{node_id, task_id};
     use weft_proto::assignment::{Backend, PeerRecord, PublishedRecord};
     use weft_proto::object::TaskPort;
     use weft_proto::spec::HostPort;
@@ -191,11 +191,11 @@ mod tests {
     /// Returns the state of node 1, which has one of the two tasks behind the port; the other is on
     /// node 2.
     fn desired(encrypted: bool) -> Desired {
-        let mut own = fixture::task(1);
+        let mut own = weft_desired::fixture::task(1);
         own.ingress_addr = Some([10, 255, 1, 10].into());
         own.spec.host_ports =
             vec![HostPort { protocol: Protocol::Udp, target: 53, published: 5353, address: None }];
-        let mut desired = fixture::desired(1, [own]);
+        let mut desired = weft_desired::fixture::desired(1, [own]);
         for (node, number) in [(node_id(), 1), (NodeId::from_entropy(9), 2)] {
             let peer = PeerRecord {
                 encrypted,

@@ -1,7 +1,6 @@
 //! Resolves a name through a task's own resolver, in the task's network namespace, so that the
 //! answer is what the task gets.
 
-use crate::network::dns::RESOLVER_ADDRESS;
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 use std::io;
@@ -11,6 +10,7 @@ use tokio::net::UdpSocket;
 use tokio::time::timeout;
 use weft_kernel::netns::Netns;
 use weft_proto::trace::NameAnswer;
+use weft_worker_network::dns::RESOLVER_ADDRESS;
 
 /// Timeout of a query, longer than the resolver's own timeout for upstream servers.
 const TIMEOUT: Duration = Duration::from_secs(6);

@@ -1,15 +1,13 @@
 //! Lists the tasks that a connection may reach, with their locations, from the desired state. Pure.
 
-use crate::desired::Desired;
-use crate::keys::KeyTable;
-use crate::network;
-use crate::network::{encryption, mac_of};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use weft_desired::{Desired, KeyTable};
 use weft_kernel::netlink::Mac;
 use weft_proto::assignment::EndpointRecord;
 use weft_proto::trace::Tunnel;
 use weft_proto::{NetworkId, NodeId, TaskId};
+use weft_worker_network::{encryption, mac_of};
 
 /// A task that the connection may reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +68,7 @@ pub(super) fn virtual_addresses(
         .services
         .values()
         .filter(|service| networks.contains(&service.network))
-        .flat_map(|service| network::virtual_addresses(&desired.networks, service))
+        .flat_map(|service| weft_worker_network::virtual_addresses(&desired.networks, service))
         .filter(|vip| addrs.contains(vip))
         .collect()
 }
@@ -95,18 +93,18 @@ pub(super) fn targets(
             .values()
             .filter(|service| service.network == id)
             .flat_map(|service| {
-                let vips = network::virtual_addresses(&desired.networks, service);
+                let vips = weft_worker_network::virtual_addresses(&desired.networks, service);
                 vips.filter(|vip| addrs.contains(vip)).map(|vip| (service.service, vip.is_ipv6()))
             })
             .collect();
-        let own6 = network::derived_ipv6(desired, record, me, own).map(IpAddr::V6);
+        let own6 = weft_worker_network::derived_ipv6(desired, record, me, own).map(IpAddr::V6);
         let on = desired.endpoints.values();
         for endpoint in on.filter(|endpoint| endpoint.network == id) {
             let Some(location) = location(desired, me, endpoint) else {
                 continue;
             };
             let mac = mac_of(endpoint.addr);
-            let ways = network::addresses(desired, record, endpoint).filter_map(|to| {
+            let ways = weft_worker_network::addresses(desired, record, endpoint).filter_map(|to| {
                 let ready_backend =
                     endpoint.ready && meant.contains(&(endpoint.service, to.is_ipv6()));
                 let named = addrs.contains(&to) || balanced.contains(&to);
@@ -142,7 +140,7 @@ fn location(desired: &Desired, me: NodeId, endpoint: &EndpointRecord) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::fixture::{Cluster, data_addr, ip, network, node};
+    use weft_worker_network::fixture::{Cluster, data_addr, ip, network, node};
 
     /// Returns a client and three tasks of a service. The client alone is on another network too.
     fn cluster() -> Cluster {

@@ -3,10 +3,11 @@
 
 use crate::volume_jobs::job::Job;
 use crate::volumes::Located;
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs::File;
+use std::io::Write;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+use std::{fs, io};
 use weft_proto::object::{CopyMode, JobEvent, JobPhase};
 use weft_proto::time::Timestamp;
 use weft_runtime::TaskObservation;

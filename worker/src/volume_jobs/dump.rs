@@ -4,7 +4,8 @@ use crate::volume_jobs::job::Job;
 use crate::volume_jobs::repository::{DUMP_TAG, Open, store};
 use crate::volume_jobs::verify::Stored;
 use crate::volumes::Located;
-use std::io::{self, Write};
+use std::io;
+use std::io::Write;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
@@ -145,8 +146,8 @@ async fn next_output(program: &mut dyn Program, errors: &mut Vec<u8>) -> Next {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::task_id;
     use async_trait::async_trait;
+    use weft_desired::fixture::task_id;
 
     struct Retrying;
 

@@ -1,7 +1,6 @@
 //! Calls whichever manager responds about volume jobs.
 
 use crate::agent::{Dial, status_message};
-use crate::desired::Desired;
 use crate::volume_jobs::job::Order;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
@@ -11,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
+use weft_desired::Desired;
 use weft_proto::wire;
 use weft_proto::wire::volume_jobs_client::VolumeJobsClient;
 

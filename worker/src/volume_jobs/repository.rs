@@ -1,14 +1,15 @@
 //! Opens the restic repositories of a job, and adds snapshots to them.
 
 use crate::volume_jobs::job::{Job, RepositoryOrder, Target};
-use crate::volume_jobs::rest_server::{self, Forwarder};
+use crate::volume_jobs::rest_server;
+use crate::volume_jobs::rest_server::Forwarder;
 use chrono::DateTime;
 use serde::Deserialize;
-use std::fs::{self, DirBuilder};
-use std::io;
+use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 use weft_proto::object::{BackupLocation, BackupRecord, DataId, JobKind, repository_path};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;

@@ -4,11 +4,11 @@
 use rustix::fs::{XattrFlags, getxattr, lremovexattr, setxattr, statfs};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
-use std::fs::{self, DirEntry, File, Metadata};
-use std::io;
+use std::fs::{DirEntry, File, Metadata};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::{fs, io};
 use weft_proto::object::DataId;
 use weft_proto::time::Timestamp;
 use weft_runtime::engine::has_only_deployed_files;

@@ -1,6 +1,5 @@
 //! Tracks what the node's volumes and bind mounts hold, and which tasks write to them.
 
-use crate::desired::Desired;
 use crate::volumes::inspect::{Found, Query};
 use crate::volumes::ledger::{Ledger, LedgerFile};
 use crate::volumes::record::Record;
@@ -12,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use tracing::error;
+use weft_desired::Desired;
 use weft_proto::object::{Content, DataId, DataReport, Replica, Task};
 use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;

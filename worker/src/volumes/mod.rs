@@ -23,12 +23,12 @@ mod tests;
 pub(crate) use crate::volumes::spare_dirs::{Located, Role, Spare, SpareId};
 pub(crate) use inspect::{read_id, remove_id};
 
-use crate::desired::Desired;
 use inventory::Inventory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::{Mutex, watch};
+use weft_desired::Desired;
 use weft_proto::convert::data::read_choices;
 use weft_proto::object::{DataChoice, DataReport, VolumeRemoval};
 use weft_proto::spec::DataSource;

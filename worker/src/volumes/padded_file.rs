@@ -6,10 +6,10 @@
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
-use std::fs::{self, File};
-use std::io;
+use std::fs::File;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
+use std::{fs, io};
 
 /// Bytes by which the content can grow at least. A move adds about 1 KiB for each volume.
 const PADDING_BYTES: usize = 64 << 10;

@@ -5,10 +5,11 @@ use crate::volumes::NodeData;
 use crate::volumes::inventory::Inventory;
 use crate::volumes::spare_dirs::{OWN_AREA, area, blocking, create_private, volumes_dir};
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File};
-use std::io::{self, ErrorKind};
+use std::fs::{DirBuilder, File};
+use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 use tracing::debug;
 use weft_proto::spec::DataSource;
 

@@ -6,7 +6,7 @@ use crate::world::{World, ip, placed};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_kernel::netns::Netns;
-use weft_worker::network::dataplane::Network;
+use weft_worker_network::dataplane::Network;
 
 async fn world() -> World {
     let tasks =

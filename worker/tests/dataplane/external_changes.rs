@@ -5,11 +5,11 @@ use crate::world::{World, ip, placed, vip_backend};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use weft_desired::Desired;
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 use weft_proto::object::VipBackend;
-use weft_worker::desired::Desired;
-use weft_worker::network::dataplane::{DataPlane, IngressPlane, MeshUnderlay, Network};
+use weft_worker_network::dataplane::{DataPlane, IngressPlane, MeshUnderlay, Network};
 
 async fn world(underlay: &'static str) -> World {
     let tasks =

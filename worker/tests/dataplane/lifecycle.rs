@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 use weft_kernel::netns::Netns;
-use weft_worker::network::dataplane::{Network, ReconcileOutcome};
+use weft_worker_network::dataplane::{Network, ReconcileOutcome};
 
 async fn world() -> World {
     let tasks = vec![
@@ -148,7 +148,7 @@ async fn a_task_that_is_deleted_while_it_stops_keeps_its_network() {
     // This also holds after a daemon restart.
     for (nth, forgotten) in [false, true].into_iter().enumerate() {
         if forgotten {
-            desired = weft_worker::desired::Desired::default();
+            desired = weft_desired::Desired::default();
         }
         let plane = world.open(1).await;
         drop(std::mem::replace(&mut world.planes[0], plane));

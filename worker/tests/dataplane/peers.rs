@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
+use weft_desired::Desired;
 use weft_kernel::echo::{Echo, EchoSocket};
 use weft_kernel::netlink::IfName;
 use weft_kernel::netns::Netns;
@@ -18,9 +19,8 @@ use weft_proto::spec::Protocol;
 use weft_proto::{NodeId, TaskId};
 use weft_wireguard::key::Secret;
 use weft_wireguard::spec::DeviceSpec;
-use weft_worker::desired::Desired;
-use weft_worker::network::dataplane::{DataPlane, IngressPlane, MeshUnderlay, Network};
-use weft_worker::network::encryption::tunnel_address;
+use weft_worker_network::dataplane::{DataPlane, IngressPlane, MeshUnderlay, Network};
+use weft_worker_network::encryption::tunnel_address;
 
 /// A caller and a backend on node 1, a backend and the only task of another service on node 2.
 async fn unreconciled() -> World {

@@ -6,8 +6,8 @@ use nix::sys::socket::{setsockopt, sockopt};
 use std::net::{TcpListener, UdpSocket};
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
-use weft_worker::network::dataplane::Network;
-use weft_worker::network::dns::bind_in;
+use weft_worker_network::dataplane::Network;
+use weft_worker_network::dns::bind_in;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_task_finds_services_and_tasks_of_its_networks_and_learns_of_changes() {

@@ -7,7 +7,7 @@ use std::net::UdpSocket;
 use std::time::Duration;
 use weft_kernel::monitor::{KernelEvent, KernelObject, Monitor};
 use weft_proto::object::VipBackend;
-use weft_worker::network::dataplane::CHECK_EVERY;
+use weft_worker_network::dataplane::CHECK_EVERY;
 
 fn bind(world: &World, task: &str, port: u16) -> UdpSocket {
     let socket = world.netns(task).run_in(|| UdpSocket::bind(("::", port))).unwrap().unwrap();

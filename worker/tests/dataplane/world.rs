@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::sync::watch;
+use weft_desired::{Desired, KeyTable};
 use weft_kernel::netlink::{AddressOptions, Alias, IfName, Netlink, OperState, VethEnd};
 use weft_kernel::netns::Netns;
 use weft_pki::tunnel::TunnelSecret;
@@ -15,20 +16,16 @@ use weft_proto::addr::Vni;
 use weft_proto::assignment::{
     EndpointRecord, EpochsRecord, NetworkRecord, PeerRecord, ServiceRecord, TunnelRecord,
 };
-use weft_proto::fixture::{self, TaskFixture};
+use weft_proto::fixture::TaskFixture;
 use weft_proto::key::SecretKey;
 use weft_proto::object::{Task, VipBackend, WireguardKind};
 use weft_proto::spec::{NetworkRef, TaskSpec, VipScheduler};
 use weft_proto::task_state::TaskState;
-use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
+use weft_proto::{NetworkId, NodeId, ServiceId, TaskId, fixture};
 use weft_wireguard::control::Client;
-use weft_worker::desired::Desired;
-use weft_worker::keys::KeyTable;
-use weft_worker::network::dataplane::{
-    CHECK_EVERY, DataPlane, DataPlaneConfig, Network, NoIngress,
-};
-use weft_worker::network::dns::ResolvConf;
-use weft_worker::network::encryption::{EncryptionConfig, WireguardChoice, probe};
+use weft_worker_network::dataplane::{CHECK_EVERY, DataPlane, DataPlaneConfig, Network, NoIngress};
+use weft_worker_network::dns::ResolvConf;
+use weft_worker_network::encryption::{EncryptionConfig, WireguardChoice, probe};
 
 pub(crate) fn ip(text: &str) -> IpAddr {
     text.parse().unwrap()

@@ -1,5 +1,6 @@
 //! Tests that published ports, client addresses and isolation work with IPv6 as with IPv4.
 
+use crate::published_ports::published;
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv6Addr, UdpSocket};
@@ -12,18 +13,6 @@ use crate::world::{A, B, C, CLIENT6, TestTask, World, ip, run_tool};
 
 fn client() -> IpAddr {
     CLIENT6.parse().unwrap()
-}
-
-/// Publishes port 8080 of both protocols, with a task on B and one on C.
-async fn published() -> (World, TestTask, TestTask) {
-    let mut world = World::new();
-    let (b, c) = (world.task(B, &[]), world.task(C, &[]));
-    world.publish(Protocol::Tcp, 8080, &[&b, &c]);
-    world.publish(Protocol::Udp, 8080, &[&b, &c]);
-    world.settle().await;
-    serve(&b.netns, 8000, "b");
-    serve(&c.netns, 8000, "c");
-    (world, b, c)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::process::Command;
 
+use weft_desired::Desired;
 use weft_kernel::netns::Netns;
 use weft_proto::spec::Protocol;
-use weft_worker::desired::Desired;
-use weft_worker::network::dataplane::{IngressPlane, MeshUnderlay};
+use weft_worker_network::dataplane::{IngressPlane, MeshUnderlay};
 
 use crate::traffic::{SHORT_TIMEOUT, call, call_within, serve, to};
 use crate::world::{A, B, C, World, ip, run_tool};

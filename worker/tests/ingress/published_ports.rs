@@ -9,7 +9,7 @@ use crate::traffic::{TIMEOUT, ask, call, call_from, serve, to};
 use crate::world::{A, B, C, CLIENT, TestTask, World, ip};
 
 /// Publishes port 8080 of both protocols, with a task on B and one on C.
-async fn published() -> (World, TestTask, TestTask) {
+pub(crate) async fn published() -> (World, TestTask, TestTask) {
     let mut world = World::new();
     let (b, c) = (world.task(B, &[]), world.task(C, &[]));
     world.publish(Protocol::Tcp, 8080, &[&b, &c]);

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::thread::{self, JoinHandle};
+use std::thread;
+use std::thread::JoinHandle;
 
 use weft_kernel::monitor::{KernelEvent, KernelObject, Monitor};
 use weft_proto::spec::Protocol;
-use weft_worker::network::dataplane::{IngressPlane, ManagedNetns};
+use weft_worker_network::dataplane::IngressPlane;
+use weft_worker_network::drift::ManagedNetns;
 
 use crate::lifecycle::dump;
 use crate::traffic::{call, serve, to};

@@ -10,19 +10,19 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
+use weft_desired::Desired;
 use weft_kernel::netns::Netns;
 use weft_proto::addr::{IngressSlice, NodeNumber};
 use weft_proto::assignment::{
     Backend, HttpRouterRecord, HttpServiceRecord, NetworkRecord, PeerRecord, PublishedRecord,
 };
-use weft_proto::fixture::{self, TaskFixture};
+use weft_proto::fixture::TaskFixture;
 use weft_proto::object::Task;
 use weft_proto::spec::{Protocol, TaskSpec};
 use weft_proto::task_state::TaskState;
-use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
-use weft_worker::desired::Desired;
-use weft_worker::network::dataplane::{IngressPlane, MeshUnderlay};
-use weft_worker::network::ingress::{Ingress, IngressConfig};
+use weft_proto::{NetworkId, NodeId, ServiceId, TaskId, fixture};
+use weft_worker_network::dataplane::{IngressPlane, MeshUnderlay};
+use weft_worker_network::ingress::{Ingress, IngressConfig};
 
 use crate::traffic::TIMEOUT;
 

@@ -15,25 +15,25 @@ use tempfile::TempDir;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use weft_desired::Desired;
 use weft_kernel::netns::Netns;
-use weft_proto::fixture::{self, TaskFixture};
+use weft_proto::fixture::TaskFixture;
 use weft_proto::object::{Task, TaskStatus};
 use weft_proto::spec::TaskSpec;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::{Clock, SystemClock};
-use weft_proto::{NodeId, TaskId};
+use weft_proto::{NodeId, TaskId, fixture};
 use weft_runtime::{LogQuery, ProcessRuntime, ProcessRuntimeConfig, Runtime};
-use weft_worker::desired::Desired;
-use weft_worker::network::NetnsPaths;
-use weft_worker::network::dataplane::{CHECK_EVERY, DataPlane, DataPlaneConfig, NoIngress};
-use weft_worker::network::dns::ResolvConf;
-use weft_worker::network::encryption::EncryptionConfig;
 use weft_worker::observed::TaskReport;
 use weft_worker::reconciler::{
     DRAIN_TIMEOUT, LISTEN_TIMEOUT, MachineStop, NETWORK_TIMEOUT, Reconciler, ReconcilerConfig,
     RoundCounts, clear,
 };
 use weft_worker::task::NodeFacts;
+use weft_worker_network::NetnsPaths;
+use weft_worker_network::dataplane::{CHECK_EVERY, DataPlane, DataPlaneConfig, NoIngress};
+use weft_worker_network::dns::ResolvConf;
+use weft_worker_network::encryption::EncryptionConfig;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -5,8 +5,8 @@ use ipnet::IpNet;
 use std::fs;
 use std::path::Path;
 use weft_kernel::netlink::Family;
-use weft_worker::network::firewall::{Block, Tool};
-use weft_worker::network::host_network::MESH_LINK;
+use weft_worker_network::firewall::{Block, Tool};
+use weft_worker_network::host_network::MESH_LINK;
 
 /// Where the distribution keeps the rules that it loads at boot.
 #[derive(Clone, Debug, Default)]

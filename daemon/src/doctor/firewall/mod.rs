@@ -17,8 +17,8 @@ use weft_kernel::netlink::Family;
 use weft_proto::error_chain::error_chain;
 use weft_proto::finding::{Finding, Grade};
 use weft_proto::spec::Protocol;
-use weft_worker::network::firewall::{Block, Firewall, Flow, stranger};
-use weft_worker::network::host_network::HostNetwork;
+use weft_worker_network::firewall::{Block, Firewall, Flow, stranger};
+use weft_worker_network::host_network::HostNetwork;
 
 const ABOUT: &str = "firewall";
 /// Maximum number of published ports that get a finding of their own.

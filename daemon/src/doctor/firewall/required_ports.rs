@@ -8,7 +8,7 @@ use weft_proto::addr::IngressSlice;
 use weft_proto::object::DataPorts;
 use weft_proto::spec::Protocol;
 use weft_proto::{defaults, wire};
-use weft_worker::network::firewall::Flow;
+use weft_worker_network::firewall::Flow;
 
 /// A port with its protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

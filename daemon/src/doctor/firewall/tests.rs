@@ -5,8 +5,8 @@ use serde_json::json;
 use weft_kernel::nft;
 use weft_proto::object::DataPorts;
 use weft_proto::wire;
-use weft_worker::network::firewall::Table;
-use weft_worker::network::host_network::OnLink;
+use weft_worker_network::firewall::Table;
+use weft_worker_network::host_network::OnLink;
 
 /// Grades the firewall of a manager with one peer, routes, and 8080/tcp published.
 fn graded_with(tables: Vec<Table>, files: &BootFiles) -> Vec<Finding> {

@@ -3,6 +3,7 @@
 use anyhow::Context;
 use futures::{StreamExt, stream};
 use tonic::Streaming;
+use weft_desired::Desired;
 use weft_manager::agents::dispatcher::Dispatcher;
 use weft_pki::{NodeIdentity, PeerIdentity};
 use weft_proto::defaults::VXLAN_PORT;
@@ -10,8 +11,8 @@ use weft_proto::object::Node;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
 use weft_proto::wire::{agent_message, manager_message};
 use weft_proto::{ClusterId, Role, wire};
-use weft_worker::desired::Desired;
-use weft_worker::network::node_networks::{LocalNode, NodeNetworks, ViewCache, node_networks};
+use weft_worker_network::node_networks::{LocalNode, NodeNetworks, node_networks};
+use weft_worker_network::service_view::ViewCache;
 
 /// An agent without a kernel.
 pub(super) struct Agent {

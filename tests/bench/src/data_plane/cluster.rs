@@ -11,7 +11,7 @@ use tokio::task::block_in_place;
 use weft_kernel::netns::Netns;
 use weft_rig::{Host, contract};
 use weft_tests::{Cluster, Machines};
-use weft_worker::network::NetnsPaths;
+use weft_worker_network::NetnsPaths;
 
 /// A cluster with services to measure. Removed when dropped.
 #[derive(Debug)]

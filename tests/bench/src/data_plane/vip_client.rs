@@ -8,8 +8,8 @@ use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 use weft_proto::object::VipBackend;
 use weft_proto::spec::VipScheduler;
-use weft_worker::network::node_networks::{ServiceView, TaskNet};
-use weft_worker::network::task::vip::{Balancer, Vip, Vips, update_balancers};
+use weft_worker_network::node_networks::{ServiceView, TaskNet};
+use weft_worker_network::task::vip::{Balancer, Vip, Vips, update_balancers};
 
 /// Virtual IP of the first service; the others follow.
 const FIRST: Ipv4Addr = Ipv4Addr::new(10, 201, 0, 1);

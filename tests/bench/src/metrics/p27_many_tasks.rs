@@ -15,8 +15,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 use weft_kernel::netns::Netns;
 use weft_rig::{DaemonState, Host};
-use weft_worker::network::NetnsPaths;
-use weft_worker::network::dataplane::CHECK_EVERY;
+use weft_worker_network::NetnsPaths;
+use weft_worker_network::dataplane::CHECK_EVERY;
 
 const NETWORK: &str = "shared";
 const MANY: &str = "many";

@@ -7,7 +7,7 @@ use crate::world::{World, ip};
 use std::time::{Duration, Instant};
 use weft_kernel::netns::Netns;
 use weft_proto::object::WireguardKind;
-use weft_worker::network::dataplane::Network;
+use weft_worker_network::dataplane::Network;
 
 const WEB: &str = "10.5.1.3";
 

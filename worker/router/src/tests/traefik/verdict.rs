@@ -37,7 +37,7 @@ pub(super) enum Verdict {
     Documented(&'static str),
 }
 
-/// A difference that docs/guides/http-routing-migration.md lists.
+/// A difference that docs/reference/proxy-labels.md lists.
 struct Difference {
     name: &'static str,
     /// Whether it accounts for a different value of this field.

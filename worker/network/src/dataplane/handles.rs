@@ -1,0 +1,117 @@
+//! Keeps handles to the networks and task namespaces that exist, each with the configuration
+//! applied last.
+
+use crate::dns::Upstreams;
+use crate::error::NetworkError;
+use crate::node_networks::{NodeNetworks, Overlay, TaskNet};
+use crate::overlay::OverlayDevices;
+use crate::rules::TableSync;
+use crate::task::Resolver;
+use crate::task::vip::{Balancer, update_balancers};
+use crate::{overlay, task};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use weft_kernel::netns::Netns;
+use weft_proto::object::VipBackend;
+use weft_proto::{NetworkId, TaskId};
+
+#[derive(Debug)]
+pub(super) struct OverlayHandle {
+    pub(super) joined: OverlayDevices,
+    /// The configuration applied last; `None` after a partial failure, or when it may be stale.
+    pub(super) applied: Option<Overlay>,
+    /// True if the network may also have ports of tasks that no manager had sent.
+    pub(super) has_unknown: bool,
+    guard: TableSync,
+}
+
+impl OverlayHandle {
+    pub(super) fn new(joined: OverlayDevices, applied: Option<Overlay>, has_unknown: bool) -> Self {
+        Self { joined, applied, has_unknown, guard: TableSync::default() }
+    }
+
+    /// Applies what differs from the last configuration. Returns false if the network has to be
+    /// read instead, which also reports an error that persists.
+    pub(super) async fn update(&mut self, wanted: &Overlay) -> bool {
+        let Some(applied) = self.applied.take().filter(|_| !self.has_unknown) else {
+            return false;
+        };
+        let updated = overlay::update(&self.joined, &mut self.guard, &applied, wanted).await;
+        self.applied = updated.unwrap_or(false).then(|| wanted.clone());
+        self.applied.is_some()
+    }
+
+    /// Returns the configuration applied last, if the network has nothing else.
+    pub(super) fn exactly(&self) -> Option<&Overlay> {
+        self.applied.as_ref().filter(|_| !self.has_unknown)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct TaskNetHandle {
+    pub(super) netns: Netns,
+    pub(super) resolver: Option<Resolver>,
+    /// The configuration applied last; `None` after a partial failure, or when it may be stale.
+    pub(super) applied: Option<TaskNet>,
+    pub(super) balancer: Balancer,
+}
+
+impl TaskNetHandle {
+    pub(super) fn new(netns: Netns, backend: VipBackend) -> Self {
+        let balancer = Balancer::new(netns.clone(), backend);
+        Self { netns, resolver: None, applied: None, balancer }
+    }
+
+    /// Returns true if nothing but services can differ from `net`. They change with each task that
+    /// starts or stops anywhere on its networks.
+    fn is_attached(&self, net: &TaskNet) -> bool {
+        self.balancer.is_synced() && self.applied.as_ref().is_some_and(|it| it.links == net.links)
+    }
+}
+
+/// Applies the changes of virtual IPs to all tasks together. Must precede [`attach`].
+pub(super) async fn update_vips(
+    tasks: &mut BTreeMap<TaskId, TaskNetHandle>,
+    wanted: &NodeNetworks,
+) {
+    let mut balancers = Vec::new();
+    for (id, held) in tasks {
+        if let Some(Ok(net)) = wanted.tasks.get(id) {
+            balancers.push((&mut held.balancer, net));
+        }
+    }
+    update_balancers(balancers).await;
+}
+
+/// Applies the desired configuration to one task's network namespace.
+pub(super) async fn attach(
+    held: &mut TaskNetHandle,
+    net: &TaskNet,
+    overlays: &BTreeMap<NetworkId, OverlayDevices>,
+    upstreams: &Arc<Upstreams>,
+    backend: VipBackend,
+) -> (TaskId, Result<(), NetworkError>) {
+    (net.id, apply(held, net, overlays, upstreams, backend).await)
+}
+
+async fn apply(
+    held: &mut TaskNetHandle,
+    net: &TaskNet,
+    overlays: &BTreeMap<NetworkId, OverlayDevices>,
+    upstreams: &Arc<Upstreams>,
+    backend: VipBackend,
+) -> Result<(), NetworkError> {
+    if let Some(resolver) = &mut held.resolver {
+        resolver.update(net, upstreams);
+    }
+    if !held.is_attached(net) {
+        held.applied = None;
+        // Boxed, because most calls do not get here, and the future is large.
+        Box::pin(task::attach(&held.netns, &mut held.balancer, net, overlays, backend)).await?;
+    }
+    held.applied = Some(net.clone());
+    if held.resolver.is_none() {
+        held.resolver = Some(Resolver::start(&held.netns, net, upstreams)?);
+    }
+    Ok(())
+}

@@ -1,0 +1,242 @@
+//! Decides when the connections to lost tasks are reset. Pure.
+//!
+//! A client that is reset while its service has no ready task is refused when it reconnects, and backs
+//! off exponentially: gRPC returned 8 s after a server that took 6 s to start. So a reset waits for the
+//! replacement.
+
+use super::LostTasks;
+use crate::diff::unlike;
+use crate::service_view::{addresses, virtual_addresses};
+use ipnet::Ipv4Net;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+use weft_desired::Desired;
+use weft_proto::assignment::{EndpointRecord, PeerRecord};
+use weft_proto::spec::Protocol;
+use weft_proto::{NodeId, ServiceId, TaskId};
+
+type Port = (Protocol, u16);
+
+/// The replacement may itself wait for a lock that a connection of the lost task holds.
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The resets that wait for a replacement.
+#[derive(Debug, Default)]
+pub(crate) struct PendingResets {
+    /// A published port of each task on a node that is down. Assignments no longer say.
+    ports: BTreeMap<NodeId, BTreeMap<TaskId, Port>>,
+    waiting: Vec<Reset>,
+}
+
+#[derive(Debug)]
+struct Reset {
+    task: TaskId,
+    node: NodeId,
+    /// `None` if this node has none of its networks.
+    service: Option<ServiceId>,
+    port: Option<Port>,
+    deadline: Instant,
+    lost: LostTasks,
+}
+
+impl Reset {
+    fn is_due(&self, state: &Desired, now: Instant) -> bool {
+        // A node that is back reuses its ingress addresses.
+        if now >= self.deadline || !is_down(state, self.node) {
+            return true;
+        }
+        if let Some(service) = self.service {
+            return state.endpoints.values().filter(|it| it.task != self.task).any(|other| {
+                other.service == service && other.ready || self.lost.addresses.contains(&other.addr)
+            });
+        }
+        let published = self.port.and_then(|port| state.published.get(&port));
+        published.is_none_or(|it| !it.backends.is_empty())
+    }
+}
+
+impl PendingResets {
+    /// Takes in the tasks of other nodes that the managers have given up between two states, or whose
+    /// node they have removed while it was down. Returns what to reset now.
+    pub(crate) fn update(
+        &mut self,
+        before: &Desired,
+        after: &Desired,
+        me: NodeId,
+        now: Instant,
+    ) -> Option<LostTasks> {
+        let mut due = LostTasks::default();
+        if before.peers != after.peers {
+            for was in before.peers.values().filter(|peer| peer.node != me) {
+                if let Some(peer) = after.peers.get(&was.node) {
+                    self.add(before, was, peer, now);
+                } else if was.down {
+                    due.ingress.extend(was.slices().map(|slice| slice.net()));
+                    for endpoint in before.endpoints.values().filter(|it| it.node == was.node) {
+                        due.add_endpoint(before, endpoint);
+                    }
+                }
+            }
+            self.ports.retain(|node, _| is_down(after, *node));
+        }
+        for reset in self.waiting.extract_if(.., |reset| reset.is_due(after, now)) {
+            due.extend(reset.lost);
+        }
+        (due != LostTasks::default()).then_some(due)
+    }
+
+    /// Returns when to update again, if the state does not change.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.waiting.first().map(|reset| reset.deadline)
+    }
+
+    fn add(&mut self, before: &Desired, was: &PeerRecord, peer: &PeerRecord, now: Instant) {
+        if peer.down && !was.down {
+            self.ports.insert(peer.node, published_by(before, was));
+        }
+        for (&task, addr) in unlike(&peer.lost_tasks, &was.lost_tasks) {
+            let (mut lost, mut service) = (LostTasks::default(), None);
+            lost.ingress.extend(addr.map(Ipv4Net::from));
+            for endpoint in
+                before.networks.keys().filter_map(|it| before.endpoints.get(&(*it, task)))
+            {
+                lost.add_endpoint(before, endpoint);
+                service = Some(endpoint.service);
+            }
+            let port = self.ports.get(&peer.node).and_then(|ports| ports.get(&task)).copied();
+            let deadline = now + REPLACEMENT_TIMEOUT;
+            self.waiting.push(Reset { task, node: peer.node, service, port, deadline, lost });
+        }
+    }
+}
+
+fn is_down(state: &Desired, node: NodeId) -> bool {
+    state.peers.get(&node).is_some_and(|peer| peer.down)
+}
+
+fn published_by(state: &Desired, peer: &PeerRecord) -> BTreeMap<TaskId, Port> {
+    let mut ports = BTreeMap::new();
+    for (port, published) in state.published.iter() {
+        for backend in &published.backends {
+            if peer.slices().any(|slice| slice.net().contains(&backend.addr)) {
+                ports.insert(backend.task, *port);
+            }
+        }
+    }
+    ports
+}
+
+impl LostTasks {
+    fn add_endpoint(&mut self, state: &Desired, endpoint: &EndpointRecord) {
+        let Some(network) = state.networks.get(&endpoint.network) else { return };
+        self.networks.insert(network.id);
+        self.addresses.extend(addresses(state, network, endpoint));
+        if let Some(service) = state.services.get(&(network.id, endpoint.service)) {
+            self.vips.extend(virtual_addresses(&state.networks, service));
+        }
+    }
+
+    fn extend(&mut self, other: Self) {
+        self.networks.extend(other.networks);
+        self.addresses.extend(other.addresses);
+        self.vips.extend(other.vips);
+        self.ingress.extend(other.ingress);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{Cluster, ip, node};
+    use weft_proto::assignment::{Backend, PublishedRecord};
+
+    /// Node 1, where `db.2` is starting while `db.1` runs on node 2.
+    struct Node {
+        cluster: Cluster,
+        resets: PendingResets,
+        now: Instant,
+    }
+
+    impl Node {
+        fn new() -> Self {
+            let mut cluster = Cluster::of(&[
+                ("db.2", 1, &[(1, "10.5.1.3")]),
+                ("db.1", 2, &[(1, "10.5.1.4")]),
+                ("agent.1", 2, &[(1, "10.5.1.5")]),
+            ]);
+            cluster.serve("db", 1, Some("10.5.1.2"));
+            cluster.with_ipv6(&[]);
+            cluster.start("db.2");
+            Self { cluster, resets: PendingResets::default(), now: Instant::now() }
+        }
+
+        fn after<T>(&mut self, change: impl FnOnce(&mut Self) -> T) -> Option<LostTasks> {
+            let before = self.cluster.desired.clone();
+            change(self);
+            self.resets.update(&before, &self.cluster.desired, node(1), self.now)
+        }
+
+        fn peer(&mut self) -> &mut PeerRecord {
+            self.cluster.desired.peers.get_mut(&node(2)).unwrap()
+        }
+
+        fn publish(&mut self, backends: Vec<Backend>) {
+            let record = PublishedRecord {
+                protocol: Protocol::Tcp,
+                port: 80,
+                service_name: "web".parse().unwrap(),
+                target: None,
+                address: None,
+                more_addresses: Vec::new(),
+                backends,
+                prefer: None,
+            };
+            self.cluster.desired.published.insert((Protocol::Tcp, 80), record);
+        }
+    }
+
+    #[test]
+    fn a_reset_waits_for_a_ready_task_its_deadline_or_the_reuse_of_an_address() {
+        let events: [fn(&mut Node); 4] = [
+            |it| it.cluster.endpoint("db.2").ready = true,
+            |it| it.now = it.resets.deadline().unwrap(),
+            |it| it.cluster.endpoint("db.2").addr = ip("10.5.1.4"),
+            |it| it.peer().down = false,
+        ];
+        for event in events {
+            let mut node = Node::new();
+            let db = node.cluster.endpoint("db.1").task;
+            assert_eq!(node.after(|it| it.peer().down = true), None);
+            assert_eq!(node.after(|it| it.peer().lost_tasks.insert(db, None)), None);
+            let lost = node.after(event).unwrap();
+            assert_eq!(lost.addresses, [ip("10.5.1.4")].into());
+            assert_eq!(lost.vips, [ip("10.5.1.2")].into());
+            assert_eq!(node.after(|it| it.peer().down = false), None, "only once");
+        }
+    }
+
+    #[test]
+    fn a_node_without_the_network_waits_for_a_backend_of_the_published_port() {
+        let mut node = Node::new();
+        let addr = node.peer().slices().next().unwrap().net().hosts().nth(2).unwrap();
+        let [task, next] = [8, 9].map(weft_desired::fixture::task_id);
+        node.publish(vec![Backend { port: 80, task, addr }]);
+        node.after(|it| {
+            it.peer().down = true;
+            it.publish(Vec::new());
+        });
+        assert_eq!(node.after(|it| it.peer().lost_tasks.insert(task, Some(addr))), None);
+        let replacement = Backend { port: 80, task: next, addr: [10, 0, 0, 9].into() };
+        assert_eq!(node.after(|it| it.publish(vec![replacement])).unwrap().ingress, [addr.into()]);
+    }
+
+    #[test]
+    fn all_tasks_of_a_node_are_lost_if_it_is_removed_while_down() {
+        let remove = |it: &mut Node| it.cluster.desired.peers.remove(&node(2));
+        assert_eq!(Node::new().after(remove), None);
+        let mut node = Node::new();
+        node.peer().down = true;
+        assert_eq!(node.after(remove).unwrap().addresses, [ip("10.5.1.4"), ip("10.5.1.5")].into());
+    }
+}

@@ -1,0 +1,132 @@
+//! Defines what nodes tell each other where the managers cannot. Pure.
+//!
+//! A notice is text in an echo request through the tunnel, which authenticates its sender. It is
+//! repeated for as long as it holds, and expires by itself. Nodes of older releases ignore it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::time::{Duration, Instant};
+use weft_desired::Desired;
+use weft_proto::{NodeId, TaskId};
+
+pub(super) const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
+const LIFETIME: Duration = Duration::from_secs(2);
+
+/// Precedes the IDs of the sender's dead tasks.
+const DEAD: &str = "dead ";
+/// Precedes a revision at which the receiver counts as down.
+const DOWN: &str = "down ";
+
+/// As many as fit the receiver's buffer.
+const TASKS_PER_NOTICE: usize = 16;
+/// Bounds the memory that peers can fill.
+const HEARD_TASKS_MAX: usize = 100_000;
+/// About this many nodes tell one that it is down.
+const MESSENGERS: usize = 32;
+
+/// The notices that a node sends: each text with its receivers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Notices(pub(super) Vec<(String, Vec<Ipv4Addr>)>);
+
+impl Notices {
+    /// Returns those of node `me`, given the tunnel's `addresses`.
+    pub fn of(
+        desired: &Desired,
+        me: NodeId,
+        dead_tasks: &BTreeSet<TaskId>,
+        addresses: &BTreeMap<NodeId, Ipv4Addr>,
+    ) -> Self {
+        let others = || addresses.iter().filter(|(node, _)| **node != me);
+        let tasks: Vec<_> = dead_tasks.iter().map(TaskId::as_str).collect();
+        let mut notices: Vec<_> = tasks
+            .chunks(TASKS_PER_NOTICE)
+            .map(|some| {
+                (
+                    format!("{DEAD}{}", some.join(" ")),
+                    others().map(|(_, addr)| *addr).collect::<Vec<_>>(),
+                )
+            })
+            .collect();
+
+        // The receiver stops taking traffic, so only a node that takes it may say so. A drained one
+        // has no tasks.
+        let serves = desired.tasks.values().any(|task| task.is_wanted());
+        if let Some(this) = desired.peers.get(&me).filter(|it| serves && !it.no_ingress) {
+            let ingress = || desired.peers.values().filter(|peer| !peer.no_ingress);
+            let groups = ingress().count().div_ceil(MESSENGERS);
+            let down = ingress().filter(|peer| {
+                peer.down
+                    && peer.node != me
+                    && usize::from(peer.number.get().abs_diff(this.number.get()))
+                        .is_multiple_of(groups)
+            });
+            let down = down.filter_map(|peer| addresses.get(&peer.node).copied()).collect();
+            notices.push((format!("{DOWN}{}", desired.revision), down));
+        }
+        notices.retain(|(_, receivers)| !receivers.is_empty());
+        Self(notices)
+    }
+}
+
+/// What the notices of peers say now.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct News {
+    /// Tasks that do not serve, each with the node that says so.
+    pub dead_tasks: BTreeSet<(NodeId, TaskId)>,
+    /// A revision at which the managers count this node as down; 0 if there is none.
+    pub down_at: u64,
+}
+
+/// The notices that have not expired, each with the time of its last arrival.
+#[derive(Debug, Default)]
+pub(super) struct Heard {
+    dead_tasks: BTreeMap<(NodeId, TaskId), Instant>,
+    down: Option<(u64, Instant)>,
+}
+
+impl Heard {
+    /// Takes in any payload. The sender is `None` if it has no backends of this node.
+    pub(super) fn record(&mut self, sender: Option<NodeId>, payload: &[u8], now: Instant) {
+        let text = str::from_utf8(payload).unwrap_or_default();
+        if let Some((node, tasks)) = sender.zip(text.strip_prefix(DEAD))
+            && self.dead_tasks.len() < HEARD_TASKS_MAX
+        {
+            self.dead_tasks.extend(
+                tasks.split(' ').flat_map(str::parse::<TaskId>).map(|task| ((node, task), now)),
+            );
+        } else if let Some(Ok(revision)) = text.strip_prefix(DOWN).map(str::parse) {
+            self.down = self.down.max(Some((revision, now)));
+        }
+    }
+
+    pub(super) fn news(&mut self, now: Instant) -> News {
+        self.dead_tasks.retain(|_, at| now < *at + LIFETIME);
+        self.down = self.down.filter(|(_, at)| now < *at + LIFETIME);
+        News {
+            dead_tasks: self.dead_tasks.keys().copied().collect(),
+            down_at: self.down.map_or(0, |(revision, _)| revision),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dead_tasks_reach_the_other_nodes_and_expire() {
+        let [me, other] = [1, 2].map(NodeId::from_entropy);
+        let addresses = [(me, Ipv4Addr::from_bits(1)), (other, Ipv4Addr::from_bits(2))].into();
+        let dead: BTreeSet<_> = (0..40).map(TaskId::from_entropy).collect();
+        let (mut heard, now) = (Heard::default(), Instant::now());
+        for (text, receivers) in Notices::of(&Desired::default(), me, &dead, &addresses).0 {
+            assert_eq!(receivers, [addresses[&other]]);
+            heard.record(Some(me), text.as_bytes(), now);
+        }
+        heard.record(Some(me), b"weft\xa9\xfe\x00\x07", now);
+
+        let dead_tasks = dead.iter().map(|task| (me, *task)).collect();
+        assert_eq!(heard.news(now + REPEAT_INTERVAL), News { dead_tasks, down_at: 0 });
+        assert_eq!(heard.news(now + LIFETIME), News::default());
+    }
+}

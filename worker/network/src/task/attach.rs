@@ -1,0 +1,211 @@
+//! Attaches a task's namespace to its networks: veth pairs, addresses and load balancing rules.
+
+use super::vip::{Balancer, Vips};
+use super::{bound_servers, subnet_routes, untracked_dns, vip};
+use crate::error::NetworkError;
+use crate::netns_paths::NetnsPaths;
+use crate::node_networks::{TaskLink, TaskNet};
+use crate::overlay::{OverlayDevices, alias, port_name};
+use crate::{EXT0, kernel_settings};
+use ipnet::{IpNet, Ipv4Net};
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::time::Duration;
+use weft_kernel::netlink::{
+    AddressOptions, Device, IfName, Link, Netlink, NetlinkError, OperState, PortFlags, Route,
+    VethEnd,
+};
+use weft_kernel::netns::Netns;
+use weft_kernel::sysctl;
+use weft_proto::NetworkId;
+use weft_proto::object::VipBackend;
+
+/// Polls of a link's carrier, for three seconds in total: the kernel's link watcher reports up to
+/// one second late.
+const CARRIER_POLLS: u32 = 600;
+const CARRIER_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Broadcast and multicast, which would otherwise take the default route out of the cluster.
+const TO_ALL: [Ipv4Net; 2] = [
+    Ipv4Net::new_assert(Ipv4Addr::BROADCAST, 32),
+    Ipv4Net::new_assert(Ipv4Addr::new(224, 0, 0, 0), 4),
+];
+
+/// Creates or adopts a task's namespace. Once that has a link, its sysctls belong to the task.
+///
+/// # Errors
+/// Fails if it cannot be created or set up.
+pub fn ensure_netns(paths: &NetnsPaths, net: &TaskNet) -> Result<Netns, NetworkError> {
+    let task = net.id;
+    let of = || format!("task {task}");
+    let netns = Netns::ensure(paths.task(task))
+        .map_err(|cause| NetworkError::Namespace { of: of(), cause })?;
+    let has = |link: &str| sysctl::get(&netns, &format!("net/ipv4/conf/{link}/forwarding")).is_ok();
+    if has(EXT0) || has("eth0") {
+        return Ok(netns);
+    }
+    kernel_settings::keep_half_closed_connections(&netns);
+    // A new namespace inherits the node's setting; a task on two networks must not route between
+    // them.
+    let mut settings = vec![("net/ipv4/ip_forward", if net.forwards { "1" } else { "0" })];
+    if sysctl::has_ipv6() {
+        settings.push(("net/ipv6/conf/default/disable_ipv6", "0"));
+        settings.push(("net/ipv6/conf/all/forwarding", "0"));
+        // No endpoint of a network is its router, whatever it advertises.
+        settings.push(("net/ipv6/conf/default/accept_ra", "0"));
+    }
+    for (key, value) in settings {
+        sysctl::set(&netns, key, value)
+            .map_err(|cause| NetworkError::Sysctl { of: of(), cause })?;
+    }
+    Ok(netns)
+}
+
+/// Synchronizes the namespace's links, addresses and rules.
+///
+/// # Errors
+/// Fails if one of its networks is not there, or the kernel rejects the request.
+pub async fn attach(
+    netns: &Netns,
+    balancer: &mut Balancer,
+    net: &TaskNet,
+    overlays: &BTreeMap<NetworkId, OverlayDevices>,
+    backend: VipBackend,
+) -> Result<(), NetworkError> {
+    let of = || format!("task {}", net.id);
+    subnet_routes::add_to_running(netns, net).await?;
+    untracked_dns::sync(netns, net).await?;
+    bound_servers::sync(netns, net).await;
+    // Load balancing first, so that the first packet already reaches a backend.
+    balancer.sync(net).await?;
+    let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
+    let inside = Netlink::open(netns).map_err(failed)?;
+    for link in &net.links {
+        let network = link.network;
+        let devices = overlays.get(&network).ok_or(NetworkError::NoOverlay { network })?;
+        attach_link(&inside, net, link, devices).await?;
+    }
+    // The source addresses exist by now. Routes of another balancer are removed.
+    let none = Vips::new();
+    let routed = match backend {
+        VipBackend::Nftables => vip::sync_local_routes(&inside, &none, &net.links).await,
+        VipBackend::Ipvs => {
+            // Otherwise the task could not masquerade what it forwards to a virtual IP.
+            if net.own_firewall && !net.standalone {
+                sysctl::set(netns, "net/ipv4/vs/conntrack", "1")
+                    .map_err(|cause| NetworkError::Sysctl { of: of(), cause })?;
+            }
+            vip::sync_local_routes(&inside, &net.services.vips.shared, &net.links).await
+        }
+    };
+    routed.map_err(|cause| NetworkError::Balancer { of: of(), cause: Box::new(cause) })
+}
+
+async fn attach_link(
+    inside: &Netlink,
+    net: &TaskNet,
+    link: &TaskLink,
+    devices: &OverlayDevices,
+) -> Result<(), NetworkError> {
+    let (task, prefix) = (net.id, if net.standalone { "weft" } else { "eth" });
+    let of = || format!("task {task} to network {}", link.network);
+    let named = |cause| NetworkError::Name { of: of(), cause };
+    let end = |name, alias, mac| VethEnd { name, alias, mtu: link.mtu, mac };
+    let port = end(port_name(task).map_err(named)?, alias::port(task).map_err(named)?, None);
+    let eth = end(
+        IfName::new(format!("{prefix}{}", link.index)).map_err(named)?,
+        alias::network(link.network).map_err(named)?,
+        Some(link.port.mac),
+    );
+    let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
+    let (port, eth) = ensure_veth(devices, inside, &port, &eth).await.map_err(failed)?;
+    // Reading links is the largest part of a full resync, so those that work are not read again.
+    let port_seen = port.observe().await.map_err(failed)?;
+    let eth_seen = eth.observe().await.map_err(failed)?;
+    attach_to_bridge(&port, &port_seen, devices, link).await.map_err(failed)?;
+    sync_addresses(&eth, link, net.own_firewall).await.map_err(failed)?;
+    if !eth_seen.up {
+        eth.set_up().await.map_err(failed)?;
+        // Only now: later on, the task may have chosen another link for them.
+        if net.broadcasts && link.index == 0 && link.port.ip.is_ipv4() {
+            for to in TO_ALL {
+                inside.replace_route(&Route::to(IpNet::V4(to)).by(&eth)).await.map_err(failed)?;
+            }
+        }
+    }
+    subnet_routes::add(&eth, link).await.map_err(failed)?;
+    let were_up = [port_seen, eth_seen].iter().all(|seen| seen.up && seen.oper == OperState::Up);
+    for device in [port, eth] {
+        if !were_up && !wait_for_carrier(&device).await.map_err(failed)? {
+            return Err(NetworkError::NoCarrier { of: of() });
+        }
+    }
+    Ok(())
+}
+
+/// Waits until a link has a carrier; false after the timeout. The kernel reports it shortly after
+/// both ends are up, and silently drops packets sent before.
+async fn wait_for_carrier(device: &Device) -> Result<bool, NetlinkError> {
+    for _ in 0..CARRIER_POLLS {
+        if device.observe().await?.oper == OperState::Up {
+            return Ok(true);
+        }
+        tokio::time::sleep(CARRIER_POLL_INTERVAL).await;
+    }
+    Ok(false)
+}
+
+/// Creates or adopts the veth pair. An incomplete or mismatched pair is recreated.
+async fn ensure_veth(
+    devices: &OverlayDevices,
+    inside: &Netlink,
+    port: &VethEnd,
+    eth: &VethEnd,
+) -> Result<(Device, Device), NetlinkError> {
+    let made = devices.netlink.ensure_veth(port, inside, eth).await;
+    match made {
+        Err(error) if error.is_conflict() => {
+            devices.netlink.delete_link(&port.name).await?;
+            inside.delete_link(&eth.name).await?;
+            devices.netlink.ensure_veth(port, inside, eth).await
+        }
+        Ok(_) | Err(_) => made,
+    }
+}
+
+async fn attach_to_bridge(
+    port: &Device,
+    seen: &Link,
+    devices: &OverlayDevices,
+    link: &TaskLink,
+) -> Result<(), NetlinkError> {
+    if seen.master != Some(devices.bridge.index()) {
+        port.set_master(&devices.bridge).await?;
+    }
+    if seen.port != Some(PortFlags::LOCAL) {
+        port.set_port_flags(PortFlags::LOCAL).await?;
+    }
+    port.set_port_entry(link.port.mac).await?;
+    if !seen.up {
+        port.set_up().await?;
+    }
+    Ok(())
+}
+
+/// With `keep_others`, the task may have added addresses of its own.
+async fn sync_addresses(
+    eth: &Device,
+    link: &TaskLink,
+    keep_others: bool,
+) -> Result<(), NetlinkError> {
+    let addresses = eth.addresses().await?;
+    let found: Vec<_> = addresses.iter().map(|address| address.net).collect();
+    for stale in found.iter().filter(|net| !keep_others && !link.addresses.contains(net)) {
+        eth.delete_address(*stale).await?;
+    }
+    for missing in link.addresses.iter().filter(|net| !found.contains(net)) {
+        let at_once = AddressOptions { nodad: true, no_prefix_route: false };
+        eth.add_address(*missing, at_once).await?;
+    }
+    Ok(())
+}

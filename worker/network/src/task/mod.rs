@@ -1,0 +1,13 @@
+//! Manages a task's network namespace: links to its networks, virtual IPs and a DNS resolver.
+
+mod attach;
+mod bound_servers;
+mod resolver;
+pub mod standalone;
+mod subnet_routes;
+mod untracked_dns;
+pub mod vip;
+
+pub use attach::{attach, ensure_netns};
+pub use resolver::Resolver;
+pub(crate) use untracked_dns::may_have_firewall;
