@@ -5,6 +5,7 @@
 #![expect(clippy::cast_precision_loss, reason = "the figures are only printed")]
 
 use std::net::{IpAddr, Ipv4Addr};
+use weft_core::fixture;
 use weft_core::fixture::TestStore;
 use weft_core::planner::Planner;
 use weft_core::store::State;
@@ -33,12 +34,7 @@ struct Bench {
 impl Bench {
     fn write(&mut self, changes: Vec<Change>) {
         let index = self.store.view().revision() + 1;
-        let command = Command {
-            id: CommandId::from_entropy(index.into()),
-            at: Timestamp::from_millis(1),
-            changes,
-            actor: None,
-        };
+        let command = fixture::command(index.into(), Timestamp::from_millis(1), changes);
         let started = cpu();
         let bytes = command.encode();
         self.bytes += bytes.len();

@@ -4,23 +4,50 @@
 pub use weft_proto::fixture::*;
 
 use crate::problems::{Observations, find};
-use crate::store::{ChangeSet, History, Lagged, State, View, apply};
+use crate::store::{Applied, ChangeSet, History, Lagged, State, View, apply};
 use std::cell::RefCell;
 use std::sync::Arc;
 use weft_proto::command::{Change, Command, CommandResult};
 use weft_proto::label::KnownLabel;
-use weft_proto::object::{Cluster, IngressNodes, KeyDigest, Meta, Node, Object, User, UserRole};
+use weft_proto::object::{
+    Cluster, IngressNodes, KeyDigest, ManagerStatus, Meta, Node, Object, User, UserRole,
+};
+use weft_proto::spec::{Mount, MountSource, VolumeSource};
 use weft_proto::time::Timestamp;
-use weft_proto::{CommandId, UserId};
+use weft_proto::{CommandId, Role, UserId};
 
 /// A state at revision 1 that holds these objects.
 pub fn state(objects: Vec<Object>) -> State {
-    let changes = objects.into_iter().map(Change::create).collect();
-    let command =
-        Command { id: CommandId::from_entropy(7), at: Timestamp::default(), changes, actor: None };
-    let applied = apply(&State::default(), 1, &command);
+    after(
+        &State::default(),
+        Timestamp::default(),
+        objects.into_iter().map(Change::create).collect(),
+    )
+}
+
+/// A command without an actor.
+pub fn command(id: u128, at: Timestamp, changes: Vec<Change>) -> Command {
+    Command { id: CommandId::from_entropy(id), at, changes, actor: None }
+}
+
+/// Applies changes as the next entry of the log.
+pub fn try_changes(state: &State, at: Timestamp, changes: Vec<Change>) -> Applied {
+    let index = state.index().max(state.revision()) + 1;
+    apply(state, index, &command(u128::from(index) << 64, at, changes))
+}
+
+/// Returns the state after changes that must be accepted.
+#[track_caller]
+pub fn after(state: &State, at: Timestamp, changes: Vec<Change>) -> State {
+    let applied = try_changes(state, at, changes);
     applied.result.unwrap();
     applied.state
+}
+
+/// A writable mount of a named volume.
+pub fn volume_mount(name: &str, target: &str) -> Mount {
+    let source = VolumeSource { name: Some(name.to_owned()), ..VolumeSource::default() };
+    Mount { target: target.to_owned(), read_only: false, source: MountSource::Volume(source) }
 }
 
 /// A cluster in which only labeled nodes serve published ports.
@@ -30,7 +57,16 @@ pub fn cluster_with_ingress_nodes() -> Cluster {
     cluster
 }
 
-/// A worker with that label.
+/// A manager whose Raft ID is its number.
+pub fn manager(n: u16) -> Node {
+    let mut node = node(n);
+    let addr = format!("192.0.2.{n}:2377").parse().unwrap();
+    node.spec.role = Role::Manager;
+    node.manager = Some(ManagerStatus { raft_id: n.into(), addr });
+    node
+}
+
+/// A worker with the label of ingress nodes.
 pub fn ingress_node(n: u16) -> Node {
     let mut node = node(n);
     node.spec.labels.insert(KnownLabel::Ingress.key().to_owned(), "true".to_owned());
@@ -79,6 +115,13 @@ impl TestStore {
     /// Returns the changes after a revision.
     pub fn changes_since(&self, revision: u64) -> Result<Vec<Arc<ChangeSet>>, Lagged> {
         self.history.borrow().sets(revision)
+    }
+
+    /// Applies changes that must be accepted.
+    #[track_caller]
+    pub fn write(&self, at: Timestamp, changes: Vec<Change>) {
+        let index = self.view().revision() + 1;
+        self.apply(index, &command(index.into(), at, changes)).unwrap();
     }
 
     /// Applies a command as this entry of the log.

@@ -6,7 +6,6 @@ use instant_acme::{
     RetryPolicy,
 };
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -30,12 +29,6 @@ const SETTLE_POLL: Duration = Duration::from_secs(1);
 
 /// The cluster's ACME account.
 pub(crate) struct AcmeClient(Account);
-
-impl fmt::Debug for AcmeClient {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Authority").field(&self.0.id()).finish()
-    }
-}
 
 impl AcmeClient {
     /// Creates an account and returns its credentials. The user agreed to the CA's terms by
@@ -110,12 +103,6 @@ fn contact(email: &str) -> String {
 pub(crate) struct Order {
     order: instant_acme::Order,
     hosts: BTreeSet<String>,
-}
-
-impl fmt::Debug for Order {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Order").field(&self.order.url()).finish()
-    }
 }
 
 impl Order {

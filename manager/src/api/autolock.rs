@@ -50,8 +50,8 @@ pub(super) async fn unlock_key(
 
 /// Waits until the managers have applied the change in `view`, and returns the host names of those
 /// that have not.
-async fn lagging_managers(api: &ControlService, view: Option<View>) -> Vec<String> {
-    let (Some(locks), Some(view)) = (&api.locks, view) else {
+async fn lagging_managers(api: &ControlService, view: View) -> Vec<String> {
+    let Some(locks) = &api.locks else {
         return Vec::new();
     };
     locks

@@ -36,11 +36,7 @@ pub(super) async fn get(
         }
         view
     } else {
-        None
-    };
-    let view = match view {
-        Some(view) => view,
-        None => api.view().await?,
+        api.view().await?
     };
     Ok(wire::GetJoinTokenResponse {
         token: cluster::token(&view, role)?,
@@ -61,10 +57,7 @@ pub(super) async fn create(
     let done = api.transact(create).await?;
     let created = done.outcome;
     tracing::info!(token = %created.token.id, role = %created.token.role, name = created.token.name, "join token created");
-    let view = match done.view {
-        Some(view) => view,
-        None => api.view().await?,
-    };
+    let view = done.view;
     let stored = view.join_token(created.token.id);
     Ok(wire::CreateJoinTokenResponse {
         token: created.text,

@@ -5,7 +5,6 @@ use crate::consensus::propose::retry::Consistency;
 use crate::request_context;
 use weft_commands::cluster;
 use weft_commands::cluster::key_rotation;
-use weft_commands::error::ApiError;
 use weft_commands::idempotency::RequestId;
 use weft_core::caller::Scope;
 use weft_core::store::State;
@@ -36,13 +35,12 @@ pub(super) async fn update(
     };
     let (decided, view) =
         api.transact_idempotent(id, Consistency::Linearizable, decide).await?.parts();
-    let (epoch, every) = match (decided, view) {
-        (Some(decided), _) => (decided.epoch, decided.every),
-        (None, Some(view)) => {
+    let (epoch, every) = match decided {
+        Some(decided) => (decided.epoch, decided.every),
+        None => {
             let cluster = cluster::get(&view)?;
             (cluster.keys_wanted, cluster.settings.key_rotation)
         }
-        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
     tracing::info!(epoch, ?every, rotate = request.rotate, "data-plane keys updated");
     Ok(wire::UpdateKeysResponse {

@@ -42,7 +42,7 @@ mod volume_job;
 mod watch;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub use crate::api::autolock::ManagerLocks;
 pub use control_service::ControlService;

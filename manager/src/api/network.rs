@@ -28,7 +28,8 @@ pub(super) async fn create(
         tracing::info!(%id, name = %spec.name, subnet = %network.subnet, subnet6 = ?network.subnet6, "network created");
     }
     let network = view
-        .and_then(|view| view.network(id).cloned())
+        .network(id)
+        .cloned()
         .or(decided.map(Arc::new))
         .ok_or(ApiError::CreatedButRemoved("network"))?;
     Ok(wire::CreateNetworkResponse { network: Some((&*network).into()) })
@@ -57,7 +58,7 @@ pub(super) async fn update(
     let subnets = convert::added_subnets("add_subnets", &add_subnets).map_err(ApiError::Field)?;
     let update = |state: &State| network::add_subnets(state, scope, &target, &subnets);
     let done = api.transact(update).await?;
-    let stored = done.view.as_ref().and_then(|view| view.network(done.outcome.id));
+    let stored = done.view.network(done.outcome.id);
     let network = stored.map_or(&done.outcome, |stored| stored);
     Ok(wire::UpdateNetworkResponse { network: Some(network.into()) })
 }
@@ -79,7 +80,7 @@ pub(super) async fn remove(
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
     if let Some(before) = before
         && let Idempotent::Applied(done) = &removed
-        && done.view.as_ref().is_none_or(|view| view.network(before.id).is_some())
+        && done.view.network(before.id).is_some()
     {
         let restore = |state: &State| network::restore(state, scope, &before);
         if let Some(refused) = api.transact(restore).await?.outcome {

@@ -67,13 +67,12 @@ pub(super) async fn update(
         })
         .await?;
     let (decided, view) = done.parts();
-    let node = match (decided, view) {
-        (Some(node), view) => {
+    let node = match decided {
+        Some(node) => {
             tracing::info!(node = %node.id, availability = %node.spec.availability, role = %node.spec.role, "node updated");
-            view.and_then(|view| view.node(node.id).cloned()).unwrap_or_else(|| Arc::new(node))
+            view.node(node.id).cloned().unwrap_or_else(|| Arc::new(node))
         }
-        (None, Some(view)) => node::find(&view, &request.target, this)?,
-        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+        None => node::find(&view, &request.target, this)?,
     };
     Ok(wire::UpdateNodeResponse { node: Some((&*node).into()), notes, volumes_can_move })
 }

@@ -32,7 +32,8 @@ pub(super) async fn create(
         tracing::info!(%id, name = %spec.name, %kind, "created");
     }
     let secret_or_config = view
-        .and_then(|view| view.secret_or_config(id).map(|m| SecretOrConfig::clone(m)))
+        .secret_or_config(id)
+        .map(|m| SecretOrConfig::clone(m))
         .or(decided)
         .ok_or(ApiError::CreatedButRemoved(noun(kind)))?;
     Ok(wire::CreateMaterialResponse { material: Some(shown(secret_or_config)) })
@@ -59,15 +60,9 @@ pub(super) async fn update(
     });
     let change = |state: &State| relabel::relabel(state, scope, kind, target, &given);
     let done = api.transact_idempotent(id, Consistency::Linearizable, change).await?;
-    let (decided, view) = done.parts();
-    let stored = view
-        .map(|view| lookup::secret_or_config(&view, scope, kind, target))
-        .transpose()
-        .map_err(ApiError::from)?;
-    let object = stored
-        .map(|stored| SecretOrConfig::clone(&stored))
-        .or(decided)
-        .ok_or(ApiError::CreatedButRemoved("change"))?;
+    let stored =
+        lookup::secret_or_config(&done.parts().1, scope, kind, target).map_err(ApiError::from)?;
+    let object = SecretOrConfig::clone(&stored);
     Ok(wire::UpdateMaterialResponse {
         material: Some((&object.without_data()).into()),
         services: Vec::new(),
@@ -94,16 +89,15 @@ async fn update_data(
     };
     let (decided, view) =
         api.transact_idempotent(id, Consistency::Linearizable, update).await?.parts();
-    let (secret_or_config, services) = match (decided, view) {
-        (Some(done), view) => {
+    let (secret_or_config, services) = match decided {
+        Some(done) => {
             let version = done.secret_or_config.current();
             tracing::info!(id = %done.secret_or_config.id, name = %done.secret_or_config.spec.name, %kind, version, "updated");
-            let stored =
-                view.and_then(|view| view.secret_or_config(done.secret_or_config.id).cloned());
+            let stored = view.secret_or_config(done.secret_or_config.id).cloned();
             let stored = stored.map(|stored| SecretOrConfig::clone(&stored));
             (stored.unwrap_or(done.secret_or_config), done.services)
         }
-        (None, Some(view)) => {
+        None => {
             let found =
                 lookup::secret_or_config(&view, scope, kind, target).map_err(ApiError::from)?;
             let users = weft_core::secret_or_config::users(&view, found.id)
@@ -111,7 +105,6 @@ async fn update_data(
                 .map(|service| service.spec.name.to_string());
             (SecretOrConfig::clone(&found), users.collect())
         }
-        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
     Ok(wire::UpdateMaterialResponse { material: Some(shown(secret_or_config)), services })
 }

@@ -66,16 +66,16 @@ async fn create_as(
         tracing::info!(%id, name = %service.spec.name, "service created");
     }
     let service = view
-        .as_ref()
-        .and_then(|view| view.service(id).cloned())
+        .service(id)
+        .cloned()
         .or(decided.map(Arc::new))
         .ok_or(ApiError::CreatedButRemoved("service"))?;
-    let lost = effects(before.as_ref(), view.as_deref(), scope, &service);
-    let warnings = view.map(|view| warnings(&view, scope, &service, login.is_some()));
+    let lost = effects(before.as_ref(), Some(&view), scope, &service);
+    let warnings = warnings(&view, scope, &service, login.is_some());
     Ok(wire::CreateServiceResponse {
         service: Some((&*service).into()),
         image_refused: unavailable.is_some(),
-        warnings: warnings.into_iter().flatten().chain(lost).chain(unavailable).collect(),
+        warnings: warnings.into_iter().chain(lost).chain(unavailable).collect(),
     })
 }
 
@@ -135,20 +135,16 @@ pub(super) async fn update(
         registry_login::with_login(state, scope, updated, old, login.as_ref(), &|| api.bits())
     };
     let (decided, view) = api.transact_idempotent(id, consistency, update).await?.parts();
-    let service = match (decided, &view) {
-        (Some(service), view) => {
+    let service = match decided {
+        Some(service) => {
             // The audit log has the change; a line per update would flood this log.
             tracing::debug!(id = %service.id, name = %service.spec.name, "service updated");
-            view.as_ref()
-                .and_then(|view| view.service(service.id).cloned())
-                .unwrap_or_else(|| Arc::new(service))
+            view.service(service.id).cloned().unwrap_or_else(|| Arc::new(service))
         }
-        (None, Some(view)) => lookup::service(view, scope, target)?,
-        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+        None => lookup::service(&view, scope, target)?,
     };
-    let lost = effects(before.as_ref(), view.as_deref(), scope, &service);
-    let mut warnings =
-        view.map(|view| warnings(&view, scope, &service, login.is_some())).unwrap_or_default();
+    let lost = effects(before.as_ref(), Some(&view), scope, &service);
+    let mut warnings = warnings(&view, scope, &service, login.is_some());
     warnings.extend(lost);
     let image_refused = unavailable.is_some();
     warnings.extend(unavailable);
@@ -235,20 +231,18 @@ pub(super) async fn rollback(
         Ok(decision)
     };
     let (decided, view) = api.transact_idempotent(id, consistency, rollback).await?.parts();
-    if let Some((service, view)) = decided.as_ref().zip(view.as_deref()) {
+    if let Some(service) = &decided {
         if http_routes::may_have_changed(service) {
-            warnings.extend(http_routes::warnings(view, scope, service));
+            warnings.extend(http_routes::warnings(&view, scope, service));
         }
-        warnings.extend(effects(before.as_ref(), Some(view), scope, service));
+        warnings.extend(effects(before.as_ref(), Some(&view), scope, service));
     }
-    let service = match (decided, view) {
-        (Some(service), view) => {
+    let service = match decided {
+        Some(service) => {
             tracing::info!(id = %service.id, name = %service.spec.name, "service rolled back");
-            view.and_then(|view| view.service(service.id).cloned())
-                .unwrap_or_else(|| Arc::new(service))
+            view.service(service.id).cloned().unwrap_or_else(|| Arc::new(service))
         }
-        (None, Some(view)) => lookup::service(&view, scope, target)?,
-        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+        None => lookup::service(&view, scope, target)?,
     };
     Ok(wire::RollbackServiceResponse { service: Some((&*service).into()), warnings })
 }
@@ -287,13 +281,10 @@ async fn set_stopped(
     let switch = |state: &State| service::switch(state, scope, target, stop);
     let (decided, view) =
         api.transact_idempotent(id, Consistency::Linearizable, switch).await?.parts();
-    let id = decided.as_ref().map(|service| service.id);
-    let stored = match (view, id) {
-        (Some(view), Some(id)) => view.service(id).cloned(),
-        (Some(view), None) => Some(lookup::service(&view, scope, target)?),
-        (None, _) => None,
+    let service = match decided {
+        Some(service) => view.service(service.id).cloned().unwrap_or_else(|| Arc::new(service)),
+        None => lookup::service(&view, scope, target)?,
     };
-    let service = stored.or(decided.map(Arc::new)).ok_or(ApiError::CreatedButRemoved("change"))?;
     Ok((&*service).into())
 }
 
@@ -309,7 +300,7 @@ pub(super) async fn remove(
     let remove = |state: &State| service::remove(before.insert(state.clone()), scope, &target);
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
     let after = match &removed {
-        Idempotent::Applied(committed) => committed.view.as_deref(),
+        Idempotent::Applied(committed) => Some(&*committed.view),
         Idempotent::Duplicate(_) => None,
     };
     let (warned, warnings) = dependents::affected(before.as_ref(), after, scope, None);

@@ -39,7 +39,8 @@ pub(super) async fn create(
         api.transact_idempotent(name.command(call), Consistency::Linearizable, create).await?;
     let (decided, view) = done.parts();
     let volume = view
-        .and_then(|view| view.volume(id).map(|found| Volume::clone(found)))
+        .volume(id)
+        .map(|found| Volume::clone(found))
         .or(decided)
         .ok_or(ApiError::CreatedButRemoved("volume"))?;
     tracing::info!(id = %volume.id, name = %spec.name, "volume created");
@@ -90,11 +91,7 @@ pub(super) async fn remove(
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
     // If an earlier attempt removed it, only the caller's `target` is known.
     let (id, name, notes) = match removed.parts() {
-        (Some(removed), view) => {
-            let mut view = match view {
-                Some(view) => view,
-                None => api.view().await?,
-            };
+        (Some(removed), mut view) => {
             let deadline = Instant::now() + DELETION_TIMEOUT;
             while removed.is_pending(&view) && Instant::now() < deadline {
                 sleep(DELETION_POLL).await;
@@ -126,7 +123,7 @@ pub(super) async fn choose(
         match api.transact_idempotent(id, Consistency::Linearizable, choose).await?.parts() {
             (Some(response), _) => response,
             // An earlier attempt stored the choice.
-            (None, Some(view)) => {
+            (None, view) => {
                 let node = node::find(&view, &request.node, this)?;
                 wire::UseVolumeResponse {
                     node_id: node.id.to_string(),
@@ -134,7 +131,6 @@ pub(super) async fn choose(
                     ..wire::UseVolumeResponse::default()
                 }
             }
-            (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
         };
     tracing::info!(source = request.source, node = response.hostname, "copy chosen");
     Ok(response)

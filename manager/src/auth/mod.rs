@@ -1,4 +1,4 @@
 //! Knows the users and the caller of each request, and decides what that caller may do.
 
 pub mod authz;
-pub mod users;
+pub(crate) mod users;

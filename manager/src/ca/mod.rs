@@ -17,4 +17,4 @@ mod tests;
 
 pub use crate::ca::offline_issue::{CertifyError, certify, certify_host};
 pub use bootstrap::{BootstrapError, BootstrapParams, BootstrappedCluster, bootstrap};
-pub use server::CaService;
+pub(crate) use server::CaService;

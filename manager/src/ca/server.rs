@@ -9,7 +9,6 @@ use crate::grpc_status::status;
 use crate::request_context;
 use crate::request_context::LogLimiter;
 use futures::future::BoxFuture;
-use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -32,7 +31,7 @@ use weft_proto::wire::ca_server::Ca;
 use weft_proto::{NodeId, Role, wire};
 
 /// Implements the gRPC service `weft.v1.Ca`, the same on every manager.
-pub struct CaService {
+pub(crate) struct CaService {
     proposer: Arc<dyn Proposer>,
     clock: Arc<dyn Clock>,
     ids: Arc<dyn Entropy>,
@@ -68,7 +67,11 @@ enum Outcome {
 impl CaService {
     /// Creates the service. Changes go through `proposer`, `clock` gives the certificates'
     /// validity, and node IDs come from `ids`.
-    pub fn new(proposer: Arc<dyn Proposer>, clock: Arc<dyn Clock>, ids: Arc<dyn Entropy>) -> Self {
+    pub(crate) fn new(
+        proposer: Arc<dyn Proposer>,
+        clock: Arc<dyn Clock>,
+        ids: Arc<dyn Entropy>,
+    ) -> Self {
         Self {
             proposer,
             clock,
@@ -86,14 +89,14 @@ impl CaService {
     /// Sets the manager that this runs on. Responses list its address first, so that a node knows
     /// whom it has reached through another address.
     #[must_use]
-    pub fn with_node(mut self, node: NodeId) -> Self {
+    pub(crate) fn with_node(mut self, node: NodeId) -> Self {
         self.node = Some(node);
         self
     }
 
     /// Adds a probe that returns true if a machine answers at an address, even with a refusal.
     #[must_use]
-    pub fn with_probe(
+    pub(crate) fn with_probe(
         mut self,
         probe: impl Fn(SocketAddr) -> BoxFuture<'static, bool> + Send + Sync + 'static,
     ) -> Self {
@@ -120,7 +123,7 @@ impl CaService {
         let done = transact(&*self.proposer, |state| self.decide(state, id, &token, request, from))
             .await?;
         log_outcome(&done.outcome, &token, from);
-        Ok(response(done.outcome, done.view.as_deref(), self.node))
+        Ok(response(done.outcome, Some(&done.view), self.node))
     }
 
     /// Delays the caller according to the rate limit. Callers whose token is unknown here have a
@@ -416,12 +419,6 @@ fn log_outcome(outcome: &Outcome, token: &JoinToken, from: Option<IpAddr>) {
 
 fn der(chain: &CertificateChain) -> Vec<Vec<u8>> {
     chain.certificates().iter().map(|der| der.as_ref().to_vec()).collect()
-}
-
-impl fmt::Debug for CaService {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CaService").finish_non_exhaustive()
-    }
 }
 
 #[tonic::async_trait]

@@ -81,6 +81,7 @@ fn undecodable(index: u64, problem: &ConvertError) -> Conflict {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use weft_core::fixture;
     use weft_core::fixture::network;
     use weft_proto::CommandId;
     use weft_proto::command::{Change, Command, CommandResult, Precondition};
@@ -101,12 +102,8 @@ mod tests {
     }
 
     fn create(n: u8) -> Vec<u8> {
-        let command = Command {
-            id: CommandId::from_entropy(n.into()),
-            at: Timestamp::from_millis(1),
-            changes: vec![Change::create(network(n))],
-            actor: None,
-        };
+        let command =
+            fixture::command(n.into(), Timestamp::from_millis(1), vec![Change::create(network(n))]);
         command.encode()
     }
 

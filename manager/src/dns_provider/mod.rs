@@ -19,7 +19,6 @@ use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use credentials::Credentials;
 use lookup::Resolver;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -65,22 +64,19 @@ impl Provider {
 ///
 /// # Errors
 /// One is missing or malformed.
-pub fn check_credentials(provider: &DnsProvider, credentials: &Data) -> Result<(), DnsError> {
+pub(crate) fn check_credentials(
+    provider: &DnsProvider,
+    credentials: &Data,
+) -> Result<(), DnsError> {
     Provider::new(provider, credentials).map(drop)
 }
 
 /// The cluster's DNS provider, and the resolvers that find its zones.
-pub struct Dns {
+pub(crate) struct Dns {
     provider: Provider,
     resolver: Resolver,
     clients: Arc<dyn AuthorityClients>,
     clock: Arc<dyn Clock>,
-}
-
-impl fmt::Debug for Dns {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Dns").field("resolver", &self.resolver).finish_non_exhaustive()
-    }
 }
 
 impl Dns {
@@ -88,7 +84,7 @@ impl Dns {
     ///
     /// # Errors
     /// There is none, or its credentials are unusable.
-    pub async fn of(
+    pub(crate) async fn of(
         state: &State,
         clients: &Arc<dyn AuthorityClients>,
         clock: &Arc<dyn Clock>,
@@ -130,7 +126,10 @@ impl Dns {
     ///
     /// # Errors
     /// No resolver responds, or the CNAMEs lead nowhere.
-    pub async fn record(&self, challenge: &AcmeChallenge) -> Result<AcmeDnsRecord, DnsError> {
+    pub(crate) async fn record(
+        &self,
+        challenge: &AcmeChallenge,
+    ) -> Result<AcmeDnsRecord, DnsError> {
         Ok(AcmeDnsRecord {
             name: self.record_name(challenge.host.trim_start_matches("*.")).await?,
             value: BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA256, challenge.answer.as_bytes())),
@@ -165,7 +164,7 @@ impl Dns {
     ///
     /// # Errors
     /// The provider refuses, or is unreachable.
-    pub async fn present(&self, record: &AcmeDnsRecord) -> Result<(), DnsError> {
+    pub(crate) async fn present(&self, record: &AcmeDnsRecord) -> Result<(), DnsError> {
         self.change(Operation::Present, record).await
     }
 
@@ -173,7 +172,7 @@ impl Dns {
     ///
     /// # Errors
     /// The provider refuses, or is unreachable.
-    pub async fn cleanup(&self, record: &AcmeDnsRecord) -> Result<(), DnsError> {
+    pub(crate) async fn cleanup(&self, record: &AcmeDnsRecord) -> Result<(), DnsError> {
         self.change(Operation::Cleanup, record).await
     }
 
@@ -192,7 +191,7 @@ impl Dns {
     ///
     /// # Errors
     /// One of them still lacks it at the deadline.
-    pub async fn wait_for(
+    pub(crate) async fn wait_for(
         &self,
         record: &AcmeDnsRecord,
         deadline: Instant,

@@ -7,10 +7,10 @@ use std::io::Read;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use tokio::task::block_in_place;
+use weft_core::fixture;
 use weft_core::fixture::*;
-use weft_proto::command::Command;
+use weft_proto::ClusterId;
 use weft_proto::time::{SystemClock, Timestamp};
-use weft_proto::{ClusterId, CommandId};
 use weft_raft::{Capture, Member, RaftConfig, RaftId, RestoreError, StateMachine};
 
 /// A replica that can be made to lag behind its log.
@@ -87,12 +87,7 @@ async fn loops_survive_late_responses_but_not_lost_leadership() {
 }
 
 fn command(id: u128, changes: Vec<Change>) -> Vec<u8> {
-    let command = Command {
-        id: CommandId::from_entropy(id),
-        at: Timestamp::from_millis(1),
-        changes,
-        actor: None,
-    };
+    let command = fixture::command(id, Timestamp::from_millis(1), changes);
     command.encode()
 }
 

@@ -4,12 +4,8 @@ use weft_proto::object::Object;
 use weft_raft::Follower;
 
 fn manager(n: u16, role: Role) -> Node {
-    let mut node = node(n);
+    let mut node = weft_core::fixture::manager(n);
     node.spec.role = role;
-    node.manager = Some(ManagerStatus {
-        raft_id: n.into(),
-        addr: format!("192.0.2.{n}:2377").parse().unwrap(),
-    });
     node
 }
 

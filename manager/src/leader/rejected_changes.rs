@@ -98,7 +98,9 @@ impl RejectedChanges {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use weft_core::fixture;
     use weft_core::fixture::*;
+    use weft_proto::command::{Change, Precondition};
 
     #[test]
     fn change_rejected_twice_is_suppressed_for_a_while_and_logged_once() {
@@ -161,16 +163,8 @@ mod tests {
             rejected.record(&before, refused, now);
         }
         assert_eq!(rejected.suppressed(&before, now).len(), 1);
-        let changed = weft_proto::command::Command {
-            id: weft_proto::CommandId::from_entropy(9),
-            at: weft_proto::time::Timestamp::default(),
-            changes: vec![weft_proto::command::Change::Put {
-                object: web.into(),
-                expect: weft_proto::command::Precondition::Any,
-            }],
-            actor: None,
-        };
-        let after = weft_core::store::apply(&before, 2, &changed).state;
+        let put = Change::Put { object: web.into(), expect: Precondition::Any };
+        let after = fixture::after(&before, Default::default(), vec![put]);
         assert!(rejected.suppressed(&after, now).is_empty());
     }
 }

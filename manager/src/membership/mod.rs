@@ -2,4 +2,4 @@
 
 pub mod members;
 pub mod recovery;
-pub mod service;
+pub(crate) mod service;

@@ -30,7 +30,7 @@ const CODES: usize = 17;
 
 /// Counts of all RPCs. Clones share them.
 #[derive(Clone, Debug)]
-pub struct CallCounts(Arc<BTreeMap<&'static str, Calls>>);
+pub(crate) struct CallCounts(Arc<BTreeMap<&'static str, Calls>>);
 
 /// Counts of one RPC.
 #[derive(Debug)]
@@ -104,7 +104,7 @@ impl<S> Layer<S> for CallCounts {
 
 /// Wraps a service whose calls are counted.
 #[derive(Clone, Debug)]
-pub struct Counted<S> {
+pub(crate) struct Counted<S> {
     inner: S,
     counts: CallCounts,
 }

@@ -9,7 +9,7 @@ use weft_proto::wire::ManagerMember;
 use weft_raft::{RaftId, RaftStatus};
 
 /// Counts new leaders for as long as it is polled.
-pub async fn count_leaders(mut status: watch::Receiver<RaftStatus>, leaders: Counter) {
+pub(crate) async fn count_leaders(mut status: watch::Receiver<RaftStatus>, leaders: Counter) {
     let mut known = None;
     loop {
         let now = leader(&status.borrow_and_update());

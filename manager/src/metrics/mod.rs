@@ -5,8 +5,8 @@ mod consensus;
 mod state;
 mod volumes;
 
-pub use calls::{CallCounts, Counted};
-pub use consensus::count_leaders;
+pub(crate) use calls::{CallCounts, Counted};
+pub(crate) use consensus::count_leaders;
 
 use crate::agents::sessions::SessionRegistry;
 use crate::judge::Judge;
@@ -22,7 +22,7 @@ use weft_proto::time::Clock;
 use weft_raft::RaftNode;
 
 /// Metrics of a manager.
-pub struct ManagerMetrics {
+pub(crate) struct ManagerMetrics {
     /// The Raft node.
     pub raft: RaftNode,
     /// The local replica of the state.

@@ -73,12 +73,6 @@ impl RequestContext {
         self
     }
 
-    /// Sets the summary for the audit log; see [`set_summary`].
-    #[must_use]
-    pub fn summarized(self, summary: String) -> Self {
-        RequestContext { summary: Mutex::new(Some(summary)), ..self }
-    }
-
     /// Returns the same caller without its permissions, as the actor of a follow-up change.
     fn ungranted(&self, summary: String) -> Self {
         RequestContext {

@@ -154,8 +154,15 @@ impl Assembly {
         let traces = TraceBroker::new(sessions.clone());
         let access = AccessBroker::new(sessions.clone());
         let balance = Arc::new(AgentBalancer::new(store.clone()));
-        let reporter =
-            PresenceReporter::new(&raft, &store, &proposer, &sessions, &liveness, &balance);
+        let reporter = PresenceReporter {
+            raft: raft.clone(),
+            store: store.clone(),
+            proposer: proposer.clone(),
+            presence: sessions.clone(),
+            liveness: liveness.clone(),
+            balance: balance.clone(),
+            load: Arc::new(LoadMonitor::of(Handle::current())),
+        };
         let dispatcher = Dispatcher::new(DispatcherConfig {
             store: store.clone(),
             proposer: proposer.clone(),

@@ -11,7 +11,6 @@ use crate::store::Store;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use weft_proto::wire;
@@ -45,42 +44,16 @@ const SEND_AWAY_EACH: Duration = Duration::from_millis(2);
 /// Holds the sources of the reports, and their consumers when this manager is the leader.
 #[derive(Clone, Debug)]
 pub(super) struct PresenceReporter {
-    /// Knows the leader.
     pub raft: RaftNode,
-    /// Local state.
     pub store: Arc<Store>,
-    /// Connects to the leader.
     pub proposer: Arc<ClusterProposer>,
-    /// Agents that have a session here.
     pub presence: Arc<SessionRegistry>,
-    /// Detects failed nodes, on the leader.
     pub liveness: Arc<Liveness>,
-    /// Balances agents between managers, on the leader.
     pub balance: Arc<AgentBalancer>,
     pub(super) load: Arc<LoadMonitor>,
 }
 
 impl PresenceReporter {
-    /// Creates a reporter from these parts, in the runtime of the control loops.
-    pub(super) fn new(
-        raft: &RaftNode,
-        store: &Arc<Store>,
-        proposer: &Arc<ClusterProposer>,
-        presence: &Arc<SessionRegistry>,
-        liveness: &Arc<Liveness>,
-        balance: &Arc<AgentBalancer>,
-    ) -> Self {
-        PresenceReporter {
-            raft: raft.clone(),
-            store: store.clone(),
-            proposer: proposer.clone(),
-            presence: presence.clone(),
-            liveness: liveness.clone(),
-            balance: balance.clone(),
-            load: Arc::new(LoadMonitor::of(Handle::current())),
-        }
-    }
-
     /// Reports the connected agents to the leader until `stop`, and moves those agents that it
     /// wants elsewhere. Each response goes to `record`.
     pub(super) async fn run(

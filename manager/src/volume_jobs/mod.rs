@@ -9,7 +9,6 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use relay::Relay;
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
 use weft_core::entropy::Entropy;
@@ -31,12 +30,6 @@ pub(crate) struct VolumeJobService {
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
     relay: Relay,
-}
-
-impl fmt::Debug for VolumeJobService {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("VolumeJobService").finish_non_exhaustive()
-    }
 }
 
 impl VolumeJobService {

@@ -71,20 +71,11 @@ impl InjectedBug {
         inner: Arc<dyn StateMachine>,
         place: SimAddr,
     ) -> Arc<dyn StateMachine> {
-        match self {
-            InjectedBug::None
-            | InjectedBug::AcknowledgesBeforeSync
-            | InjectedBug::AgentsIgnoreMoves
-            | InjectedBug::NoNodeHealth
-            | InjectedBug::NoProbation
-            | InjectedBug::NoReleases
-            | InjectedBug::ReadsWithoutReadIndex => inner,
-            InjectedBug::ForgetsCommands
-            | InjectedBug::AppliesDifferently
-            | InjectedBug::IgnoresVersions => {
-                Arc::new(BuggyMachine { inner, place, bug: self, applied: Mutex::new(0) })
-            }
+        if !matches!(self, Self::ForgetsCommands | Self::AppliesDifferently | Self::IgnoresVersions)
+        {
+            return inner;
         }
+        Arc::new(BuggyMachine { inner, place, bug: self, applied: Mutex::new(0) })
     }
 }
 

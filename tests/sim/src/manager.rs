@@ -88,14 +88,6 @@ impl Clock for SimClock {
     }
 }
 
-struct SimEntropy(SimRng);
-
-impl Entropy for SimEntropy {
-    fn bits(&self) -> u128 {
-        u128::from(self.0.bits()) << 64 | u128::from(self.0.bits())
-    }
-}
-
 struct SimDialer(Incarnation);
 
 impl Dialer for SimDialer {
@@ -247,7 +239,8 @@ impl ManagerHost {
         let dialer: Arc<dyn Dialer> = Arc::new(SimDialer(life.clone()));
         let (machine, disk) = (Arc::new(machine), &self.disk);
         let raft = RaftNode::start_simulated(config, disk, machine, dialer.clone()).await?;
-        let entropy: Arc<dyn Entropy> = Arc::new(SimEntropy(self.rng.fork()));
+        let rng = self.rng.fork();
+        let entropy = Arc::new(move || u128::from(rng.bits()) << 64 | u128::from(rng.bits()));
         let mut config =
             AssemblyConfig::isolated(&raft, &store, dialer, self.clock.clone(), entropy, &dir);
         config.stop = dead.clone();

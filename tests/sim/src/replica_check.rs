@@ -28,8 +28,7 @@ struct ReplicaLog {
     /// Hash of the state after each entry.
     states: BTreeMap<u64, u64>,
     change_log: ChangeLog,
-    /// The last acknowledged revision.
-    acknowledged: u64,
+
     applied: u64,
 }
 
@@ -47,17 +46,6 @@ impl ReplicaCheck {
     /// Number of entries applied by all replicas together.
     pub fn applied(&self) -> u64 {
         self.known.lock().applied
-    }
-
-    /// Records an acknowledged change.
-    pub fn acknowledge(&self, revision: u64) {
-        let mut known = self.known.lock();
-        known.acknowledged = known.acknowledged.max(revision);
-    }
-
-    /// The last revision that was acknowledged.
-    pub fn acknowledged(&self) -> u64 {
-        self.known.lock().acknowledged
     }
 
     /// Fingerprint of the run: equal only if two runs applied the same entries.

@@ -242,13 +242,8 @@ mod tests {
     use weft_core::store::Claim;
 
     fn manager(n: u16) -> Node {
-        let mut node = machine(n);
-        node.spec.role = Role::Manager;
-        node.manager = Some(ManagerStatus {
-            raft_id: n.into(),
-            addr: format!("192.0.2.{n}:2377").parse().unwrap(),
-        });
-        node
+        let Node { spec, manager, .. } = weft_core::fixture::manager(n);
+        Node { spec, manager, ..machine(n) }
     }
 
     fn recovering(n: u16) -> RecoveringNode {

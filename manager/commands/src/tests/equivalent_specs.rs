@@ -1,113 +1,42 @@
 //! Tests that no-op updates have no effect, for services of every kind: an equivalent spec neither
 //! restarts nor runs tasks, and neither do settings that the tasks already satisfy.
 
+use super::world::{World, tasks};
 use crate::service;
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 use weft_core::caller::Scope;
 use weft_core::fixture;
-use weft_core::planner::Planner;
-use weft_core::store::{State, apply};
-use weft_proto::command::{Change, Command};
-use weft_proto::object::{JobRun, Service, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::time::Timestamp;
-use weft_proto::{CommandId, wire};
-
-/// A cluster of two nodes and two networks whose agents apply their assignments immediately.
-struct Cluster {
-    state: State,
-    ids: u128,
-}
+use weft_proto::wire;
 
 /// What a user would notice: the tasks, and the run of a job.
 type Noticed = (Vec<(String, TaskState, DesiredState)>, Option<u64>);
 
-impl Cluster {
-    fn new() -> Cluster {
-        let state = fixture::state(vec![
-            fixture::cluster().into(),
-            fixture::node(1).into(),
-            fixture::node(2).into(),
-            fixture::network(1).into(),
-            fixture::network(2).into(),
-        ]);
-        Cluster { state, ids: 10 }
-    }
-
-    fn now(&self) -> Timestamp {
-        Timestamp::from_millis(1_000_000 + i64::try_from(self.ids).unwrap())
-    }
-
-    fn commit(&mut self, changes: Vec<Change>) {
-        self.ids += 1;
-        let command =
-            Command { id: CommandId::from_entropy(self.ids), at: self.now(), changes, actor: None };
-        let applied = apply(&self.state, self.state.revision() + 1, &command);
-        applied.result.unwrap();
-        self.state = applied.state;
-    }
-
-    fn settle(&mut self) {
-        let mut planner = Planner::default();
-        for _ in 0..50 {
-            let (now, ids) = (self.now(), &mut self.ids);
-            let mut new_id = || {
-                *ids += 1;
-                fixture::task_id(*ids)
-            };
-            let mut changes = planner.round(&self.state, None, now, &mut new_id).changes;
-            if changes.is_empty() {
-                changes = self.state.tasks().filter_map(|task| self.obeyed(task)).collect();
-            }
-            if changes.is_empty() {
-                return;
-            }
-            self.commit(changes);
+impl World {
+    fn with_service(spec: &wire::ServiceSpec) -> World {
+        let objects = [1, 2].map(|n| [fixture::node(n.into()).into(), fixture::network(n).into()]);
+        let mut world = World::new(objects.concat());
+        let created = service::create(&world.view(), &Scope::Root, fixture::service_id(1), spec);
+        let is_job = world.commit(created).unwrap().spec.mode.is_job();
+        world.settle();
+        while is_job && let Some(task) = world.live().pop() {
+            world.write(vec![tasks::report(&task, TaskState::Complete, world.now())]);
+            world.settle();
         }
-        panic!("never settles");
-    }
-
-    fn obeyed(&self, task: &Task) -> Option<Change> {
-        let is_job = self.service().spec.mode.is_job();
-        let next = match (task.status.state, task.desired) {
-            (state, _) if state.is_terminal() => return None,
-            (TaskState::Running, DesiredState::Running) if !is_job => return None,
-            (_, DesiredState::Running) if is_job => TaskState::Complete,
-            (_, DesiredState::Running) => TaskState::Running,
-            (_, DesiredState::Shutdown | DesiredState::Remove) => TaskState::Shutdown,
-        };
-        let mut task = task.clone();
-        (task.status.state, task.status.at) = (next, self.now());
-        Some(Change::update(task))
-    }
-
-    fn service(&self) -> &Service {
-        self.state.services().next().unwrap()
+        world
     }
 
     fn noticed(&self) -> Noticed {
-        let tasks =
-            self.state.tasks().map(|task| (task.id.to_string(), task.status.state, task.desired));
-        let run = self.service().run.map(|run: JobRun| run.iteration);
-        (tasks.collect(), run)
+        let view = self.view();
+        let tasks = view.tasks().map(|it| (it.id.to_string(), it.status.state, it.desired));
+        (tasks.collect(), self.service().run.map(|run| run.iteration))
     }
 
-    fn create(&mut self, spec: &wire::ServiceSpec) {
-        let id = fixture::service_id(1);
-        let created = service::create(&self.state, &Scope::Root, id, spec).unwrap();
-        self.commit(created.changes);
-        self.settle();
-    }
-
-    fn update(&mut self, change: impl FnOnce(&mut wire::ServiceSpec)) {
+    fn send_spec(&mut self, change: impl FnOnce(&mut wire::ServiceSpec)) {
         let mut spec = wire::ServiceSpec::from(&self.service().spec);
         change(&mut spec);
-        let name = self.service().spec.name.to_string();
-        let created = service::update(&self.state, &Scope::Root, &name, 0, &spec).unwrap();
-        if !created.changes.is_empty() {
-            self.commit(created.changes);
-        }
+        self.commit(service::update(&self.view(), &Scope::Root, &spec.name, 0, &spec)).unwrap();
         self.settle();
     }
 }
@@ -162,10 +91,9 @@ proptest! {
 
     #[test]
     fn a_spec_that_means_the_same_restarts_nothing_and_runs_nothing(spec in spec()) {
-        let mut cluster = Cluster::new();
-        cluster.create(&spec);
-        let (before, stored) = (cluster.noticed(), cluster.service().clone());
-        cluster.update(|spec| {
+        let mut cluster = World::with_service(&spec);
+        let (before, stored) = (cluster.noticed(), cluster.service());
+        cluster.send_spec(|spec| {
             spec.ports.reverse();
             let task = spec.task.as_mut().unwrap();
             task.env.reverse();
@@ -175,15 +103,14 @@ proptest! {
             task.working_dir = "/".to_owned();
         });
         prop_assert_eq!(cluster.noticed(), before);
-        prop_assert_eq!(cluster.service(), &stored, "it was not even written");
+        prop_assert_eq!(cluster.service(), stored, "it was not even written");
     }
 
     #[test]
     fn settings_that_the_tasks_meet_restart_nothing_and_run_nothing(spec in spec()) {
-        let mut cluster = Cluster::new();
-        cluster.create(&spec);
+        let mut cluster = World::with_service(&spec);
         let before = cluster.noticed();
-        cluster.update(|spec| {
+        cluster.send_spec(|spec| {
             spec.labels.push(wire::Label { key: "a".to_owned(), value: "b".to_owned() });
             let task = spec.task.as_mut().unwrap();
             task.constraints.push("node.platform.os==linux".to_owned());
@@ -193,19 +120,17 @@ proptest! {
             task.networks.iter_mut().for_each(|net| net.aliases.push("more".to_owned()));
         });
         prop_assert_eq!(cluster.noticed(), before);
-        let live = cluster.state.tasks().filter(|task| !task.status.state.is_terminal());
-        for task in live {
+        for task in cluster.live() {
             prop_assert_eq!(&task.spec, &cluster.service().spec.task, "it has them now");
         }
     }
 
     #[test]
     fn a_job_with_a_schedule_runs_at_its_times_and_not_when_it_is_changed(spec in spec()) {
-        let mut cluster = Cluster::new();
         prop_assume!(spec.replicated_job.is_some() || spec.global_job.is_some());
-        cluster.create(&spec);
+        let mut cluster = World::with_service(&spec);
         let before = cluster.noticed();
-        cluster.update(|spec| {
+        cluster.send_spec(|spec| {
             spec.schedule = "0 4 1 1 *".to_owned();
             spec.task.as_mut().unwrap().env.push("NEW=1".to_owned());
             if let Some(job) = &mut spec.replicated_job {
@@ -213,7 +138,7 @@ proptest! {
             }
         });
         prop_assert_eq!(cluster.noticed(), before.clone());
-        cluster.update(|spec| spec.task.as_mut().unwrap().force_update += 1);
+        cluster.send_spec(|spec| spec.task.as_mut().unwrap().force_update += 1);
         prop_assert_ne!(cluster.noticed(), before, "a user who forces it wants it now");
     }
 }

@@ -1,8 +1,7 @@
 //! Decides who may act inside a task, and who may read the data of a volume.
 
-use crate::admission::refusal::Refusal;
 use crate::admission::team::Team;
-use crate::admission::{privileges, volumes, weft_files};
+use crate::admission::{Refusal, privileges, volumes, weft_files};
 use crate::caller::Scope;
 use crate::store::State;
 use std::collections::BTreeSet;

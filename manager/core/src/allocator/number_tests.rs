@@ -1,13 +1,12 @@
 use super::*;
 use crate::allocator::choose_subnet;
+use crate::fixture;
 use crate::fixture::{cluster, network, node, node_id, state};
-use crate::store::apply;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
-use weft_proto::command::Command;
+use weft_proto::Role;
 use weft_proto::object::{Cluster, Feature, Object, ObjectKey};
-use weft_proto::{CommandId, Role};
 
 fn with_pool(first: &str, added: &[&str]) -> Object {
     let mut cluster = cluster();
@@ -17,10 +16,7 @@ fn with_pool(first: &str, added: &[&str]) -> Object {
 }
 
 fn commit(state: &mut State, changes: Vec<Change>) -> bool {
-    let index = state.revision() + 1;
-    let id = CommandId::from_entropy(u128::from(index) << 64);
-    let applied =
-        apply(state, index, &Command { id, at: Default::default(), changes, actor: None });
+    let applied = fixture::try_changes(state, Default::default(), changes);
     *state = applied.state;
     applied.result.is_ok()
 }

@@ -1,5 +1,6 @@
 use crate::allocator::ipam::choose_address;
 use crate::allocator::*;
+use crate::fixture;
 use crate::fixture::*;
 use crate::store::State;
 use proptest::prelude::*;
@@ -74,13 +75,7 @@ fn task_reports_an_exhausted_network() {
     let waiting = put(&changes[0]);
     assert_eq!(waiting.status.state, TaskState::New);
     assert!(waiting.status.message.contains("no free address left"), "{}", waiting.status.message);
-    let command = weft_proto::command::Command {
-        id: weft_proto::CommandId::from_entropy(1),
-        at: now(),
-        changes,
-        actor: None,
-    };
-    let next = crate::store::apply(&start, 2, &command).state;
+    let next = fixture::after(&start, now(), changes);
     assert_eq!(plan(&next, now()), vec![], "the reason is written once");
 }
 
@@ -199,13 +194,7 @@ proptest! {
             one.subnet = choose_subnet(&world, None).unwrap();
             one.subnet6 = choose_subnet6(&world, &one.spec, one.subnet).unwrap();
             prop_assert_eq!(one.subnet6.is_none(), ipv4_only);
-            let command = weft_proto::command::Command {
-                id: weft_proto::CommandId::from_entropy(n.into()),
-                at: now(),
-                changes: vec![Change::create(one)],
-                actor: None,
-            };
-            let applied = crate::store::apply(&world, 1 + u64::from(n), &command);
+            let applied = fixture::try_changes(&world, now(), vec![Change::create(one)]);
             // A requested subnet may belong to another network.
             prop_assert!(applied.result.is_ok() || subnet6.is_some());
             world = applied.state;
@@ -299,13 +288,7 @@ fn services_rolled_back_in_one_round_get_different_ports_and_addresses() {
     web.spec.task.networks[0].address = requested;
     db.spec.task.networks[0].address = requested;
     let start = state(vec![network(1).into(), web.into(), db.into(), mail.into()]);
-    let command = weft_proto::command::Command {
-        id: weft_proto::CommandId::from_entropy(1),
-        at: now(),
-        changes: plan_services(&start),
-        actor: None,
-    };
-    let applied = crate::store::apply(&start, 2, &command);
+    let applied = fixture::try_changes(&start, now(), plan_services(&start));
     applied.result.unwrap();
     let has = |n: u8| {
         let service = applied.state.service(service_id(n.into())).unwrap();
@@ -330,13 +313,7 @@ fn service_keeps_its_port_when_another_one_rolls_back_to_it() {
     let start = state(vec![host.clone().into(), mesh.into()]);
     host.meta.version = 1;
     host.spec.task.host_ports = vec![on_host];
-    let command = weft_proto::command::Command {
-        id: weft_proto::CommandId::from_entropy(1),
-        at: now(),
-        changes: vec![Change::update(host)],
-        actor: None,
-    };
-    let applied = crate::store::apply(&start, 2, &command);
+    let applied = fixture::try_changes(&start, now(), vec![Change::update(host)]);
     applied.result.unwrap();
     let ports = |n: u8| {
         let given = GivenPorts::new();

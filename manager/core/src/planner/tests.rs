@@ -1,7 +1,5 @@
 use super::*;
 use crate::fixture::{TestStore, *};
-use weft_proto::CommandId;
-use weft_proto::command::Command;
 use weft_proto::object::*;
 use weft_proto::spec::*;
 use weft_proto::task_state::DesiredState;
@@ -22,14 +20,7 @@ impl Rig {
     }
 
     pub(super) fn write(&self, changes: Vec<Change>) {
-        let index = self.store.view().revision() + 1;
-        let command = Command {
-            id: CommandId::from_entropy(u128::from(index)),
-            at: Timestamp::from_millis(1),
-            changes,
-            actor: None,
-        };
-        self.store.apply(index, &command).unwrap();
+        self.store.write(Timestamp::from_millis(1), changes);
     }
 
     pub(super) fn round(&mut self) -> Vec<Change> {

@@ -2,9 +2,8 @@
 #![allow(missing_docs, clippy::unwrap_used, reason = "only tests use it")]
 
 use crate::fixture;
-use crate::public_dns::nodes::Choice;
 use crate::public_dns::provider::{Mark, Records};
-use crate::public_dns::records;
+use crate::public_dns::{Choice, records};
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -271,32 +271,12 @@ fn wanted(kind: &Kind, spec: &TaskSpec) -> String {
 }
 
 fn amount(kind: &Kind, number: u64) -> String {
-    match kind {
-        Kind::Cpu => cpus(number),
-        Kind::Memory => bytes(number),
-        Kind::Unknown
-        | Kind::Down
-        | Kind::Away
-        | Kind::Paused
-        | Kind::Drained
-        | Kind::Unhealthy(_)
-        | Kind::Runtime(_)
-        | Kind::Architecture
-        | Kind::Release
-        | Kind::NodeAccess
-        | Kind::PreparedTasks
-        | Kind::NetworkGrowth
-        | Kind::Encryption
-        | Kind::AcrossNat(_)
-        | Kind::OldVolume(_)
-        | Kind::Constraint(_)
-        | Kind::MaxPerNode
-        | Kind::Generic(_)
-        | Kind::NoGpus
-        | Kind::ReservedGpus
-        | Kind::HostPort(..)
-        | Kind::MaxTasks
-        | Kind::IngressAddresses => number.to_string(),
+    if *kind == Kind::Cpu {
+        cpus(number)
+    } else if *kind == Kind::Memory {
+        bytes(number)
+    } else {
+        number.to_string()
     }
 }
 

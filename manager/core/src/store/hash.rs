@@ -47,19 +47,14 @@ fn record(hash: &mut Context, message: &impl Message) {
 
 #[cfg(test)]
 mod tests {
+    use crate::fixture;
     use crate::fixture::{network, service, state};
     use crate::store::{State, apply};
-    use weft_proto::CommandId;
     use weft_proto::command::{Change, Command};
     use weft_proto::time::Timestamp;
 
     fn create(n: u8) -> Command {
-        Command {
-            id: CommandId::from_entropy(n.into()),
-            at: Timestamp::from_millis(1),
-            changes: vec![Change::create(network(n))],
-            actor: None,
-        }
+        fixture::command(n.into(), Timestamp::from_millis(1), vec![Change::create(network(n))])
     }
 
     #[test]

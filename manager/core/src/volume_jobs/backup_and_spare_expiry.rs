@@ -3,10 +3,8 @@
 //! Nodes delete only what a job or a response names, and all that no user has named comes from here.
 //! Retention and expiry propose; [`is_redundant`] decides.
 
-use crate::volume_jobs::former_data::{Lineage, Present};
-use crate::volume_jobs::group;
-use crate::volume_jobs::history::History;
-use crate::volume_jobs::volume_labels::Settings;
+use crate::volume_jobs::former_data::Lineage;
+use crate::volume_jobs::{History, Present, Settings, group};
 use std::time::Duration;
 use weft_proto::NodeId;
 use weft_proto::object::{BackupRecord, SpareCopy, SpareRole};

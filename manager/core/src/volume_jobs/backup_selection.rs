@@ -1,10 +1,8 @@
 //! Chooses the backup that a restore takes: the newest, or else it asks.
 
-use crate::volume_jobs::error::{JobError, refuse};
-use crate::volume_jobs::history::History;
-use crate::volume_jobs::listing;
-use crate::volume_jobs::start::{Planner, target_of};
-use crate::volume_jobs::volume_labels::Settings;
+use crate::volume_jobs::error::refuse;
+use crate::volume_jobs::start::target_of;
+use crate::volume_jobs::{History, JobError, Planner, Settings, listing};
 use weft_proto::object::{BackupRecord, BackupRepository, BackupTarget, JobVolume};
 use weft_proto::time::Timestamp;
 

@@ -5,10 +5,7 @@
 
 use crate::store::State;
 use crate::volume_jobs::backup_and_spare_expiry::expired_backups;
-use crate::volume_jobs::former_data::Present;
-use crate::volume_jobs::has_history;
-use crate::volume_jobs::history::History;
-use crate::volume_jobs::volume_labels::Settings;
+use crate::volume_jobs::{History, Present, Settings, has_history};
 use weft_proto::Generation;
 use weft_proto::command::Change;
 use weft_proto::object::{

@@ -1,10 +1,8 @@
 //! Prepares a backup of the state for machines that have none of the cluster's data.
 
 use crate::store::State;
-use crate::volume_jobs::group;
 use crate::volume_jobs::group::Names;
-use crate::volume_jobs::start::Planner;
-use crate::volume_jobs::volume_labels::Settings;
+use crate::volume_jobs::{Planner, Settings, group};
 use crate::volumes::{awaited, current_copies};
 use weft_proto::command::StoreSnapshot;
 use weft_proto::object::{

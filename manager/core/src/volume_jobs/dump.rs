@@ -4,8 +4,7 @@
 use crate::admission::check_task_access;
 use crate::caller::{Grant, Scope};
 use crate::store::State;
-use crate::volume_jobs::error::JobError;
-use crate::volume_jobs::group;
+use crate::volume_jobs::{JobError, group};
 use weft_proto::object::{Author, Feature, JobKind, Task, UserRole, Volume, VolumeJob};
 use weft_proto::spec::{DUMP_LABEL, is_only_of_stack, stack_of};
 use weft_proto::{TaskId, wire};

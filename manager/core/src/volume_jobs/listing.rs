@@ -1,12 +1,10 @@
 //! Plans the jobs that list what a target has: after a recovery, when the catalog is behind, and daily
 //! for repositories that no other job opens.
 
-use crate::volume_jobs::error::{JobError, refuse};
+use crate::volume_jobs::error::refuse;
 use crate::volume_jobs::group::Names;
-use crate::volume_jobs::history::History;
 use crate::volume_jobs::schedule::RETRY_DELAY;
-use crate::volume_jobs::start::Planner;
-use crate::volume_jobs::{group, has_history};
+use crate::volume_jobs::{History, JobError, Planner, group, has_history};
 use crate::volumes::awaited;
 use std::collections::BTreeSet;
 use std::time::Duration;

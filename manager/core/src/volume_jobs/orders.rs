@@ -1,10 +1,9 @@
 //! Tells each node its part in the jobs.
 
 use crate::store::State;
-use crate::volume_jobs::dump;
-use crate::volume_jobs::former_data::{Lineage, Present};
+use crate::volume_jobs::former_data::Lineage;
 use crate::volume_jobs::group::{asks_managers, responds};
-use crate::volume_jobs::volume_labels::Settings;
+use crate::volume_jobs::{Present, Settings, dump};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use weft_proto::convert::wire_credentials;

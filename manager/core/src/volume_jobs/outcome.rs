@@ -1,8 +1,7 @@
 //! Tells what follows from a job that is done: whether its tasks are back, and what users should know.
 
 use crate::store::State;
-use crate::volume_jobs::catalog;
-use crate::volume_jobs::former_data::Present;
+use crate::volume_jobs::{Present, catalog};
 use crate::volumes::{VolumeTable, mounts_volume};
 use std::time::Duration;
 use weft_proto::object::{BackupRepository, JobKind, JobPhase, JobVolume, Task, VolumeJob};

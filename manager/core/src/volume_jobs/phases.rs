@@ -1,11 +1,11 @@
 //! Takes jobs from phase to phase, and ends those whose nodes are gone.
 
 use crate::store::State;
-use crate::volume_jobs::error::{JobError, refuse};
+use crate::volume_jobs::error::refuse;
 use crate::volume_jobs::group::{Names, hostname, is_down};
-use crate::volume_jobs::history::History;
-use crate::volume_jobs::start::Planner;
-use crate::volume_jobs::{backup_selection, group, has_history, orders, restore, start};
+use crate::volume_jobs::{
+    History, JobError, Planner, backup_selection, group, has_history, orders, restore, start,
+};
 use crate::volumes;
 use crate::volumes::{chosen_epoch, current_copies, mounts_volume};
 use std::collections::BTreeSet;

@@ -1,11 +1,10 @@
 //! Tells how well volumes are protected, for lists, metrics and `weft doctor`.
 
 use crate::volume_jobs::catalog::describe_missing;
-use crate::volume_jobs::error::JobError;
-use crate::volume_jobs::group;
-use crate::volume_jobs::history::{History, Subject};
-use crate::volume_jobs::start::{Planner, backup, check_writable, standby};
-use crate::volume_jobs::volume_labels::{Settings, check_schedule, names_target};
+use crate::volume_jobs::history::Subject;
+use crate::volume_jobs::start::{check_writable, standby};
+use crate::volume_jobs::volume_labels::{check_schedule, names_target};
+use crate::volume_jobs::{History, JobError, Planner, Settings, backup, group};
 use crate::volumes::path_changes::bypasses_of;
 use crate::volumes::{advice, awaited, current_copies, fate};
 use std::time::Duration;

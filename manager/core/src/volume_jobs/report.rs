@@ -1,12 +1,11 @@
 //! Records what nodes report about their jobs, and tells them what to do with the backups they found.
 
 use crate::store::State;
-use crate::volume_jobs::error::JobError;
-use crate::volume_jobs::history::History;
-use crate::volume_jobs::orders::participants;
 use crate::volume_jobs::phases::{fail, switch};
 use crate::volume_jobs::start::check_writable;
-use crate::volume_jobs::{backup_selection, catalog, has_history, listing};
+use crate::volume_jobs::{
+    History, JobError, backup_selection, catalog, has_history, listing, participants,
+};
 use weft_proto::command::Change;
 use weft_proto::object::{
     BackupRecord, BackupRepository, BackupTarget, JobEvent, JobKind, JobPhase, JobProgress, Meta,

@@ -1,11 +1,12 @@
 //! Plans the jobs that start from a backup or a spare copy.
 
 use crate::store::State;
-use crate::volume_jobs::error::{JobError, refuse};
+use crate::volume_jobs::error::refuse;
 use crate::volume_jobs::group::{Names, hostname};
-use crate::volume_jobs::history::History;
-use crate::volume_jobs::start::{Planner, check_plain, check_writable, has_standby, relocate};
-use crate::volume_jobs::{backup_selection, group, has_history};
+use crate::volume_jobs::start::{check_plain, check_writable, has_standby};
+use crate::volume_jobs::{
+    History, JobError, Planner, backup_selection, group, has_history, relocate,
+};
 use weft_proto::NodeId;
 use weft_proto::object::{
     BackupRepository, JobKind, JobPhase, JobVolume, SpareCopy, SpareRole, VolumeJob,

@@ -2,9 +2,8 @@
 
 use crate::membership::recovery_check;
 use crate::store::State;
-use crate::volume_jobs::history::History;
-use crate::volume_jobs::phases::advance;
-use crate::volume_jobs::schedule::{due, expired, settled_losses};
+use crate::volume_jobs::schedule::{expired, settled_losses};
+use crate::volume_jobs::{History, advance, due};
 use weft_proto::command::Change;
 use weft_proto::object::Feature;
 use weft_proto::time::Timestamp;

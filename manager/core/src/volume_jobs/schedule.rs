@@ -2,12 +2,10 @@
 
 use crate::store::State;
 use crate::volume_jobs::backup_and_spare_expiry::needless_spares;
-use crate::volume_jobs::history::History;
 use crate::volume_jobs::protection_status::STATE_INTERVAL;
-use crate::volume_jobs::restore::discard;
-use crate::volume_jobs::start::{Planner, backup_with, cluster_backup, standby};
-use crate::volume_jobs::volume_labels::{Settings, names_target};
-use crate::volume_jobs::{group, listing};
+use crate::volume_jobs::start::{backup_with, standby};
+use crate::volume_jobs::volume_labels::names_target;
+use crate::volume_jobs::{History, Planner, Settings, cluster_backup, discard, group, listing};
 use crate::volumes::{awaited, set_lost, ways_back};
 use std::collections::BTreeSet;
 use std::time::Duration;

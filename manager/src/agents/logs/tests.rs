@@ -2,14 +2,13 @@
 
 use crate::agents::dispatcher::tests::support::{Agent, TestBed};
 use crate::agents::logs::subscription::{MAX_QUEUED_CHUNKS, WINDOW};
-use crate::agents::logs::{ClusterLogs, LogBroker, LogLines, LogQuery, LogSource};
+use crate::agents::logs::{ClusterLogs, LogLines, LogQuery, LogSource};
 use crate::agents::tests::FixedPeers;
 use futures::StreamExt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 use weft_core::fixture::*;
 use weft_proto::object::{NodeState, Object};
 use weft_proto::task_state::TaskState;
@@ -283,94 +282,25 @@ async fn a_pattern_that_an_older_node_ignores_is_applied_here_or_refused() {
     assert_eq!(texts(read).await, ["svc1.4: two"]);
 }
 
-/// The log relay of another manager's peer service.
-struct Relay(Arc<LogBroker>);
-
-#[tonic::async_trait]
-impl peer_server::Peer for Relay {
-    type RelayLogsStream =
-        std::pin::Pin<Box<dyn futures::Stream<Item = Result<wire::LogLine, Status>> + Send>>;
-
-    async fn relay_logs(
-        &self,
-        request: Request<wire::RelayLogsRequest>,
-    ) -> Result<Response<Self::RelayLogsStream>, Status> {
-        let lines = self.0.relay(request.into_inner());
-        Ok(Response::new(lines.map(Ok).boxed()))
-    }
-
-    async fn propose(
-        &self,
-        _: Request<wire::ProposeRequest>,
-    ) -> Result<Response<wire::ProposeResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn propose_many(
-        &self,
-        _: Request<wire::ProposeManyRequest>,
-    ) -> Result<Response<wire::ProposeManyResponse>, Status> {
-        Err(Status::unimplemented("only logs here"))
-    }
-
-    async fn read_index(
-        &self,
-        _: Request<wire::ReadIndexRequest>,
-    ) -> Result<Response<wire::ReadIndexResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn find_session(
-        &self,
-        _: Request<wire::FindSessionRequest>,
-    ) -> Result<Response<wire::FindSessionResponse>, Status> {
-        Err(Status::unimplemented("only logs here"))
-    }
-
-    async fn copy_problems(
-        &self,
-        _: Request<wire::HistoryPosition>,
-    ) -> Result<Response<wire::ProblemRecords>, Status> {
-        Err(Status::unimplemented("only logs here"))
-    }
-
-    type RelayAccessStream = crate::agents::access::Frames;
-
-    async fn relay_access(
-        &self,
-        _: Request<tonic::Streaming<wire::AccessFrame>>,
-    ) -> Result<Response<Self::RelayAccessStream>, Status> {
-        Err(Status::unimplemented("only logs here"))
-    }
-
-    async fn relay_trace(
-        &self,
-        _: Request<wire::RelayTraceRequest>,
-    ) -> Result<Response<wire::RelayTraceResponse>, Status> {
-        Err(Status::unimplemented("only logs here"))
-    }
-
-    async fn follow_lock(
-        &self,
-        _: Request<wire::FollowLockRequest>,
-    ) -> Result<Response<wire::FollowLockResponse>, Status> {
-        Err(Status::unimplemented("only logs here"))
-    }
-
-    async fn presence(
-        &self,
-        _: Request<wire::PresenceRequest>,
-    ) -> Result<Response<wire::PresenceResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-}
-
 #[tokio::test]
 async fn lines_of_agents_at_another_manager_are_relayed() {
     let (here, there) = (TestBed::new(world()).await, TestBed::new(world()).await);
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
-    let relay = peer_server::PeerServer::new(Relay(Arc::clone(&there.logs)));
+    let dir = tempfile::tempdir().unwrap();
+    let crate::run::Assembly { loops, proposer, .. } =
+        crate::leader::control_loops::tests::lone_manager(dir.path()).await;
+    let relay = peer_server::PeerServer::new(crate::peer::PeerService {
+        raft: loops.raft,
+        proposer,
+        liveness: loops.liveness,
+        balance: Arc::new(crate::leader::AgentBalancer::new(loops.store)),
+        logs: there.logs.clone(),
+        traces: Default::default(),
+        locked_at: tokio::sync::watch::channel(0).1,
+        access: Default::default(),
+        judge: loops.judge,
+    });
     let server = tonic::transport::Server::builder().add_service(relay);
     let serving = tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
     let channel = Channel::from_shared(format!("http://{addr}")).unwrap().connect_lazy();

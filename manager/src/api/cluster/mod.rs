@@ -58,7 +58,7 @@ pub(super) async fn update(
     tracing::info!(ttl_ms = request.certificate_ttl_ms, "cluster updated");
     Ok(wire::UpdateClusterResponse {
         routes_applied: request.routes.is_some(),
-        warnings: dependents::warnings(before.as_ref(), view.as_deref(), scope, None),
+        warnings: dependents::warnings(before.as_ref(), Some(&view), scope, None),
     })
 }
 

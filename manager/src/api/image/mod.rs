@@ -62,7 +62,7 @@ pub(super) async fn put(
         Ok(())
     });
     tidy.await.map_err(Status::from)?;
-    let record = stored.view.as_ref().and_then(|view| view.image(id));
+    let record = stored.view.image(id);
     Ok(wire::PutImageResponse {
         missing: Vec::new(),
         image: Some(record.map_or(&image, |record| record).into()),

@@ -143,7 +143,7 @@ fn harness(objects: Vec<Object>) -> Harness {
 
 /// Asserts the status code, and that the message contains every part.
 #[track_caller]
-fn refused<T>(response: Result<T, Status>, code: Code, parts: &[&str]) {
+pub(crate) fn refused<T>(response: Result<T, Status>, code: Code, parts: &[&str]) {
     let Err(status) = response else {
         panic!("it was not refused");
     };

@@ -1,22 +1,12 @@
 use crate::api::tests::{Harness, harness, member, refused, rpc};
 use tonic::{Code, Status};
-use weft_core::fixture::node;
-use weft_proto::object::{ManagerStatus, Node, NodeState};
+use weft_core::fixture::{manager, node};
+use weft_proto::object::{Node, NodeState};
 use weft_proto::wire::control_server::Control;
 use weft_proto::{Role, wire};
 
 fn down(mut node: Node) -> Node {
     node.status.state = NodeState::Down;
-    node
-}
-
-fn manager(n: u16) -> Node {
-    let mut node = node(n);
-    node.spec.role = Role::Manager;
-    node.manager = Some(ManagerStatus {
-        raft_id: n.into(),
-        addr: format!("192.0.2.{n}:2377").parse().unwrap(),
-    });
     node
 }
 

@@ -47,7 +47,7 @@ const fn rpc(path: &'static str, callers: &'static [Caller]) -> Rpc {
 
 impl Rpc {
     /// Opens the RPC to users limited to a stack, as far as their role permits. Its handler must
-    /// check the stack of each object ([`crate::auth::request_context::Scope`]).
+    /// check the stack of each object ([`weft_core::caller::Scope`]).
     const fn in_stack(self) -> Rpc {
         Rpc { in_stack: true, ..self }
     }

@@ -18,9 +18,10 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Default lifetime of a user's certificate: 30 days. Permissions are looked up at every call and
 /// end with the user's removal, so this only limits how long a lost bundle is useful; and renewing
 /// takes one command.
-pub const DEFAULT_TTL: Duration = DAY.saturating_mul(30);
+pub(crate) const DEFAULT_TTL: Duration = DAY.saturating_mul(30);
 /// Allowed lifetimes: from the time it takes to hand over a bundle, to a year.
-pub const TTLS: RangeInclusive<Duration> = Duration::from_secs(300)..=DAY.saturating_mul(366);
+pub(crate) const TTLS: RangeInclusive<Duration> =
+    Duration::from_secs(300)..=DAY.saturating_mul(366);
 
 /// Builds a new user with a certificate for the key in `request`.
 pub(super) fn create(

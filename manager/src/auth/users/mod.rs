@@ -13,7 +13,7 @@ mod sign_in;
 #[cfg(test)]
 mod tests;
 
-pub use certificate::{DEFAULT_TTL, TTLS};
+pub(crate) use certificate::{DEFAULT_TTL, TTLS};
 pub(crate) use sign_in::find_session;
 
 use crate::auth::users::change::UserUpdate;
@@ -21,11 +21,10 @@ use crate::auth::users::error::UserError;
 use crate::consensus::propose::Proposer;
 use crate::consensus::propose::retry::{Consistency, Idempotent, transact, transact_idempotent};
 use crate::request_context;
-use std::fmt;
 use std::sync::Arc;
 use tonic::Status;
 use weft_core::entropy::Entropy;
-use weft_core::store::{State, View};
+use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_pki::{CertificateChain, UserProof};
 use weft_proto::console_caller::SessionToken;
@@ -35,19 +34,13 @@ use weft_proto::{CommandId, UserId, wire};
 
 /// Maximum number of users of a cluster: more than any team has, and few enough to scan at every
 /// list.
-pub const MAX_USERS: usize = 1000;
+pub(crate) const MAX_USERS: usize = 1000;
 
 /// Implements the user RPCs, the same on every manager.
-pub struct UserService {
+pub(crate) struct UserService {
     proposer: Arc<dyn Proposer>,
     clock: Arc<dyn Clock>,
     ids: Arc<dyn Entropy>,
-}
-
-impl fmt::Debug for UserService {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("UserService").finish_non_exhaustive()
-    }
 }
 
 /// A user and their certificate chain.
@@ -56,7 +49,11 @@ type Certified = (User, CertificateChain);
 impl UserService {
     /// Creates the service. Changes go through `proposer`, `clock` gives the certificates'
     /// validity, and user IDs come from `ids`.
-    pub fn new(proposer: Arc<dyn Proposer>, clock: Arc<dyn Clock>, ids: Arc<dyn Entropy>) -> Self {
+    pub(crate) fn new(
+        proposer: Arc<dyn Proposer>,
+        clock: Arc<dyn Clock>,
+        ids: Arc<dyn Entropy>,
+    ) -> Self {
         UserService { proposer, clock, ids }
     }
 
@@ -65,7 +62,7 @@ impl UserService {
     ///
     /// # Errors
     /// The request is rejected, with advice for the user.
-    pub async fn create(
+    pub(crate) async fn create(
         &self,
         request: &wire::CreateUserRequest,
         named: Option<(CommandId, u128)>,
@@ -92,11 +89,11 @@ impl UserService {
                 let user = view.user(id).cloned().ok_or(UserError::MadeAndGone)?;
                 let now = self.clock.now();
                 let chain = certificate::reissue(&view, &user, &request.csr_der, now)?.1;
-                (User::clone(&user), chain, Some(view))
+                (User::clone(&user), chain, view)
             }
         };
         tracing::info!(user = %user.name, role = %user.role, stack = ?user.stack, "user created");
-        let view = self.or_fresh(view).await?;
+
         Ok(wire::CreateUserResponse {
             certificate: Some(certificate::response(&view, &chain)?),
             user: Some((&user).into()),
@@ -107,7 +104,7 @@ impl UserService {
     ///
     /// # Errors
     /// There is no such user.
-    pub fn list(state: &State, target: &str) -> Result<Vec<wire::User>, Status> {
+    pub(crate) fn list(state: &State, target: &str) -> Result<Vec<wire::User>, Status> {
         if !target.is_empty() {
             let user = change::find(state, target)?;
             return Ok(vec![(&*user).into()]);
@@ -122,7 +119,7 @@ impl UserService {
     ///
     /// # Errors
     /// The request is rejected, with advice for the user.
-    pub async fn update(
+    pub(crate) async fn update(
         &self,
         request: &wire::UpdateUserRequest,
         id: Option<CommandId>,
@@ -138,25 +135,21 @@ impl UserService {
         let done =
             transact_idempotent(&*self.proposer, id, Consistency::Linearizable, decide).await?;
         let (decided, view) = done.parts();
-        let ((user, chain), view) = match (decided, view) {
-            (Some(decided), view) => (decided, view),
+        let (user, chain) = match decided {
+            Some(decided) => decided,
             // The first response was lost: the key is the user's already.
-            (None, Some(view)) => {
+            None => {
                 let user = change::find(&view, &request.target)?;
                 let chain = csr
                     .map(|csr| certificate::reissue(&view, &user, csr, now))
                     .transpose()?
                     .map(|(_, chain)| chain);
-                ((User::clone(&user), chain), Some(view))
+                (User::clone(&user), chain)
             }
-            (None, None) => return Err(UserError::MadeAndGone.into()),
         };
         tracing::info!(user = %user.name, role = %user.role, stack = ?user.stack, "user changed");
         let certificate = match chain {
-            Some(chain) => {
-                let view = self.or_fresh(view).await?;
-                Some(certificate::response(&view, &chain)?)
-            }
+            Some(chain) => Some(certificate::response(&view, &chain)?),
             None => None,
         };
         Ok(wire::UpdateUserResponse { user: Some((&user).into()), certificate })
@@ -166,7 +159,7 @@ impl UserService {
     ///
     /// # Errors
     /// There is no such user, or no leader.
-    pub async fn remove(&self, target: &str) -> Result<wire::RemoveUserResponse, Status> {
+    pub(crate) async fn remove(&self, target: &str) -> Result<wire::RemoveUserResponse, Status> {
         let decide = |state: &State| change::remove(state, target);
         let done = transact(&*self.proposer, decide).await?;
         tracing::info!(user = %done.outcome.name, "user removed");
@@ -177,7 +170,7 @@ impl UserService {
     ///
     /// # Errors
     /// The request is rejected, with advice for the user.
-    pub async fn renew(
+    pub(crate) async fn renew(
         &self,
         caller: &UserProof,
         csr_der: &[u8],
@@ -195,7 +188,7 @@ impl UserService {
         let done = transact(&*self.proposer, decide).await?;
         let (user, chain) = done.outcome;
         tracing::info!(user = %user.name, "certificate of a user renewed");
-        let view = self.or_fresh(done.view).await?;
+        let view = done.view;
         Ok(wire::RenewUserResponse {
             certificate: Some(certificate::response(&view, &chain)?),
             user: Some((&user).into()),
@@ -206,7 +199,7 @@ impl UserService {
     ///
     /// # Errors
     /// The password is wrong, or there is no leader.
-    pub async fn sign_in(
+    pub(crate) async fn sign_in(
         &self,
         local: &State,
         request: &wire::SignInRequest,
@@ -229,19 +222,12 @@ impl UserService {
     ///
     /// # Errors
     /// There is no leader.
-    pub async fn sign_out(&self, token: &SessionToken) -> Result<(), Status> {
+    pub(crate) async fn sign_out(&self, token: &SessionToken) -> Result<(), Status> {
         let now = self.clock.timestamp();
         let id = sign_in::new_session(token, now).id();
         request_context::set_summary(format!("signed out, session {id}"));
         let decide = |state: &State| Ok::<_, UserError>(sign_in::sign_out(state, token, now));
         transact(&*self.proposer, decide).await?;
         Ok(())
-    }
-
-    async fn or_fresh(&self, view: Option<View>) -> Result<View, UserError> {
-        match view {
-            Some(view) => Ok(view),
-            None => Ok(self.proposer.fresh_view().await?),
-        }
     }
 }

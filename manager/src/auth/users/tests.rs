@@ -1,10 +1,11 @@
+use crate::api::tests::refused;
 use crate::auth::users::{MAX_USERS, UserService};
 use crate::ca::{BootstrapParams, bootstrap};
 use crate::consensus::propose::fake::FakeProposer;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tonic::{Code, Status};
+use tonic::Code;
 use weft_core::fixture;
 use weft_pki::{CertificateChain, PrivateKey, UserProof, certificate_request, key_digest};
 use weft_proto::command::Change;
@@ -51,18 +52,6 @@ fn request(name: &str, role: wire::UserRole, key: &PrivateKey) -> wire::CreateUs
 
 fn key() -> PrivateKey {
     PrivateKey::generate().unwrap()
-}
-
-#[track_caller]
-fn refused<T>(response: Result<T, Status>, code: Code, parts: &[&str]) {
-    let Err(status) = response else {
-        panic!("it was not refused");
-    };
-    assert_eq!(status.code(), code, "{status}");
-    for part in parts {
-        let text = status.message();
-        assert!(text.contains(part), "{text:?} does not say {part:?}");
-    }
 }
 
 fn digest(certificate: &wire::UserCertificate) -> KeyDigest {

@@ -9,12 +9,13 @@ mod reattest;
 mod renew;
 mod tokens;
 
+use crate::api::tests::refused;
 use crate::ca::{BootstrapParams, BootstrappedCluster, CaService, bootstrap};
 use crate::consensus::propose::fake::FakeProposer;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tonic::{Code, Request, Status};
+use tonic::{Request, Status};
 use weft_core::fixture;
 use weft_pki::{PrivateKey, certificate_request};
 use weft_proto::object::Cluster;
@@ -116,17 +117,4 @@ impl Harness {
 
 fn csr(key: &PrivateKey) -> Vec<u8> {
     certificate_request(key).unwrap()
-}
-
-/// Asserts the status code, and that the message contains every part.
-#[track_caller]
-fn refused<T>(response: Result<T, Status>, code: Code, parts: &[&str]) {
-    let Err(status) = response else {
-        panic!("it was not refused");
-    };
-    assert_eq!(status.code(), code, "{status}");
-    for part in parts {
-        let text = status.message();
-        assert!(text.contains(part), "{text:?} does not say {part:?}");
-    }
 }

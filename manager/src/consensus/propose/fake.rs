@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use weft_core::store::View;
+use weft_core::store::{State, View};
 use weft_proto::CommandId;
 use weft_proto::command::{Change, Command};
 use weft_proto::convert::encode_changes;
@@ -17,18 +17,18 @@ use weft_proto::time::Timestamp;
 /// Size limit of a log entry.
 const LIMIT: usize = 1 << 20;
 
+type Rival = Box<dyn FnOnce(&State) -> Vec<Change> + Send>;
+
 /// Applies every proposal immediately. Tests can queue concurrent changes that commit before it.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct FakeProposer {
-    store: Arc<Store>,
-    rivals: Mutex<VecDeque<Vec<Change>>>,
+    pub(crate) store: Arc<Store>,
+    rivals: Mutex<VecDeque<Rival>>,
     failures: Mutex<VecDeque<ProposeError>>,
     proposals: Mutex<Vec<Vec<Change>>>,
     old: Mutex<Option<View>>,
     fresh_reads: AtomicUsize,
     cut_off: AtomicBool,
-    /// The time of commands; by default, their index in seconds.
-    pub(crate) time: Mutex<Option<Timestamp>>,
 }
 
 impl FakeProposer {
@@ -71,7 +71,11 @@ impl FakeProposer {
 
     /// Queues concurrent changes that commit between the next decision and its proposal.
     pub(crate) fn rival(&self, changes: Vec<Change>) {
-        self.rivals.lock().push_back(changes);
+        self.rival_with(|_| changes);
+    }
+
+    pub(crate) fn rival_with(&self, rival: impl FnOnce(&State) -> Vec<Change> + Send + 'static) {
+        self.rivals.lock().push_back(Box::new(rival));
     }
 
     /// Makes the next proposal fail.
@@ -94,10 +98,7 @@ impl FakeProposer {
         let index = self.store.view().revision() + 1;
         let command = Command {
             id,
-            at: self
-                .time
-                .lock()
-                .unwrap_or(Timestamp::from_millis(1_000 * i64::try_from(index).unwrap())),
+            at: Timestamp::from_millis(1_000 * i64::try_from(index).unwrap()),
             actor: request_context::current_actor(
                 &self.store.view(),
                 weft_core::fixture::node_id(1),
@@ -116,7 +117,7 @@ impl FakeProposer {
         }
         let rival = self.rivals.lock().pop_front();
         if let Some(rival) = rival {
-            self.write(rival);
+            self.write(rival(&self.view()));
         }
         let size = encode_changes(changes).len();
         if size > LIMIT {

@@ -25,8 +25,8 @@ const MAX_BACKOFF: Duration = Duration::from_millis(40);
 pub struct Committed<T> {
     /// Result for the caller.
     pub outcome: T,
-    /// State that contains the transaction; `None` if none is available locally.
-    pub view: Option<View>,
+    /// State that contains the transaction.
+    pub view: View,
 }
 
 /// Commits the transaction that `decide` returns. If it is rejected because the state changed since
@@ -73,10 +73,10 @@ pub enum Idempotent<T> {
 
 impl<T> Idempotent<T> {
     /// Returns the result, if this call committed the transaction, and a state that contains it.
-    pub fn parts(self) -> (Option<T>, Option<View>) {
+    pub fn parts(self) -> (Option<T>, View) {
         match self {
             Idempotent::Applied(committed) => (Some(committed.outcome), committed.view),
-            Idempotent::Duplicate(view) => (None, Some(view)),
+            Idempotent::Duplicate(view) => (None, view),
         }
     }
 }
@@ -115,7 +115,7 @@ where
                 match proposed {
                     Ok(_) => {
                         // The local state has it by now.
-                        let view = Some(proposer.local_view());
+                        let view = proposer.local_view();
                         return Ok(Idempotent::Applied(Committed { outcome, view }));
                     }
                     Err(ProposeError::Conflict(conflict)) if !fresh => {
@@ -130,7 +130,6 @@ where
                 }
             }
             Ok(Decision { outcome, .. }) if fresh => {
-                let view = Some(view);
                 return Ok(Idempotent::Applied(Committed { outcome, view }));
             }
             Err(rejection) if fresh => return Err(rejection),
@@ -187,7 +186,7 @@ mod tests {
         rival(&fake, 7);
         let done = transact(&fake, give_raft_id).await.unwrap();
         assert_eq!(done.outcome, 7, "the rival's change was seen");
-        let view = done.view.unwrap();
+        let view = done.view;
         assert_eq!(view.cluster().unwrap().next_raft_id, 8);
         assert_eq!(fake.proposals(), 2);
     }
@@ -218,7 +217,7 @@ mod tests {
         let nothing = |_: &State| -> Result<Decision<()>, ProposeError> {
             Ok(Decision { changes: Vec::new(), outcome: () })
         };
-        assert!(transact(&fake, nothing).await.unwrap().view.is_some());
+        assert_eq!(transact(&fake, nothing).await.unwrap().view.revision(), fake.view().revision());
         assert_eq!(fake.proposals(), 0);
     }
 

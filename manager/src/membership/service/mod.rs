@@ -33,27 +33,21 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Implements the gRPC service `weft.v1.Membership`, the same on every manager.
 #[derive(Clone)]
-pub struct MembershipService {
+pub(crate) struct MembershipService {
     proposer: Arc<dyn Proposer>,
     members: Arc<dyn Members>,
     blobs: Option<Arc<Blobs>>,
 }
 
-impl std::fmt::Debug for MembershipService {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MembershipService").finish_non_exhaustive()
-    }
-}
-
 impl MembershipService {
     /// Creates the service. Changes go through `proposer`; `members` knows the managers.
-    pub fn new(proposer: Arc<dyn Proposer>, members: Arc<dyn Members>) -> Self {
+    pub(crate) fn new(proposer: Arc<dyn Proposer>, members: Arc<dyn Members>) -> Self {
         MembershipService { proposer, members, blobs: None }
     }
 
     /// Adds the data of stored images, of which a manager must not take the only copy along.
     #[must_use]
-    pub fn with_blobs(self, blobs: Arc<Blobs>) -> Self {
+    pub(crate) fn with_blobs(self, blobs: Arc<Blobs>) -> Self {
         MembershipService { blobs: Some(blobs), ..self }
     }
 
@@ -91,10 +85,7 @@ impl MembershipService {
         addr: SocketAddr,
     ) -> Result<wire::AnnounceResponse, Status> {
         let done = transact(&*self.proposer, |state| plan_announcement(state, id, addr)).await?;
-        let view = match done.view {
-            Some(view) => view,
-            None => self.proposer.fresh_view().await?,
-        };
+        let view = done.view;
         let cluster = view.cluster();
         let key = cluster.and_then(|cluster| cluster.unlock_key.as_ref());
         Ok(wire::AnnounceResponse {

@@ -2,7 +2,7 @@ use super::*;
 use crate::consensus::propose::fake::FakeProposer;
 use parking_lot::Mutex;
 use tonic::Code;
-use weft_core::fixture::{cluster, node};
+use weft_core::fixture::{cluster, manager, node};
 use weft_pki::is_removed_status;
 
 /// A group of managers set by the test.
@@ -25,16 +25,6 @@ struct World {
     fake: Arc<FakeProposer>,
     members: Arc<FakeMembers>,
     service: MembershipService,
-}
-
-fn manager(n: u16) -> Node {
-    let mut node = node(n);
-    node.spec.role = Role::Manager;
-    node.manager = Some(ManagerStatus {
-        raft_id: n.into(),
-        addr: format!("192.0.2.{n}:2377").parse().unwrap(),
-    });
-    node
 }
 
 fn member(n: u16, reachable: bool) -> wire::ManagerMember {

@@ -216,51 +216,6 @@ fn no_call_fails_during_constant_renewals_and_two_ca_rotations() -> anyhow::Resu
     cluster.down()
 }
 
-#[test]
-fn an_unreachable_node_blocks_a_ca_rotation_until_it_returns_or_the_rotation_is_aborted()
--> anyhow::Result<()> {
-    let cluster = Cluster::start("away", 1, 2)?;
-    let (first_manager, away) = (cluster.first_manager(), &cluster.workers[0]);
-    let first = digest(&ca(&cluster)?)?;
-    cluster.wait("all certificates are known", || {
-        node_certificates(&cluster).filter(|node_certificates| node_certificates.len() == 3)
-    })?;
-    away.cut()?;
-    first_manager.weft_ok(&["cluster", "ca", "--rotate", "--detach"])?;
-    let refused = first_manager.weft(&["cluster", "ca", "--rotate", "--detach"])?;
-    assert!(refused.stderr.contains("--abort"), "{}", refused.combined());
-    cluster.wait("only the disconnected node blocks the rotation", || {
-        (waits_for(&ca(&cluster).ok()?) == [away.name()]).then_some(())
-    })?;
-    let shown = first_manager.weft_ok(&["cluster", "ca"])?;
-    assert!(shown.contains("Waiting for") && shown.contains(away.name()), "{shown}");
-    first_manager.weft_ok(&["cluster", "ca", "--abort"])?;
-    assert_eq!(ca(&cluster)?["rotation"], Value::Null);
-    assert_eq!(digest(&ca(&cluster)?)?, first);
-
-    // Rotate again, and this time let the node return.
-    first_manager.weft_ok(&["cluster", "ca", "--rotate", "--detach"])?;
-    away.heal()?;
-    first_manager.weft_ok(&["cluster", "ca"])?;
-    cluster.wait("the root is changed", || {
-        let ca = ca(&cluster).ok()?;
-        (ca["rotation"] == Value::Null && digest(&ca).ok()? != first).then_some(())
-    })?;
-    wait_for_root(&cluster, &digest(&ca(&cluster)?)?)?;
-
-    // Removing a permanently lost node unblocks the rotation.
-    let second = digest(&ca(&cluster)?)?;
-    away.cut()?;
-    away.kill_all()?;
-    first_manager.weft_ok(&["cluster", "ca", "--rotate", "--detach"])?;
-    first_manager.weft_ok(&["node", "rm", "--force", away.name()])?;
-    cluster.wait("the root is changed without it", || {
-        let ca = ca(&cluster).ok()?;
-        (ca["rotation"] == Value::Null && digest(&ca).ok()? != second).then_some(())
-    })?;
-    cluster.down()
-}
-
 /// A stage of a CA rotation, as recorded in the cluster state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {

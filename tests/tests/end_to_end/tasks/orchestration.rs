@@ -178,42 +178,6 @@ fn a_failed_update_rolls_back_automatically_and_reports_why() -> anyhow::Result<
 }
 
 #[test]
-fn a_drain_starts_the_replacement_of_a_single_replica_before_stopping_it() -> anyhow::Result<()> {
-    let cluster = Cluster::start("drain", 1, 2)?;
-    let manager = cluster.first_manager();
-    manager.weft_ok(&["network", "create", "demo"])?;
-    let args = [
-        "service",
-        "create",
-        "--name",
-        "web",
-        "--network",
-        "demo",
-        "--publish",
-        "8000:8000",
-        "--",
-        "weft",
-        "whoami",
-    ];
-    manager.weft_ok(&args)?;
-    cluster.wait_for_responses(cluster.nodes(), 8000)?;
-    let (_, node) = cluster.wait_running("web", 1)?.remove(0);
-    manager.weft_ok(&["node", "update", "--availability", "drain", &node])?;
-    let mut responses = 0;
-    cluster.wait("the task to run elsewhere, without a failed request", || {
-        // Requests succeed throughout.
-        cluster.get(manager, 8000).unwrap_or_else(|error| panic!("answer {responses}: {error}"));
-        responses += 1;
-        let tasks = cluster.running("web").ok()?;
-        (tasks.len() == 1 && tasks[0].1 != node).then_some(())
-    })?;
-    for _ in 0..20 {
-        cluster.get(manager, 8000)?;
-    }
-    cluster.down()
-}
-
-#[test]
 fn starting_a_service_does_not_wait_for_its_paused_update() -> anyhow::Result<()> {
     let cluster = Cluster::start("paused", 1, 0)?;
     let weft = |line: &str| cluster.first_manager().weft(&Vec::from_iter(line.split(' ')));

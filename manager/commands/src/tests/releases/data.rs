@@ -2,21 +2,15 @@
 
 use crate::tests::releases::stack::{plain, request, service};
 use crate::tests::world::World;
+use weft_core::fixture;
 use weft_core::fixture::node;
 use weft_proto::command::Change;
 use weft_proto::object::{Content, Node, Volume};
-use weft_proto::spec::{FailureAction, Mount, MountSource, VolumeSource};
+use weft_proto::spec::{FailureAction, MountSource};
 use weft_proto::wire;
 
 fn mounting(name: &str, command: &str, volumes: &[&str]) -> wire::SubmittedService {
-    let mount = |(at, name): (usize, &&str)| Mount {
-        target: format!("/data{at}"),
-        read_only: false,
-        source: MountSource::Volume(VolumeSource {
-            name: Some((*name).to_owned()),
-            ..Default::default()
-        }),
-    };
+    let mount = |(at, name): (usize, &&str)| fixture::volume_mount(name, &format!("/data{at}"));
     service(name, command, |spec| {
         spec.task.mounts = volumes.iter().enumerate().map(mount).collect();
         spec.update.failure_action = FailureAction::Rollback;
@@ -72,7 +66,7 @@ fn only_safe_deploys_refuse_another_volume() {
     let renamed = || vec![mounting("db", "v1", &["new"])];
     let refusal = world.submit(request(renamed())).unwrap_err();
     assert!(refusal.message().contains("gets volume new instead of volume old"), "{refusal}");
-    world.configure(wire::UpdateClusterRequest { safe_deploys: Some(false), ..Default::default() });
+    world.change_cluster(|cluster| cluster.settings.safe_deploys = false);
     assert_eq!(world.deploy(renamed()), "succeeded");
     let warnings = world.roll_back_to(1).unwrap().warnings.join("\n");
     assert!(warnings.contains("gets volume old instead of volume new"), "{warnings}");

@@ -2,10 +2,8 @@
 
 use crate::tests::releases::stack::{migrating, plain, request, service};
 use crate::tests::world::World;
-use weft_proto::spec::{
-    Image, Mode, Mount, MountSource, Port, Protocol, RestartCondition, ServiceSpec, TaskSpec,
-    VolumeSource,
-};
+use weft_core::fixture;
+use weft_proto::spec::{Image, Mode, Port, Protocol, RestartCondition, ServiceSpec, TaskSpec};
 use weft_proto::wire;
 use weft_proto::wire::update_release_request::Action;
 
@@ -86,14 +84,10 @@ fn a_one_shot_service_is_awaited_and_never_run_by_a_rollback() {
 
 fn with_data(name: &str, command: &str, image: &str) -> wire::SubmittedService {
     service(name, command, |spec| {
-        let source = MountSource::Volume(VolumeSource {
-            name: Some("data".to_owned()),
-            ..Default::default()
-        });
         let command = spec.task.command.clone();
         spec.task =
             TaskSpec { command, ..TaskSpec::of_image(Image::of(image.parse().unwrap())) }.into();
-        spec.task.mounts = vec![Mount { target: "/data".to_owned(), read_only: false, source }];
+        spec.task.mounts = vec![fixture::volume_mount("data", "/data")];
     })
 }
 
@@ -129,7 +123,7 @@ fn a_rollback_stops_an_added_database_and_the_next_release_starts_it() {
 #[test]
 fn an_upgraded_cluster_pauses_as_it_did() {
     let mut world = World::with(vec![plain("web", "v1"), plain("worker", "v1")]);
-    world.configure(wire::UpdateClusterRequest { safe_deploys: Some(false), ..Default::default() });
+    world.change_cluster(|cluster| cluster.settings.safe_deploys = false);
     assert_eq!(world.deploy(vec![plain("web", "v2 missing"), plain("worker", "v2")]), "paused");
     assert_eq!(world.running(), "web:v1 worker:v2");
 }
@@ -249,10 +243,7 @@ fn only_safe_deploys_fail_a_poller_and_a_global_job_without_nodes() {
     ] {
         for (safe, expected) in [(true, "paused"), (false, without)] {
             let mut world = World::with_node(Vec::new());
-            world.configure(wire::UpdateClusterRequest {
-                safe_deploys: Some(safe),
-                ..Default::default()
-            });
+            world.change_cluster(|cluster| cluster.settings.safe_deploys = safe);
             assert_eq!(world.deploy(vec![service.clone()]), expected, "{service:?}");
         }
     }

@@ -3,16 +3,15 @@
 use crate::tests::releases::stack::{plain, request, service};
 use crate::tests::world::World;
 use std::collections::BTreeSet;
+use weft_core::fixture;
 use weft_core::fixture::node;
-use weft_proto::spec::{Image, Mount, MountSource, Runtime, VolumeSource};
+use weft_proto::spec::{Image, Runtime};
 use weft_proto::wire;
 
 fn members(command: &str) -> Vec<wire::SubmittedService> {
     let member = |name: &str| {
         service(name, command, |spec| {
-            let volume = VolumeSource { name: Some(name.to_owned()), ..Default::default() };
-            let source = MountSource::Volume(volume);
-            spec.task.mounts = vec![Mount { target: "/data".to_owned(), read_only: false, source }];
+            spec.task.mounts = vec![fixture::volume_mount(name, "/data")];
             spec.task.runtime = Runtime::Container;
             spec.task.image = Some(Image::of(format!("etcd@sha256:{:064}", 1).parse().unwrap()));
         })

@@ -139,17 +139,7 @@ impl User {
             self.resume();
         }
         for (node, name) in self.world.mounted() {
-            let record = self.world.outside.number();
-            self.world
-                .machines
-                .get_mut(&node)
-                .unwrap()
-                .volumes
-                .get_mut(&name)
-                .unwrap()
-                .files
-                .records
-                .insert(record);
+            self.world.append(node, &name);
             self.world.report_all();
             drop(self.start("backup", &[&name], |_| {}));
         }

@@ -7,12 +7,13 @@ use crate::volume::{backup_target, data_choice, job};
 use crate::{node, volume};
 use std::time::Duration;
 use weft_core::caller::Scope;
+use weft_core::fixture;
 use weft_core::fixture::{node_id, service};
 use weft_core::transaction::Decision;
 use weft_core::volume_jobs::Planner;
 use weft_proto::command::Change;
 use weft_proto::object::Service;
-use weft_proto::spec::{Labels, Mount, MountSource, VolumeSource};
+use weft_proto::spec::Labels;
 use weft_proto::time::Timestamp;
 use weft_proto::{BackupTargetId, NodeId, ServiceId, VolumeJobId, wire};
 
@@ -162,17 +163,7 @@ impl User {
 
     pub(super) fn write(&mut self) {
         for (node, name) in self.world.mounted() {
-            let record = self.world.outside.number();
-            self.world
-                .machines
-                .get_mut(&node)
-                .unwrap()
-                .volumes
-                .get_mut(&name)
-                .unwrap()
-                .files
-                .records
-                .insert(record);
+            let record = self.world.append(node, &name);
             self.promises.add(record);
             self.say(format!("write {record} to {name} on {}", self.host(node)));
         }
@@ -189,14 +180,7 @@ impl User {
     pub(super) fn create(&mut self, mut new: Service, names: &[&str]) {
         new.id = ServiceId::from_entropy(self.world.outside.number().into());
         if self.world.view().services().all(|other| other.spec.name != new.spec.name) {
-            let mount = |name: &&str| Mount {
-                target: format!("/{name}"),
-                read_only: false,
-                source: MountSource::Volume(VolumeSource {
-                    name: Some((*name).to_owned()),
-                    ..VolumeSource::default()
-                }),
-            };
+            let mount = |name: &&str| fixture::volume_mount(name, &format!("/{name}"));
             new.spec.task.mounts = names.iter().map(mount).collect();
             self.say(format!("deploy {} with {names:?}", new.spec.name));
             self.world.write(vec![Change::create(new)]);

@@ -1,6 +1,7 @@
 //! Tests that updates prepare a task before they stop the one that it replaces, across
 //! orchestrator, allocator and scheduler.
 
+mod replicas;
 mod safe_updates;
 mod sick_nodes;
 mod steps;

@@ -26,7 +26,7 @@ impl World {
         }
     }
 
-    pub(super) fn service(&self) -> Service {
+    pub(crate) fn service(&self) -> Service {
         Service::clone(self.view().service(service_id(1)).unwrap())
     }
 

@@ -1,23 +1,22 @@
 //! Takes the single steps of jobs about the volume `db`.
 
 use crate::tests::world::World;
+use weft_core::fixture;
 use weft_core::fixture::{node, node_id, service};
 use weft_core::volume_jobs::{Answer, JobError, Planner, Report, advance, cancel, record};
 use weft_core::volumes::current_copies;
 use weft_proto::command::Change;
 use weft_proto::object::{
-    BackupRecord, Content, DataCopy, JobEvent, ManagerStatus, Node, NodeState, Service, VolumeJob,
+    BackupRecord, Content, DataCopy, JobEvent, Node, NodeState, Service, VolumeJob,
 };
-use weft_proto::spec::{DataSource, Mount, MountSource, VolumeSource};
+use weft_proto::spec::DataSource;
 use weft_proto::task_state::TaskState;
-use weft_proto::{BackupRepositoryId, NodeId, Role, VolumeId, VolumeJobId};
+use weft_proto::{BackupRepositoryId, NodeId, VolumeId, VolumeJobId};
 
 /// A service with one replica and the volume `db`.
 pub(super) fn database() -> Service {
     let mut service = service(1, 1);
-    let volume = VolumeSource { name: Some("db".to_owned()), ..VolumeSource::default() };
-    let source = MountSource::Volume(volume);
-    service.spec.task.mounts = vec![Mount { target: "/data".to_owned(), read_only: false, source }];
+    service.spec.task.mounts = vec![fixture::volume_mount("db", "/data")];
     service
 }
 
@@ -32,11 +31,8 @@ impl World {
         let mut world = World::new(vec![node(1).into()]);
         world.manual_jobs = true;
         world.apply(services.into_iter().map(Change::create).collect());
-        let mut manager = node(3);
-        manager.spec.role = Role::Manager;
-        manager.manager =
-            Some(ManagerStatus { raft_id: 1, addr: "192.0.2.3:2377".parse().unwrap() });
-        world.apply(vec![Change::create(node(2)), Change::create(manager)]);
+
+        world.apply(vec![Change::create(node(2)), Change::create(fixture::manager(3))]);
         world
     }
 

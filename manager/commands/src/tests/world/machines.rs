@@ -169,6 +169,14 @@ impl World {
         self.write(changes);
     }
 
+    /// Writes a new record to a volume, and returns it.
+    pub(crate) fn append(&mut self, node: NodeId, volume: &str) -> u64 {
+        let record = self.outside.number();
+        let disk = self.machines.get_mut(&node).unwrap().volumes.get_mut(volume).unwrap();
+        disk.files.records.insert(record);
+        record
+    }
+
     /// Lists the volumes that tasks are running with, and the machines that have them.
     pub(crate) fn mounted(&self) -> Vec<(NodeId, String)> {
         let view = self.view();

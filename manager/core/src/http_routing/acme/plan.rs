@@ -1,8 +1,7 @@
 //! Decides which certificates to order, when to renew them, and which nodes an order waits for.
 //! Pure.
 
-use crate::http_routing::acme::record::certificate_record;
-use crate::http_routing::acme::schedule::Schedule;
+use crate::http_routing::acme::{Schedule, certificate_record};
 use crate::http_routing::{cluster_of_router, wanted};
 use crate::store::State;
 use std::collections::BTreeMap;

@@ -2,8 +2,7 @@
 //! limits. Pure.
 
 use crate::http_routing::acme::backoff::{RATE_LIMIT_BACKOFF, retry_delay};
-use crate::http_routing::acme::error::OrderError;
-use crate::http_routing::acme::failed_names::Failure;
+use crate::http_routing::acme::{Failure, OrderError};
 use crate::http_routing::{account_secret, certificate_secret, find_account, find_certificate};
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,12 +1,11 @@
 use super::*;
+use crate::fixture;
 
 use crate::fixture::*;
 use crate::orchestrator;
-use crate::store::apply;
-use weft_proto::command::Command;
+use weft_proto::Role;
 use weft_proto::object::Object;
 use weft_proto::task_state::DesiredState;
-use weft_proto::{CommandId, Role};
 
 const NOW: Timestamp = Timestamp::from_millis(1);
 
@@ -24,11 +23,7 @@ fn world(more: Vec<Object>) -> State {
 }
 
 fn after(state: &State, changes: Vec<Change>) -> State {
-    let index = state.index() + 1;
-    let id = CommandId::from_entropy(1000 + u128::from(index));
-    let applied = apply(state, index, &Command { id, at: NOW, changes, actor: None });
-    applied.result.unwrap();
-    applied.state
+    fixture::after(state, NOW, changes)
 }
 
 /// Attaches run `run` of container `n` on node 1.

@@ -4,7 +4,6 @@ mod commands;
 mod incremental;
 mod large_services;
 mod script;
-mod services;
 mod stopped;
 mod world;
 

@@ -4,14 +4,14 @@
 use crate::fixture;
 use crate::orchestrator::tests::commands::told;
 use crate::orchestrator::{Orchestrator, plan, plan_dirty};
-use crate::store::{State, apply};
+use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
-use weft_proto::command::{Change, Command};
+use weft_proto::command::Change;
 use weft_proto::object::*;
 use weft_proto::spec::*;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_proto::{CommandId, NodeId, TaskId};
+use weft_proto::{NodeId, TaskId};
 
 /// Start time of every simulation: a full minute, so that schedules are easy to read.
 const BEGIN: i64 = 60_000_000;
@@ -86,13 +86,7 @@ impl World {
 
     pub(super) fn commit(&mut self, changes: Vec<Change>) {
         self.ids += 1;
-        let command = Command {
-            id: CommandId::from_entropy(self.ids),
-            at: self.time(),
-            changes,
-            actor: None,
-        };
-        let applied = apply(&self.state, self.state.revision() + 1, &command);
+        let applied = fixture::try_changes(&self.state, self.time(), changes);
         applied.result.unwrap();
         for key in &applied.changed {
             self.log_change(*key, &applied.state);

@@ -1,14 +1,14 @@
 //! Tests the rules that depend on how long tasks live, and on requests.
 
 use super::*;
+use crate::fixture;
 use crate::fixture::reported_titles;
-use crate::store::apply;
 use TaskState::{Complete, Failed, Pending, Preparing, Running, Starting};
 use std::time::Duration;
-use weft_proto::command::{Change, Command};
+use weft_proto::command::Change;
 use weft_proto::object::{JobRun, Task};
 use weft_proto::spec::{HealthCheck, Mode};
-use weft_proto::{CommandId, wire};
+use weft_proto::wire;
 
 /// A task: the second of its creation, its state, and the second at which it reached that.
 type Life = (i64, TaskState, i64);
@@ -21,10 +21,7 @@ pub(super) fn lived(service: &Service, lives: &[Life]) -> State {
         let task = fixture::task(n.into(), service).on(&node).state(reached);
         let iteration = if service.spec.mode.is_job() { n } else { 0 };
         let changes = vec![Change::create(Task { iteration, ..task.at(at(since).as_millis()) })];
-        let id = CommandId::from_entropy(u128::from(n) + 100);
-        let applied = apply(&state, n + 1, &Command { id, at: at(created), changes, actor: None });
-        applied.result.unwrap();
-        state = applied.state;
+        state = fixture::after(&state, at(created), changes);
     }
     state
 }

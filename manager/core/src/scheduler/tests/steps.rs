@@ -4,8 +4,7 @@ use crate::fixture::{TestStore, *};
 use crate::scheduler::{Scheduler, plan};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
-use weft_proto::CommandId;
-use weft_proto::command::{Change, Command};
+use weft_proto::command::Change;
 use weft_proto::object::*;
 use weft_proto::spec::Availability;
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -28,14 +27,7 @@ impl Rig {
     }
 
     fn write(&self, changes: Vec<Change>) {
-        let index = self.store.view().revision() + 1;
-        let command = Command {
-            id: CommandId::from_entropy(u128::from(index)),
-            at: self.now(),
-            changes,
-            actor: None,
-        };
-        self.store.apply(index, &command).unwrap();
+        self.store.write(self.now(), changes);
     }
 
     fn now(&self) -> Timestamp {

@@ -244,9 +244,7 @@ impl State {
 mod tests {
     use super::*;
     use crate::fixture;
-    use crate::store::apply;
-    use weft_proto::CommandId;
-    use weft_proto::command::{Change, Command};
+    use weft_proto::command::Change;
     use weft_proto::time::Timestamp;
 
     fn routed(state: &State) -> Vec<String> {
@@ -254,16 +252,7 @@ mod tests {
     }
 
     fn changed(state: &State, change: Change) -> State {
-        let index = state.revision() + 1;
-        let command = Command {
-            id: CommandId::from_entropy(u128::from(index)),
-            at: Timestamp::default(),
-            changes: vec![change],
-            actor: None,
-        };
-        let applied = apply(state, index, &command);
-        applied.result.unwrap();
-        applied.state
+        fixture::after(state, Timestamp::default(), vec![change])
     }
 
     #[test]

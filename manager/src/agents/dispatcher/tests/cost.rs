@@ -1,9 +1,10 @@
 //! Tests that the work of the dispatcher follows the change, not the size of the cluster.
 
-use super::support::{Agent, Fake, TestBed, eventually, hello, worker};
+use super::support::{Agent, TestBed, eventually, hello, worker};
 use crate::agents::dispatcher::delta_log::DeltaEntry;
 use crate::agents::dispatcher::snapshot::SnapshotParts;
 use crate::agents::dispatcher::sync_state::AgentSyncState;
+use crate::consensus::propose::fake::FakeProposer;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use weft_proto::wire::agent_message::Kind as FromAgent;
 use weft_proto::wire::manager_message::Kind as ToAgent;
 
 /// Node n has task n. The first two are on network 1, and all others on network 2.
-fn world(nodes: u8, service: Service) -> Fake {
+fn world(nodes: u8, service: Service) -> FakeProposer {
     let mut objects: Vec<Object> = vec![cluster().into(), network(1).into(), network(2).into()];
     for n in 1..=nodes {
         let (node, network) = (node(n.into()), if n <= 2 { 1 } else { 2 });
@@ -28,10 +29,10 @@ fn world(nodes: u8, service: Service) -> Fake {
         objects.extend([node.into(), task.into()]);
     }
     objects.push(service.into());
-    Fake::new(objects)
+    FakeProposer::new(objects)
 }
 
-fn change_task(world: &Fake, n: u128, change: impl FnOnce(&mut Task)) -> DeltaEntry {
+fn change_task(world: &FakeProposer, n: u128, change: impl FnOnce(&mut Task)) -> DeltaEntry {
     let old = world.store.view();
     let mut task = Task::clone(old.task(task_id(n)).unwrap());
     change(&mut task);
@@ -67,7 +68,7 @@ fn in_a_large_cluster_a_node_that_joins_wakes_no_other_and_one_that_leaves_wakes
         let nodes = (1..=others).map(|n| worker(n).into());
         let mut cluster = cluster();
         cluster.settings.ingress_encrypted = true;
-        let world = Fake::new(nodes.chain([cluster.into()]).collect());
+        let world = FakeProposer::new(nodes.chain([cluster.into()]).collect());
         let id = worker(others + 1).id;
         let woken_by = |change| {
             let old = world.store.view();

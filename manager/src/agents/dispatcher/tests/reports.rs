@@ -1,11 +1,11 @@
 //! Tests how task statuses are recorded.
 
-use super::support::Fake;
 use crate::agents::dispatcher::SessionTimings;
 use crate::agents::dispatcher::status_batcher::{Reporter, in_turn};
 use crate::agents::dispatcher::task_status::{Report, plan, read};
 use crate::agents::sessions::SessionRegistry;
 use crate::consensus::propose::ProposeError;
+use crate::consensus::propose::fake::FakeProposer;
 use std::sync::Arc;
 use weft_core::fixture::*;
 use weft_proto::command::Change;
@@ -23,24 +23,24 @@ fn wire_report(status: TaskStatus) -> wire::TaskReport {
 }
 
 /// Node 1 with tasks 1 to `tasks`, all assigned.
-fn world(tasks: u128) -> (Fake, Arc<SessionRegistry>, Arc<Reporter>) {
+fn world(tasks: u128) -> (Arc<FakeProposer>, Arc<SessionRegistry>, Arc<Reporter>) {
     let (node, service) = (node(1), service(1, 1));
     let mut objects: Vec<Object> = (1..=tasks)
         .map(|n| task(n, &service).on(&node).state(TaskState::Assigned).into())
         .collect();
     objects.push(node.into());
-    let fake = Fake::new(objects);
+    let fake = Arc::new(FakeProposer::new(objects));
     let sessions = Arc::new(SessionRegistry::default());
     let reporter = Reporter::new(
         Arc::clone(&fake.store),
-        Arc::new(fake.clone()),
+        fake.clone(),
         Arc::clone(&sessions),
         SessionTimings::default(),
     );
     (fake, sessions, Arc::new(reporter))
 }
 
-async fn until_running(fake: &Fake, n: u128) {
+async fn until_running(fake: &FakeProposer, n: u128) {
     let mut views = fake.store.subscribe();
     views
         .wait_for(|view| {
@@ -94,7 +94,7 @@ fn waiting_task_may_update_its_message_without_a_state_change() {
     let (node, service) = (node(1), service(1, 1));
     let waiting = |state| task(7, &service).on(&node).state(state).into();
     let received = |state, message: &str| {
-        let fake = Fake::new(vec![node.clone().into(), waiting(state)]);
+        let fake = Arc::new(FakeProposer::new(vec![node.clone().into(), waiting(state)]));
         let status = TaskStatus {
             message: message.to_owned(),
             at: Timestamp::from_millis(i64::MAX),
@@ -202,7 +202,7 @@ async fn intermediate_status_is_coalesced_with_the_next_one() {
 async fn conflict_on_one_task_does_not_block_others() {
     let (fake, sessions, reporter) = world(2);
     let handle = sessions.register(node_id(1), 0);
-    fake.rival(|state| {
+    fake.rival_with(|state| {
         let mut task = Task::clone(state.task(task_id(1)).unwrap());
         task.desired = DesiredState::Shutdown;
         vec![Change::update(task)]
@@ -225,7 +225,7 @@ async fn conflict_on_one_task_does_not_block_others() {
 async fn conflict_in_a_batch_does_not_cost_each_report_a_proposal() {
     let (fake, sessions, reporter) = world(64);
     let handle = sessions.register(node_id(1), 0);
-    fake.rival(|state| vec![Change::update(Task::clone(state.task(task_id(1)).unwrap()))]);
+    fake.rival_with(|state| vec![Change::update(Task::clone(state.task(task_id(1)).unwrap()))]);
     let reports = (1..=64).map(|n| (task_id(n), status(TaskState::Running)));
     reporter.report(node_id(1), handle.session, reports.collect());
     let all = async {

@@ -153,7 +153,7 @@ async fn node_description_is_recorded() {
     let mut new = node(2);
     new.description.version = "9.9.9".to_owned();
     new.data_addr = "198.51.100.2".parse().unwrap();
-    bed.fake.rival(|state| {
+    bed.fake.rival_with(|state| {
         let mut node = Node::clone(state.node(node_id(2)).unwrap());
         node.spec.labels.insert("disk".to_owned(), "ssd".to_owned());
         vec![Change::update(node)]

@@ -5,10 +5,7 @@ use crate::agents::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
 use crate::agents::logs::LogBroker;
 use crate::agents::sessions::SessionRegistry;
 use crate::agents::trace::TraceBroker;
-use crate::consensus::propose::{BoxFuture, ProposeError, Proposer};
-use crate::store::Store;
-use parking_lot::Mutex;
-use std::collections::VecDeque;
+use crate::consensus::propose::fake::FakeProposer;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,102 +15,20 @@ use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Request, Status, Streaming};
 use weft_core::fixture::{node, node_id};
-use weft_core::store::{State, View};
 use weft_pki::{NodeIdentity, PeerIdentity};
 use weft_proto::assignment::Assignments;
-use weft_proto::command::{Change, Command};
 use weft_proto::object::{Node, Object};
-use weft_proto::time::{SystemClock, Timestamp};
+use weft_proto::time::SystemClock;
 use weft_proto::wire::agent_message::Kind as FromAgent;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
 use weft_proto::wire::manager_message::Kind as ToAgent;
-use weft_proto::{ClusterId, CommandId, Role, wire};
+use weft_proto::{ClusterId, Role, wire};
 
 const CEILING: Duration = Duration::from_secs(10);
 
-type Rival = Box<dyn FnOnce(&State) -> Vec<Change> + Send>;
-
-/// Proposes to a store in memory. Clones share it.
-#[derive(Clone, Default)]
-pub(crate) struct Fake {
-    pub(crate) store: Arc<Store>,
-    failures: Arc<Mutex<VecDeque<ProposeError>>>,
-    rivals: Arc<Mutex<VecDeque<Rival>>>,
-    proposals: Arc<Mutex<usize>>,
-}
-
-impl Fake {
-    pub(crate) fn new(objects: Vec<Object>) -> Self {
-        let fake = Fake::default();
-        fake.write(objects.into_iter().map(Change::create).collect());
-        fake
-    }
-
-    pub(crate) fn write(&self, changes: Vec<Change>) {
-        self.apply(changes).unwrap();
-    }
-
-    /// The next proposal fails like this.
-    pub(crate) fn fail(&self, error: ProposeError) {
-        self.failures.lock().push_back(error);
-    }
-
-    /// Something that happens between the next decision and its proposal.
-    pub(crate) fn rival(&self, rival: impl FnOnce(&State) -> Vec<Change> + Send + 'static) {
-        self.rivals.lock().push_back(Box::new(rival));
-    }
-
-    pub(crate) fn proposals(&self) -> usize {
-        *self.proposals.lock()
-    }
-
-    fn apply(&self, changes: Vec<Change>) -> Result<u64, ProposeError> {
-        let index = self.store.view().revision() + 1;
-        let command = Command {
-            id: CommandId::from_entropy(u128::from(index)),
-            at: Timestamp::default(),
-            changes,
-            actor: None,
-        };
-        Ok(self.store.apply(index, &command)?)
-    }
-}
-
-impl Proposer for Fake {
-    fn propose(&self, changes: Vec<Change>) -> BoxFuture<'_, Result<u64, ProposeError>> {
-        Box::pin(async move {
-            *self.proposals.lock() += 1;
-            if let Some(error) = self.failures.lock().pop_front() {
-                return Err(error);
-            }
-            let rival = self.rivals.lock().pop_front();
-            if let Some(rival) = rival {
-                self.write(rival(&self.store.view()));
-            }
-            self.apply(changes)
-        })
-    }
-
-    fn propose_as(
-        &self,
-        _: CommandId,
-        changes: Vec<Change>,
-    ) -> BoxFuture<'_, Result<u64, ProposeError>> {
-        self.propose(changes)
-    }
-
-    fn local_view(&self) -> View {
-        self.store.view()
-    }
-
-    fn fresh_view(&self) -> BoxFuture<'_, Result<View, ProposeError>> {
-        Box::pin(async move { Ok(self.store.view()) })
-    }
-}
-
 /// A dispatcher that serves on loopback until dropped.
 pub(crate) struct TestBed {
-    pub(crate) fake: Fake,
+    pub(crate) fake: Arc<FakeProposer>,
     pub(crate) sessions: Arc<SessionRegistry>,
     pub(crate) logs: Arc<LogBroker>,
     pub(crate) traces: TraceBroker,
@@ -138,14 +53,14 @@ impl TestBed {
             probation: Duration::from_millis(200),
             ..SessionTimings::default()
         };
-        let fake = Fake::new(objects);
+        let fake = Arc::new(FakeProposer::new(objects));
         let sessions = Arc::new(SessionRegistry::default());
         let logs = Arc::new(LogBroker::new(Arc::clone(&fake.store), Arc::clone(&sessions)));
         let traces = TraceBroker::new(Arc::clone(&sessions));
         let shutdown = CancellationToken::new();
         let dispatcher = Dispatcher::new(DispatcherConfig {
             store: Arc::clone(&fake.store),
-            proposer: Arc::new(fake.clone()),
+            proposer: fake.clone(),
             clock: Arc::new(SystemClock),
             logs: Arc::clone(&logs),
             traces: traces.clone(),

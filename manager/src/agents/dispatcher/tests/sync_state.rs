@@ -10,11 +10,13 @@ use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
+use weft_core::fixture;
 use weft_core::fixture::*;
 use weft_core::http_routing::NODE_LABEL;
 use weft_core::store::{State, View};
+use weft_proto::NodeId;
 use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
-use weft_proto::command::{Change, Command};
+use weft_proto::command::Change;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::{WITHHOLD_PORTS_LABEL, *};
 use weft_proto::spec::{
@@ -22,7 +24,6 @@ use weft_proto::spec::{
 };
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_proto::{CommandId, NodeId};
 
 /// A changing state, and the assignments of the agents that follow it.
 pub(super) struct World {
@@ -69,12 +70,7 @@ impl World {
 
 pub(super) fn write(store: &Store, changes: Vec<Change>) {
     let index = store.view().revision() + 1;
-    let command = Command {
-        id: CommandId::from_entropy(u128::from(index)),
-        at: Timestamp::default(),
-        changes,
-        actor: None,
-    };
+    let command = fixture::command(u128::from(index), Timestamp::default(), changes);
     store.apply(index, &command).unwrap();
 }
 

@@ -1,19 +1,20 @@
 //! Tests what keys cost in large clusters, and that their nodes agree on derived keys.
 
+use crate::fixture;
 use crate::fixture::*;
 use crate::network::keys::tests::*;
 use crate::network::keys::{KeyHolders, RETIRED_FOR, TunnelDelta, Tunnels, plan};
-use crate::store::{State, apply};
+use crate::store::State;
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_pki::tunnel::derived_pair_key;
 use weft_proto::assignment::{Assignment, AssignmentKey};
-use weft_proto::command::{Change, Command};
+use weft_proto::command::Change;
 use weft_proto::key::SecretKey;
 use weft_proto::object::*;
 use weft_proto::time::Timestamp;
-use weft_proto::{CommandId, NodeId, Role, wire};
+use weft_proto::{NodeId, Role, wire};
 
 /// The nodes whose assignments are followed: two of this release, and a worker of 0.2.0.
 const NEW: u128 = 1;
@@ -54,12 +55,8 @@ impl World {
     }
 
     fn write(&mut self, changes: Vec<Change>) -> TunnelDelta {
-        let index = self.state.revision() + 1;
-        let id = CommandId::from_entropy(u128::from(index) + 100);
-        let applied =
-            apply(&self.state, index, &Command { id, at: self.now, changes, actor: None });
-        applied.result.unwrap();
-        let old = std::mem::replace(&mut self.state, applied.state);
+        let next = fixture::after(&self.state, self.now, changes);
+        let old = std::mem::replace(&mut self.state, next);
         let delta = delta(&old, &self.state);
         for (node, known) in &mut self.known {
             for (key, piece) in delta.for_node(&old, &self.state, *node) {

@@ -1,17 +1,18 @@
 //! Tests key rotation step by step.
 
+use crate::fixture;
 use crate::fixture::*;
 use crate::network::keys::tests::*;
 use crate::network::keys::{DISTRIBUTION_TIMEOUT, KeyHolders, Plan, RETIRED_FOR, plan};
-use crate::store::{State, apply};
+use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use weft_proto::command::{Change, Command};
+use weft_proto::NodeId;
+use weft_proto::command::Change;
 use weft_proto::defaults::KEY_ROTATION;
 use weft_proto::key::SecretKey;
 use weft_proto::object::*;
 use weft_proto::time::Timestamp;
-use weft_proto::{CommandId, NodeId};
 
 /// A state with a controllable clock, and the confirmations that its leader has received.
 struct World {
@@ -47,16 +48,7 @@ impl World {
     }
 
     fn write(&mut self, changes: Vec<Change>) {
-        let revision = self.state.revision() + 1;
-        let command = Command {
-            id: CommandId::from_entropy(u128::from(revision)),
-            at: self.now,
-            changes,
-            actor: None,
-        };
-        let applied = apply(&self.state, revision, &command);
-        applied.result.unwrap();
-        self.state = applied.state;
+        self.state = fixture::after(&self.state, self.now, changes);
     }
 
     fn plan(&self) -> Plan {

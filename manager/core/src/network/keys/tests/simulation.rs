@@ -1,6 +1,7 @@
 //! Simulates a small cluster in which keys rotate every second, leaders crash, nodes are suspended
 //! and tasks move.
 
+use crate::fixture;
 use crate::fixture::*;
 use crate::network::keys::tests::*;
 use crate::network::keys::{KeyHolders, Tunnels, plan};
@@ -15,7 +16,7 @@ use weft_proto::key::SecretKey;
 use weft_proto::object::*;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
-use weft_proto::{CommandId, NodeId, wire};
+use weft_proto::{NodeId, wire};
 
 /// One tick of simulated time.
 const TICK: Duration = Duration::from_millis(100);
@@ -120,12 +121,7 @@ impl World {
             return;
         }
         let index = self.state.revision() + 1;
-        let command = Command {
-            id: CommandId::from_entropy(u128::from(index)),
-            at: self.now(),
-            changes,
-            actor: None,
-        };
+        let command = fixture::command(u128::from(index), self.now(), changes);
         let applied = apply(&self.state, index, &command);
         applied.result.unwrap();
         self.state = applied.state;
