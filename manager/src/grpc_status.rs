@@ -5,6 +5,7 @@ use tonic::{Code, Status};
 use weft_commands::enrollment::error::CaError;
 use weft_commands::error::ApiError;
 use weft_commands::error_kind::{Classify, ErrorKind};
+use weft_commands::user::error::UserError;
 
 impl Classify for ProposeError {
     fn kind(&self) -> ErrorKind {
@@ -76,6 +77,12 @@ impl From<RpcError> for Status {
 
 impl From<ApiError> for RpcError {
     fn from(error: ApiError) -> Self {
+        RpcError(status(error))
+    }
+}
+
+impl From<UserError> for RpcError {
+    fn from(error: UserError) -> Self {
         RpcError(status(error))
     }
 }

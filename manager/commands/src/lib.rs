@@ -30,4 +30,5 @@ mod size_limit;
 pub mod task;
 #[cfg(test)]
 mod tests;
+pub mod user;
 pub mod volume;

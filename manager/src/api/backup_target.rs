@@ -1,7 +1,6 @@
 //! Handles the RPCs about backup targets and their backups.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::request_context;
 use std::time::Duration;
 use tonic::Status;
@@ -67,7 +66,7 @@ pub(super) async fn update_target(
         request_context::set_summary(format!("resumed backup target {name}"));
     }
     let update = |state: &State| backup_target::update(state, &request, api.now());
-    api.transact_idempotent(id, Consistency::Linearizable, update).await?;
+    api.commit(id, update).await?;
     Ok(wire::UpdateBackupTargetResponse { name: request.target })
 }
 
@@ -98,7 +97,7 @@ pub(super) async fn remove_target(
     let id = RequestId::read(&request_id)?.command("remove backup target");
     request_context::set_summary(format!("removed backup target {target}"));
     let remove = |state: &State| backup_target::remove(state, &target, force);
-    api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    api.commit(id, remove).await?;
     Ok(wire::RemoveBackupTargetResponse { name: target })
 }
 

@@ -1,7 +1,6 @@
 //! Handles the RPCs that show and rotate the root CA.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::request_context;
 use weft_commands::cluster;
 use weft_commands::cluster::ca_rotation;
@@ -28,7 +27,7 @@ pub(super) async fn rotate(
     let id = RequestId::read(&request.request_id)?.command("rotate ca");
     if request.abort {
         request_context::set_summary("aborted the root CA rotation");
-        api.transact_idempotent(id, Consistency::Linearizable, ca_rotation::abort).await?;
+        api.commit(id, ca_rotation::abort).await?;
         tracing::info!("root CA rotation aborted");
     } else {
         let view = api.view().await?;
@@ -36,7 +35,7 @@ pub(super) async fn rotate(
         let (root, now) = ca_rotation::new_root(cluster, &request)?;
         request_context::set_summary("started a root CA rotation");
         let begin = |state: &State| ca_rotation::rotate(state, &root, now);
-        api.transact_idempotent(id, Consistency::Linearizable, begin).await?;
+        api.commit(id, begin).await?;
         tracing::info!(root = %root.cert().digest(), "root CA rotation started");
     }
     Ok(wire::RotateCaResponse {})

@@ -2,7 +2,6 @@
 
 use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::request_context;
 use weft_commands::http_routes::certificates;
 use weft_commands::idempotency::RequestId;
@@ -36,8 +35,7 @@ pub(super) async fn renew(
         let mut new_id = || SecretOrConfigId::from_entropy(api.bits());
         certificates::renew(state, scope, &host, api.now(), &mut new_id)
     };
-    let (decided, _) =
-        api.transact_idempotent(id, Consistency::Linearizable, decide).await?.parts();
+    let (decided, _) = api.commit(id, decide).await?.parts();
     let hosts = match decided {
         Some(hosts) => hosts,
         // A repeated request: the attempt may have ended since.

@@ -6,7 +6,7 @@ use crate::agents::logs::LogSource;
 use crate::agents::trace::ClusterTraces;
 use crate::api::image::registry_timeout::RegistryTimeouts;
 use crate::api::{ManagerLocks, Replica};
-use crate::auth::users::UserService;
+
 use crate::blobs::Blobs;
 use crate::consensus::propose::Proposer;
 use crate::consensus::propose::retry::{
@@ -47,7 +47,7 @@ pub struct ControlService {
     pub(crate) logs: Arc<dyn LogSource>,
     pub(crate) members: Arc<dyn Members>,
     pub(crate) replica: Replica,
-    pub(crate) users: UserService,
+
     pub(crate) tracing: Option<ClusterTraces>,
     pub(crate) images: Option<Arc<dyn ImageRegistries>>,
     pub(crate) registry_timeouts: RegistryTimeouts,
@@ -74,7 +74,6 @@ impl ControlService {
         replica: Replica,
     ) -> Self {
         Self {
-            users: UserService::new(proposer.clone(), clock.clone(), ids.clone()),
             proposer,
             ids,
             clock,
@@ -123,6 +122,15 @@ impl ControlService {
         decide: impl FnMut(&State) -> Result<Decision<T>, ApiError> + Send,
     ) -> Result<Idempotent<T>, ApiError> {
         transact_idempotent(&*self.proposer, id, consistency, decide).await
+    }
+
+    /// The same, decided on a linearizable view.
+    pub(super) async fn commit<T: Send>(
+        &self,
+        id: Option<CommandId>,
+        decide: impl FnMut(&State) -> Result<Decision<T>, ApiError> + Send,
+    ) -> Result<Idempotent<T>, ApiError> {
+        self.transact_idempotent(id, Consistency::Linearizable, decide).await
     }
 
     /// Commits a transaction without an idempotency key: a repeated request is a new one.

@@ -1,7 +1,6 @@
 //! Handles the RPCs for join tokens and for approving pending nodes.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::request_context;
 use weft_commands::cluster;
 use weft_commands::error::ApiError;
@@ -29,8 +28,7 @@ pub(super) async fn get(
             request_context::set_summary(format!("rotated the {role} token"));
             cluster::rotate_token(state, role, &secret)
         };
-        let (rotated, view) =
-            api.transact_idempotent(id, Consistency::Linearizable, rotate).await?.parts();
+        let (rotated, view) = api.commit(id, rotate).await?.parts();
         if rotated.is_some() {
             tracing::info!(%role, "join token rotated");
         }

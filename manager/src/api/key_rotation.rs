@@ -1,7 +1,6 @@
 //! Handles the RPCs that show and rotate the keys of encrypted networks.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::request_context;
 use weft_commands::cluster;
 use weft_commands::cluster::key_rotation;
@@ -33,8 +32,7 @@ pub(super) async fn update(
         request_context::set_summary(update.summary());
         update.decide(state)
     };
-    let (decided, view) =
-        api.transact_idempotent(id, Consistency::Linearizable, decide).await?.parts();
+    let (decided, view) = api.commit(id, decide).await?.parts();
     let (epoch, every) = match decided {
         Some(decided) => (decided.epoch, decided.every),
         None => {

@@ -1,7 +1,7 @@
 //! Serves the control API, which the CLI and other clients use. Any manager can serve any call.
 //!
-//! `server` routes each RPC to the `handlers` of its object (`service`, `node`, ...). A handler reads
-//! a state, computes changes with a pure function in that object's module, and proposes them. It
+//! `server` routes each RPC to the module of its object (`service`, `node`, ...). A handler reads a
+//! state, computes changes with a pure function of [`weft_commands`], and proposes them. It
 //! does not act on the cluster itself: the control loops reconcile toward the changed state.
 //!
 //! A call that failed because no leader responded may still have been committed. Retrying is safe:
@@ -20,7 +20,7 @@ pub(crate) mod control_service;
 mod dry_run;
 mod explain;
 mod flow_control;
-pub mod image;
+mod image;
 mod join_token;
 mod key_rotation;
 mod network;

@@ -77,7 +77,7 @@ pub(super) async fn remove(
         before = state.network(decision.outcome).cloned();
         Ok(decision)
     };
-    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    let removed = api.commit(id, remove).await?;
     if let Some(before) = before
         && let Idempotent::Applied(done) = &removed
         && done.view.network(before.id).is_some()

@@ -2,7 +2,6 @@
 
 use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
-use crate::consensus::propose::retry::Consistency;
 use crate::request_context;
 use std::sync::Arc;
 use weft_commands::error::ApiError;
@@ -55,7 +54,7 @@ pub(super) async fn update(
     let mut notes = Vec::new();
     let mut volumes_can_move = false;
     let done = api
-        .transact_idempotent(id, Consistency::Linearizable, |state| {
+        .commit(id, |state| {
             let node = node::find(state, &request.target, this)?;
             node::check_version(&node, request.version)?;
             notes = if edit.drains() { node::drain_notes(state, &node) } else { Vec::new() };
@@ -95,7 +94,7 @@ pub(super) async fn remove(
         }
         node::remove(state, &node, request.force, &members)
     };
-    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    let removed = api.commit(id, remove).await?;
     let (lost_volumes, warnings) = loss.effects();
     Ok(wire::RemoveNodeResponse {
         node_id: removed_id(removed, "node", &request.target),

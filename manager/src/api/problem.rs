@@ -1,7 +1,6 @@
 //! Handles the RPCs about problems.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::request_context;
 use std::time::Duration;
 use tonic::Status;
@@ -104,6 +103,6 @@ pub(super) async fn mute(
         let mute = Mute { until: now.after(duration), by: caller_name(state, scope), object_name };
         problem::mute(state, &key, mute, now)
     };
-    api.transact_idempotent(id, Consistency::Linearizable, decide).await?;
+    api.commit(id, decide).await?;
     Ok(wire::MuteProblemResponse {})
 }

@@ -1,7 +1,6 @@
 //! Handles the RPCs about public DNS names.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::dns_provider::{Dns, probe};
 use crate::request_context;
 use weft_commands::error::ApiError;
@@ -83,6 +82,6 @@ pub(super) async fn remove(
     let (name, id) = (read_name(&name)?, RequestId::read(&request_id)?.command("remove DNS name"));
     request_context::set_summary(format!("removed DNS name {name}"));
     let remove = |state: &State| public_dns::remove(state, &name);
-    api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    api.commit(id, remove).await?;
     Ok(wire::RemoveDnsNameResponse {})
 }

@@ -1,7 +1,6 @@
 //! Handles the RPCs about the receivers of notifications.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::{notifier, request_context};
 use tonic::Status;
 use weft_commands::idempotency::RequestId;
@@ -47,7 +46,7 @@ pub(super) async fn remove(
     let id = RequestId::read(&request_id)?.command("remove receiver");
     request_context::set_summary(format!("removed receiver {name}"));
     let remove = |state: &State| receiver::remove(state, &name);
-    api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    api.commit(id, remove).await?;
     Ok(wire::RemoveReceiverResponse {})
 }
 

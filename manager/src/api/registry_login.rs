@@ -1,7 +1,6 @@
 //! Handles the RPC that logs the cluster in to a registry.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::registries::RegistryError;
 use weft_commands::error::ApiError;
 use weft_commands::idempotency::RequestId;
@@ -28,7 +27,7 @@ pub(super) async fn log_in(
     let new_id = || api.bits();
     let store =
         |state: &State| registry_login::log_in(state, &scope, spelled, &credentials, &new_id);
-    api.transact_idempotent(id, Consistency::Linearizable, store).await?;
+    api.commit(id, store).await?;
     tracing::info!(registry = %scope, "logged in");
     Ok(wire::LoginRegistryResponse { warnings: Vec::from_iter(warning) })
 }

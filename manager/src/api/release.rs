@@ -1,7 +1,7 @@
 //! Handles the RPCs about the releases of a stack.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::{Committed, Consistency, Idempotent};
+use crate::consensus::propose::retry::{Committed, Idempotent};
 use crate::request_context;
 use std::collections::BTreeSet;
 use weft_commands::error::ApiError;
@@ -58,8 +58,7 @@ pub(super) async fn submit(
         }
         Ok(decision)
     };
-    let (number, more) = match api.transact_idempotent(id, Consistency::Linearizable, decide).await
-    {
+    let (number, more) = match api.commit(id, decide).await {
         Ok(Idempotent::Applied(Committed { outcome, .. })) => (outcome.number, outcome.warnings),
         Ok(Idempotent::Duplicate(view)) => {
             (submitted_by(&view, stack, &request.request_id).map_or(0, |it| it.number), Vec::new())
@@ -95,7 +94,7 @@ pub(super) async fn roll_back(
         request_context::set_summary(format!("rolled back stack {stack} to release {to}"));
         Ok(decision)
     };
-    Ok(match api.transact_idempotent(id, Consistency::Linearizable, decide).await? {
+    Ok(match api.commit(id, decide).await? {
         Idempotent::Applied(committed) => committed.outcome,
         Idempotent::Duplicate(view) => {
             let release = submitted_by(&view, stack, &request.request_id)
@@ -133,7 +132,7 @@ pub(super) async fn update(
         ));
         Ok(decision)
     };
-    let number = match api.transact_idempotent(id, Consistency::Linearizable, decide).await? {
+    let number = match api.commit(id, decide).await? {
         Idempotent::Applied(committed) => committed.outcome,
         Idempotent::Duplicate(_) if request.number != 0 => request.number,
         Idempotent::Duplicate(view) => {

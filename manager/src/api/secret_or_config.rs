@@ -59,7 +59,7 @@ pub(super) async fn update(
         SecretOrConfigKind::Config => "label config",
     });
     let change = |state: &State| relabel::relabel(state, scope, kind, target, &given);
-    let done = api.transact_idempotent(id, Consistency::Linearizable, change).await?;
+    let done = api.commit(id, change).await?;
     let stored =
         lookup::secret_or_config(&done.parts().1, scope, kind, target).map_err(ApiError::from)?;
     let object = SecretOrConfig::clone(&stored);
@@ -87,8 +87,7 @@ async fn update_data(
             None => Ok(done),
         }
     };
-    let (decided, view) =
-        api.transact_idempotent(id, Consistency::Linearizable, update).await?.parts();
+    let (decided, view) = api.commit(id, update).await?.parts();
     let (secret_or_config, services) = match decided {
         Some(done) => {
             let version = done.secret_or_config.current();
@@ -133,7 +132,7 @@ pub(super) async fn remove(
     let wire::RemoveMaterialRequest { target, request_id } = request;
     let id = RequestId::read(&request_id)?.command(remove_call(kind));
     let remove = |state: &State| secret_or_config::remove(state, scope, kind, &target);
-    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    let removed = api.commit(id, remove).await?;
     Ok(wire::RemoveMaterialResponse { id: removed_id(removed, noun(kind), &target) })
 }
 

@@ -279,8 +279,7 @@ async fn set_stopped(
     stop: bool,
 ) -> Result<wire::Service, ApiError> {
     let switch = |state: &State| service::switch(state, scope, target, stop);
-    let (decided, view) =
-        api.transact_idempotent(id, Consistency::Linearizable, switch).await?.parts();
+    let (decided, view) = api.commit(id, switch).await?.parts();
     let service = match decided {
         Some(service) => view.service(service.id).cloned().unwrap_or_else(|| Arc::new(service)),
         None => lookup::service(&view, scope, target)?,
@@ -298,7 +297,7 @@ pub(super) async fn remove(
     let id = RequestId::read(&request_id)?.command("remove service");
     let mut before = None;
     let remove = |state: &State| service::remove(before.insert(state.clone()), scope, &target);
-    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    let removed = api.commit(id, remove).await?;
     let after = match &removed {
         Idempotent::Applied(committed) => Some(&*committed.view),
         Idempotent::Duplicate(_) => None,

@@ -1,13 +1,17 @@
 //! Handles the RPCs that create, list, update, remove and renew users, and sign them in.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::auth::users::UserService;
+use crate::request_context;
 use tonic::{Request, Status};
 use weft_commands::idempotency::RequestId;
+use weft_commands::user::error::UserError;
+use weft_commands::user::{certificate, change, sign_in};
 use weft_core::caller::Scope;
+use weft_core::store::State;
 use weft_pki::peer_of;
-use weft_proto::console_caller::ConsoleCaller;
-use weft_proto::wire;
+use weft_proto::console_caller::{ConsoleCaller, SessionToken};
+use weft_proto::object::User;
+use weft_proto::{UserId, wire};
 
 pub(super) async fn create(
     api: &ControlService,
@@ -16,8 +20,22 @@ pub(super) async fn create(
 ) -> RpcResult<wire::CreateUserResponse> {
     let name = RequestId::read(&request.request_id)?;
     let call = "create user";
-    let named = name.command(call).map(|id| (id, name.object(call, || 0)));
-    Ok(api.users.create(&request, named).await?)
+    let id = UserId::from_entropy(name.object(call, || api.bits()));
+    let (wanted, csr) = (change::NewUser::read(&request)?, &request.csr_der);
+    let certified = |state: &State| certificate::create(state, id, &wanted, csr, api.clock.now());
+    let decide = |state: &State| Ok(change::create(state, id, certified)?);
+    let (decided, view) = api.commit(name.command(call), decide).await?.parts();
+    let (user, chain) = match decided {
+        Some(decided) => decided,
+        // The first response was lost: the user gets another certificate for the same key.
+        None => {
+            let user = view.user(id).ok_or(UserError::MadeAndGone)?;
+            (User::clone(user), certificate::reissue(&view, user, csr, api.clock.now())?.1)
+        }
+    };
+    tracing::info!(user = %user.name, role = %user.role, stack = ?user.stack, "user created");
+    let certificate = Some(certificate::response(&view, &chain)?);
+    Ok(wire::CreateUserResponse { certificate, user: Some((&user).into()) })
 }
 
 pub(super) async fn list(
@@ -27,8 +45,12 @@ pub(super) async fn list(
 ) -> RpcResult<wire::ListUsersResponse> {
     let stale = request.stale;
     let view = api.read(Some(wire::ReadOptions { stale, min_revision: 0 })).await?;
-    let users = UserService::list(&view, &request.target)?;
-    Ok(wire::ListUsersResponse { users })
+    let mut users = match request.target.as_str() {
+        "" => view.users().cloned().collect(),
+        target => vec![change::find(&view, target)?],
+    };
+    users.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(wire::ListUsersResponse { users: users.iter().map(|user| (&**user).into()).collect() })
 }
 
 pub(super) async fn update(
@@ -37,7 +59,26 @@ pub(super) async fn update(
     request: wire::UpdateUserRequest,
 ) -> RpcResult<wire::UpdateUserResponse> {
     let id = RequestId::read(&request.request_id)?.command("update user");
-    Ok(api.users.update(&request, id).await?)
+    let (change, now) = (change::UserUpdate::read(&request)?, api.clock.now());
+    let csr = Some(request.csr_der.as_slice()).filter(|csr| !csr.is_empty());
+    let decide = |state: &State| {
+        let rekeyed =
+            |user: &User| csr.map(|csr| certificate::rekey(state, user, csr, now)).transpose();
+        Ok(change::update(state, &request.target, &change, rekeyed)?)
+    };
+    let (decided, view) = api.commit(id, decide).await?.parts();
+    let (user, chain) = match decided {
+        Some(decided) => decided,
+        // The first response was lost: the key is the user's already.
+        None => {
+            let user = change::find(&view, &request.target)?;
+            let issued = csr.map(|csr| certificate::reissue(&view, &user, csr, now)).transpose()?;
+            (User::clone(&user), issued.map(|(_, chain)| chain))
+        }
+    };
+    tracing::info!(user = %user.name, role = %user.role, stack = ?user.stack, "user changed");
+    let certificate = chain.map(|chain| certificate::response(&view, &chain)).transpose()?;
+    Ok(wire::UpdateUserResponse { user: Some((&user).into()), certificate })
 }
 
 pub(super) async fn remove(
@@ -45,8 +86,9 @@ pub(super) async fn remove(
     _: &Scope,
     request: wire::RemoveUserRequest,
 ) -> RpcResult<wire::RemoveUserResponse> {
-    let target = request.target;
-    Ok(api.users.remove(&target).await?)
+    let user = api.transact(|state| Ok(change::remove(state, &request.target)?)).await?.outcome;
+    tracing::info!(user = %user.name, "user removed");
+    Ok(wire::RemoveUserResponse { user_id: user.id.to_string() })
 }
 
 pub(super) async fn renew(
@@ -56,9 +98,12 @@ pub(super) async fn renew(
     let caller = peer_of(request.extensions())
         .and_then(|peer| peer.user)
         .ok_or_else(|| Status::unauthenticated("only users can renew their certificate"))?;
-    let request = request.into_inner();
-    let response = api.users.renew(&caller, &request.csr_der).await?;
-    Ok(response)
+    let (name, csr) = (caller.identity.name.as_str(), &request.get_ref().csr_der);
+    let done = api.transact(|state| Ok(change::renew(state, name, csr, api.clock.now())?)).await?;
+    let (user, chain) = done.outcome;
+    tracing::info!(user = %user.name, "certificate of a user renewed");
+    let certificate = Some(certificate::response(&done.view, &chain)?);
+    Ok(wire::RenewUserResponse { certificate, user: Some((&user).into()) })
 }
 
 pub(super) async fn sign_in(
@@ -66,7 +111,16 @@ pub(super) async fn sign_in(
     request: Request<wire::SignInRequest>,
 ) -> RpcResult<wire::SignInResponse> {
     let local = api.read(Some(wire::ReadOptions { stale: true, min_revision: 0 })).await?;
-    api.users.sign_in(&local, request.get_ref()).await?;
+    let request = request.into_inner();
+    let token = request.user.parse().ok().and_then(|user| SessionToken::new(user, &request.secret));
+    let token = token.ok_or(UserError::WrongPassword)?;
+    let password = request.password.as_ref().map_or("", |password| &password.text);
+    // Anyone may try, so a wrong password must cause no work for the other managers.
+    let user = sign_in::authenticate(&local, &token, password)?;
+    let session = sign_in::new_session(&token, api.now());
+    request_context::set_actor(format!("user/{}", user.name));
+    request_context::set_summary(format!("signed in, session {}", session.id()));
+    api.transact(|state| Ok(sign_in::sign_in(state, &token, password, session)?)).await?;
     Ok(wire::SignInResponse {})
 }
 
@@ -75,7 +129,9 @@ pub(super) async fn sign_out(
     request: Request<wire::SignOutRequest>,
 ) -> RpcResult<wire::SignOutResponse> {
     if let Some(token) = ConsoleCaller::of(request.metadata().as_ref()).session {
-        api.users.sign_out(&token).await?;
+        let id = sign_in::new_session(&token, api.now()).id();
+        request_context::set_summary(format!("signed out, session {id}"));
+        api.transact(|state| Ok(sign_in::sign_out(state, &token, api.now()))).await?;
     }
     Ok(wire::SignOutResponse {})
 }

@@ -2,7 +2,6 @@
 
 use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::request_context;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -35,8 +34,7 @@ pub(super) async fn create(
     }
     let spec = VolumeSpec::try_from(spec).map_err(ApiError::Field)?;
     let create = |state: &State| volume::create(state, scope, id, &spec);
-    let done =
-        api.transact_idempotent(name.command(call), Consistency::Linearizable, create).await?;
+    let done = api.commit(name.command(call), create).await?;
     let (decided, view) = done.parts();
     let volume = view
         .volume(id)
@@ -88,7 +86,7 @@ pub(super) async fn remove(
     let wire::RemoveVolumeRequest { target, force, request_id } = request;
     let id = RequestId::read(&request_id)?.command("remove volume");
     let remove = |state: &State| volume::remove(state, scope, &target, force);
-    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    let removed = api.commit(id, remove).await?;
     // If an earlier attempt removed it, only the caller's `target` is known.
     let (id, name, notes) = match removed.parts() {
         (Some(removed), mut view) => {
@@ -119,19 +117,18 @@ pub(super) async fn choose(
         request_context::set_summary(data_choice::summary(&request, &decision.outcome));
         Ok(decision)
     };
-    let response =
-        match api.transact_idempotent(id, Consistency::Linearizable, choose).await?.parts() {
-            (Some(response), _) => response,
-            // An earlier attempt stored the choice.
-            (None, view) => {
-                let node = node::find(&view, &request.node, this)?;
-                wire::UseVolumeResponse {
-                    node_id: node.id.to_string(),
-                    hostname: node.description.hostname.clone(),
-                    ..wire::UseVolumeResponse::default()
-                }
+    let response = match api.commit(id, choose).await?.parts() {
+        (Some(response), _) => response,
+        // An earlier attempt stored the choice.
+        (None, view) => {
+            let node = node::find(&view, &request.node, this)?;
+            wire::UseVolumeResponse {
+                node_id: node.id.to_string(),
+                hostname: node.description.hostname.clone(),
+                ..wire::UseVolumeResponse::default()
             }
-        };
+        }
+    };
     tracing::info!(source = request.source, node = response.hostname, "copy chosen");
     Ok(response)
 }

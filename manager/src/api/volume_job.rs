@@ -1,7 +1,6 @@
 //! Handles the RPCs that start, cancel and list volume jobs.
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::request_context;
 use std::time::Duration;
 use weft_commands::error::ApiError;
@@ -77,8 +76,7 @@ pub(super) async fn cancel(
             outcome: wire::CancelVolumeJobResponse { job_id: job.id.to_string(), warnings },
         })
     };
-    let (response, _) =
-        api.transact_idempotent(id, Consistency::Linearizable, cancel).await?.parts();
+    let (response, _) = api.commit(id, cancel).await?.parts();
     Ok(response.unwrap_or_default())
 }
 

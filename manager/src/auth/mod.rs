@@ -1,4 +1,3 @@
-//! Knows the users and the caller of each request, and decides what that caller may do.
+//! Identifies the caller of each request, and decides which RPCs that caller may make.
 
 pub mod authz;
-pub(crate) mod users;

@@ -1,11 +1,11 @@
 //! Looks up the sessions of the shared console in this manager's state.
 
 use crate::auth::authz::SessionDirectory;
-use crate::auth::users::find_session;
 use crate::store::Store;
 use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
+use weft_commands::user::find_session;
 use weft_core::caller::Grant;
 use weft_core::store::State;
 use weft_proto::console_caller::SessionToken;

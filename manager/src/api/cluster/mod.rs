@@ -3,7 +3,6 @@
 mod backup;
 
 use crate::api::control_service::{ControlService, RpcResult};
-use crate::consensus::propose::retry::Consistency;
 use crate::dns_provider::check_credentials;
 use crate::request_context;
 use futures::stream::BoxStream;
@@ -54,7 +53,7 @@ pub(super) async fn update(
     let mut before = None;
     let decide =
         |state: &State| settings::update(before.insert(state.clone()), &request, check_credentials);
-    let (_, view) = api.transact_idempotent(id, Consistency::Linearizable, decide).await?.parts();
+    let (_, view) = api.commit(id, decide).await?.parts();
     tracing::info!(ttl_ms = request.certificate_ttl_ms, "cluster updated");
     Ok(wire::UpdateClusterResponse {
         routes_applied: request.routes.is_some(),
@@ -74,7 +73,7 @@ async fn resume(
         (changes, stopped) = recovery_check::resume(state);
         Ok(Decision { changes, outcome: () })
     };
-    api.transact_idempotent(id, Consistency::Linearizable, decide).await?;
+    api.commit(id, decide).await?;
     let warning = |name| {
         format!(
             "service {name} is stopped: deploy its current version, then run \"weft service start {name}\""

@@ -1,6 +1,6 @@
 //! Handles the RPCs that push, list and remove stored images.
 
-pub mod digest;
+pub(super) mod digest;
 pub(super) mod registry_timeout;
 
 use crate::api::control_service::{ControlService, RpcResult};

@@ -26,6 +26,7 @@ mod stopped;
 mod stored_images;
 mod task;
 mod token;
+mod users;
 mod volume;
 mod volume_job;
 mod watch;

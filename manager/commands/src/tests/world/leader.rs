@@ -1,11 +1,13 @@
 //! Runs the controllers, one of them with a planted fault if a test asks for that.
 
 use super::World;
-use crate::controller::{self, Controller, Observations};
+use crate::controller;
+use crate::controller::{Controller, Observations};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use weft_core::problems::{self, Timeline};
+use weft_core::problems;
+use weft_core::problems::Timeline;
 use weft_core::store::ChangeSet;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;

@@ -1,8 +1,7 @@
-//! Defines the errors of user management, and maps them to gRPC status codes.
+//! Defines the errors of user management.
 
-use crate::auth::users::MAX_USERS;
-use crate::consensus::propose::ProposeError;
-use tonic::Status;
+use crate::error_kind::{Classify, ErrorKind};
+use crate::user::MAX_USERS;
 use weft_core::compat::TooNew;
 use weft_pki::IssueError;
 use weft_proto::Name;
@@ -11,7 +10,8 @@ use weft_proto::convert::ConvertError;
 /// Describes a rejected request. Nothing has changed, except after [`ProposeError::NoLeader`], when
 /// the outcome is unknown, and after [`ProposeError::Unseen`].
 #[derive(Debug, thiserror::Error)]
-pub(super) enum UserError {
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum UserError {
     #[error(transparent)]
     Field(#[from] ConvertError),
     #[error(
@@ -53,34 +53,30 @@ pub(super) enum UserError {
     NoCluster,
     #[error("cannot read the cluster's root CA: restore the managers from a backup")]
     Authority(#[source] weft_pki::AuthorityError),
-    #[error(transparent)]
-    Propose(#[from] ProposeError),
 }
 
-impl From<UserError> for Status {
-    fn from(error: UserError) -> Status {
-        let text = error.to_string();
-        match error {
+impl Classify for UserError {
+    fn kind(&self) -> ErrorKind {
+        match self {
             UserError::Field(_)
             | UserError::AdminOfAStack
             | UserError::NothingToAllow
-            | UserError::OtherKey(_) => Status::invalid_argument(text),
-            UserError::NameTaken(_) => Status::already_exists(text),
+            | UserError::OtherKey(_) => ErrorKind::InvalidArgument,
+            UserError::NameTaken(_) => ErrorKind::AlreadyExists,
             UserError::NotFound(_) | UserError::NoSession { .. } | UserError::MadeAndGone => {
-                Status::not_found(text)
+                ErrorKind::NotFound
             }
-            UserError::WrongPassword => Status::unauthenticated(text),
-            UserError::TooMany => Status::resource_exhausted(text),
-            UserError::NoCluster | UserError::TooNew(_) => Status::failed_precondition(text),
+            UserError::WrongPassword => ErrorKind::Unauthenticated,
+            UserError::TooMany => ErrorKind::ResourceExhausted,
+            UserError::NoCluster | UserError::TooNew(_) => ErrorKind::FailedPrecondition,
             UserError::Issue(
                 IssueError::RequestTooLong { .. }
                 | IssueError::BadRequest(_)
                 | IssueError::UnsupportedKey,
-            ) => Status::invalid_argument(text),
+            ) => ErrorKind::InvalidArgument,
             UserError::Issue(_) | UserError::Certificate(_) | UserError::Authority(_) => {
-                Status::internal(text)
+                ErrorKind::Internal
             }
-            UserError::Propose(error) => error.into(),
         }
     }
 }

@@ -3,8 +3,8 @@
 //! Passwords are generated, with 100 random bits. Nobody can guess one, so a fast digest is enough,
 //! and no lockout is needed, which strangers could use against a user.
 
-use crate::auth::users::change::find_by_name;
-use crate::auth::users::error::UserError;
+use crate::user::change::find_by_name;
+use crate::user::error::UserError;
 use aws_lc_rs::digest::{SHA256, digest};
 use std::sync::Arc;
 use weft_core::compat;
@@ -70,7 +70,7 @@ pub(super) fn end_sessions(user: &mut User, ids: &[String]) -> Result<(), UserEr
 }
 
 /// Finds the user with this password. The error does not tell whether the user exists.
-pub(super) fn authenticate(
+pub fn authenticate(
     state: &State,
     token: &SessionToken,
     password: &str,
@@ -81,7 +81,7 @@ pub(super) fn authenticate(
 }
 
 /// Returns the session that a token proves, if it is started at `now`.
-pub(super) fn new_session(token: &SessionToken, now: Timestamp) -> UserSession {
+pub fn new_session(token: &SessionToken, now: Timestamp) -> UserSession {
     UserSession {
         secret: sha256(token.secret()),
         started: now,
@@ -90,7 +90,7 @@ pub(super) fn new_session(token: &SessionToken, now: Timestamp) -> UserSession {
 }
 
 /// Starts a session.
-pub(super) fn sign_in(
+pub fn sign_in(
     state: &State,
     token: &SessionToken,
     password: &str,
@@ -104,7 +104,7 @@ pub(super) fn sign_in(
 }
 
 /// Ends a session, unless it has ended already.
-pub(super) fn sign_out(state: &State, token: &SessionToken, now: Timestamp) -> Decision<()> {
+pub fn sign_out(state: &State, token: &SessionToken, now: Timestamp) -> Decision<()> {
     let change = find_session(state, token, now).map(|(user, ended)| {
         let mut user = User::clone(&user);
         user.sessions.retain(|session| *session != ended);
@@ -114,7 +114,7 @@ pub(super) fn sign_out(state: &State, token: &SessionToken, now: Timestamp) -> D
 }
 
 /// Finds the unexpired session of a token, and its user.
-pub(crate) fn find_session(
+pub fn find_session(
     state: &State,
     token: &SessionToken,
     now: Timestamp,

@@ -1,44 +1,51 @@
-use crate::api::tests::refused;
-use crate::auth::users::{MAX_USERS, UserService};
-use crate::ca::{BootstrapParams, bootstrap};
+use crate::api::tests::{Harness, refused, rpc};
 use crate::consensus::propose::fake::FakeProposer;
+use crate::grpc_status::status;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tonic::Code;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tonic::{Code, Status};
+use weft_commands::user::{MAX_USERS, change};
 use weft_core::fixture;
-use weft_pki::{CertificateChain, PrivateKey, UserProof, certificate_request, key_digest};
+use weft_pki::{CertificateChain, PrivateKey, certificate_request, key_digest};
 use weft_proto::command::Change;
-use weft_proto::object::{KeyDigest, User, UserRole};
+use weft_proto::object::{Cluster, KeyDigest, User, UserRole};
 use weft_proto::time::Clock;
-use weft_proto::{CommandId, UserId, defaults, wire};
+use weft_proto::wire;
+use weft_proto::wire::control_server::Control;
 
-#[derive(Debug)]
-struct Stopped;
-
-impl Clock for Stopped {
-    fn now(&self) -> SystemTime {
-        UNIX_EPOCH + Duration::from_secs(1_795_184_566)
-    }
+fn harness() -> (Arc<FakeProposer>, Harness) {
+    let api = crate::api::tests::harness(vec![fixture::manager(1).into()]);
+    api.clock.0.store(1_795_184_566_000, Ordering::Relaxed);
+    let mut cluster = Cluster::clone(api.fake.view().cluster().unwrap());
+    let root = weft_pki::Root::create(cluster.id, api.clock.now()).unwrap();
+    cluster.root_certificate = root.cert().der().to_vec();
+    cluster.root_key = (&root.key_pem()).into();
+    api.fake.write(vec![Change::update(cluster)]);
+    (api.fake.clone(), api)
 }
 
-fn harness() -> (Arc<FakeProposer>, UserService) {
-    let fake = Arc::new(FakeProposer::default());
-    let founded = bootstrap(BootstrapParams {
-        settings: defaults::settings(),
-        description: fixture::node(1).description,
-        data_addr: fixture::node(1).data_addr,
-        advertise_addr: "192.0.2.1:2377".parse().unwrap(),
-        now: Stopped.now(),
-        cluster: 1,
-        node: 1,
-        unlock_key: None,
-    });
-    fake.write(founded.unwrap().changes);
-    let next = AtomicU64::new(1000);
-    let ids = move || u128::from(next.fetch_add(1, Ordering::Relaxed));
-    let users = UserService::new(fake.clone(), Arc::new(Stopped), Arc::new(ids));
-    (fake, users)
+impl Harness {
+    async fn add_user(
+        &self,
+        request: &wire::CreateUserRequest,
+    ) -> Result<wire::CreateUserResponse, Status> {
+        Ok(self.control.create_user(rpc(request.clone())).await?.into_inner())
+    }
+
+    async fn set_user(
+        &self,
+        request: &wire::UpdateUserRequest,
+    ) -> Result<wire::UpdateUserResponse, Status> {
+        Ok(self.control.update_user(rpc(request.clone())).await?.into_inner())
+    }
+
+    async fn remove_user(&self, name: &str) -> Result<(), Status> {
+        self.control
+            .remove_user(rpc(wire::RemoveUserRequest { target: name.into() }))
+            .await
+            .map(drop)
+    }
 }
 
 fn request(name: &str, role: wire::UserRole, key: &PrivateKey) -> wire::CreateUserRequest {
@@ -64,54 +71,46 @@ async fn user_gets_a_certificate_for_their_key_and_renews_it_with_the_same_key()
     let (fake, users) = harness();
     let alices = key();
     let wanted = request("alice", wire::UserRole::Operator, &alices);
-    let created = users.create(&wanted, None).await.unwrap();
+    let created = users.add_user(&wanted).await.unwrap();
     let user = User::try_from(created.user.unwrap()).unwrap();
     let certificate = created.certificate.unwrap();
     assert_eq!((user.role, &user.stack), (UserRole::Operator, &None));
     assert_eq!(digest(&certificate), user.key);
     assert_eq!(certificate.manager_addrs, ["192.0.2.1:2377"]);
-    let month = Stopped.timestamp().after(Duration::from_secs(30 * 86_400));
+    let month = users.clock.timestamp().after(Duration::from_secs(30 * 86_400));
     assert_eq!(user.expires.as_millis() / 1000, month.as_millis() / 1000);
-    refused(users.create(&wanted, None).await, Code::AlreadyExists, &["alice", "weft user rm"]);
-    let proof = UserProof {
-        identity: weft_pki::UserIdentity {
-            cluster: fake.view().cluster().unwrap().id,
-            name: user.name.clone(),
-        },
-        key: user.key,
-    };
-    let again = users.renew(&proof, &wanted.csr_der).await.unwrap();
-    assert_eq!(digest(&again.certificate.unwrap()), user.key);
+    refused(users.add_user(&wanted).await, Code::AlreadyExists, &["alice", "weft user rm"]);
+    let first_key = user.key;
+    let renew =
+        |csr: &[u8]| change::renew(&fake.view(), "alice", csr, users.clock.now()).map_err(status);
+    let (_, again) = renew(&wanted.csr_der).unwrap().outcome;
+    assert_eq!(key_digest(&again.certificates()[0]).unwrap(), first_key);
     let others = certificate_request(&key()).unwrap();
-    refused(users.renew(&proof, &others).await, Code::InvalidArgument, &["another key", "alice"]);
+    refused(renew(&others), Code::InvalidArgument, &["another key", "alice"]);
     // An admin replaces the user's key, which invalidates the old one.
     let force = wire::UpdateUserRequest {
         target: "alice".to_owned(),
         csr_der: others.clone(),
         ..wire::UpdateUserRequest::default()
     };
-    let given = users.update(&force, None).await.unwrap();
+    let given = users.set_user(&force).await.unwrap();
     let user = User::try_from(given.user.unwrap()).unwrap();
     assert_eq!(digest(&given.certificate.unwrap()), user.key);
-    assert_ne!(user.key, proof.key);
+    assert_ne!(user.key, first_key);
     assert_eq!(user.role, UserRole::Operator);
-    refused(
-        users.renew(&proof, &wanted.csr_der).await,
-        Code::InvalidArgument,
-        &["weft user renew alice"],
-    );
-    users.remove("alice").await.unwrap();
-    refused(users.renew(&proof, &wanted.csr_der).await, Code::NotFound, &["alice"]);
-    refused(users.remove("alice").await, Code::NotFound, &["weft user ls"]);
+    refused(renew(&wanted.csr_der), Code::InvalidArgument, &["weft user renew alice"]);
+    users.remove_user("alice").await.unwrap();
+    refused(renew(&wanted.csr_der), Code::NotFound, &["alice"]);
+    refused(users.remove_user("alice").await, Code::NotFound, &["weft user ls"]);
 }
 
 #[tokio::test]
 async fn retried_request_creates_one_user_and_each_response_has_a_certificate() {
     let (fake, users) = harness();
     let wanted = request("alice", wire::UserRole::Viewer, &key());
-    let named = Some((CommandId::from_entropy(5), 6));
-    let first = users.create(&wanted, named).await.unwrap();
-    let again = users.create(&wanted, named).await.unwrap();
+    let wanted = wire::CreateUserRequest { request_id: "r1".to_owned(), ..wanted };
+    let first = users.add_user(&wanted).await.unwrap();
+    let again = users.add_user(&wanted).await.unwrap();
     assert_eq!(fake.view().users().count(), 1);
     let key_of = |created: wire::CreateUserResponse| digest(&created.certificate.unwrap());
     assert_eq!(key_of(first), key_of(again));
@@ -146,7 +145,7 @@ async fn invalid_user_is_rejected_with_the_field() {
             vec!["admin cannot be limited"],
         ),
     ] {
-        refused(users.create(&bad, None).await, Code::InvalidArgument, &parts);
+        refused(users.add_user(&bad).await, Code::InvalidArgument, &parts);
     }
     assert_eq!(fake.view().users().count(), 0);
 }
@@ -156,7 +155,7 @@ async fn permissions_can_be_changed_but_an_admin_cannot_be_limited_to_a_stack() 
     let (_, users) = harness();
     let mut wanted = request("carol", wire::UserRole::Operator, &key());
     wanted.stack = "shop".to_owned();
-    users.create(&wanted, None).await.unwrap();
+    users.add_user(&wanted).await.unwrap();
     let update = |role: Option<wire::UserRole>, stack: Option<&str>| wire::UpdateUserRequest {
         target: "carol".to_owned(),
         role: role.map(Into::into),
@@ -164,8 +163,8 @@ async fn permissions_can_be_changed_but_an_admin_cannot_be_limited_to_a_stack() 
         ..wire::UpdateUserRequest::default()
     };
     let admin = Some(wire::UserRole::Admin);
-    refused(users.update(&update(admin, None), None).await, Code::InvalidArgument, &["limited"]);
-    let done = users.update(&update(admin, Some("")), None).await.unwrap();
+    refused(users.set_user(&update(admin, None)).await, Code::InvalidArgument, &["limited"]);
+    let done = users.set_user(&update(admin, Some(""))).await.unwrap();
     let user = User::try_from(done.user.unwrap()).unwrap();
     assert_eq!((user.role, user.stack), (UserRole::Admin, None));
 }
@@ -173,23 +172,10 @@ async fn permissions_can_be_changed_but_an_admin_cannot_be_limited_to_a_stack() 
 #[tokio::test]
 async fn users_are_bounded() {
     let (fake, users) = harness();
-    let user = |n: usize| User {
-        meta: weft_proto::object::Meta::default(),
-        id: UserId::from_entropy(n.try_into().unwrap()),
-        name: format!("u{n}").parse().unwrap(),
-        role: UserRole::Viewer,
-        stack: None,
-        certificate_ttl: Duration::from_secs(3600),
-        key: KeyDigest::from_bytes([1; 32]),
-        expires: Stopped.timestamp(),
-        issuer: None,
-        allow: Default::default(),
-        password: None,
-        sessions: Vec::new(),
-    };
+    let user = |n: usize| fixture::stack_user(n as u128 + 10_000, "shop", &[]);
     fake.write((0..MAX_USERS).map(|n| Change::create(user(n))).collect());
     let one_more = request("alice", wire::UserRole::Viewer, &key());
-    refused(users.create(&one_more, None).await, Code::ResourceExhausted, &["1000 users"]);
+    refused(users.add_user(&one_more).await, Code::ResourceExhausted, &["1000 users"]);
 }
 
 #[tokio::test]
@@ -203,9 +189,9 @@ async fn routes_stay_confined_after_the_user_of_their_stack_is_gone() {
     assert!(!confined());
     let mut wanted = request("carol", wire::UserRole::Operator, &key());
     wanted.stack = "shop".to_owned();
-    users.create(&wanted, None).await.unwrap();
+    users.add_user(&wanted).await.unwrap();
     assert!(confined());
-    users.remove("carol").await.unwrap();
+    users.remove_user("carol").await.unwrap();
     assert!(confined());
 }
 
@@ -214,15 +200,15 @@ async fn allowances_need_a_stack_and_do_not_move_to_another() {
     let (_, users) = harness();
     let mut wanted = request("carol", wire::UserRole::Operator, &key());
     wanted.allow = vec!["port=443".to_owned()];
-    refused(users.create(&wanted, None).await, Code::InvalidArgument, &["--stack"]);
+    refused(users.add_user(&wanted).await, Code::InvalidArgument, &["--stack"]);
     wanted.stack = "shop".to_owned();
-    assert_eq!(users.create(&wanted, None).await.unwrap().user.unwrap().allow, ["port=443"]);
+    assert_eq!(users.add_user(&wanted).await.unwrap().user.unwrap().allow, ["port=443"]);
     let mut update = wire::UpdateUserRequest {
         target: "carol".to_owned(),
         allow: Some(wire::Words { words: vec!["everything".to_owned()] }),
         ..wire::UpdateUserRequest::default()
     };
-    refused(users.update(&update, None).await, Code::InvalidArgument, &["expected no-image"]);
+    refused(users.set_user(&update).await, Code::InvalidArgument, &["expected no-image"]);
     (update.allow, update.stack) = (None, Some("blog".to_owned()));
-    assert!(users.update(&update, None).await.unwrap().user.unwrap().allow.is_empty());
+    assert!(users.set_user(&update).await.unwrap().user.unwrap().allow.is_empty());
 }

@@ -1,7 +1,8 @@
 //! Validates user requests and decides on the changes to the state. Pure.
 
-use crate::auth::users::error::UserError;
-use crate::auth::users::{Certified, DEFAULT_TTL, MAX_USERS, TTLS, sign_in};
+use crate::user::certificate::{DEFAULT_TTL, TTLS};
+use crate::user::error::UserError;
+use crate::user::{Certified, MAX_USERS, sign_in};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,7 @@ const MAX_ALLOWANCES: usize = 100;
 
 /// Holds a requested user.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct NewUser {
+pub struct NewUser {
     pub(super) name: Name,
     pub(super) role: UserRole,
     pub(super) stack: Option<Name>,
@@ -31,7 +32,8 @@ pub(super) struct NewUser {
 }
 
 impl NewUser {
-    pub(super) fn read(request: &wire::CreateUserRequest) -> Result<Self, UserError> {
+    /// Validates a request.
+    pub fn read(request: &wire::CreateUserRequest) -> Result<Self, UserError> {
         let role = read_role(request.role)?;
         let stack = read_stack(&request.stack)?;
         check_limit(role, stack.as_ref())?;
@@ -50,7 +52,7 @@ impl NewUser {
 
 /// Holds the requested changes to a user.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct UserUpdate {
+pub struct UserUpdate {
     role: Option<UserRole>,
     /// The inner `None` removes the limit to a stack.
     stack: Option<Option<Name>>,
@@ -63,7 +65,8 @@ pub(super) struct UserUpdate {
 }
 
 impl UserUpdate {
-    pub(super) fn read(request: &wire::UpdateUserRequest) -> Result<Self, UserError> {
+    /// Validates a request.
+    pub fn read(request: &wire::UpdateUserRequest) -> Result<Self, UserError> {
         let stack = request.stack.as_deref();
         Ok(UserUpdate {
             role: request.role.map(read_role).transpose()?,
@@ -167,7 +170,7 @@ fn check_stack_is_known(state: &State, stack: Option<&Name>) -> Result<(), UserE
 }
 
 /// Creates a user; `certified` builds the object and its certificate.
-pub(super) fn create(
+pub fn create(
     state: &State,
     id: UserId,
     certified: impl Fn(&State) -> Result<Certified, UserError>,
@@ -185,7 +188,7 @@ pub(super) fn create(
 }
 
 /// Finds a user by name or ID.
-pub(super) fn find(state: &State, target: &str) -> Result<Arc<User>, UserError> {
+pub fn find(state: &State, target: &str) -> Result<Arc<User>, UserError> {
     let target = target.trim();
     let by_name = || find_by_name(state, &target.parse().ok()?);
     let by_id = || state.user(target.parse().ok()?).cloned();
@@ -204,7 +207,7 @@ pub(super) fn find_by_name(state: &State, name: &Name) -> Option<Arc<User>> {
 
 /// Changes role, stack, allowances or certificate lifetime. `rekeyed` gives the changed user another key, if
 /// requested.
-pub(super) fn update(
+pub fn update(
     state: &State,
     target: &str,
     change: &UserUpdate,
@@ -243,9 +246,20 @@ pub(super) fn update(
 }
 
 /// Removes a user.
-pub(super) fn remove(state: &State, target: &str) -> Result<Decision<User>, UserError> {
+pub fn remove(state: &State, target: &str) -> Result<Decision<User>, UserError> {
     let user = User::clone(&*find(state, target)?);
     let mut changes = vec![Change::remove(user.clone())];
     changes.extend(remember_stack(state, &user));
     Ok(Decision { changes, outcome: user })
+}
+
+/// Issues a new certificate for a user's existing key.
+pub fn renew(
+    state: &State,
+    name: &str,
+    csr_der: &[u8],
+    now: std::time::SystemTime,
+) -> Result<Decision<Certified>, UserError> {
+    let (user, chain) = super::certificate::reissue(state, &find(state, name)?, csr_der, now)?;
+    Ok(Decision { changes: vec![Change::update(user.clone())], outcome: (user, chain) })
 }

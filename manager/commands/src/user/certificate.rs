@@ -1,8 +1,8 @@
 //! Issues client certificates for users. Pure, except for the randomness of serial numbers.
 
-use crate::auth::users::Certified;
-use crate::auth::users::change::NewUser;
-use crate::auth::users::error::UserError;
+use crate::user::Certified;
+use crate::user::change::NewUser;
+use crate::user::error::UserError;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -24,7 +24,7 @@ pub(crate) const TTLS: RangeInclusive<Duration> =
     Duration::from_secs(300)..=DAY.saturating_mul(366);
 
 /// Builds a new user with a certificate for the key in `request`.
-pub(super) fn create(
+pub fn create(
     state: &State,
     id: UserId,
     wanted: &NewUser,
@@ -50,7 +50,7 @@ pub(super) fn create(
 }
 
 /// Issues a certificate for another key, which replaces the user's.
-pub(super) fn rekey(
+pub fn rekey(
     state: &State,
     user: &User,
     request: &[u8],
@@ -67,7 +67,7 @@ pub(super) fn rekey(
 }
 
 /// Issues another certificate for the user's existing key.
-pub(super) fn reissue(
+pub fn reissue(
     state: &State,
     user: &Arc<User>,
     request: &[u8],
@@ -81,7 +81,7 @@ pub(super) fn reissue(
 }
 
 /// Builds the response: certificate, root CAs, and manager addresses.
-pub(super) fn response(
+pub fn response(
     state: &State,
     chain: &CertificateChain,
 ) -> Result<wire::UserCertificate, UserError> {
