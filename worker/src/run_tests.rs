@@ -1,8 +1,8 @@
 use super::*;
 use crate::agent::fake_manager::FakeManager;
+use crate::fixture::{desired, node_id, task, task_id};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use weft_desired::fixture::{desired, node_id, task, task_id};
 use weft_pki::{Credentials, NodeIdentity, PrivateKey, Root};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::SystemClock;

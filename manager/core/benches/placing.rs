@@ -15,7 +15,7 @@ use weft_proto::object::*;
 use weft_proto::spec::*;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
-use weft_proto::{CommandId, NetworkId, TaskId, defaults, fixture};
+use weft_proto::{NetworkId, TaskId, defaults};
 
 const NODES: u16 = 1_000;
 /// Maximum changes per transaction, as on the leader.

@@ -25,9 +25,7 @@ use tokio::time::{Instant, sleep};
 use weft_core::http_routing::find_dns;
 use weft_core::public_dns::provider::DnsError;
 use weft_core::store::State;
-use weft_proto::object::{
-    AcmeChallenge, AcmeDnsRecord, CertificateSettings, Data, DnsProvider, PublicName,
-};
+use weft_proto::object::{AcmeChallenge, AcmeDnsRecord, CertificateSettings, Data, DnsProvider};
 use weft_proto::time::Clock;
 
 /// Poll period while name servers receive a record.

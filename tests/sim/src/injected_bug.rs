@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use weft_commands::controller;
 use weft_core::store::View;
-use weft_manager::agents::dispatcher::SessionTimings;
 use weft_manager::consensus::propose::{BoxFuture, ProposeError, Proposer};
 use weft_manager::run::AssemblyConfig;
 use weft_manager::store::Store;

@@ -14,12 +14,10 @@ use tokio::time::sleep;
 use tonic::{Code, Request, Status};
 use weft_core::caller::Scope;
 use weft_core::store::State;
-use weft_manager::agents::logs::{LogLines, LogQuery, LogSource};
-use weft_manager::api::{ControlService, Replica};
-use weft_manager::membership::members::Members;
+use weft_manager::api::ControlService;
 use weft_proto::spec::STACK_LABEL;
+use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
-use weft_proto::{NodeId, wire};
 
 /// Maximum number of services.
 const SERVICES: u64 = 4;

@@ -17,7 +17,6 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
-use tonic::Request;
 use weft_proto::task_state::TaskState;
 use weft_proto::wire::control_server::Control;
 use weft_proto::{TaskId, wire};

@@ -4,9 +4,11 @@
 use crate::Desired;
 use std::sync::Arc;
 use weft_proto::assignment::{HttpRouterRecord, HttpServiceRecord};
+use weft_proto::fixture::TaskFixture;
 use weft_proto::key::TunnelKey;
-use weft_proto::object::Task;
+use weft_proto::object::{Task, TaskStatus};
 use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId, fixture};
 
 pub fn task_id(n: u32) -> TaskId {

@@ -1,4 +1,5 @@
 //! Builds assignments for the tests of pure plans.
+#![allow(missing_docs, clippy::unwrap_used, reason = "only tests use it")]
 
 use std::net::IpAddr;
 use weft_desired::Desired;
@@ -11,11 +12,12 @@ use weft_proto::task_state::TaskState;
 use weft_proto::{NetworkId, NodeId, ServiceId, TaskId, fixture};
 
 /// A task's name, its node, and its address on each of its networks.
-pub(crate) type Row<'a> = (&'a str, u8, &'a [(u8, &'a str)]);
+pub type Row<'a> = (&'a str, u8, &'a [(u8, &'a str)]);
 
 /// Tasks of node 1 and their networks; the endpoints of all.
+#[derive(Debug)]
 pub struct Cluster {
-    pub(crate) desired: Desired,
+    pub desired: Desired,
 }
 
 pub fn ip(text: &str) -> IpAddr {
@@ -36,7 +38,7 @@ pub fn data_addr(n: u8) -> IpAddr {
 }
 
 impl Cluster {
-    pub(crate) fn of(rows: &[Row<'_>]) -> Self {
+    pub fn of(rows: &[Row<'_>]) -> Self {
         let mut cluster = Self { desired: Desired::default() };
         for row in rows {
             cluster.place(row);
@@ -78,7 +80,7 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn serve(&mut self, name: &str, n: u8, vip: Option<&str>) {
+    pub fn serve(&mut self, name: &str, n: u8, vip: Option<&str>) {
         let record = ServiceRecord {
             network: network(n),
             service: service(name),
@@ -92,13 +94,13 @@ impl Cluster {
         self.desired.services.insert(key, record);
     }
 
-    pub(crate) fn alias(&mut self, name: &str, n: u8, alias: &str) {
+    pub fn alias(&mut self, name: &str, n: u8, alias: &str) {
         let record = self.desired.services.get_mut(&(network(n), service(name)));
         record.unwrap().aliases.push(alias.parse().unwrap());
     }
 
     /// Enables IPv6 on these of the two nodes.
-    pub(crate) fn with_ipv6(&mut self, able: &[u8]) {
+    pub fn with_ipv6(&mut self, able: &[u8]) {
         for n in [1, 2] {
             let peer = PeerRecord {
                 ipv6: able.contains(&n),
@@ -114,7 +116,7 @@ impl Cluster {
     }
 
     /// Makes a task one that has not been ready yet.
-    pub(crate) fn start(&mut self, name: &str) {
+    pub fn start(&mut self, name: &str) {
         for endpoint in self.desired.endpoints.values_mut().filter(|one| one.name == name) {
             (endpoint.ready, endpoint.starting) = (false, true);
         }
@@ -123,11 +125,11 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn task(&self, name: &str) -> TaskId {
+    pub fn task(&self, name: &str) -> TaskId {
         self.desired.tasks.values().find(|task| task.name() == name).unwrap().id
     }
 
-    pub(crate) fn endpoint(&mut self, name: &str) -> &mut EndpointRecord {
+    pub fn endpoint(&mut self, name: &str) -> &mut EndpointRecord {
         self.desired.endpoints.values_mut().find(|endpoint| endpoint.name == name).unwrap()
     }
 }

@@ -35,7 +35,7 @@ pub mod encryption;
 mod error;
 mod etc_files;
 pub mod firewall;
-#[cfg(test)]
+#[cfg(any(test, feature = "test-util"))]
 pub mod fixture;
 pub mod host_network;
 pub mod ingress;

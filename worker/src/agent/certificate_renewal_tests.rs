@@ -1,10 +1,10 @@
 use super::*;
+use crate::fixture::node_id;
 use std::time::SystemTime;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::{Endpoint, Server};
 use tonic::{Request, Response, Status};
-use weft_desired::fixture::node_id;
 use weft_pki::{NodeIdentity, Root};
 use weft_proto::time::SystemClock;
 use weft_proto::{ClusterId, Role};

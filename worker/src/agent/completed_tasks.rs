@@ -65,7 +65,7 @@ impl CompletedTasks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_desired::fixture::{desired, status, task, task_id};
+    use crate::fixture::{desired, status, task, task_id};
 
     #[tokio::test]
     async fn a_task_that_completed_before_a_reboot_is_reported_and_not_started_again() {

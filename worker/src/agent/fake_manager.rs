@@ -1,5 +1,6 @@
 //! Mocks the manager's dispatcher service, for tests of agent sessions.
 
+use crate::fixture::desired;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,6 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
-use weft_desired::fixture::desired;
 use weft_pki::LiveCredentials;
 use weft_proto::assignment::Assignments;
 use weft_proto::object::Task;

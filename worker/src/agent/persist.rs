@@ -92,7 +92,7 @@ async fn save(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_desired::fixture::{desired, task};
+    use crate::fixture::{desired, task};
 
     #[tokio::test]
     async fn the_last_change_is_saved_on_graceful_shutdown() {

@@ -33,7 +33,7 @@ pub fn check_revision(present: &Desired, step: &Assignments, begun: bool) -> Rev
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_desired::fixture::desired;
+    use crate::fixture::desired;
 
     #[test]
     fn state_never_regresses() {

@@ -1,12 +1,12 @@
 use super::*;
 use crate::agent::fake_manager::{FakeManager, ManagerSession, TEST_TIMEOUT};
 use crate::agent::{Hello, Managers, Membership, NodeSnapshot, Tracer};
+use crate::fixture::{desired, node_id, status, task, task_id, tunnel_key};
 use crate::volumes::VolumeLink;
 use bytes::Bytes;
 use std::time::{SystemTime, UNIX_EPOCH};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Endpoint;
-use weft_desired::fixture::{desired, node_id, status, task, task_id, tunnel_key};
 use weft_desired::{Desired, KeyTable};
 use weft_proto::NodeId;
 use weft_proto::assignment::{Assignment, EpochsRecord, TunnelRecord};

@@ -71,7 +71,7 @@ fn remove_acknowledged(outbox: &mut Outbox, desired: &Desired) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_desired::fixture::{desired, status, task, task_id};
+    use crate::fixture::{desired, status, task, task_id};
 
     #[test]
     fn a_report_is_kept_until_the_cluster_shows_it() {

@@ -1,8 +1,8 @@
 //! Tests of the saved assignments.
 
 use super::*;
+use crate::fixture::{desired, routed, task};
 use std::process::Command;
-use weft_desired::fixture::{desired, routed, task};
 use weft_proto::SecretOrConfigId;
 use weft_proto::assignment::SecretOrConfigRecord;
 use weft_proto::object::Data;

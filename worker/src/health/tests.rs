@@ -74,7 +74,7 @@ fn a_peer_can_call_a_node_outdated_only_while_that_has_no_manager() {
     let mut peers = weft_worker_network::peers::PeerHealth::default();
     peers.news.down_at = 8;
     let at = |revision| Health {
-        desired: watch::channel(Arc::new(weft_desired::fixture::desired(revision, []))).1,
+        desired: watch::channel(Arc::new(crate::fixture::desired(revision, []))).1,
         peers: watch::channel(peers.clone()).1,
         ..health(7, member(false))
     };
@@ -119,7 +119,7 @@ impl Source for Part {
 
 /// Returns the metrics of a node that knows this peer.
 fn metrics(registry: Registry, peer: Option<PeerRecord>) -> Metrics {
-    let mut desired = weft_desired::fixture::desired(1, []);
+    let mut desired = crate::fixture::desired(1, []);
     desired.peers.extend(peer.map(|peer| (peer.node, peer)));
     Metrics { page: MetricsPage::new(registry), desired: watch::channel(Arc::new(desired)).1 }
 }

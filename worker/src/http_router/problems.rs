@@ -114,7 +114,7 @@ pub fn findings(run_dir: &Path) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_desired::fixture::desired;
+    use crate::fixture::desired;
     use weft_proto::assignment::PublishedRecord;
 
     fn report(port: u32, error: &str) -> wire::RouterReport {

@@ -3,18 +3,19 @@
 //! the node runs, or the node would kill the test process.
 
 use super::*;
+use crate::fixture::{desired, routed, task};
 use prost::Message;
 use std::fs;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use weft_desired::fixture::{desired, routed, task};
 use weft_kernel::netns::Netns;
 use weft_proto::assignment::{Assignment, Assignments, HttpSecret, SecretOrConfigRecord};
 use weft_proto::object::Data;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::{SecretOrConfigId, wire};
+use weft_worker_network::router_ports::dir_below;
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 

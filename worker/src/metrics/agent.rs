@@ -150,7 +150,7 @@ impl AgentMetrics {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_desired::fixture::{desired, node_id, task};
+    use crate::fixture::{desired, node_id, task};
     use weft_worker_network::peers::PeerState;
 
     #[tokio::test]

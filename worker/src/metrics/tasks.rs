@@ -143,8 +143,8 @@ fn to_f64(number: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixture::{desired, status, task, task_id};
     use std::time::Duration;
-    use weft_desired::fixture::{desired, status, task, task_id};
     use weft_proto::task_state::DesiredState;
 
     #[test]

@@ -37,8 +37,8 @@ pub(super) fn active_tasks(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixture::{desired, task, task_id};
     use std::time::UNIX_EPOCH;
-    use weft_desired::fixture::{desired, task, task_id};
     use weft_runtime::{Exit, ExitReason};
 
     #[test]

@@ -144,8 +144,8 @@ fn may_restart(task: &Task, state: TaskState, attempts: &[Instant]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixture::{desired, task};
     use TaskState::{Complete, Failed, Orphaned, Running, Starting};
-    use weft_desired::fixture::{desired, task};
 
     /// Returns the seconds of the first half minute at which a task is restarted, if it always ends
     /// in `state` at once.

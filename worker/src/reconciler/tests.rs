@@ -1,8 +1,7 @@
 use super::*;
-use crate::fixture::node_facts;
+use crate::fixture::{desired, node_facts, task, task_id};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
-use weft_desired::fixture::{desired, task, task_id};
 use weft_proto::SecretOrConfigId;
 use weft_proto::assignment::SecretOrConfigRecord;
 use weft_proto::object::{Data, PortSource, TaskPort, TaskStatus};

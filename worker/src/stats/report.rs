@@ -56,9 +56,9 @@ fn usage(history: &[Span<'_>], current: Span<'_>, of: impl Fn(&Reading) -> Usage
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixture::task_id;
     use std::time::Duration;
     use tokio::time::Instant;
-    use weft_desired::fixture::task_id;
     use weft_proto::stats::STEP;
     use weft_runtime::engine::DiskSpace;
 

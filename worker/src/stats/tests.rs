@@ -1,10 +1,10 @@
 use super::sample::{Amounts, MAX_SERVICES};
 use super::*;
+use crate::fixture::{desired, routed, task, task_id};
 use prost::Message;
 use std::fs;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
-use weft_desired::fixture::{desired, routed, task, task_id};
 use weft_proto::ServiceId;
 use weft_runtime::cgroup::Usage;
 use weft_runtime::fake::FakeRuntime;

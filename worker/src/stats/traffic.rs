@@ -161,7 +161,7 @@ fn sample(line: &str) -> Option<(&str, &str, &str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_desired::fixture::routed;
+    use crate::fixture::routed;
 
     /// Returns the errors of each step for a daemon that starts at second 100, given the start and
     /// the count of the router at each.

@@ -73,8 +73,7 @@ fn expand_mount(mount: &Mount, task: &Task, node: &NodeFacts) -> Mount {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_facts;
-    use weft_desired::fixture::task;
+    use crate::fixture::{node_facts, task};
     use weft_proto::object::TaskNaming;
     use weft_proto::spec::{TaskSpec, VolumeSource};
 

@@ -310,7 +310,7 @@ async fn prepare(runtime: &dyn Runtime, launch: TaskLaunch) -> Result<(), Runtim
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_desired::fixture::task_id;
+    use crate::fixture::task_id;
     use weft_runtime::TaskObservation;
     use weft_runtime::fake::{Call, FakeRuntime};
 

@@ -130,8 +130,7 @@ fn environment(task: &Task, node: &NodeFacts) -> BTreeMap<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_facts;
-    use weft_desired::fixture::task;
+    use crate::fixture::{node_facts, task};
     use weft_proto::spec::{Image, TaskSpec};
 
     #[test]

@@ -193,8 +193,7 @@ pub fn set_dns_options(resolv_conf: &mut String, task: &Task) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_facts;
-    use weft_desired::fixture::task;
+    use crate::fixture::{node_facts, task};
     use weft_proto::spec::Mount;
 
     fn with_mount(source: MountSource) -> Task {

@@ -1,5 +1,4 @@
 use super::*;
-use crate::fixture;
 use std::time::UNIX_EPOCH;
 use weft_proto::task_state::TASK_STATES;
 use weft_runtime::{Exit, ExitReason};
@@ -40,7 +39,7 @@ struct World {
 
 impl World {
     fn new(reported: TaskState, desired: DesiredState, seen: Option<TaskObservation>) -> Self {
-        let mut task = weft_desired::fixture::task(1);
+        let mut task = crate::fixture::task(1);
         task.status.state = reported;
         task.desired = desired;
         World {
@@ -119,7 +118,7 @@ fn every_report_is_a_valid_transition_for_an_agent() {
 
 fn replacement(reported: TaskState, seen: Option<TaskObservation>) -> (Vec<TaskState>, TaskStep) {
     let mut world = World::new(reported, DesiredState::Running, seen);
-    world.task.replaces = Some(weft_desired::fixture::task_id(2));
+    world.task.replaces = Some(crate::fixture::task_id(2));
     world.settle()
 }
 

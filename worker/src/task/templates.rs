@@ -105,8 +105,7 @@ fn expand_file(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::node_facts;
-    use weft_desired::fixture::task;
+    use crate::fixture::{node_facts, task};
     use weft_proto::SecretOrConfigId;
 
     fn record(n: u8, kind: SecretOrConfigKind, data: &str, template: bool) -> SecretOrConfigRecord {

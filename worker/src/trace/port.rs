@@ -182,8 +182,7 @@ fn location(desired: &Desired, me: NodeId, task: TaskId, to: SocketAddrV4) -> Op
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture;
-    use weft_desired::fixture::{node_id, task_id};
+    use crate::fixture::{node_id, task_id};
     use weft_proto::assignment::{Backend, PeerRecord, PublishedRecord};
     use weft_proto::object::TaskPort;
     use weft_proto::spec::HostPort;
@@ -191,11 +190,11 @@ mod tests {
     /// Returns the state of node 1, which has one of the two tasks behind the port; the other is on
     /// node 2.
     fn desired(encrypted: bool) -> Desired {
-        let mut own = weft_desired::fixture::task(1);
+        let mut own = crate::fixture::task(1);
         own.ingress_addr = Some([10, 255, 1, 10].into());
         own.spec.host_ports =
             vec![HostPort { protocol: Protocol::Udp, target: 53, published: 5353, address: None }];
-        let mut desired = weft_desired::fixture::desired(1, [own]);
+        let mut desired = crate::fixture::desired(1, [own]);
         for (node, number) in [(node_id(), 1), (NodeId::from_entropy(9), 2)] {
             let peer = PeerRecord {
                 encrypted,

@@ -146,8 +146,8 @@ async fn next_output(program: &mut dyn Program, errors: &mut Vec<u8>) -> Next {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fixture::task_id;
     use async_trait::async_trait;
-    use weft_desired::fixture::task_id;
 
     struct Retrying;
 

@@ -1,8 +1,8 @@
 use super::*;
+use crate::fixture::{desired, node_id, task};
 use crate::task::{DataGuard, Waiting};
 use std::fs;
 use tempfile::TempDir;
-use weft_desired::fixture::{desired, node_id, task};
 use weft_proto::TaskId;
 use weft_proto::object::{Content, DataCopy, DataEpoch, Task};
 use weft_proto::spec::{Image, Mount, MountSource, TaskSpec, VolumeSource};

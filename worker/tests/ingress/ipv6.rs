@@ -9,7 +9,7 @@ use weft_proto::ipv6::in_mesh;
 use weft_proto::spec::Protocol;
 
 use crate::traffic::{SHORT_TIMEOUT, TIMEOUT, ask, call, call_within, serve, to};
-use crate::world::{A, B, C, CLIENT6, TestTask, World, ip, run_tool};
+use crate::world::{A, B, C, CLIENT6, World, ip, run_tool};
 
 fn client() -> IpAddr {
     CLIENT6.parse().unwrap()

@@ -47,3 +47,33 @@ pub fn keep_digest(spec: &mut ServiceSpec, old: &ServiceSpec) {
     let task = TaskSpec { image: Some(image), ..TaskSpec::clone(&spec.task) };
     spec.task = task.into();
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_core::fixture::service;
+
+    fn with(reference: &str, digest: Option<char>) -> ServiceSpec {
+        let mut image = Image::of(reference.parse().unwrap());
+        let digit = |digit: char| format!("sha256:{}", digit.to_string().repeat(64));
+        image.digest = digest.map(|of| digit(of).parse().unwrap());
+        let mut spec = service(1, 1).spec;
+        spec.task = TaskSpec::of_image(image).into();
+        spec
+    }
+
+    #[test]
+    fn unreachable_registry_does_not_change_an_image() {
+        let old = with("app:1", Some('a'));
+        for (new, kept) in [
+            (with("app:1", None), Some('a')),
+            (with("app:1", Some('b')), Some('b')),
+            (with("app:2", None), None),
+        ] {
+            let reference = new.task.image.as_ref().unwrap().reference.clone();
+            let mut spec = new;
+            keep_digest(&mut spec, &old);
+            assert_eq!(spec, with(reference.as_str(), kept));
+        }
+    }
+}

@@ -3,7 +3,7 @@
 
 use crate::api::control_service::ControlService;
 use crate::registries::RegistryError;
-use weft_commands::image::digest::{keep_digest, unresolved};
+use weft_commands::image::digest::unresolved;
 use weft_commands::image::registry_login;
 use weft_core::admission;
 use weft_core::caller::Scope;
@@ -12,7 +12,7 @@ use weft_core::images::registry_logins;
 use weft_core::store::State;
 use weft_proto::login::{Login, LoginOwner, LoginScope};
 use weft_proto::object::Data;
-use weft_proto::spec::{Image, ImageRef, STACK_LABEL, ServiceSpec, TaskSpec, stack_of};
+use weft_proto::spec::{ImageRef, STACK_LABEL, stack_of};
 use weft_proto::wire;
 
 impl ControlService {
@@ -107,34 +107,4 @@ fn pushed_for_others(state: &State, scope: &Scope, reference: &ImageRef) -> Opti
             LoginScope::of_image(reference)
         ),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use weft_core::fixture::service;
-
-    fn with(reference: &str, digest: Option<char>) -> ServiceSpec {
-        let mut image = Image::of(reference.parse().unwrap());
-        let digit = |digit: char| format!("sha256:{}", digit.to_string().repeat(64));
-        image.digest = digest.map(|of| digit(of).parse().unwrap());
-        let mut spec = service(1, 1).spec;
-        spec.task = TaskSpec::of_image(image).into();
-        spec
-    }
-
-    #[test]
-    fn unreachable_registry_does_not_change_an_image() {
-        let old = with("app:1", Some('a'));
-        for (new, kept) in [
-            (with("app:1", None), Some('a')),
-            (with("app:1", Some('b')), Some('b')),
-            (with("app:2", None), None),
-        ] {
-            let reference = new.task.image.as_ref().unwrap().reference.clone();
-            let mut spec = new;
-            keep_digest(&mut spec, &old);
-            assert_eq!(spec, with(reference.as_str(), kept));
-        }
-    }
 }

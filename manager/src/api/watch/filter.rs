@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 use weft_commands::redact::object_to_api;
-use weft_core::caller::{Grant, Scope};
+use weft_core::caller::Scope;
 use weft_core::store::{Item, State, Step};
-use weft_proto::object::{ObjectKey, UserRole};
+use weft_proto::object::ObjectKey;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire::ObjectKind;
 use weft_proto::wire::watch_step::Kind as StepKind;
@@ -173,9 +173,10 @@ pub(in crate::api) fn kind_of(key: ObjectKey) -> ObjectKind {
 mod tests {
     use super::*;
     use std::sync::Arc;
+    use weft_core::caller::Grant;
     use weft_core::fixture;
     use weft_proto::UserId;
-    use weft_proto::object::{Object, Service};
+    use weft_proto::object::{Object, Service, UserRole};
     use weft_proto::spec::STACK_LABEL;
 
     fn filter(role: UserRole, stack: Option<&str>) -> WatchFilter {

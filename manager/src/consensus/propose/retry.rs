@@ -6,7 +6,7 @@ use std::time::Duration;
 use weft_core::store::{State, View};
 use weft_core::transaction::Decision;
 use weft_proto::CommandId;
-use weft_proto::command::{Change, Conflict, ConflictKind};
+use weft_proto::command::{Conflict, ConflictKind};
 
 /// Maximum attempts of one transaction. Each conflict means that another writer made progress;
 /// eight in a row mean that the object is written continuously.
@@ -157,6 +157,7 @@ mod tests {
     use super::*;
     use crate::consensus::propose::fake::FakeProposer;
     use weft_core::fixture::cluster;
+    use weft_proto::command::Change;
     use weft_proto::object::{Cluster, Object};
 
     fn fake() -> FakeProposer {

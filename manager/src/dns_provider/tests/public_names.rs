@@ -4,6 +4,7 @@ use super::*;
 use serde_json::json;
 use weft_core::public_dns::fixture::addresses;
 use weft_core::public_dns::provider::{Mark, Records, Update};
+use weft_proto::object::PublicName;
 
 fn update(numbers: &[u8], serial: u64, claims: bool) -> Update {
     let mark = Mark { owner: "us".to_owned(), serial };
