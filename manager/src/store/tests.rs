@@ -183,7 +183,7 @@ fn a_snapshot_holds_everything_a_replica_needs() {
     let restored = State::from_snapshot(start.to_snapshot());
     assert_eq!(restored.to_snapshot(), start.to_snapshot());
     assert_eq!(restored.tasks_of_node(node_id(1)).count(), 1);
-    let again = command(7, vec![]);
+    let again = command(1 << 64, vec![]);
     assert_eq!(apply(&restored, 2, &again).result, Ok(1), "remembers applied commands");
 }
 

@@ -173,14 +173,14 @@ impl Operator {
 
     /// Deploys a stack whose second service waits for the first.
     async fn deploy(&self, api: &ControlService) -> Result<(), Status> {
-        let mut services = ["shop_db", "shop_web"].map(|name| {
+        let mut services = ["shop-db", "shop-web"].map(|name| {
             let mut spec = self.spec(name, 1);
             spec.labels =
                 vec![wire::Label { key: STACK_LABEL.to_owned(), value: "shop".to_owned() }];
             wire::SubmittedService { spec: Some(spec), monitor_ms: Some(500), ..Default::default() }
         });
         services[1].after = vec![wire::StepDependency {
-            service: "shop_db".to_owned(),
+            service: "shop-db".to_owned(),
             waits: true,
             required: true,
         }];

@@ -81,7 +81,7 @@ async fn same_image_is_resolved_again_on_request() {
         ..wire::UpdateServiceRequest::default()
     };
     for (resolve_image, found) in [(false, ""), (true, digest.as_str())] {
-        let request = tonic::Request::new(request(resolve_image));
+        let request = super::rpc(request(resolve_image));
         let response = harness.control.update_service(request).await.unwrap();
         assert_eq!(digest_of(&response.into_inner().service.unwrap()), found);
     }
@@ -103,7 +103,7 @@ async fn a_moved_tag_is_found_without_changing_the_service() {
     for found in ["", &new] {
         *registries.0.lock() = found.parse().ok();
         let request = wire::ResolveServiceImageRequest { target: "svc1".to_owned(), spec: None };
-        let response = harness.control.resolve_service_image(tonic::Request::new(request)).await;
+        let response = harness.control.resolve_service_image(super::rpc(request)).await;
         assert_eq!(response.unwrap().into_inner().digest, found);
     }
     assert_eq!(harness.fake.store().view().revision(), revision);

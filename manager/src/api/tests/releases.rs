@@ -82,7 +82,7 @@ async fn the_audit_log_has_the_commands_and_the_steps() {
         [
             "root/release/1 created service svc1",
             "ada deployed release 2 of stack shop",
-            "root/release/2 changed service svc1: tasks",
+            "root/release/2 changed service svc1: from 0 to 1 replicas, tasks",
             "ada cancelled release 2 of stack shop",
             "ada rolled back stack shop to release 1"
         ]

@@ -130,7 +130,7 @@ impl Harness {
                     &found,
                     self.control.now(),
                 );
-                update.into_iter().for_each(|update| _ = self.fake.write(update.changes));
+                update.into_iter().for_each(|update| self.fake.write(update.changes));
             }
         }
     }

@@ -148,7 +148,9 @@ fn tasks_of_a_removed_node_are_orphaned_and_replaced() {
 /// Runs the cluster, and returns the lowest number of slots that had a serving task.
 fn fewest_serving(world: &mut World) -> usize {
     let mut fewest = usize::MAX;
-    while world.plan() || world.run_agents(|_| true) {
+    for _ in 0..60 {
+        world.sleep(1);
+        world.run(1);
         let running = world.live().into_iter().filter(|it| it.status.state == TaskState::Running);
         let slots = BTreeSet::from_iter(running.filter(Task::is_wanted).map(|it| it.slot));
         fewest = fewest.min(slots.len());
