@@ -173,7 +173,7 @@ data.bucket-restore = weed=$$(tests/scripts/fetch-conda.sh weed) && WEED=$$weed 
 data.life = $(EXAMPLES)/data life $(RANDOM_STEPS) $(ARGS)
 data.model = $(EXAMPLES)/data model $(RANDOM_STEPS) $(call option,services,SERVICES) $(ARGS)
 data.planners = $(CARGO) test --locked --no-default-features --lib -p weft-features -p weft-commands \
-	$(foreach crate,core commands,--config profile.test.package.weft-$(crate).opt-level=1) tests::seeds::no_record -- --ignored --nocapture
+	tests::seeds::no_record -- --ignored --nocapture
 data.postgres = $(EXAMPLES)/data postgres $(ARGS)
 data.postgres-move = MOVES=$(MOVES) SCALE=$(SCALE) $(BINARY) $(IGNORED) volume_trials::postgres_moves
 data.upgrade = old=$(OLD_WEFT) && $(EXAMPLES)/data upgrade --from "$$old" $(ARGS)

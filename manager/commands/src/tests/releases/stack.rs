@@ -8,6 +8,7 @@ use crate::release::requests::NewRelease;
 use crate::release::verdict::Observed;
 use crate::release::{commands, listing};
 use crate::tests::world::World;
+use crate::tests::world::invariants::is_up;
 use std::time::Duration;
 use weft_core::caller::Scope;
 use weft_core::fixture;
@@ -148,10 +149,12 @@ impl World {
         self.history().into_iter().find(|release| release.number == number).unwrap()
     }
 
-    /// Lists the running tasks, as in `web:v1 worker:v2`.
+    /// Lists the running tasks of nodes that are up, as in `web:v1 worker:v2`.
     pub(crate) fn running(&self) -> String {
         let view = self.view();
-        let running = view.tasks().filter(|task| task.status.state == TaskState::Running);
+        let running = view
+            .tasks()
+            .filter(|task| task.status.state == TaskState::Running && is_up(&view, task));
         let mut names: Vec<_> =
             running.map(|it| format!("{}:{}", it.service_name, it.spec.command[0])).collect();
         names.sort();
