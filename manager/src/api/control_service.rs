@@ -6,7 +6,6 @@ use crate::agents::logs::LogSource;
 use crate::agents::trace::ClusterTraces;
 use crate::api::image::registry_timeout::RegistryTimeouts;
 use crate::api::{ManagerLocks, Replica};
-
 use crate::blobs::Blobs;
 use crate::consensus::propose::Proposer;
 use crate::consensus::propose::retry::{

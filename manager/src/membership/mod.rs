@@ -1,4 +1,4 @@
-//! Knows who is in the cluster: its managers and their quorum, nodes that leave, and recovery.
+//! Serves the nodes that leave or become managers, and opens logs for a recovery.
 
 pub mod members;
 pub mod recovery;

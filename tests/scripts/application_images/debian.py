@@ -29,7 +29,12 @@ def with_dependencies(packages):
 def download(packages, present, work):
     """Downloads packages with those dependencies that the packages `present` do not have."""
     wanted = with_dependencies(packages + present) - (with_dependencies(present) if present else set())
-    apt_get("machine", "download", *wanted, cwd=work)
+    try:
+        apt_get("machine", "download", *wanted, cwd=work)
+    except SystemExit:
+        # Mirrors drop the versions that outdated lists name.
+        run("apt-get", "-qq", "update")
+        apt_get("machine", "download", *wanted, cwd=work)
 
 
 def from_suite(kind, suite, arguments, work):

@@ -2,7 +2,7 @@
 //! outside.
 //!
 //! [`dataplane`] is the entry point. Each of its rounds computes the networks that the
-//! [`Desired`](crate::desired::Desired) state requires ([`node_networks`], pure), and applies them:
+//! [`Desired`](weft_desired::Desired) state requires ([`node_networks`], pure), and applies them:
 //!
 //! - [`encryption`]: the WireGuard tunnel between nodes.
 //! - [`overlay`]: one namespace per network, with a bridge, a VXLAN device and anti-spoofing rules.

@@ -1,11 +1,10 @@
 //! Defines the errors of joining and renewing.
 
-use weft_core::allocator::AllocateError;
-
 use crate::error_kind::{Classify, ErrorKind};
 use ipnet::IpNet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
+use weft_core::allocator::AllocateError;
 use weft_pki::proof::ProofError;
 use weft_pki::{AuthorityError, IssueError, ParseTokenError};
 use weft_proto::defaults::CONTROL_PORT;

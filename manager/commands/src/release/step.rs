@@ -5,13 +5,11 @@ use crate::image::registry_login;
 use crate::image::registry_login::NewId;
 use crate::release::{members, verdict};
 use crate::service;
-use weft_core::admission;
 use weft_core::caller::Scope;
-
 use weft_core::images::registry_logins;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
-use weft_core::{orchestrator, store};
+use weft_core::{admission, orchestrator, store};
 use weft_deploy::plan::{ended_in_failure, is_paused, is_repeated, is_replaced};
 use weft_proto::command::{Change, Command};
 use weft_proto::object::{

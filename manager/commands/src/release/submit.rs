@@ -15,7 +15,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
-
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{

@@ -1,5 +1,5 @@
-//! Finds the nodes that route HTTP requests, and the secrets that routes need. Pure; [`acme`]
-//! orders their certificates.
+//! Finds the nodes that route HTTP requests, and the secrets that routes need. [`acme`]
+//! plans their certificates.
 //!
 //! Routes are service labels, parsed by the crate `weft-routes`. The dispatcher, connection
 //! draining and the API must agree on which nodes serve them.

@@ -1,4 +1,4 @@
-//! Decides what receivers of notifications are told, and in which words. Pure, except `sender`.
+//! Decides what receivers of notifications are told, and in which words.
 //!
 //! ```text
 //! problems ─► lasted long enough? ─► outbox, in the state ─► message ─► request or email

@@ -1,5 +1,4 @@
-//! Decides what is wrong with the cluster. Every view of problems reads this one list. Pure, except
-//! `judge`.
+//! Decides what is wrong with the cluster. Every view of problems reads this one list.
 //!
 //! ```text
 //! state, routers' reports ─► rules ─► timeline ─► status, console, top, doctor, metrics, notifications

@@ -1,4 +1,4 @@
-//! Decides about moves, standbys, backups and restores of volumes. Pure, except [`service`].
+//! Decides about moves, standbys, backups and restores of volumes.
 //!
 //! Each is a [`VolumeJob`](weft_proto::object::VolumeJob) in the state. Users and schedules start
 //! them, nodes do the copying and report on it, and the leader takes them from phase to phase:

@@ -1,8 +1,6 @@
 use super::*;
-use crate::fixture;
-
 use crate::fixture::*;
-use crate::orchestrator;
+use crate::{fixture, orchestrator};
 use weft_proto::Role;
 use weft_proto::object::Object;
 use weft_proto::task_state::DesiredState;
