@@ -147,13 +147,21 @@ pub(super) fn closure(state: &State, mut names: Names, candidates: &Names) -> Na
     }
 }
 
-/// Returns the volumes on a node that its tasks use together with `name`.
+/// Returns the volumes on a node that its tasks use together with `name`. They do not use outdated copies.
 pub(super) fn on_node(state: &State, name: &str, node: NodeId) -> Names {
     let copies = state.node(node).into_iter().flat_map(|node| &node.description.data.copies);
     let local = copies.filter_map(|(source, copy)| {
-        let has_files = !matches!(copy.content, Content::Shared | Content::Absent);
         let name = source.as_str();
-        (has_files && matches!(source, DataSource::Volume(_)) && is_volume_name(name))
+        let is_used = || match copy.content {
+            Content::Shared | Content::Absent => false,
+            Content::Empty => true,
+            Content::Data
+            | Content::Special
+            | Content::Missing
+            | Content::Emptied
+            | Content::Replaced => current_copies(state, name).iter().any(|it| it.node == node),
+        };
+        (matches!(source, DataSource::Volume(_)) && is_volume_name(name) && is_used())
             .then(|| name.to_owned())
     });
     closure(state, Names::from([name.to_owned()]), &local.collect())

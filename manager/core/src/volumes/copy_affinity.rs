@@ -132,14 +132,18 @@ impl<'a> Question<'a> {
         }
     }
 
-    /// Finds the copy that another service has begun in place of an empty one that was chosen for both.
+    /// Finds the copy that has taken the place of an empty one that was chosen: another service has begun
+    /// it after a choice for both, or it was chosen or restored later.
     fn successor(&self, chosen: &Copy<'_>) -> Option<&'a Copy<'a>> {
         let others =
             || chosen.replicas.iter().filter(|(it, _)| it.service != self.task.service_name);
         let follows = |copy: &&Copy<'_>| {
             (copy.had_data() || self.may_be_written(copy))
                 && self.allows(copy.node)
-                && others().any(|(other, epoch)| copy.replicas.get(other) > Some(epoch))
+                && (others().any(|(other, epoch)| copy.replicas.get(other) > Some(epoch))
+                    || copy.choice > chosen.choice
+                        && !self.is_siblings(copy)
+                        && !self.copies.is_outdated(copy))
         };
         self.copies.all.iter().find(follows)
     }

@@ -139,6 +139,14 @@ fn sharers_keep_one_copy_through_choices_and_moves() {
     }
 }
 
+/// These have moved an outdated copy with its group, or kept an empty copy after a later restore.
+#[test]
+fn a_later_copy_wins_after_the_choice_of_an_empty_one() {
+    for seed in [515, 583] {
+        assert_eq!(live(&mut User::new(seed)), Ok(()), "seed {seed}");
+    }
+}
+
 /// `SEEDS=FROM..TO` chooses others.
 #[test]
 #[ignore = "100,000 steps: make data TRIAL=planners"]
