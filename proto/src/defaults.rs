@@ -13,12 +13,6 @@ use std::time::Duration;
 /// Directory below the state directory in which a manager keeps images.
 pub const IMAGE_DIR: &str = "images";
 
-/// A replica that has exited this often within [`CRASH_LOOP_WINDOW`] is in a crash loop. Its service
-/// would otherwise look healthy between the restarts.
-pub const CRASH_LOOP_EXITS: usize = 3;
-/// How long an exit counts towards a crash loop.
-pub const CRASH_LOOP_WINDOW: Duration = Duration::from_secs(5 * 60);
-
 /// Control port, the same as Swarm mode's: firewall rules for it can stay.
 pub const CONTROL_PORT: u16 = 2377;
 /// Docker's usual TCP port for its API over TLS.

@@ -5,7 +5,7 @@
 
 use crate::load::{Client, Operation};
 use crate::peers::socket::connect;
-use crate::peers::{CONCURRENCY, Group, TIMEOUT};
+use crate::peers::{Group, TIMEOUT};
 use anyhow::{Context, bail, ensure};
 use futures::{StreamExt, TryStreamExt};
 use std::fs;
@@ -172,6 +172,14 @@ impl Etcd {
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;
         }
     }
+}
+
+impl Group for Etcd {
+    type Client = EtcdClient;
+
+    fn size(&self) -> usize {
+        self.members.len()
+    }
 
     async fn client(&self, member: usize, number: usize) -> anyhow::Result<EtcdClient> {
         let channel = connect(&self.dir(member)?.join(SOCKET)).await?;
@@ -184,29 +192,6 @@ impl Etcd {
         // Creates the key before reads are measured.
         client.call(Operation::Write).await?;
         Ok(client)
-    }
-}
-
-impl Group for Etcd {
-    type Client = EtcdClient;
-
-    async fn clients(&self, count: usize) -> anyhow::Result<Vec<EtcdClient>> {
-        let first = self.leader().await?;
-        let members = self.members.len();
-        let created = (0..count).map(|number| self.client((first + number) % members, number));
-        futures::stream::iter(created).buffered(CONCURRENCY).try_collect().await
-    }
-
-    async fn survivors(&self, dead: usize, each: usize) -> anyhow::Result<Vec<EtcdClient>> {
-        let alive: Vec<usize> = (0..self.members.len()).filter(|m| *m != dead).collect();
-        let created = alive
-            .iter()
-            .copied()
-            .cycle()
-            .take(alive.len() * each)
-            .enumerate()
-            .map(|(number, member)| self.client(member, number));
-        futures::stream::iter(created).buffered(CONCURRENCY).try_collect().await
     }
 
     async fn leader(&self) -> anyhow::Result<usize> {

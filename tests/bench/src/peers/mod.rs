@@ -19,6 +19,7 @@ pub(crate) use swarm_service::{SERVICE_NAME, SwarmService, SwarmTask};
 pub(crate) use weft::{Weft, object_size};
 
 use crate::load::Client;
+use futures::{StreamExt, TryStreamExt};
 use std::future::Future;
 
 /// Timeout of everything that is not measured.
@@ -32,19 +33,26 @@ pub(crate) trait Group {
     /// Client type.
     type Client: Client;
 
+    /// Number of members.
+    fn size(&self) -> usize;
+
+    /// Connects a client to a member, and creates its object.
+    async fn client(&self, member: usize, number: usize) -> anyhow::Result<Self::Client>;
+
     /// Creates clients, each with its own connection and object, spread over all members; the first
     /// one is connected to the leader.
-    fn clients(
-        &self,
-        count: usize,
-    ) -> impl Future<Output = anyhow::Result<Vec<Self::Client>>> + Send;
+    async fn clients(&self, count: usize) -> anyhow::Result<Vec<Self::Client>> {
+        let first = self.leader().await?;
+        let created = (0..count).map(|number| self.client((first + number) % self.size(), number));
+        futures::stream::iter(created).buffered(CONCURRENCY).try_collect().await
+    }
 
     /// Creates `each` clients of every member but this one, like [`Group::clients`].
-    fn survivors(
-        &self,
-        dead: usize,
-        each: usize,
-    ) -> impl Future<Output = anyhow::Result<Vec<Self::Client>>> + Send;
+    async fn survivors(&self, dead: usize, each: usize) -> anyhow::Result<Vec<Self::Client>> {
+        let alive = (0..each).flat_map(|_| 0..self.size()).filter(|member| *member != dead);
+        let created = alive.enumerate().map(|(number, member)| self.client(member, number));
+        futures::stream::iter(created).buffered(CONCURRENCY).try_collect().await
+    }
 
     /// Index of the leader.
     fn leader(&self) -> impl Future<Output = anyhow::Result<usize>> + Send;

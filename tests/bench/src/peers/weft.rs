@@ -2,9 +2,8 @@
 
 use crate::load::{Client, Operation};
 use crate::peers::socket::connect;
-use crate::peers::{CONCURRENCY, Group, TIMEOUT};
+use crate::peers::{Group, TIMEOUT};
 use anyhow::Context;
-use futures::{StreamExt, TryStreamExt};
 use nix::sys::signal::Signal;
 use prost::Message;
 use serde_json::Value;
@@ -90,16 +89,6 @@ impl Weft {
         }
     }
 
-    async fn client(&self, member: usize, number: usize) -> anyhow::Result<WeftClient> {
-        let mut client = WeftClient {
-            control: self.control(member).await?,
-            target: String::new(),
-            spec: spec(number),
-        };
-        client.adopt().await?;
-        Ok(client)
-    }
-
     /// Waits until a member serves a linearizable read. Restarts the daemon if it exits: a killed
     /// process may hold its directory and socket until its last thread has exited.
     async fn wait_until_readable(&self, member: usize) -> anyhow::Result<()> {
@@ -155,23 +144,18 @@ fn spec(number: usize) -> wire::ServiceSpec {
 impl Group for Weft {
     type Client = WeftClient;
 
-    async fn clients(&self, count: usize) -> anyhow::Result<Vec<WeftClient>> {
-        let first = self.leader().await?;
-        let members = self.managers.len();
-        let created = (0..count).map(|number| self.client((first + number) % members, number));
-        futures::stream::iter(created).buffered(CONCURRENCY).try_collect().await
+    fn size(&self) -> usize {
+        self.managers.len()
     }
 
-    async fn survivors(&self, dead: usize, each: usize) -> anyhow::Result<Vec<WeftClient>> {
-        let alive: Vec<usize> = (0..self.managers.len()).filter(|m| *m != dead).collect();
-        let created = alive
-            .iter()
-            .copied()
-            .cycle()
-            .take(alive.len() * each)
-            .enumerate()
-            .map(|(number, member)| self.client(member, number));
-        futures::stream::iter(created).buffered(CONCURRENCY).try_collect().await
+    async fn client(&self, member: usize, number: usize) -> anyhow::Result<WeftClient> {
+        let mut client = WeftClient {
+            control: self.control(member).await?,
+            target: String::new(),
+            spec: spec(number),
+        };
+        client.adopt().await?;
+        Ok(client)
     }
 
     async fn leader(&self) -> anyhow::Result<usize> {

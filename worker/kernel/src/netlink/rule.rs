@@ -52,16 +52,6 @@ impl Netlink {
         self.with_operation(|| Operation::AddRule { rule: Box::new(*rule) }, response)
     }
 
-    /// Deletes a rule. Idempotent.
-    ///
-    /// # Errors
-    /// Fails if the kernel rejects the request.
-    pub async fn delete_rule(&self, rule: &Rule) -> Result<(), NetlinkError> {
-        let response = self.handle.rule().del(write(rule)).execute().await;
-        let response = ignore_errnos(response, &[Errno::ENOENT]);
-        self.with_operation(|| Operation::DeleteRule { rule: Box::new(*rule) }, response)
-    }
-
     /// Lists our rules of both families.
     ///
     /// # Errors

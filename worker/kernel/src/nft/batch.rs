@@ -55,11 +55,6 @@ impl Batch {
         self.add_table(table).delete_table(table)
     }
 
-    /// [`Step::FlushTable`]
-    pub fn flush_table(&mut self, table: &Table) -> &mut Self {
-        self.push(Step::FlushTable(table.clone()))
-    }
-
     /// [`Step::AddChain`]
     pub fn add_chain(&mut self, table: &Table, chain: Chain) -> &mut Self {
         self.push(Step::AddChain(table.clone(), chain))
@@ -68,11 +63,6 @@ impl Batch {
     /// [`Step::DeleteChain`]
     pub fn delete_chain(&mut self, table: &Table, chain: &str) -> &mut Self {
         self.push(Step::DeleteChain(table.clone(), chain.to_owned()))
-    }
-
-    /// [`Step::FlushChain`]
-    pub fn flush_chain(&mut self, table: &Table, chain: &str) -> &mut Self {
-        self.push(Step::FlushChain(table.clone(), chain.to_owned()))
     }
 
     /// Appends a [`Step::AddRule`] without a comment.
@@ -93,16 +83,6 @@ impl Batch {
     /// [`Step::AddSet`], also for maps.
     pub fn add_set(&mut self, table: &Table, set: &Set) -> &mut Self {
         self.push(Step::AddSet(table.clone(), set.clone()))
-    }
-
-    /// [`Step::DeleteSet`]
-    pub fn delete_set(&mut self, table: &Table, set: &str) -> &mut Self {
-        self.push(Step::DeleteSet(table.clone(), set.to_owned()))
-    }
-
-    /// [`Step::FlushSet`]
-    pub fn flush_set(&mut self, table: &Table, set: &str) -> &mut Self {
-        self.push(Step::FlushSet(table.clone(), set.to_owned()))
     }
 
     /// [`Step::AddElements`]; no step if there are none.

@@ -25,10 +25,8 @@ pub(super) const GET_CHAIN: u16 = 4;
 const DELETE_CHAIN: u16 = 5;
 const NEW_RULE: u16 = 6;
 pub(super) const GET_RULE: u16 = 7;
-const DELETE_RULE: u16 = 8;
 const NEW_SET: u16 = 9;
 pub(super) const GET_SET: u16 = 10;
-const DELETE_SET: u16 = 11;
 const NEW_ELEMENTS: u16 = 12;
 pub(super) const GET_ELEMENTS: u16 = 13;
 const DELETE_ELEMENTS: u16 = 14;
@@ -143,15 +141,11 @@ impl Encoder {
         match step {
             Step::AddTable(table) => self.message(NEW_TABLE, wire::CREATE, table, |_| {}),
             Step::DeleteTable(table) => self.message(DELETE_TABLE, 0, table, |_| {}),
-            Step::FlushTable(table) => self.message(DELETE_RULE, 0, table, |_| {}),
             Step::AddChain(table, chain) => {
                 self.message(NEW_CHAIN, wire::CREATE, table, |wire| add_chain(wire, chain));
             }
             Step::DeleteChain(table, chain) => {
                 self.message(DELETE_CHAIN, 0, table, |wire| wire.text(3, chain));
-            }
-            Step::FlushChain(table, chain) => {
-                self.message(DELETE_RULE, 0, table, |wire| wire.text(2, chain));
             }
             Step::AddRule { table, chain, exprs, comment } => {
                 self.add_rule(table, chain, exprs, comment.as_deref());
@@ -160,12 +154,6 @@ impl Encoder {
                 self.set_id += 1;
                 let (id, dynamic) = (self.set_id, matches!(step, Step::AddDynamicSet(..)));
                 self.message(NEW_SET, wire::CREATE, table, |wire| add_set(wire, set, id, dynamic));
-            }
-            Step::DeleteSet(table, set) => {
-                self.message(DELETE_SET, 0, table, |wire| wire.text(2, set));
-            }
-            Step::FlushSet(table, set) => {
-                self.message(DELETE_ELEMENTS, 0, table, |wire| wire.text(2, set));
             }
             Step::AddElements(table, set, elements) => {
                 self.elements(NEW_ELEMENTS, wire::CREATE, table, set, None, elements);

@@ -11,14 +11,10 @@ pub enum Step {
     AddTable(Table),
     /// Removes a table and its contents. Fails if it does not exist.
     DeleteTable(Table),
-    /// Removes all rules of all chains of a table; chains, sets and elements stay.
-    FlushTable(Table),
     /// Creates a chain if it does not exist. Updates the policy of an existing base chain.
     AddChain(Table, Chain),
     /// Removes a chain. Fails if it is not empty, is a jump target, or does not exist.
     DeleteChain(Table, String),
-    /// Removes all rules of a chain.
-    FlushChain(Table, String),
     /// Appends a rule to a chain.
     AddRule {
         /// Table of the chain.
@@ -34,10 +30,6 @@ pub enum Step {
     AddSet(Table, Set),
     /// Creates a set that rules add elements to, if it does not exist. It holds up to 65,535.
     AddDynamicSet(Table, Set),
-    /// Removes a set or map. Fails if a rule uses it or it does not exist.
-    DeleteSet(Table, String),
-    /// Removes all elements of a set or map.
-    FlushSet(Table, String),
     /// Adds elements. Fails if a key already exists with a different value.
     AddElements(Table, String, Vec<Element>),
     /// Removes elements by key. Fails if one does not exist.
@@ -50,17 +42,13 @@ impl fmt::Display for Step {
         match self {
             Self::AddTable(table) => write!(f, "add table {table}"),
             Self::DeleteTable(table) => write!(f, "delete table {table}"),
-            Self::FlushTable(table) => write!(f, "flush table {table}"),
             Self::AddChain(table, chain) => write!(f, "add chain {table} {}", chain.name),
             Self::DeleteChain(table, chain) => write!(f, "delete chain {table} {chain}"),
-            Self::FlushChain(table, chain) => write!(f, "flush chain {table} {chain}"),
             Self::AddRule { table, chain, .. } => write!(f, "add rule {table} {chain}"),
             Self::AddSet(table, set) | Self::AddDynamicSet(table, set) => {
                 let kind = if set.value.is_some() { "map" } else { "set" };
                 write!(f, "add {kind} {table} {}", set.name)
             }
-            Self::DeleteSet(table, set) => write!(f, "delete set {table} {set}"),
-            Self::FlushSet(table, set) => write!(f, "flush set {table} {set}"),
             Self::AddElements(table, set, elements) => {
                 write!(f, "add {} elements to {table} {set}", elements.len())
             }

@@ -61,7 +61,7 @@ fn elements_of_the_widest_kind_fit_their_messages() {
 #[test]
 fn an_oversized_attribute_is_rejected_with_its_step() {
     let mut batch = Batch::new();
-    batch.add_table(&table()).flush_set(&table(), &"x".repeat(70_000));
+    batch.add_table(&table()).delete_chain(&table(), &"x".repeat(70_000));
     let error = encode(&batch, 1).unwrap_err();
     assert!(matches!(error, NftError::Impossible { step: 1, .. }), "{error:?}");
 }

@@ -22,7 +22,7 @@ fn refused_step_is_named_and_the_whole_batch_changes_nothing() {
         .add_elements(&table, "be", nat_rulesets::slots(v4("10.5.0.100"), &[v4("10.5.0.2")]))
         .add_chain(&table, Chain::regular("extra"))
         .add_rule(&table, "nowhere", [Expr::accept()])
-        .flush_chain(&table, "out");
+        .delete_chain(&table, "extra");
     let error = net.commit(&batch).unwrap_err();
     let NftError::Refused { step, object, source } = &error else { panic!("{error:?}") };
     assert_eq!((*step, object.as_str(), *source), (2, "add rule ip w nowhere", Errno::ENOENT));
@@ -144,10 +144,6 @@ fn tables_chains_sets_and_typed_elements_are_observed() {
     batch.add_elements(&table, "src4", [element.clone()]);
     nft.commit(&batch).unwrap();
     assert_eq!(nft.elements(&table, &set).unwrap(), [element]);
-    let mut batch = Batch::new();
-    batch.flush_set(&table, "src4");
-    nft.commit(&batch).unwrap();
-    assert_eq!(nft.elements(&table, &set).unwrap(), []);
 }
 
 #[test]
@@ -159,27 +155,10 @@ fn listing_a_missing_object_reports_it() {
 }
 
 #[test]
-fn flushes_and_deletions_leave_what_they_should() {
+fn removing_a_table_is_idempotent() {
     let net = Net::new();
     let table = nat_rulesets::mesh_table();
     net.commit(&nat_rulesets::mesh()).unwrap();
-    let mut batch = Batch::new();
-    batch.flush_table(&table).delete_chain(&table, "dn").delete_set(&table, "p4").add_rule(
-        &table,
-        "post",
-        [Expr::Redirect(Some(80))],
-    );
-    // `redirect` is invalid at postrouting: nothing may have changed.
-    let error = net.commit(&batch).unwrap_err();
-    assert!(matches!(error, NftError::Refused { step: 3, .. }), "{error:?}");
-    batch = Batch::new();
-    batch.flush_table(&table).delete_chain(&table, "dn").delete_set(&table, "p4");
-    net.commit(&batch).unwrap();
-    let listing = net.listing();
-    assert!(listing.contains("map p6") && listing.contains("chain post"), "{listing}");
-    for gone in ["p4", "dn", "masquerade"] {
-        assert!(!listing.contains(gone), "{gone} is left in\n{listing}");
-    }
     for _ in 0..2 {
         let mut batch = Batch::new();
         batch.ensure_no_table(&table);
