@@ -197,7 +197,7 @@ fn copy_on<'a>(state: &'a State, node: Option<NodeId>, name: &str) -> Option<&'a
 
 /// Gives the new copies epochs above all others. Their node records these as it installs them.
 pub(super) fn switch(state: &State, job: &mut VolumeJob, now: Timestamp) {
-    let (kind, from) = (job.kind, job.from);
+    let (kind, from, to) = (job.kind, job.from, job.to);
     let applied = job.names().filter_map(|name| Some(copy_on(state, job.to, name)?.choice));
     job.choice = applied.fold(state.revision(), u64::max).saturating_add(1);
     job.phase = JobPhase::Switching;
@@ -210,7 +210,19 @@ pub(super) fn switch(state: &State, job: &mut VolumeJob, now: Timestamp) {
         });
         let (replaced, others): (Vec<_>, Vec<_>) =
             copies.into_iter().partition(|copy| kind != JobKind::Move || Some(copy.node) == from);
-        let newcomers = replicated.map(Task::replica).filter(|_| others.is_empty());
+        // Those that mount it no longer must not come back to an older copy. A move overwrites only the
+        // record on its new node.
+        let nodes = state.nodes().filter(|node| kind != JobKind::Move || Some(node.id) == to);
+        let former = nodes
+            .filter_map(|node| copy_on(state, Some(node.id), &volume.name))
+            .flat_map(|copy| copy.replicas.keys().cloned());
+        let lost = volumes::awaited(state, &DataSource::Volume(volume.name.clone()));
+        let waits =
+            |one: &_| kind == JobKind::Move && lost.iter().any(|it| it.replicas.contains_key(one));
+        let newcomers = replicated
+            .map(Task::replica)
+            .chain(former)
+            .filter(|one| others.is_empty() && !waits(one));
         let replicas = replaced.into_iter().flat_map(|copy| copy.replicas).chain(newcomers);
         volume.replicas =
             replicas.map(|one| (one.clone(), chosen_epoch(state, &one, now))).collect();

@@ -7,10 +7,12 @@ use crate::volume_jobs::start::{check_plain, check_writable, has_standby};
 use crate::volume_jobs::{
     History, JobError, Planner, backup_selection, group, has_history, relocate,
 };
+use crate::volumes::awaited;
 use weft_proto::NodeId;
 use weft_proto::object::{
     BackupRepository, JobKind, JobPhase, JobVolume, SpareCopy, SpareRole, VolumeJob,
 };
+use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;
 
 /// What a user wants to bring back, and where.
@@ -178,7 +180,8 @@ pub fn promote(planner: Planner<'_>, name: &str, force: bool) -> Result<VolumeJo
     let Some((_, node)) = newest else {
         refuse!("volume {name} has no standby: the label weft.standby sets one up");
     };
-    if group::readable(state, name, group::only_copy(state, name)?).is_ok() {
+    let is_lost = !awaited(state, &DataSource::Volume(name.to_owned())).is_empty();
+    if group::readable(state, name, group::only_copy(state, name)?).is_ok() && !is_lost {
         return relocate(planner, name, None, Some(node.id));
     }
     let spares = node.description.data.spares.iter().map(|spare| spare.volume.clone());

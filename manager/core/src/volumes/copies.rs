@@ -81,16 +81,23 @@ impl<'a> Copies<'a> {
                 *known = (*known).max(*epoch);
             }
         }
+        // A copy that its replicas have left says nothing of where their data is.
+        let current = || {
+            all.iter().filter(|copy| {
+                copy.replicas.is_empty()
+                    || copy.replicas.iter().any(|(one, epoch)| newest.get(one) <= Some(epoch))
+            })
+        };
         let unreplaced = |lost: &LostCopy| {
             // An old choice of an empty copy says nothing of what was written since, on a node that has
             // yet to report to a restored cluster. A new choice removes the record.
-            if lost.was_empty && !all.iter().any(Copy::had_data) {
+            if lost.was_empty && !current().any(Copy::had_data) {
                 return Some(lost.clone());
             }
             let mut open = lost.clone();
             // The machine may have joined again, with the same epoch.
             open.replicas.retain(|one, epoch| {
-                !all.iter().any(|copy| copy.had_data() && copy.replicas.get(one) >= Some(&*epoch))
+                !current().any(|copy| copy.had_data() && copy.replicas.get(one) >= Some(&*epoch))
             });
             // The record of a restored state is about the volume. Its readers may have left no trace on it.
             if lost.hostname.is_empty() {
@@ -98,7 +105,7 @@ impl<'a> Copies<'a> {
                 let found: Vec<&Replica> = lost.replicas.keys().filter(found).collect();
                 open.replicas.retain(|one, _| found.iter().all(|it| it.service == one.service));
             }
-            let is_unused = lost.replicas.is_empty() && !all.iter().any(Copy::has_data);
+            let is_unused = lost.replicas.is_empty() && !current().any(Copy::has_data);
             (is_unused || !open.replicas.is_empty()).then_some(open)
         };
         let lost = state.lost_copies().iter().filter(|lost| lost.source == *source);

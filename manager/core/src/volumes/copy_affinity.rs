@@ -132,18 +132,22 @@ impl<'a> Question<'a> {
         }
     }
 
-    /// Finds the copy that has taken the place of an empty one that was chosen: another service has begun
-    /// it after a choice for both, or it was chosen or restored later.
+    /// Finds the copy that another service has begun after an empty one was chosen.
     fn successor(&self, chosen: &Copy<'_>) -> Option<&'a Copy<'a>> {
-        let others =
-            || chosen.replicas.iter().filter(|(it, _)| it.service != self.task.service_name);
         let follows = |copy: &&Copy<'_>| {
+            let is_later = |(other, epoch): (&Replica, &DataEpoch)| match chosen.replicas.get(other)
+            {
+                _ if other.service == self.task.service_name => false,
+                Some(at) => epoch > at,
+                None => {
+                    chosen.replicas.values().all(|at| epoch > at)
+                        && !self.is_outdated(copy)
+                        && !self.is_siblings(copy)
+                }
+            };
             (copy.had_data() || self.may_be_written(copy))
                 && self.allows(copy.node)
-                && (others().any(|(other, epoch)| copy.replicas.get(other) > Some(epoch))
-                    || copy.choice > chosen.choice
-                        && !self.is_siblings(copy)
-                        && !self.copies.is_outdated(copy))
+                && copy.replicas.iter().any(is_later)
         };
         self.copies.all.iter().find(follows)
     }

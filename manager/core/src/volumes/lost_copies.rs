@@ -61,8 +61,7 @@ fn expected(state: &State, name: &str, lost: &[LostCopy]) -> Option<LostCopy> {
         lost.iter().any(|it| it.source == source && it.replicas.contains_key(replica))
     };
     let current = current_copies(state, name).into_iter().flat_map(|copy| copy.replicas);
-    let replicas: BTreeMap<_, _> =
-        current.filter(|it| exists(state, it) && !is_lost(it)).map(least).collect();
+    let replicas: BTreeMap<_, _> = current.filter(|it| !is_lost(it)).map(least).collect();
     let source = source.clone();
     (!replicas.is_empty()).then(|| LostCopy {
         source,

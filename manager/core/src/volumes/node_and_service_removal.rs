@@ -81,7 +81,8 @@ pub fn without_node(state: &State, node: NodeId) -> Loss {
         if missed {
             loss.missed.push(name.clone());
         }
-        if missed || volume.copies.len() == 1 && volume.slot.is_none() {
+        let is_last = volume.copies.len() == 1 || with_data.iter().any(|it| it.as_str() == name);
+        if missed || is_last && volume.slot.is_none() {
             loss.lost.push(name.clone());
         }
     }

@@ -161,10 +161,21 @@ impl<'a> VolumeTable<'a> {
             }
             epochs
         });
-        let first = DataEpoch::default().next();
+        // Replicas for which an empty copy was chosen must see that this one's data is later.
+        let mut first = DataEpoch::default().next();
+        for (source, _) in self.sources(task) {
+            let mut empty = self.copies(&source).all;
+            empty.retain(|it| {
+                it.is_chosen() && !it.had_data() && !it.replicas.contains_key(&task.replica())
+            });
+            first = empty
+                .iter()
+                .flat_map(|it| it.replicas.values())
+                .fold(first, |first, at| first.max(at.next()));
+        }
         Some(match epochs.get(&task.replica()) {
             Some((newest, nodes)) if nodes.iter().eq(&task.node) => first.max(*newest),
-            Some((newest, _)) => newest.next(),
+            Some((newest, _)) => first.max(newest.next()),
             None => first,
         })
     }

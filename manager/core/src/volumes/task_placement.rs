@@ -155,7 +155,7 @@ impl VolumeTable<'_> {
     }
 
     /// Lists the sources whose data is local to a node.
-    fn sources(&self, task: &Task) -> Vec<(DataSource, Kind)> {
+    pub(super) fn sources(&self, task: &Task) -> Vec<(DataSource, Kind)> {
         let mounted = task.data_mounts(None).into_iter().filter_map(|mount| match mount.volume {
             Some(volume) => is_kept(self.state, mount.source.as_str(), volume)
                 .then_some((mount.source, Kind::Volume)),

@@ -205,6 +205,10 @@ impl User {
     }
 
     fn rotate_root(&mut self) {
+        // A restored state may be in the middle of one.
+        if self.world.view().cluster().unwrap().rotation.is_some() {
+            return;
+        }
         let new = self.world.begin_root_rotation();
         for _ in 0..2 {
             self.world.view().nodes().for_each(|node| self.world.renew_certificate(node.id));

@@ -108,7 +108,8 @@ impl User {
             });
             if let (Some((node, records)), None) = (left.next(), left.next())
                 && way == "--state-only"
-                && current_copies(&before, name).iter().any(|copy| copy.node == node)
+                && (given_up.contains(&name)
+                    || current_copies(&before, name).iter().any(|copy| copy.node == node))
             {
                 self.promises.accept(name, records.clone());
             }
