@@ -11,11 +11,17 @@ use std::fs::{DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::sync::MutexGuard;
 use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
 use weft_proto::object::{Content, DataEpoch, DataId, Replica, SpareCopy, SpareRole};
 use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;
 use weft_runtime::VolumeStorage;
+
+/// How long a job waits for the container engine. After a restart, it resumes before that is connected.
+const ENGINE_WAIT: Duration = Duration::from_secs(30);
 
 /// A volume that exists for a moment, to learn where the engine keeps volumes.
 const PROBE: &str = "weft-probe";
@@ -104,11 +110,27 @@ pub(crate) struct Located {
 impl NodeData {
     /// Finds a volume whose data is intact.
     pub(crate) async fn locate(&self, name: &str) -> Result<Located, String> {
-        let inventory = &mut *self.inventory.lock().await;
+        let inventory = &mut *self.lock_for_job(name).await;
         let (located, content) = self.look_at(inventory, name).await?;
         match (located, content) {
             (Some(located), Content::Data | Content::Empty) => Ok(located),
             _ => Err(format!("volume {name} is {}", content.name())),
+        }
+    }
+
+    /// Locks the inventory once a volume can be inspected, or the time for that is up.
+    pub(super) async fn lock_for_job(&self, name: &str) -> MutexGuard<'_, Inventory> {
+        let deadline = Instant::now() + ENGINE_WAIT;
+        loop {
+            let mut inventory = self.inventory.lock().await;
+            if inventory.survey.is_complete()
+                || self.look_at(&mut inventory, name).await.is_ok()
+                || Instant::now() >= deadline
+            {
+                return inventory;
+            }
+            drop(inventory);
+            sleep(Duration::from_millis(250)).await;
         }
     }
 

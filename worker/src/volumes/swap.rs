@@ -124,7 +124,7 @@ impl NodeData {
         choice: DataChoice,
         now: Timestamp,
     ) -> Result<bool, String> {
-        let inventory = &mut *self.inventory.lock().await;
+        let inventory = &mut *self.lock_for_job(name).await;
         self.check_not_deleting(name)?;
         let (present, content) = self.look_at(inventory, name).await?;
         if self.is_busy(inventory, name) {
@@ -157,7 +157,7 @@ impl NodeData {
         role: Option<Role>,
         now: Timestamp,
     ) -> Result<bool, String> {
-        let inventory = &mut *self.inventory.lock().await;
+        let inventory = &mut *self.lock_for_job(name).await;
         let (present, content) = self.look_at(inventory, name).await?;
         let place = (self.node, self.hostname.as_str());
         let desired = self.desired.borrow().clone();

@@ -255,7 +255,8 @@ fn next_steps(volumes: &[String]) -> String {
         ),
     };
     format!(
-        "{restoring}\nA volume that had data but has no backup waits in \"weft volume jobs\" until you \
+        "{restoring}\nVolumes that are newer than this backup of the state are not restored, even if the \
+         target has their backups: restic can read those.\nA volume that had data but has no backup waits in \"weft volume jobs\" until you \
          run \"weft volume cancel VOLUME\".\nAll former nodes were removed, and must join again: \"weft cluster join-token \
          worker\" prints the command.\nAll backup targets are paused. Once the old \
          cluster is gone for good, run \"weft backup target update NAME --resume\"."

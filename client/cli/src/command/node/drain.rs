@@ -92,6 +92,7 @@ pub(super) async fn run(
         return drain(context, client, args).await;
     }
     let mut runner = JobRunner::new(context, client)?;
+    runner.interrupt.include_termination()?;
     move_volumes::run(context, client, &mut runner, &args.targets).await?;
     let note = "the volumes have moved; \"weft node ls\" shows whether the nodes are drained";
     runner.interrupt.during(note, drain(context, client, args)).await

@@ -70,7 +70,17 @@ fn containers_keep_their_volumes_through_moves_pauses_and_a_drain() -> anyhow::R
     manager.check(2)?;
     assert_eq!(worker.docker.run(&["ps", "-q"])?.trim(), "");
     wait_for_spare(&cluster, "named", "retired", worker.node, 0)?;
-    run(&cluster, "volume move named n2")?;
+    // The source's daemon restarts, and takes the job up before it has reached its engine.
+    worker.node.stop_daemon()?;
+    run(&cluster, "volume move named n2 --detach")?;
+    manager.node.stop_daemon()?;
+    let paused = manager.docker.pause()?;
+    for Machine { node, docker, .. } in [&manager, &worker] {
+        node.start_daemon_with(&["--container-engine", &docker.socket().display().to_string()])?;
+        node.wait_ready(cluster.timeout())?;
+    }
+    std::thread::sleep(std::time::Duration::from_secs(5));
+    drop(paused);
     worker.check(3)?;
 
     // One failed health check would replace the task, which would record another start.
