@@ -1,6 +1,7 @@
 //! Connects to the server that a request's URL names.
 
 use crate::connection::send;
+use crate::happy_eyeballs;
 use crate::proxy::{self, Environment};
 use anyhow::Context;
 use http::header::HOST;
@@ -8,7 +9,6 @@ use http::uri::Authority;
 use http::{HeaderValue, Request, Response, Uri};
 use hyper::body::Incoming;
 use std::sync::Arc;
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -71,7 +71,7 @@ impl HttpsClient {
 pub async fn send_without_tls(mut request: Request<Vec<u8>>) -> anyhow::Result<Response<Incoming>> {
     let server = move_host_to_header(&mut request)?;
     let stream =
-        TcpStream::connect((proxy::host(&server), server.port_u16().unwrap_or(80))).await?;
+        happy_eyeballs::connect(proxy::host(&server), server.port_u16().unwrap_or(80)).await?;
     send(stream, request).await
 }
 

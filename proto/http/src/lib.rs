@@ -6,8 +6,10 @@
 
 mod client;
 mod connection;
+mod happy_eyeballs;
 mod proxy;
 
 pub use client::{HttpsClient, pem_roots, send_without_tls, system_roots};
 pub use connection::{buffer, exchange};
+pub use happy_eyeballs::race;
 pub use proxy::{Environment, is_local};

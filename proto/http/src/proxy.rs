@@ -2,6 +2,7 @@
 //!
 //! hyper-util's proxy support knows no ports in `NO_PROXY`, and hides the status of a refusal.
 
+use crate::happy_eyeballs;
 use anyhow::{Context, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -61,7 +62,7 @@ pub(crate) async fn connect(
     let proxy = select(host(server), port, environment).filter(|_| !is_local(server.as_str()));
     match proxy {
         Some(proxy) => tunnel(&proxy, &format!("{}:{port}", server.host())).await,
-        None => Ok(TcpStream::connect((host(server), port)).await?),
+        None => Ok(happy_eyeballs::connect(host(server), port).await?),
     }
 }
 
@@ -74,8 +75,10 @@ async fn tunnel(proxy: &str, server: &str) -> anyhow::Result<TcpStream> {
     let url: Uri = proxy.parse().context("HTTPS_PROXY is not a URL")?;
     ensure!(url.scheme_str().is_none_or(|it| it == "http"), "HTTPS_PROXY is not an http:// URL");
     let authority = url.authority().context("HTTPS_PROXY has no host")?;
-    let address = (host(authority), authority.port_u16().unwrap_or(80));
-    let mut stream = TcpStream::connect(address).await.context("the proxy is unreachable")?;
+
+    let mut stream = happy_eyeballs::connect(host(authority), authority.port_u16().unwrap_or(80))
+        .await
+        .context("the proxy is unreachable")?;
     let mut request = format!("CONNECT {server} HTTP/1.1\r\nHost: {server}\r\n");
     if let Some((login, _)) = authority.as_str().rsplit_once('@') {
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
