@@ -243,8 +243,10 @@ impl Judge {
             if may_miss {
                 timeline.bridge(now);
             }
-            timeline
-                .observe(first.into_iter().chain(find(&view, &observations, now)).collect(), now);
+            timeline.observe(
+                first.into_iter().chain(find(&view, &observations, &before, now)).collect(),
+                now,
+            );
             history.lock().record(&view, &timeline);
             (timeline, began.elapsed())
         });

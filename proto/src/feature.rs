@@ -245,6 +245,10 @@ features! {
     /// Public DNS names that follow the nodes.
     PublicDns = "public-dns", V0_5, Managers,
         "public DNS names";
+    /// Which effects of a problem were muted or reported, and the reasons of mutes.
+    ProblemEffects = "problem-effects", V0_5, Managers,
+        "reasons for mutes, and reports of problems that get worse",
+        harmless: "a mute covers the whole problem there";
 }
 
 impl Feature {

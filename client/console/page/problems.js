@@ -19,7 +19,7 @@ const MUTE_HOURS = [[1, '1 hour'], [8, '8 hours'], [24, '1 day'], [168, '1 week'
 /** @param {Problem} problem */
 const mute = ({ key, title, muted }) => confirm({
   title: muted ? 'Unmute this problem?' : 'Mute this problem?',
-  text: `${title}. ${muted ? 'It causes notifications again.' : 'It stays in the list, but nobody is notified of it.'}`,
+  text: `${title}. ${muted ? 'It causes notifications again.' : 'It stays in the list, but nobody is notified unless it gets worse.'}`,
   fields: [!muted && { name: 'For', tag: 'select', content: MUTE_HOURS.map(([value, text]) => h('option', { value }, text)) }],
   line: (hours) => (muted ? `weft problem unmute ${quoted(key)}` : `weft problem mute ${quoted(key)} --for ${hours}h`),
   yes: muted ? 'Unmute' : 'Mute',

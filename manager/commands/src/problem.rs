@@ -3,7 +3,7 @@
 use crate::error::ApiError;
 use crate::feature_gate;
 use weft_core::caller::Scope;
-use weft_core::problems::Timeline;
+use weft_core::problems::{MAX_EFFECTS, Timeline, service_of};
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_proto::command::Change;
@@ -18,6 +18,8 @@ use weft_proto::{Name, wire};
 const MAX_LISTED: usize = 1_000;
 /// Maximum number of mutes; they are part of the cluster's record.
 const MAX_MUTES: usize = 500;
+/// Maximum length of the reason for a mute, in bytes.
+const MAX_REASON: usize = 300;
 
 /// Lists the problems of a stack, or of the cluster.
 pub fn list(timeline: &Timeline, stack: Option<&Name>) -> Vec<wire::Problem> {
@@ -25,6 +27,17 @@ pub fn list(timeline: &Timeline, stack: Option<&Name>) -> Vec<wire::Problem> {
     listed.sort_by_key(|(problem, _)| problem.mute.is_some());
     let listed = listed.into_iter().take(MAX_LISTED).map(|(problem, since)| problem.to_wire(since));
     listed.map(|it| wire::Problem { stacks: only(it.stacks, stack), ..it }).collect()
+}
+
+/// Lists the mutes of problems that have ended and may return, which those of removed services cannot.
+pub fn idle_mutes(state: &State, timeline: &Timeline, now: Timestamp) -> Vec<wire::ProblemMute> {
+    let mutes = state.cluster().into_iter().flat_map(|cluster| &cluster.mutes);
+    let idle = mutes.filter(|(key, mute)| {
+        mute.until > now
+            && timeline.listed().all(|(it, _)| it.key != **key)
+            && service_of(key).is_none_or(|id| state.service(id).is_some())
+    });
+    idle.map(|(key, mute)| mute.to_wire(key)).collect()
 }
 
 /// Hides the names of other stacks.
@@ -70,14 +83,30 @@ pub fn may_mute(timeline: &Timeline, scope: &Scope, key: &str) -> bool {
     })
 }
 
-/// Sets a mute, and drops those that have ended, which may include this one.
+/// Mutes a problem as it is now, and drops mutes that have ended, which may include this one.
 pub fn mute(
     state: &State,
+    timeline: &Timeline,
     key: &str,
-    mute: Mute,
+    mut mute: Mute,
     now: Timestamp,
 ) -> Result<Decision<()>, ApiError> {
     feature_gate::check(state, Feature::Problems)?;
+    if mute.reason.len() > MAX_REASON {
+        return Err(ConvertError::at("reason", format!("is longer than {MAX_REASON} bytes")).into());
+    }
+    if !mute.reason.is_empty() {
+        feature_gate::check(state, Feature::ProblemEffects)?;
+    }
+    if let Some((problem, _)) = timeline.listed().find(|(problem, _)| problem.key == key) {
+        mute.object_name.clone_from(&problem.object.name);
+        if state.manager_without(Feature::ProblemEffects).is_none() {
+            mute.severity = Some(problem.severity);
+            mute.effects.clone_from(&problem.effects);
+        }
+    } else if let Some(known) = state.cluster().and_then(|cluster| cluster.mutes.get(key)) {
+        mute = Mute { until: mute.until, by: mute.by, reason: mute.reason, ..known.clone() };
+    }
     let mut changes = Vec::new();
     if let Some(cluster) = state.cluster() {
         let mut cluster = Cluster::clone(cluster);
@@ -86,6 +115,13 @@ pub fn mute(
         if cluster.mutes.len() > MAX_MUTES {
             let why = format!("{MAX_MUTES} problems are muted already: unmute some");
             return Err(ConvertError::at("key", why).into());
+        }
+        if cluster.mutes.values().map(|it| it.effects.len()).sum::<usize>() > MAX_EFFECTS {
+            return Err(ConvertError::at(
+                "key",
+                "too many services are muted already: unmute some",
+            )
+            .into());
         }
         changes.push(Change::update(cluster));
     }

@@ -3,7 +3,7 @@
 
 pub use weft_proto::fixture::*;
 
-use crate::problems::{Observations, find};
+use crate::problems::{Observations, Timeline, find};
 use crate::store::{Applied, ChangeSet, History, Lagged, State, View, apply};
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -139,6 +139,6 @@ impl TestStore {
 
 /// Returns the titles of the problems that are listed.
 pub fn reported_titles(state: &State, now: Timestamp) -> Vec<String> {
-    let found = find(state, &Observations::default(), now).into_iter();
+    let found = find(state, &Observations::default(), &Timeline::new(now), now).into_iter();
     found.filter(|problem| !problem.inhibited).map(|problem| problem.title).collect()
 }

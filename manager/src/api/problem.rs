@@ -44,12 +44,12 @@ pub(super) async fn list(
     if !requested.is_empty() && !stacks.any(|name| name == requested) {
         return Err(Status::not_found(format!("no such stack: {requested}")).into());
     }
-    let mutes = view.cluster().filter(|_| stack.is_none()).into_iter().flat_map(|it| &it.mutes);
-    let idle = mutes.filter(|(key, mute)| {
-        mute.until > api.now() && timeline.listed().all(|(it, _)| it.key != **key)
-    });
     Ok(wire::ListProblemsResponse {
-        idle_mutes: idle.map(|(key, mute)| mute.to_wire(key)).collect(),
+        idle_mutes: if stack.is_none() {
+            problem::idle_mutes(&view, &timeline, api.now())
+        } else {
+            Vec::new()
+        },
         problems: problem::list(&timeline, stack.as_ref()),
         cluster_name: view.cluster().map(|cluster| cluster.display_name()).unwrap_or_default(),
     })
@@ -73,7 +73,7 @@ pub(super) async fn mute(
     scope: &Scope,
     request: wire::MuteProblemRequest,
 ) -> RpcResult<wire::MuteProblemResponse> {
-    let wire::MuteProblemRequest { key, duration_ms, request_id } = request;
+    let wire::MuteProblemRequest { key, duration_ms, reason, request_id } = request;
     let id = RequestId::read(&request_id)?.command("mute problem");
     let duration = Duration::from_millis(duration_ms);
     if duration > MAX_MUTE {
@@ -98,10 +98,13 @@ pub(super) async fn mute(
     });
     let now = api.now();
     let decide = |state: &State| {
-        let problem = timeline.listed().find(|(problem, _)| problem.key == key);
-        let object_name = problem.map(|(it, _)| it.object.name.clone()).unwrap_or_default();
-        let mute = Mute { until: now.after(duration), by: caller_name(state, scope), object_name };
-        problem::mute(state, &key, mute, now)
+        let mute = Mute {
+            until: now.after(duration),
+            by: caller_name(state, scope),
+            reason: reason.clone(),
+            ..Mute::default()
+        };
+        problem::mute(state, &timeline, &key, mute, now)
     };
     api.commit(id, decide).await?;
     Ok(wire::MuteProblemResponse {})

@@ -6,7 +6,7 @@ use crate::notifier::Notifier;
 use std::time::Duration;
 use tokio::time::sleep;
 use weft_core::notifications::{
-    Destination, Message, next_message, receiver, record_attempt, retry_delay, update,
+    Destination, Failure, Message, Receipts, receiver, record_attempt, retry_delay, update,
 };
 use weft_core::store::{State, View};
 use weft_core::transaction::Decision;
@@ -26,34 +26,50 @@ impl Notifier {
         settings: &Receiver,
         destination: &Destination,
     ) {
-        let next = |view: View| next_message(&view, receiver(&view, id)?.1);
+        let is_empty = |view: View| receiver(&view, id).is_none_or(|(_, it)| it.outbox.is_empty());
+        let mut receipts = Receipts::default();
         let (mut failures, mut pause) = (0_u32, retry_delay(0));
         loop {
             sleep(std::mem::replace(&mut pause, retry_delay(0))).await;
-            if !(self.is_leader)() || next(self.proposer.local_view()).is_none() {
+            if !(self.is_leader)() || is_empty(self.proposer.local_view()) {
                 failures = 0;
                 continue;
             }
             if failures == 0 && settings.format != MessageFormat::Json {
                 sleep(settings.delay / BURSTS_PER_DELAY).await;
             }
-            let Some(mut message) = self.view_as_leader().await.and_then(next) else {
-                continue;
-            };
-            self.add_last_lines(settings, &mut message).await;
-            let ids: Vec<String> = message.all().map(|it| it.id.clone()).collect();
-            if let Err(failure) = self.send(destination, &message).await {
-                failures = failures.saturating_add(1);
-                pause = failure.pause(retry_delay(failures));
-                self.record(id, &ids, &Err(failure.error)).await;
-                continue;
+            let Some(view) = self.view_as_leader().await else { continue };
+            let Some((_, current)) = receiver(&view, id) else { continue };
+            let mut outcome = Ok(());
+            for mut message in receipts.due(&view, current) {
+                self.add_last_lines(settings, &mut message).await;
+                let sent = self.send_or_shorten(destination, &message).await;
+                receipts.add(current, &message, sent.as_ref().err(), self.clock.timestamp());
+                outcome = outcome.and(sent);
             }
-            failures = 0;
-            // If only recording it fails, it is not sent again.
-            while !self.record(id, &ids, &Ok(())).await {
-                sleep(retry_delay(0)).await;
+            failures = if outcome.is_ok() { 0 } else { failures.saturating_add(1) };
+            if let Err(failure) = &outcome {
+                pause = failure.pause(retry_delay(failures));
+            }
+            // If only recording it fails, the receipts keep it from being sent again.
+            let finished = receipts.finished(current, self.clock.timestamp());
+            self.record(id, &finished, &outcome.map_err(|failure| failure.error)).await;
+        }
+    }
+
+    /// A message that a content filter refuses must not hold up those behind it.
+    pub(super) async fn send_or_shorten(
+        &self,
+        destination: &Destination,
+        message: &Message,
+    ) -> Result<(), Failure> {
+        let mut outcome = self.send(destination, message).await;
+        for shorter in message.fallbacks() {
+            if outcome.as_ref().is_err_and(|failure| failure.is_about_content) {
+                outcome = self.send(destination, &shorter).await;
             }
         }
+        outcome
     }
 
     /// Sends a heartbeat at each interval. One that is missed is worthless, so none is stored.
@@ -91,13 +107,7 @@ impl Notifier {
         self.proposer.fresh_view().await.ok().filter(|_| (self.is_leader)())
     }
 
-    /// Returns whether the outcome is stored.
-    async fn record(
-        &self,
-        id: SecretOrConfigId,
-        sent: &[String],
-        outcome: &Result<(), String>,
-    ) -> bool {
+    async fn record(&self, id: SecretOrConfigId, sent: &[String], outcome: &Result<(), String>) {
         let now = self.clock.timestamp();
         let decide = |state: &State| -> Result<Decision<Option<String>>, ProposeError> {
             let Some((secret, known)) = receiver(state, id) else {
@@ -113,11 +123,9 @@ impl Notifier {
                 if let (Some(name), Err(error)) = (committed.outcome, outcome) {
                     tracing::warn!(receiver = %name, %error, "cannot deliver a notification");
                 }
-                true
             }
             Err(error) => {
                 tracing::debug!(%error, "cannot record the delivery of a notification");
-                false
             }
         }
     }

@@ -5,6 +5,7 @@ mod attempt;
 mod delivery;
 mod last_lines;
 mod quorum_loss;
+mod smtp;
 
 pub(crate) use attempt::send;
 

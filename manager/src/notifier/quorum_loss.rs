@@ -18,6 +18,9 @@ use weft_proto::wire::peer_client::PeerClient;
 /// How long another manager may take to show that it is there.
 const PEER_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Attempts for the recipients whose mail is deferred, while others wait for the next message: ten minutes.
+const MAX_DEFERRALS: u32 = 15;
+
 impl Notifier {
     /// Reports each loss of the majority, and its return.
     pub(super) async fn watch_majority(&self, receiver: &Receiver, destination: &Destination) {
@@ -82,9 +85,13 @@ impl Notifier {
 
     /// Sends a message until the receiver accepts it.
     async fn insist(&self, receiver: &Receiver, destination: &Destination, news: Notification) {
-        let message = Message::new(&self.proposer.local_view(), news);
+        let mut message = Message::new(&self.proposer.local_view(), news);
         let mut failures = 0_u32;
-        while let Err(failure) = self.send(destination, &message).await {
+        while let Err(failure) = self.send_or_shorten(destination, &message).await {
+            message.skipped.extend(&failure.finished);
+            if !message.skipped.is_empty() && failures >= MAX_DEFERRALS {
+                return;
+            }
             if failures == 0 {
                 let error = &failure.error;
                 tracing::warn!(receiver = %receiver.name, %error, "cannot deliver a notification");

@@ -247,6 +247,10 @@ pub(super) fn cluster() -> impl Strategy<Value = Cluster> {
                     until: crate::time::Timestamp::from_millis(7),
                     by: "ann".to_owned(),
                     object_name: "web".to_owned(),
+                    reason: "known".to_owned(),
+                    severity: Some(crate::problem::Severity::Warning),
+                    effects: [crate::problem::Effect::Down(crate::ServiceId::from_entropy(1))]
+                        .into(),
                 },
             )]
             .into(),
@@ -594,6 +598,7 @@ fn receiver() -> impl Strategy<Value = crate::object::Receiver> {
             text: "why".to_owned(),
             at,
         };
+        let effects = full.then(Default::default);
         Receiver {
             name: "ops".parse().unwrap(),
             format: MessageFormat::Slack,
@@ -608,7 +613,8 @@ fn receiver() -> impl Strategy<Value = crate::object::Receiver> {
                 from: full.then(|| "a@a.test".to_owned()),
                 to: vec!["b@a.test".to_owned()],
             },
-            open: [(key, OpenProblem { title, severity, told_at: full.then_some(at) })].into(),
+            open: [(key, OpenProblem { title, severity, told_at: full.then_some(at), effects })]
+                .into(),
             outbox: vec![message],
             failure: full.then(|| DeliveryFailure { since: at, error: "refused".to_owned() }),
         }

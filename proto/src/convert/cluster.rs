@@ -5,7 +5,6 @@ use crate::convert::{ConvertError, certificate, data, field, try_from_wire};
 use crate::defaults::AUTO_PORTS;
 use crate::object::{Cluster, ClusterSettings, DataPorts, HttpSettings, IngressNodes, PublicDns};
 use crate::problem::Mute;
-use crate::time::Timestamp;
 use crate::{Generation, defaults, wire};
 use ipnet::{IpNet, Ipv4Net};
 use std::mem::take;
@@ -66,16 +65,7 @@ pub(super) fn read(mut wire: wire::Cluster) -> Result<Cluster, ConvertError> {
         lost_copies: field::list("lost_copies", take(&mut wire.lost_copies), data::read_lost)?,
         mutes: take(&mut wire.mutes)
             .into_iter()
-            .map(|it| {
-                (
-                    it.key,
-                    Mute {
-                        until: Timestamp::from_millis(it.until_ms),
-                        by: it.by,
-                        object_name: it.object_name,
-                    },
-                )
-            })
+            .map(|it| (it.key.clone(), Mute::from(it)))
             .collect(),
         public_dns: super::public_dns::read(wire.public_dns.take().unwrap_or_default())
             .map_err(|e| e.within("public_dns"))?,

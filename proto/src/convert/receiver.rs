@@ -2,6 +2,7 @@
 
 use crate::convert::{ConvertError, field};
 use crate::object::{DeliveryFailure, Notification, OpenProblem, Receiver, ReceiverOptions};
+use crate::problem::Effect;
 use crate::time::Timestamp;
 use crate::wire;
 use std::time::Duration;
@@ -71,13 +72,18 @@ fn wire_open(key: &str, open: &OpenProblem) -> wire::OpenProblem {
         title: open.title.clone(),
         severity: field::shown_or_empty(open.severity),
         told_at_ms: open.told_at.map(Timestamp::as_millis),
+        effects: open
+            .effects
+            .as_ref()
+            .map(|it| wire::Effects { all: it.iter().map(Effect::to_wire).collect() }),
     }
 }
 
 fn read_open(wire: wire::OpenProblem) -> Result<(String, OpenProblem), ConvertError> {
     let severity = field::optional("severity", &wire.severity, field::parse)?;
     let told_at = wire.told_at_ms.map(Timestamp::from_millis);
-    Ok((wire.key, OpenProblem { title: wire.title, severity, told_at }))
+    let effects = wire.effects.map(|it| it.all.iter().filter_map(Effect::from_wire).collect());
+    Ok((wire.key, OpenProblem { title: wire.title, severity, told_at, effects }))
 }
 
 fn wire_notification(message: &Notification) -> wire::Notification {

@@ -2,7 +2,7 @@
 
 use crate::name::Name;
 use crate::named_enum::named_enum;
-use crate::problem::Severity;
+use crate::problem::{Effects, Severity};
 use crate::time::Timestamp;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -91,7 +91,7 @@ pub struct ReceiverOptions {
 }
 
 /// A problem that was reported, and whose end was not.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OpenProblem {
     /// The title of the last message about it.
     pub title: String,
@@ -99,6 +99,8 @@ pub struct OpenProblem {
     pub severity: Option<Severity>,
     /// Time of the last message about it, if the receiver gets reminders.
     pub told_at: Option<Timestamp>,
+    /// The effects that were reported and are not over; `None` if they cannot be stored.
+    pub effects: Option<Effects>,
 }
 
 /// One message to a receiver.

@@ -34,13 +34,16 @@ pub(crate) struct StatusArgs {
 pub(crate) enum ProblemCommand {
     /// Show the problems, releases and restarts of the last week
     History(HistoryArgs),
-    /// Stop notifications about a problem for some time
+    /// Stop notifications about a problem for some time, unless it gets worse
     Mute {
         /// Key of a problem, or the name of an object for all of its current problems
         problem: String,
         /// How long, up to 30 days
         #[arg(long = "for", value_name = "DURATION", default_value = "2h", value_parser = weft_units::millis)]
         duration: u64,
+        /// Why it is muted, for the others who see it
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
     },
     /// Report a muted problem again
     Unmute {
@@ -82,11 +85,11 @@ pub(super) async fn run(context: &CliContext, command: ProblemCommand) -> anyhow
     let client = context.connect().await?;
     match command {
         ProblemCommand::History(args) => history(context, &client, args).await,
-        ProblemCommand::Mute { problem, duration } => {
+        ProblemCommand::Mute { problem, duration, reason } => {
             ensure!(duration > 0, "--for is zero: to end a mute, run \"weft problem unmute\"");
-            mute(context, &client, &problem, duration).await
+            mute(context, &client, &problem, duration, &reason.unwrap_or_default()).await
         }
-        ProblemCommand::Unmute { problem } => mute(context, &client, &problem, 0).await,
+        ProblemCommand::Unmute { problem } => mute(context, &client, &problem, 0, "").await,
     }
 }
 
@@ -106,6 +109,7 @@ async fn mute(
     client: &Client,
     target: &str,
     duration_ms: u64,
+    reason: &str,
 ) -> anyhow::Result<()> {
     let wire::ListProblemsResponse { mut problems, idle_mutes, .. } = list(client, None).await?;
     problems
@@ -119,8 +123,12 @@ async fn mute(
     keys.extend(idle.filter(|_| duration_ms == 0).map(|mute| mute.key));
     ensure!(!keys.is_empty(), "{target} has no problem now: see \"weft status\"");
     for key in keys {
-        let request =
-            wire::MuteProblemRequest { key, duration_ms, request_id: context.request_id() };
+        let request = wire::MuteProblemRequest {
+            key,
+            duration_ms,
+            reason: reason.to_owned(),
+            request_id: context.request_id(),
+        };
         client.send(&request, Control::mute_problem).await?;
         output::lines(&[&request.key])?;
     }

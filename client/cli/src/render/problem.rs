@@ -42,6 +42,7 @@ struct ProblemRow {
     /// `None` also if a label mutes it.
     muted_until: Option<Timestamp>,
     muted_by: String,
+    mute_reason: String,
     task: String,
 }
 
@@ -86,6 +87,7 @@ impl From<wire::ListProblemsResponse> for Status {
             muted: problem.muted,
             muted_until: optional(problem.muted_until_ms),
             muted_by: problem.muted_by,
+            mute_reason: problem.mute_reason,
             task: problem.task_id,
         };
         Status {
@@ -140,6 +142,9 @@ impl ProblemRow {
             Some(until) => format!("Muted by {} until {}.", self.muted_by, until.rfc3339()),
             None => "Muted by the label weft.problems.mute.".to_owned(),
         }));
+        lines.extend(
+            (!self.mute_reason.is_empty()).then(|| format!("Reason: {}", self.mute_reason)),
+        );
         lines.iter().map(|line| one_line(line)).collect::<Vec<_>>().join("\n          ")
     }
 }

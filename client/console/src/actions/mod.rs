@@ -85,7 +85,12 @@ struct Mute {
 }
 
 async fn mute(caller: Caller, Json(Mute { key, duration_ms }): Json<Mute>) -> Result<Notes> {
-    let request = wire::MuteProblemRequest { key, duration_ms, request_id: caller.request_id() };
+    let request = wire::MuteProblemRequest {
+        key,
+        duration_ms,
+        reason: String::new(),
+        request_id: caller.request_id(),
+    };
     let sent = caller.client.send(&request, Control::mute_problem);
     sent.await?;
     Ok(Json(Vec::new()))

@@ -11,8 +11,8 @@ use tower::ServiceExt;
 use weft_client::fake::{FakeCluster, FixedClock};
 use weft_docker::{Cluster, Engine};
 use weft_proto::{
-    BackupRepositoryId, BackupTargetId, Generation, SecretText, UserId, VolumeJobId, access, addr,
-    defaults, key, log_retention, name, object, problem, spec, time, wire,
+    BackupRepositoryId, BackupTargetId, Generation, SecretText, ServiceId, UserId, VolumeJobId,
+    access, addr, defaults, key, log_retention, name, object, problem, spec, time, wire,
 };
 
 #[expect(dead_code, reason = "more kinds of objects than are needed here")]

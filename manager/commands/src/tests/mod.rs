@@ -1,5 +1,6 @@
 //! Tests commands and controllers together.
 
+mod alerts;
 mod equivalent_specs;
 mod labels;
 mod releases;

@@ -1,16 +1,18 @@
 //! Decides what enters and leaves the outbox of a receiver.
 
 use crate::notifications::Message;
-use crate::problems::{Problem, Timeline};
+use crate::notifications::message::may_see;
+use crate::problems::{MAX_EFFECTS, Problem, Timeline, service_of};
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::backoff::Backoff;
 use weft_proto::object::{
-    DeliveryFailure, Feature, MessageFormat, Notification, NotificationStatus, OpenProblem,
-    Receiver,
+    DeliveryFailure, Feature, MessageFormat, Notification, NotificationStatus, Receiver,
+    abbreviate_names,
 };
-use weft_proto::problem::{ObjectKind, Severity};
+use weft_proto::problem::{Effect, Effects, ObjectKind, Severity};
+use weft_proto::spec::Mode;
 use weft_proto::time::Timestamp;
 
 /// Maximum number of waiting messages. Further ones are made when there is room, if they are still
@@ -43,9 +45,17 @@ pub fn enqueue(
             next.outbox.push(Notification {
                 key: key.clone(),
                 severity: open.severity,
-                ..Notification::new(new_id(), NotificationStatus::Resolved, open.title.clone(), at)
+                ..Notification::new(
+                    new_id(),
+                    NotificationStatus::Resolved,
+                    open.title.clone() + why_ended(state, key),
+                    at,
+                )
             });
         }
+    }
+    for effects in next.open.values_mut().filter_map(|open| open.effects.as_mut()) {
+        effects.retain(|effect| timeline.over_for(*effect) <= receiver.delay);
     }
     for (problem, since) in timeline.active() {
         // By the time that it could hear of its own failure, that is over.
@@ -55,24 +65,15 @@ pub fn enqueue(
         {
             continue;
         }
-        let told =
-            next.open.get_mut(&problem.key).map(|it| *it.severity.get_or_insert(problem.severity));
-        let is_news = match told {
-            None => next.open.len() < MAX_OPEN,
-            Some(told) => (told, problem.severity) == (Severity::Warning, Severity::Critical),
-        };
-        if (is_news || needs_reminder(&next, &problem.key, now)) && next.outbox.len() < MAX_WAITING
-        {
-            let open = OpenProblem {
-                title: problem.title.clone(),
-                // It stays critical, so that one which wavers is reported once.
-                severity: if is_news { Some(problem.severity) } else { told },
-                told_at: receiver.options.remind.map(|_| now),
-            };
-            next.open.insert(problem.key.clone(), open);
-            next.outbox
-                .push(Notification { is_reminder: !is_news, ..report(new_id(), problem, since) });
+        if next.outbox.len() < MAX_WAITING {
+            tell(state, &mut next, timeline, (problem, since), new_id);
         }
+    }
+    let mut room = state.manager_without(Feature::ProblemEffects).is_none().then_some(MAX_EFFECTS);
+    for open in next.open.values_mut() {
+        room =
+            room.and_then(|room| room.checked_sub(open.effects.as_ref().map_or(0, Effects::len)));
+        open.effects.take_if(|_| room.is_none());
     }
     // An older manager would drop the severities, and its state would differ.
     if state.manager_without(Feature::ReceiverOptions).is_some() {
@@ -80,6 +81,72 @@ pub fn enqueue(
         next.outbox.iter_mut().for_each(|waiting| waiting.severity = None);
     }
     (next != *receiver).then_some(next)
+}
+
+/// Adds a message if a problem is new or has got worse, or if a reminder is due.
+fn tell(
+    state: &State,
+    receiver: &mut Receiver,
+    timeline: &Timeline,
+    (problem, since): (&Problem, Timestamp),
+    new_id: &mut dyn FnMut() -> String,
+) {
+    let now = timeline.judged_at();
+    let is_new = !receiver.open.contains_key(&problem.key);
+    if is_new && receiver.open.len() >= MAX_OPEN {
+        return;
+    }
+    let reminds = needs_reminder(receiver, &problem.key, now);
+    let with_output = may_see(receiver, problem);
+    let open = receiver.open.entry(problem.key.clone()).or_default();
+    // What an older manager has reported is unknown, and is not repeated.
+    let severity = open.severity.get_or_insert(problem.severity);
+    let effects = open.effects.get_or_insert_with(|| problem.effects.clone());
+    let worse = timeline.new_effects(problem, effects, receiver.delay);
+    let is_news = is_new || problem.severity < *severity || !worse.is_empty();
+    if !is_news && !reminds {
+        return;
+    }
+    // It stays critical, so that one which wavers is reported once.
+    *severity = problem.severity.min(*severity);
+    effects.extend(&problem.effects);
+    open.title.clone_from(&problem.title);
+    open.told_at = receiver.options.remind.map(|_| now);
+    let text = describe(state, &worse) + &problem.text(with_output);
+    receiver.outbox.push(Notification {
+        is_reminder: !is_news,
+        text,
+        ..report(new_id(), problem, since)
+    });
+}
+
+/// Says what has got worse, in a line of its own.
+fn describe(state: &State, effects: &Effects) -> String {
+    let down: Effects =
+        effects.iter().copied().filter(|it| matches!(it, Effect::Down(_))).collect();
+    let (what, worst) = if down.is_empty() { ("affected", effects) } else { ("down", &down) };
+    let names: Vec<&str> = worst
+        .iter()
+        .filter_map(|it| Some(state.service(it.service())?.spec.name.as_str()))
+        .collect();
+    if names.is_empty() {
+        String::new()
+    } else {
+        format!("Now {what}: {}.\n", abbreviate_names(names))
+    }
+}
+
+/// Returns a suffix for the title of a problem that has ended without a recovery.
+fn why_ended(state: &State, key: &str) -> &'static str {
+    match service_of(key).map(|id| state.service(id)) {
+        Some(None) => " (the service was removed)",
+        Some(Some(service))
+            if service.stopped || service.spec.mode == (Mode::Replicated { replicas: 0 }) =>
+        {
+            " (the service was stopped)"
+        }
+        Some(Some(_)) | None => "",
+    }
 }
 
 /// Reminders do not pile up for a receiver that is away.
@@ -93,7 +160,7 @@ fn needs_reminder(receiver: &Receiver, key: &str, now: Timestamp) -> bool {
 pub fn report(id: String, problem: &Problem, since: Timestamp) -> Notification {
     Notification {
         key: problem.key.clone(),
-        text: problem.text(),
+        text: problem.text(false),
         severity: Some(problem.severity),
         ..Notification::new(id, NotificationStatus::Problem, problem.title.clone(), since)
     }
@@ -117,8 +184,8 @@ pub fn next_message(state: &State, receiver: &Receiver) -> Option<Message> {
     Some(Message { others: group.collect(), ..message })
 }
 
-/// Returns the receiver after an attempt to deliver these `ids`; `None` if that is not worth a
-/// write. `written` is the time of its last change.
+/// Returns the receiver after an attempt that has finished these `ids`; `None` if that is not worth
+/// a write. `written` is the time of its last change.
 pub fn record_attempt(
     receiver: &Receiver,
     written: Timestamp,
@@ -127,11 +194,9 @@ pub fn record_attempt(
     now: Timestamp,
 ) -> Option<Receiver> {
     let mut next = receiver.clone();
+    next.outbox.retain(|message| !ids.contains(&message.id));
     match (outcome, &receiver.failure) {
-        (Ok(()), _) => {
-            next.outbox.retain(|message| !ids.contains(&message.id));
-            next.failure = None;
-        }
+        (Ok(()), _) => next.failure = None,
         (Err(_), Some(_)) if now.since(written) < ERROR_REFRESH => {}
         (Err(error), known) => {
             let since = known.as_ref().map_or(now, |known| known.since);

@@ -15,6 +15,10 @@ const MAX_HEADER: usize = 8_192;
 /// Headers that describe the connection or the length of the body.
 const OWN_HEADERS: [&str; 4] = ["host", "connection", "content-length", "transfer-encoding"];
 
+/// Where the workflows of Teams are. They accept any JSON, and then drop what is not a card.
+const TEAMS_DOMAINS: [&str; 3] =
+    [".logic.azure.com", ".api.powerplatform.com", ".webhook.office.com"];
+
 /// Returns the format that a URL is known to expect.
 pub fn usual_format(url: &str) -> MessageFormat {
     if url.starts_with("smtp") {
@@ -26,6 +30,7 @@ pub fn usual_format(url: &str) -> MessageFormat {
         "discord.com" | "discordapp.com" => MessageFormat::Discord,
         "api.telegram.org" => MessageFormat::Telegram,
         "ntfy.sh" => MessageFormat::Ntfy,
+        host if TEAMS_DOMAINS.iter().any(|domain| host.ends_with(domain)) => MessageFormat::Teams,
         _ => MessageFormat::Json,
     }
 }

@@ -5,7 +5,7 @@ use crate::notifications::escape::escape;
 use crate::problems::Problem;
 use crate::store::State;
 use chrono::{DateTime, SecondsFormat};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::object::{Cluster, Notification, NotificationStatus, Receiver};
 use weft_proto::problem::Severity;
@@ -15,13 +15,15 @@ use weft_proto::time::Timestamp;
 pub const LOG_LINES: u8 = 10;
 
 /// What is sent at once: one notification, or a burst of them.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Message {
     /// The most important notification.
     pub first: Notification,
     pub(super) others: Vec<Notification>,
     /// Last lines of tasks, by the key of the problem that they explain.
     pub logs: BTreeMap<String, Vec<String>>,
+    /// The recipients of an email that it is not for, by their positions in the receiver's list.
+    pub skipped: BTreeSet<usize>,
     pub(super) cluster: Option<Arc<Cluster>>,
     pub(super) console: Option<String>,
 }
@@ -50,12 +52,35 @@ impl Message {
     /// Creates a message with one notification.
     pub fn new(state: &State, first: Notification) -> Message {
         let (cluster, console) = (state.cluster().cloned(), console_url(state));
-        Message { first, others: Vec::new(), logs: BTreeMap::new(), cluster, console }
+        Message {
+            first,
+            others: Vec::new(),
+            logs: BTreeMap::new(),
+            skipped: BTreeSet::new(),
+            cluster,
+            console,
+        }
     }
 
     /// Returns its notifications.
     pub fn all(&self) -> impl Iterator<Item = &Notification> {
         [&self.first].into_iter().chain(&self.others)
+    }
+
+    /// Returns what to send if its content is refused: first only the titles, then not even those.
+    pub fn fallbacks(&self) -> [Message; 2] {
+        [true, false].map(|has_titles| {
+            let mut brief = Message { logs: BTreeMap::new(), console: None, ..self.clone() };
+            for news in [&mut brief.first].into_iter().chain(&mut brief.others) {
+                news.text.clear();
+                if !has_titles {
+                    "A problem in the cluster".clone_into(&mut news.title);
+                }
+            }
+            "This receiver has refused the details. Run: weft problem history"
+                .clone_into(&mut brief.first.text);
+            brief
+        })
     }
 
     pub(super) fn cluster_name(&self) -> String {

@@ -14,6 +14,7 @@ mod destination;
 pub mod email;
 pub mod escape;
 pub mod message;
+mod receipts;
 mod receivers;
 mod request;
 pub mod response;
@@ -25,6 +26,7 @@ pub use delay_and_outbox::{enqueue, next_message, record_attempt, retry_delay};
 pub use destination::{Destination, check_url, parse_header, usual_format};
 pub use email::{MailServer, is_mailbox};
 pub use message::Message;
+pub use receipts::Receipts;
 pub use receivers::{MAX_NAME, new_secret, receiver, receivers, update};
 pub use response::Failure;
 

@@ -3,6 +3,7 @@
 use crate::retry_after;
 use http::Response;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::object::MessageFormat;
 use weft_proto::time::Timestamp;
@@ -15,12 +16,21 @@ const MAX_PAUSE: Duration = Duration::from_secs(3600);
 pub struct Failure {
     /// Has no secret, and so nothing of the response's body, which may repeat one.
     pub error: String,
+    /// The receiver may take the same news in other words.
+    pub is_about_content: bool,
+    /// The recipients of an email that need no further attempt.
+    pub finished: BTreeSet<usize>,
     retry_after: Duration,
 }
 
 impl From<String> for Failure {
     fn from(error: String) -> Self {
-        Failure { error, retry_after: Duration::ZERO }
+        Failure {
+            error,
+            is_about_content: false,
+            finished: BTreeSet::new(),
+            retry_after: Duration::ZERO,
+        }
     }
 }
 
@@ -61,5 +71,7 @@ pub fn check(
     .and_then(|(_, path)| Duration::try_from_secs_f64(body.pointer(path)?.as_f64()?).ok())
     .or_else(|| retry_after::parse(response.headers(), now))
     .unwrap_or_default();
-    Err(Failure { error: format!("status {status}{hint}"), retry_after })
+    // Web application firewalls answer with 403 or 406.
+    let is_about_content = matches!(status.as_u16(), 400 | 403 | 406 | 413 | 422 | 451);
+    Err(Failure { is_about_content, retry_after, ..format!("status {status}{hint}").into() })
 }

@@ -108,7 +108,7 @@ fn retries_back_off_and_only_the_first_failure_is_written() {
     let mut receiver = ops();
     look(&mut receiver, &mut Timeline::new(at(0)), &[problem(1), problem(2)], &[0, 60]);
     let attempt = |receiver: &Receiver, error: &str, now: i64| {
-        record_attempt(receiver, at(60), &["1".to_owned()], &Err(error.to_owned()), at(now))
+        record_attempt(receiver, at(60), &[], &Err(error.to_owned()), at(now))
     };
     let failing = attempt(&receiver, "refused", 60).unwrap();
     assert_eq!(attempt(&failing, "timed out", 70), None);
@@ -134,7 +134,7 @@ fn a_lasting_problem_is_repeated_only_on_request_and_not_while_it_waits_or_is_mu
         assert!(receiver.outbox.iter().all(|it| it.is_reminder && it.at == at(0)));
         receiver.outbox.clear();
         let mut muted = problem(1);
-        muted.mute = Some(Mute { object_name: String::new(), until: at(9_000), by: String::new() });
+        muted.mute = Some(Mute { until: at(9_000), ..Mute::default() });
         assert_eq!(look(receiver, timeline, &[muted], &[1_400, 3_000]), 0);
     }
 }
@@ -392,4 +392,52 @@ fn a_title_cannot_add_recipients_to_an_email() {
     let text = String::from_utf8(email.formatted()).unwrap();
     assert!(text.contains("Subject: [prod]") && !text.contains("\nBcc"), "{text}");
     assert!(text.contains("<m1.0@a.test>") && text.contains(LINK), "{text}");
+}
+
+#[test]
+fn a_deferred_recipient_holds_up_nobody_and_is_given_up_after_an_hour() {
+    let (mut mail, mut receipts) =
+        (Receiver { format: MessageFormat::Email, ..ops() }, Receipts::default());
+    let timeline = &mut Timeline::new(at(0));
+    mail.options.to = vec!["a@a.test".to_owned(), "b@a.test".to_owned()];
+    look(&mut mail, timeline, &[problem(1)], &[0, 60]);
+    let mut deferral = Failure::from(String::new());
+    deferral.finished.insert(0);
+    receipts.add(&mail, &receipts.due(&named(), &mail)[0], Some(&deferral), at(60));
+    look(&mut mail, timeline, &[problem(1), problem(2)], &[65, 125]);
+    let due: Vec<_> = receipts
+        .due(&named(), &mail)
+        .into_iter()
+        .map(|it| (it.all().count(), it.skipped))
+        .collect();
+    assert_eq!(due, [(2, [0].into()), (1, [1].into())]);
+    assert!(receipts.finished(&mail, at(3_600)).is_empty());
+    assert_eq!(receipts.finished(&mail, at(3_660)), ["1"]);
+}
+
+#[test]
+fn the_end_of_a_removed_service_is_no_recovery() {
+    let (receiver, timeline) = (&mut ops(), &mut Timeline::new(at(0)));
+    let mut failing = problem(1);
+    failing.key = format!("service/{}", fixture::service_id(1));
+    look(receiver, timeline, &[failing], &[0, 60]);
+    look(receiver, timeline, &[], &[120]);
+    assert_eq!(receiver.outbox[1].title, "problem 1 (the service was removed)");
+}
+
+#[test]
+fn workflows_of_teams_are_recognized() {
+    for host in ["prod-1.westeurope.logic.azure.com:443", "a.b.environment.api.powerplatform.com"] {
+        assert_eq!(usual_format(&format!("https://{host}/workflows/1")), MessageFormat::Teams);
+    }
+}
+
+#[test]
+fn elections_do_not_join_two_short_problems() {
+    let (receiver, timeline) = (&mut ops(), &mut Timeline::new(at(0)));
+    for now in (0..170).step_by(5) {
+        timeline.bridge(at(now));
+        let found = Vec::from_iter((!(30..150).contains(&now)).then(|| problem(1)));
+        assert_eq!(look(receiver, timeline, &found, &[now]), 0, "at {now}");
+    }
 }

@@ -14,7 +14,7 @@ mod tests;
 mod timeline;
 
 pub use observations::Observations;
-pub use problem::Problem;
+pub use problem::{MAX_EFFECTS, Problem, service_of};
 pub use rules::{find, is_muted_by_label, no_majority};
 
 pub use timeline::Timeline;

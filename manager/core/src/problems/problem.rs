@@ -4,13 +4,34 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use weft_proto::object::{Node, Service};
 use weft_proto::plain_text::one_line;
-use weft_proto::problem::{Mute, ObjectKind, Severity};
+use weft_proto::problem::{Effect, Effects, Mute, ObjectKind, Severity};
+
 use weft_proto::spec::{Labels, is_only_of_stack, stack_of};
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, ServiceId, TaskId, wire};
 
 /// Maximum length of a line, in bytes.
 const MAX_LINE: usize = 300;
+/// Maximum number of effects in the record of a receiver, and in all mutes: 300 KB.
+pub const MAX_EFFECTS: usize = 10_000;
+/// The causes of the problems whose object is a service.
+const OF_SERVICES: [&str; 8] = [
+    "service",
+    "requests-failing",
+    "route",
+    "update-paused",
+    "update-rolled-back",
+    "follow-tag",
+    "single-node",
+    "renamed-node",
+];
+
+/// A service that lacks tasks because of another object.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Victim<'a> {
+    pub(super) service: &'a Service,
+    pub(super) is_down: bool,
+}
 
 /// Something that is wrong now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +46,7 @@ pub struct Problem {
     pub object: wire::ObjectRef,
     pub(crate) title: String,
     pub(super) evidence: Vec<String>,
-    /// Evidence that notifications leave out, since it may quote labels or the output of programs.
+    /// Evidence that may quote labels or the output of programs. Notifications have it only with logs.
     pub(super) details: Vec<String>,
     pub(super) remedy: String,
     pub(super) command: String,
@@ -33,6 +54,8 @@ pub struct Problem {
     pub task: Option<TaskId>,
     /// The services whose own problems it stands for.
     pub(super) services: BTreeSet<ServiceId>,
+    /// What it does to services, including the effects of the problems that it hides.
+    pub effects: Effects,
     /// The stacks whose users hear of it.
     pub stacks: BTreeSet<String>,
     /// Whether the users of the whole cluster do.
@@ -61,6 +84,7 @@ impl Problem {
             command: String::new(),
             task: None,
             services: BTreeSet::new(),
+            effects: Effects::new(),
             stacks: BTreeSet::new(),
             for_cluster: true,
             inhibited: false,
@@ -69,6 +93,7 @@ impl Problem {
     }
 
     pub(super) fn of_service(cause: &str, service: &Service, title: &str) -> Problem {
+        debug_assert!(OF_SERVICES.contains(&cause), "{cause}");
         Problem::new(cause, service_ref(service), title).of_stacks(stack(&service.spec.labels))
     }
 
@@ -90,8 +115,18 @@ impl Problem {
         self
     }
 
-    pub(super) fn details(self, details: impl IntoIterator<Item: AsRef<str>>) -> Problem {
-        Problem { details: lines(details), ..self }
+    pub(super) fn details(mut self, details: impl IntoIterator<Item: AsRef<str>>) -> Problem {
+        self.details.extend(lines(details));
+        self
+    }
+
+    /// Adds texts that quote the errors of tasks: as details, if those may have output.
+    pub(super) fn quoting(
+        self,
+        texts: impl IntoIterator<Item: AsRef<str>>,
+        has_output: bool,
+    ) -> Problem {
+        if has_output { self.details(texts) } else { self.because(texts) }
     }
 
     pub(super) fn remedy(self, remedy: &str, command: &str) -> Problem {
@@ -102,8 +137,26 @@ impl Problem {
         Problem { task, ..self }
     }
 
-    pub(super) fn explaining(self, services: &[&Service]) -> Problem {
-        Problem { services: services.iter().map(|service| service.id).collect(), ..self }
+    /// Stands for the problems of these services.
+    pub(super) fn explaining(mut self, victims: &[Victim<'_>]) -> Problem {
+        for victim in victims {
+            self.services.insert(victim.service.id);
+            self = self.affecting(victim.service, victim.is_down);
+        }
+        self
+    }
+
+    pub(super) fn affecting(mut self, service: &Service, is_down: bool) -> Problem {
+        self.effects.insert(Effect::Degraded(service.id));
+        self.effects.extend(is_down.then_some(Effect::Down(service.id)));
+        self
+    }
+
+    /// Takes the place of a problem that it explains, and so is at least as bad.
+    pub(super) fn hide(&mut self, other: &mut Problem) {
+        other.inhibited = true;
+        self.severity = self.severity.min(other.severity);
+        self.effects.extend(&other.effects);
     }
 
     pub(super) fn of_stacks<'a>(self, stacks: impl IntoIterator<Item = &'a str>) -> Problem {
@@ -119,10 +172,11 @@ impl Problem {
         stack.map_or(self.for_cluster, |stack| self.stacks.contains(stack.as_str()))
     }
 
-    /// Returns the body of its notification.
-    pub(crate) fn text(&self) -> String {
+    /// Returns the body of its notification, with or without the output of programs.
+    pub(crate) fn text(&self, with_output: bool) -> String {
         let command = (!self.command.is_empty()).then(|| format!("Run: {}", self.command));
-        lines(self.evidence.iter().chain([&self.remedy]).chain(&command)).join("\n")
+        let output = self.details.iter().filter(|_| with_output && self.task.is_some());
+        lines(self.evidence.iter().chain(output).chain([&self.remedy]).chain(&command)).join("\n")
     }
 
     /// Returns it as the API lists it.
@@ -141,6 +195,7 @@ impl Problem {
             muted: self.mute.is_some(),
             muted_until_ms: self.mute.as_ref().map_or(0, |mute| mute.until.as_millis()),
             muted_by: self.mute.as_ref().map(|mute| mute.by.clone()).unwrap_or_default(),
+            mute_reason: self.mute.as_ref().map(|mute| mute.reason.clone()).unwrap_or_default(),
             service_ids: self.services.iter().map(ToString::to_string).collect(),
             task_id: self.task.map(|id| id.to_string()).unwrap_or_default(),
         }
@@ -164,11 +219,23 @@ impl From<wire::ProblemRecord> for Problem {
             task: problem.task_id.parse().ok(),
             services: problem.service_ids.iter().filter_map(|id| id.parse().ok()).collect(),
             stacks: problem.stacks.into_iter().collect(),
+            effects: record.effects.iter().filter_map(Effect::from_wire).collect(),
             for_cluster: record.for_cluster,
             inhibited: !record.listed,
-            mute: problem.muted.then_some(Mute { until, by: problem.muted_by, ..Mute::default() }),
+            mute: problem.muted.then_some(Mute {
+                until,
+                by: problem.muted_by,
+                reason: problem.mute_reason,
+                ..Mute::default()
+            }),
         }
     }
+}
+
+/// Returns the service that the problem with this key is about.
+pub fn service_of(key: &str) -> Option<ServiceId> {
+    let (cause, object) = key.split_once('/')?;
+    object.parse().ok().filter(|_| OF_SERVICES.contains(&cause))
 }
 
 pub(super) fn object(kind: ObjectKind, id: impl Display, name: impl Display) -> wire::ObjectRef {

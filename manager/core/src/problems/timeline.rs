@@ -5,6 +5,7 @@ use crate::problems::history::{MIN_DURATION, SETTLED};
 use crate::problems::rules::NO_MAJORITY;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use weft_proto::problem::{Effect, Effects};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
@@ -35,6 +36,13 @@ impl Record {
     }
 }
 
+/// The time that an effect has lasted without a longer break.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Span {
+    since: Timestamp,
+    last_seen: Timestamp,
+}
+
 /// The current and recent problems.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timeline {
@@ -42,17 +50,23 @@ pub struct Timeline {
     judged: Timestamp,
     /// In the order of the rules, and then those that are gone.
     records: Vec<Record>,
+    effects: BTreeMap<Effect, Span>,
 }
 
 impl Timeline {
     /// Starts without knowing anything about the time before `now`.
     pub fn new(now: Timestamp) -> Timeline {
-        Timeline { started: now, judged: now, records: Vec::new() }
+        Timeline { started: now, judged: now, records: Vec::new(), effects: BTreeMap::new() }
     }
 
     /// Keeps the time until `now` from counting as a break: the judge was away, or may not see all.
     pub fn bridge(&mut self, now: Timestamp) {
-        for record in self.records.iter_mut().filter(|it| it.was_listed_for(MIN_DURATION)) {
+        // Otherwise a series of elections would join short problems into a long one.
+        let may_go_on = |it: &&mut Record| {
+            it.was_listed_for(if it.problem.inhibited { SETTLED } else { MIN_DURATION })
+                && self.judged.since(it.last_seen) < SETTLED
+        };
+        for record in self.records.iter_mut().filter(may_go_on) {
             record.last_listed = now;
             if !record.problem.inhibited {
                 record.last_seen = now;
@@ -62,6 +76,7 @@ impl Timeline {
 
     /// Records the problems that there are now.
     pub fn observe(&mut self, problems: Vec<Problem>, now: Timestamp) {
+        self.observe_effects(&problems, now);
         let mut before: BTreeMap<String, Record> =
             self.records.drain(..).map(|record| (record.problem.key.clone(), record)).collect();
         for mut problem in problems {
@@ -89,6 +104,43 @@ impl Timeline {
         self.judged = now;
     }
 
+    fn observe_effects(&mut self, problems: &[Problem], now: Timestamp) {
+        for effect in problems.iter().flat_map(|problem| &problem.effects) {
+            let known =
+                self.effects.get(effect).filter(|it| self.judged.since(it.last_seen) < MAX_BREAK);
+            let since = known.map_or(now, |it| it.since.min(now));
+            self.effects.insert(*effect, Span { since, last_seen: now });
+        }
+        self.effects.retain(|_, it| now.since(it.last_seen) < KEEP);
+    }
+
+    /// Returns the effects of a problem that are not `known`, and have lasted for some time.
+    pub(crate) fn new_effects(
+        &self,
+        problem: &Problem,
+        known: &Effects,
+        lasted: Duration,
+    ) -> Effects {
+        let lasts =
+            |span: &Span| span.last_seen == self.judged && self.judged.since(span.since) >= lasted;
+        problem
+            .effects
+            .difference(known)
+            .filter(|it| self.effects.get(it).is_some_and(lasts))
+            .copied()
+            .collect()
+    }
+
+    /// Returns for how long an effect has been over. An unknown one may have lasted until the start.
+    pub(crate) fn over_for(&self, effect: Effect) -> Duration {
+        self.judged.since(self.effects.get(&effect).map_or(self.started, |it| it.last_seen))
+    }
+
+    /// Returns the problems that were listed and have not ended, each with its beginning.
+    pub(super) fn unended(&self) -> impl Iterator<Item = (&Problem, Timestamp)> {
+        self.records.iter().filter_map(|record| Some((&record.problem, record.since?)))
+    }
+
     /// Returns the time of the last observation.
     pub fn judged_at(&self) -> Timestamp {
         self.judged
@@ -96,8 +148,7 @@ impl Timeline {
 
     /// Returns the problems that users see, each with its beginning.
     pub fn listed(&self) -> impl Iterator<Item = (&Problem, Timestamp)> {
-        let listed = self.records.iter().filter(|record| !record.problem.inhibited);
-        listed.filter_map(|record| Some((&record.problem, record.since?)))
+        self.unended().filter(|(problem, _)| !problem.inhibited)
     }
 
     /// Returns those that the leader sends notifications about.
@@ -119,13 +170,20 @@ impl Timeline {
             wire::ProblemRecord {
                 problem: Some(wire::Problem { evidence: problem.evidence.clone(), ..listed }),
                 details: problem.details.clone(),
+                effects: problem.effects.iter().map(Effect::to_wire).collect(),
                 for_cluster: problem.for_cluster,
                 listed: !problem.inhibited,
                 last_seen_ms: last_seen.as_millis(),
                 last_listed_ms: last_listed.as_millis(),
             }
         };
+        let effects = self.effects.iter().map(|(effect, span)| wire::EffectRecord {
+            effect: Some(effect.to_wire()),
+            since_ms: span.since.as_millis(),
+            last_seen_ms: span.last_seen.as_millis(),
+        });
         wire::ProblemRecords {
+            effects: effects.collect(),
             problems: self.records.iter().map(record).collect(),
             started_ms: self.started.as_millis(),
             judged_ms: self.judged.as_millis(),
@@ -145,7 +203,12 @@ impl From<wire::ProblemRecords> for Timeline {
                 problem: record.into(),
             }
         };
+        let effects = records.effects.iter().filter_map(|it| {
+            let [since, last_seen] = [it.since_ms, it.last_seen_ms].map(Timestamp::from_millis);
+            Some((Effect::from_wire(it.effect.as_ref()?)?, Span { since, last_seen }))
+        });
         Timeline {
+            effects: effects.collect(),
             started: Timestamp::from_millis(records.started_ms),
             judged: Timestamp::from_millis(records.judged_ms),
             records: records.problems.into_iter().map(record).collect(),

@@ -33,14 +33,22 @@ pub(crate) struct Leader {
     controllers: Vec<Box<dyn Controller>>,
     /// Each counts as a second on the monotonic clock, so no controller waits for a tick.
     rounds: u64,
-    problems: Arc<Timeline>,
+    pub(crate) problems: Arc<Timeline>,
+    /// What the routers have reported.
+    pub(crate) reports: problems::Observations,
     pub(crate) fault: Option<(&'static str, Fault)>,
 }
 
 impl Default for Leader {
     fn default() -> Self {
         let problems = Arc::new(Timeline::new(Timestamp::default()));
-        Leader { controllers: controller::all(), rounds: 0, problems, fault: None }
+        Leader {
+            controllers: controller::all(),
+            rounds: 0,
+            problems,
+            reports: Default::default(),
+            fault: None,
+        }
     }
 }
 
@@ -54,7 +62,7 @@ impl World {
     pub(crate) fn plan(&mut self) -> bool {
         let (before, now) = (self.view(), self.now());
         if now.since(self.leader.problems.judged_at()) >= JUDGE_INTERVAL {
-            let found = problems::find(&before, &problems::Observations::default(), now);
+            let found = problems::find(&before, &self.leader.reports, &self.leader.problems, now);
             Arc::make_mut(&mut self.leader.problems).observe(found, now);
         }
         self.leader.rounds += 1;

@@ -2,7 +2,7 @@
 
 use crate::orchestrator;
 use crate::problems::Problem;
-use crate::problems::rules::replicas::{describe, has_failed, is_starting, replicas};
+use crate::problems::rules::replicas::{has_failed, is_starting, replicas};
 use crate::store::State;
 use weft_proto::object::{Service, Task};
 use weft_proto::task_state::TaskState;
@@ -16,9 +16,7 @@ pub(super) fn problem(state: &State, job: &Service, now: Timestamp) -> Option<Pr
     }
     let name = &job.spec.name;
     let problem = |what: &str, task: &Task| {
-        Problem::of_service("service", job, &format!("Job {name} {what}"))
-            .because([describe(task)])
-            .with_task(Some(task.id))
+        Problem::of_service("service", job, &format!("Job {name} {what}")).shown_by(Some(task))
     };
     let logs = format!("weft service logs {name}");
     let replicas = replicas(state, job);

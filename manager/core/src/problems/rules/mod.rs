@@ -17,8 +17,9 @@ mod volumes;
 pub(super) use releases::release_errors;
 pub(super) use replicas::{describe, has_failed};
 
+use crate::problems::history::SETTLED;
 use crate::problems::problem::{object, stack};
-use crate::problems::{Observations, Problem};
+use crate::problems::{Observations, Problem, Timeline};
 use crate::scheduler::Destinations;
 use crate::store::State;
 use weft_proto::NodeId;
@@ -30,11 +31,18 @@ use weft_proto::time::Timestamp;
 
 pub(super) const NO_MAJORITY: &str = "no-majority";
 
-/// Returns all problems: critical ones first, and causes before their effects.
-pub fn find(state: &State, observations: &Observations, now: Timestamp) -> Vec<Problem> {
+/// Returns all problems: critical ones first, and causes before their effects. `known` has those that
+/// were found before.
+pub fn find(
+    state: &State,
+    observations: &Observations,
+    known: &Timeline,
+    now: Timestamp,
+) -> Vec<Problem> {
     let (of_certificates, uncertified) = certificates::problems(state, now);
     let served = routes::served_clusters(state);
     let no_ingress = ingress::problem(state);
+    let failed_since = routes::failed_since(known);
     let mut stranded = services::Stranded::new();
     let mut destinations = Destinations::default();
     let mut of_services = Vec::new();
@@ -46,10 +54,19 @@ pub fn find(state: &State, observations: &Observations, now: Timestamp) -> Vec<P
         } else {
             let lacks_certificate = uncertified.contains(service.spec.name.as_str());
             let unserved = routes::unserved(state, &served, observations, service);
-            let unserved =
+            let mut unserved =
                 unserved.map(|it| it.inhibited_if(lacks_certificate || no_ingress.is_some()));
-            let failing = routes::failing_requests(state, observations, service);
-            let failing = failing.map(|it| it.inhibited_if(unserved.is_some()));
+            let mut failing = routes::failing_requests(
+                state,
+                observations,
+                service,
+                failed_since.get(&service.id).copied(),
+            );
+            if let Some((unserved, failing)) = unserved.as_mut().zip(failing.as_mut())
+                && !unserved.inhibited
+            {
+                unserved.hide(failing);
+            }
             let of_tasks = services::problems(state, service, failing, now, &mut stranded);
             unserved.into_iter().chain(of_tasks).collect()
         };
@@ -76,10 +93,18 @@ pub fn find(state: &State, observations: &Observations, now: Timestamp) -> Vec<P
     found.extend(of_receivers(state));
     for problem in found.iter_mut().filter(|problem| problem.mute.is_none()) {
         let mute = state.cluster().and_then(|cluster| cluster.mutes.get(&problem.key));
-        problem.mute = mute.filter(|mute| mute.until > now).cloned();
+        problem.mute =
+            mute.filter(|mute| mute.until > now && covers(mute, problem, known)).cloned();
     }
     found.sort_by_key(|problem| problem.severity);
     found
+}
+
+/// Checks that a problem is no worse than it was when a user muted it.
+fn covers(mute: &Mute, problem: &Problem, known: &Timeline) -> bool {
+    mute.severity.is_none_or(|seen| {
+        seen <= problem.severity && known.new_effects(problem, &mute.effects, SETTLED).is_empty()
+    })
 }
 
 /// Reads the label that mutes the problems of a service.

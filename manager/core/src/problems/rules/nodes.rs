@@ -1,22 +1,20 @@
 //! Finds the problems of nodes.
 
 use crate::problems::Problem;
-use crate::problems::problem::{object, stack};
+use crate::problems::problem::{Victim, object, stack};
 use crate::problems::rules::services::Stranded;
 use crate::store::State;
 use crate::volumes::current_copies;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use weft_proto::object::{
-    Node, NodeCondition, NodeState, PeerPath, Service, abbreviate_names, path_problems,
+    Impact, Node, NodeCondition, NodeState, PeerPath, abbreviate_names, path_problems,
 };
 use weft_proto::problem::ObjectKind;
 use weft_proto::spec::Availability;
 use weft_proto::time::Timestamp;
 
-/// How long a node that is back may take to pull images and start its tasks.
-const RECOVERY: Duration = Duration::from_secs(5 * 60);
-/// How long a node that is new or back may take to connect, and to reach its peers.
+/// How long a node that is new or back may take to connect, to reach its peers, and to report its tasks.
 const CONNECTING: Duration = Duration::from_secs(60);
 /// Number of absent nodes whose problems name their volumes. Each volume takes a look at all nodes.
 const MAX_WITH_VOLUMES: usize = 20;
@@ -26,7 +24,7 @@ pub(super) fn is_down(node: &Node) -> bool {
 }
 
 pub(super) fn is_recovering(node: &Node, now: Timestamp) -> bool {
-    node.status.state == NodeState::Ready && now.since(node.status.since) < RECOVERY
+    node.status.state == NodeState::Ready && now.since(node.status.since) < CONNECTING
 }
 
 pub(super) fn problems(state: &State, stranded: &Stranded<'_>, now: Timestamp) -> Vec<Problem> {
@@ -41,7 +39,7 @@ pub(super) fn problems(state: &State, stranded: &Stranded<'_>, now: Timestamp) -
         found.extend(conditions.map(|problem| problem.inhibited_if(is_absent)));
         found.extend(for_stacks(node, waiting));
     }
-    found.extend(of_paths(state, now));
+    found.extend(of_paths(state, stranded, now));
     for node in state.join_tokens().flat_map(|token| token.waiting()) {
         let host = &node.description.hostname;
         let title = format!("{host} is requesting to join the cluster");
@@ -54,8 +52,8 @@ pub(super) fn problems(state: &State, stranded: &Stranded<'_>, now: Timestamp) -
     found
 }
 
-fn lacking(services: &[&Service]) -> String {
-    let names: Vec<&str> = services.iter().map(|service| service.spec.name.as_str()).collect();
+fn lacking(services: &[Victim<'_>]) -> String {
+    let names: Vec<&str> = services.iter().map(|it| it.service.spec.name.as_str()).collect();
     match names.len() {
         0 => String::new(),
         1 => format!("Service {} lacks tasks without it.", names.concat()),
@@ -66,7 +64,7 @@ fn lacking(services: &[&Service]) -> String {
 fn absence(
     state: &State,
     node: &Node,
-    waiting: &[&Service],
+    waiting: &[Victim<'_>],
     names_volumes: bool,
     now: Timestamp,
 ) -> Option<Problem> {
@@ -106,7 +104,7 @@ fn absence(
     Some(problem.inhibited_if(is_in_maintenance))
 }
 
-fn of_condition(node: &Node, condition: NodeCondition, waiting: &[&Service]) -> Option<Problem> {
+fn of_condition(node: &Node, condition: NodeCondition, waiting: &[Victim<'_>]) -> Option<Problem> {
     let (cause, critical) = match condition {
         // They explain other problems: that it is down, and which nodes it cannot reach.
         NodeCondition::CertificateExpired | NodeCondition::Isolated => return None,
@@ -129,6 +127,8 @@ fn of_condition(node: &Node, condition: NodeCondition, waiting: &[&Service]) -> 
             | NodeCondition::StartsFailing
             | NodeCondition::EngineUnresponsive
     );
+    let blocks = |it: &Victim<'_>| condition.impact(&it.service.spec.task) >= Impact::CannotStart;
+    let waiting = &waiting.iter().copied().filter(blocks).collect::<Vec<_>>();
     let differences = node.differences().filter(|_| condition == NodeCondition::AheadOfState);
     let all: Vec<String> = node.conditions().map(|it| it.to_string()).collect();
     let problem = Problem::of_node(cause, node, &format!("Node {host} {}", condition.summary()))
@@ -141,17 +141,17 @@ fn of_condition(node: &Node, condition: NodeCondition, waiting: &[&Service]) -> 
 }
 
 /// Tells the users of stacks, who see no problems of nodes, why their services lack tasks.
-fn for_stacks(node: &Node, waiting: &[&Service]) -> Vec<Problem> {
-    let mut by_stack: BTreeMap<&str, Vec<&Service>> = BTreeMap::new();
-    for service in waiting {
-        if let Some(stack) = stack(&service.spec.labels) {
-            by_stack.entry(stack).or_default().push(service);
+fn for_stacks(node: &Node, waiting: &[Victim<'_>]) -> Vec<Problem> {
+    let mut by_stack: BTreeMap<&str, Vec<Victim<'_>>> = BTreeMap::new();
+    for victim in waiting {
+        if let Some(stack) = stack(&victim.service.spec.labels) {
+            by_stack.entry(stack).or_default().push(*victim);
         }
     }
     let host = &node.description.hostname;
-    let condition = waiting.iter().find_map(|service| node.blocking_condition(&service.spec.task));
+    let condition = waiting.iter().find_map(|it| node.blocking_condition(&it.service.spec.task));
     let what = is_down(node).then_some("is down").or(condition.map(NodeCondition::summary));
-    let problem = |(stack, services): (&str, Vec<&Service>)| {
+    let problem = |(stack, services): (&str, Vec<Victim<'_>>)| {
         let title =
             format!("Stack {stack} lacks tasks because node {host} {}", what.unwrap_or_default());
         let problem = Problem::new("node-down", object(ObjectKind::Stack, "", stack), &title)
@@ -165,7 +165,7 @@ fn for_stacks(node: &Node, waiting: &[&Service]) -> Vec<Problem> {
     by_stack.into_iter().map(problem).collect()
 }
 
-fn of_paths(state: &State, now: Timestamp) -> Vec<Problem> {
+fn of_paths(state: &State, stranded: &Stranded<'_>, now: Timestamp) -> Vec<Problem> {
     let mut paths = state.nodes().flat_map(|node| node.description.peer_paths.values());
     let mut blocked = BTreeMap::new();
     if paths.any(|path| *path == PeerPath::Unreachable) {
@@ -175,7 +175,13 @@ fn of_paths(state: &State, now: Timestamp) -> Vec<Problem> {
         }));
     }
     let problem = |node: &Node| {
-        let new = |title: String| Problem::of_node("unreachable", node, &title);
+        let waiting = stranded.get(&node.id).filter(|_| node.has(NodeCondition::Isolated));
+        let waiting = waiting.map_or(&[][..], Vec::as_slice);
+        let new = |title: String| {
+            Problem::of_node("unreachable", node, &title)
+                .because([lacking(waiting)])
+                .explaining(waiting)
+        };
         if is_down(node) {
             // Nobody probes a node that is down, which does not mend its paths.
             return Some(new(String::new()).inhibited_if(true));

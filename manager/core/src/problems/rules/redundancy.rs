@@ -62,7 +62,7 @@ mod tests {
     use super::*;
     use crate::fixture;
     use crate::fixture::TaskFixture;
-    use crate::problems::{Observations, find};
+    use crate::problems::{Observations, Timeline, find};
     use weft_proto::object::{NodeState, Object};
     use weft_proto::spec::Availability;
 
@@ -85,7 +85,8 @@ mod tests {
             second.into(),
         ];
         let state = fixture::state(objects);
-        let mut found = find(&state, &Observations::default(), NOW).into_iter();
+        let mut found =
+            find(&state, &Observations::default(), &Timeline::new(NOW), NOW).into_iter();
         let problem = found.find(|it| it.cause == "single-node" && !it.inhibited)?;
         assert_eq!(crate::scheduler::misplaced(&state, service, NOW).len(), 1, "it mends nothing");
         Some(problem.command)

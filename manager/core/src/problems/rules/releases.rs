@@ -2,6 +2,7 @@
 
 use crate::problems::Problem;
 use crate::problems::problem::{object, stack};
+use crate::problems::rules::replicas::may_quote_output;
 use crate::problems::rules::services::UPDATE_ROLLED_BACK;
 use crate::store::State;
 use std::collections::BTreeSet;
@@ -22,7 +23,7 @@ pub(super) fn problems(state: &State, of_services: &mut [Problem], now: Timestam
     for stack in stacks {
         let started = state.releases_of(stack).into_iter().filter(|release| release.started);
         let Some(release) = started.max_by_key(|release| release.number) else { continue };
-        let Some(mut problem) = of_release(release, now) else { continue };
+        let Some(mut problem) = of_release(state, release, now) else { continue };
         let has_failed = |name: &str| {
             let mut steps = release.services.iter().chain(&release.undo);
             steps.any(|step| step.spec.name.as_str() == name && step.state == StepState::Failed)
@@ -30,9 +31,11 @@ pub(super) fn problems(state: &State, of_services: &mut [Problem], now: Timestam
         for own in of_services.iter_mut().filter(|it| !it.inhibited && it.stacks.contains(stack)) {
             if own.cause == UPDATE_ROLLED_BACK {
                 own.inhibited = true;
-            } else if release.state != ReleaseState::RolledBack && has_failed(&own.object.name) {
-                own.inhibited = true;
-                problem.severity = problem.severity.min(own.severity);
+            } else if release.state != ReleaseState::RolledBack
+                && has_failed(&own.object.name)
+                && !is_about_old_task(state, own)
+            {
+                problem.hide(own);
                 problem.evidence.push(format!("{}.", own.title));
             } else {
                 continue;
@@ -44,7 +47,16 @@ pub(super) fn problems(state: &State, of_services: &mut [Problem], now: Timestam
     found
 }
 
-fn of_release(release: &StackRelease, now: Timestamp) -> Option<Problem> {
+/// A release does not explain what happens to the tasks that it has not replaced.
+fn is_about_old_task(state: &State, problem: &Problem) -> bool {
+    let task = problem.task.and_then(|id| state.task(id));
+    !problem.effects.is_empty()
+        && task.is_some_and(|task| {
+            state.service(task.service).is_some_and(|it| !it.spec.task.keeps_tasks_of(&task.spec))
+        })
+}
+
+fn of_release(state: &State, release: &StackRelease, now: Timestamp) -> Option<Problem> {
     let StackRelease { stack, number, .. } = release;
     let (what, remedy, command) = match release.state {
         // Its services speak for themselves.
@@ -66,10 +78,23 @@ fn of_release(release: &StackRelease, now: Timestamp) -> Option<Problem> {
         | ReleaseState::Superseded
         | ReleaseState::Cancelled => return None,
     };
+    let failed = || {
+        release.services.iter().chain(&release.undo).filter(|step| step.state == StepState::Failed)
+    };
+    let has_output = failed().any(|step| {
+        step.failed_task.is_some_and(|id| state.task(id).is_none())
+            || state.tasks_of_service(step.id).any(|task| may_quote_output(task))
+    });
     let title = format!("Release {number} of stack {stack} failed and {what}");
     let problem = Problem::new("release", object(ObjectKind::Stack, "", stack), &title)
         .warning()
-        .because(release_errors(release))
+        .because(
+            failed()
+                .filter(|_| has_output)
+                .take(1)
+                .map(|step| format!("Service {} has failed.", step.spec.name)),
+        )
+        .quoting(release_errors(release), has_output)
         .remedy(remedy, &format!("weft stack {command} {stack}"))
         .with_task(release.services.iter().find_map(|step| step.failed_task))
         .of_stacks([stack.as_str()]);

@@ -1,5 +1,6 @@
 //! Judges single replicas: whether one is just starting, or keeps exiting.
 
+use crate::problems::Problem;
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +22,7 @@ const SERIES: [(usize, Duration); 2] =
 const MIN_WORK: Duration = Duration::from_secs(15);
 
 /// The tasks of one slot.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Replica<'a> {
     pub(super) wanted: Vec<&'a Task>,
     /// Those that have ended by themselves, oldest first.
@@ -47,12 +48,12 @@ impl<'a> Replica<'a> {
     /// Returns its latest crashes, oldest first, if it keeps crashing. That is over once a task has
     /// run twice as long as they did.
     pub(super) fn crash_loop(&self, service: &Service, now: Timestamp) -> Option<Vec<&'a Task>> {
-        let lifetime = |task: &Task| task.status.at.since(task.meta.created_at);
+        let present = self.wanted.first().or(self.exited.last())?;
         let is_crash = |task: &&Task| {
             let is_idle = task.spec.restart.delay < MIN_WORK
                 && lifetime(task) < STARTING_URGENTLY
                 && !service.is_completed_by(task);
-            (has_failed(task) || is_idle) && service.spec.task.keeps_tasks_of(&task.spec)
+            (has_failed(task) || is_idle) && present.spec.keeps_tasks_of(&task.spec)
         };
         let mut crashes: Vec<&Task> =
             self.exited.iter().copied().rev().take_while(is_crash).collect();
@@ -74,6 +75,17 @@ impl<'a> Replica<'a> {
             let lasts = certain.count() >= count && survived < (longest * 2).max(MIN_WORK);
             lasts.then(|| series.to_vec())
         })
+    }
+
+    /// Returns its newest task.
+    pub(super) fn newest(&self) -> Option<&'a Task> {
+        self.exited.iter().chain(&self.wanted).copied().max_by_key(|task| task.meta.created_at)
+    }
+
+    /// Checks whether it keeps crashing too soon to do any work.
+    pub(super) fn crashes_at_start(&self, service: &Service, now: Timestamp) -> bool {
+        let last = self.crash_loop(service, now).and_then(|mut crashes| crashes.pop());
+        last.is_some_and(|task| lifetime(task) < STARTING_URGENTLY)
     }
 
     /// Returns the task that explains why it does not run, unless that takes its usual course.
@@ -107,6 +119,10 @@ impl<'a> Replica<'a> {
     }
 }
 
+fn lifetime(task: &Task) -> Duration {
+    task.status.at.since(task.meta.created_at)
+}
+
 /// Checks whether a task that does not run yet is still within its time.
 pub(super) fn is_starting(task: &Task, urgent: bool, now: Timestamp) -> bool {
     let status = &task.status;
@@ -135,4 +151,25 @@ pub(in crate::problems) fn describe(task: &Task) -> String {
     let state = status.state.to_string();
     let why = if why.is_empty() || *why == state { String::new() } else { format!(": {why}") };
     format!("{} ({state}){why}", task.name())
+}
+
+/// Checks whether a task's error may have the output of a health check: it ran, and failed without
+/// exiting by itself.
+pub(super) fn may_quote_output(task: &Task) -> bool {
+    let may_be_checked =
+        task.spec.health.as_ref().map_or(task.spec.image.is_some(), |it| !it.is_off());
+    may_be_checked
+        && task.status.state == TaskState::Failed
+        && task.status.exit_code.is_none()
+        && task.status.reason != Some(TaskReason::NotStarted)
+}
+
+impl Problem {
+    /// Adds the task that shows it.
+    pub(super) fn shown_by(self, task: Option<&Task>) -> Problem {
+        let unhealthy = task.filter(|task| may_quote_output(task));
+        self.because(unhealthy.map(|task| format!("{} was unhealthy, or was lost.", task.name())))
+            .quoting(task.map(describe), unhealthy.is_some())
+            .with_task(task.map(|task| task.id))
+    }
 }

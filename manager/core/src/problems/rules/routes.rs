@@ -1,18 +1,24 @@
 //! Finds the routes that are not served, and those whose requests fail.
 
 use crate::http_routing::{cluster_of_router, clusters_of, publisher};
-use crate::problems::{Observations, Problem};
+use crate::problems::{Observations, Problem, Timeline};
 use crate::store::{ServiceRoutes, State};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::ServiceId;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::Service;
 use weft_proto::stats::{STEP, last_step_end};
 use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
 use weft_proto::wire::HttpTraffic;
 use weft_routes::Action;
 
+const REQUESTS_FAILING: &str = "requests-failing";
 /// Requests fail if, of about so many of the last ones, at least so many did, and one in so many.
-const THRESHOLDS: [(u64, u64, u64); 3] = [(100, 5, 10), (LATEST, 3, 4), (3, 3, 1)];
+const THRESHOLDS: [(u64, u64, u64); 3] =
+    [(100, 5, 10), (LATEST, 3, 4), (MIN_SAMPLE, MIN_SAMPLE, 1)];
+/// The fewest requests that say anything.
+const MIN_SAMPLE: u64 = 3;
 /// That is over when, of so many of the last requests, fewer than one in so many failed.
 const LATEST: u64 = 10;
 const RECOVERED_ONE_IN: u64 = 20;
@@ -92,12 +98,23 @@ pub(super) fn closed_ports(state: &State, observations: &Observations) -> Vec<Pr
     found
 }
 
+/// Returns the services whose requests were found to fail, and since when.
+pub(super) fn failed_since(known: &Timeline) -> BTreeMap<ServiceId, Timestamp> {
+    let failing = known.unended().filter(|(problem, _)| problem.cause == REQUESTS_FAILING);
+    failing.filter_map(|(problem, since)| Some((problem.object.id.parse().ok()?, since))).collect()
+}
+
+/// Requests that have `failed_since` some time remain a problem until later ones succeed.
 pub(super) fn failing_requests(
     state: &State,
     observations: &Observations,
     service: &Service,
+    failed_since: Option<Timestamp>,
 ) -> Option<Problem> {
-    let (points, reported) = observations.traffic.get(&service.id)?;
+    let (points, reported) = match observations.traffic.get(&service.id) {
+        Some((points, reported)) => (points.as_slice(), *reported),
+        None => (&[][..], Timestamp::default()),
+    };
     let tasks = state.tasks_of_service(service.id);
     let running = tasks.filter(|task| task.is_wanted() && task.status.state == TaskState::Running);
     let oldest = running.min_by_key(|task| task.status.at);
@@ -105,11 +122,17 @@ pub(super) fn failing_requests(
     // after counts only if nothing has succeeded since.
     let began = oldest.map(|task| task.status.at).unwrap_or_default();
     let mut latest: Vec<HttpTraffic> = Vec::new();
-    let mut end = last_step_end(*reported).after(STEP);
-    let mut all_failed = true;
+    let mut end = last_step_end(reported).after(STEP);
+    let (mut all_failed, mut has_recovered) = (true, false);
     for point in points.iter().rev() {
         let unanswered = point.errors.saturating_add(point.abandoned);
-        all_failed &= unanswered >= point.requests;
+        if all_failed && unanswered < point.requests {
+            // In a step with both, the successes may have come first.
+            let succeeded = if unanswered == 0 { end } else { end.before(STEP) };
+            has_recovered =
+                Some(succeeded) >= failed_since && (unanswered == 0 || succeeded >= began);
+            all_failed = false;
+        }
         if end < began || (end.before(STEP) < began && !all_failed) {
             break;
         }
@@ -121,10 +144,16 @@ pub(super) fn failing_requests(
         });
         end = end.before(STEP);
     }
-    let HttpTraffic { requests, errors, .. } = failures(&latest)?;
     let name = &service.spec.name;
+    let Some(HttpTraffic { requests, errors, .. }) = failures(&latest) else {
+        let is_open =
+            failed_since.is_some() && !has_recovered && state.service_routes(service.id).is_some();
+        return is_open.then(|| unverified(service));
+    };
+    let newest = last(&latest, MIN_SAMPLE);
     let title = format!("Requests to service {name} are failing");
-    let problem = Problem::of_service("requests-failing", service, &title)
+    let problem = Problem::of_service(REQUESTS_FAILING, service, &title)
+        .affecting(service, newest.errors >= newest.requests)
         .because([format!("{errors} of its last {requests} requests failed.")])
         .with_task(oldest.map(|task| task.id))
         .remedy(
@@ -134,18 +163,28 @@ pub(super) fn failing_requests(
     Some(problem)
 }
 
+fn unverified(service: &Service) -> Problem {
+    let title =
+        format!("Requests to service {} were failing, and may still fail", service.spec.name);
+    Problem::of_service(REQUESTS_FAILING, service, &title)
+        .warning()
+        .because(["No later request is known to have succeeded."])
+        .remedy("Send a request to one of its routes.", "weft route ls")
+}
+
+/// Sums the first steps that have so many requests.
+fn last(steps: &[HttpTraffic], count: u64) -> HttpTraffic {
+    steps.iter().fold(HttpTraffic::default(), |sum, step| {
+        if sum.requests < count { sum.plus(*step) } else { sum }
+    })
+}
+
 /// Returns the requests that show a failure, given steps with the newest first.
 fn failures(steps: &[HttpTraffic]) -> Option<HttpTraffic> {
-    let last = |count: u64| {
-        let add = |sum: HttpTraffic, step: &HttpTraffic| {
-            if sum.requests < count { sum.plus(*step) } else { sum }
-        };
-        steps.iter().fold(HttpTraffic::default(), add)
-    };
     let exceeds = |sum: HttpTraffic, one_in| sum.errors.saturating_mul(one_in) >= sum.requests;
     THRESHOLDS.into_iter().find_map(|(count, errors, one_in)| {
-        let sample = last(count);
-        let goes_on = exceeds(last(count.min(LATEST)), RECOVERED_ONE_IN);
+        let sample = last(steps, count);
+        let goes_on = exceeds(last(steps, count.min(LATEST)), RECOVERED_ONE_IN);
         (sample.errors >= errors && exceeds(sample, one_in) && goes_on).then_some(sample)
     })
 }

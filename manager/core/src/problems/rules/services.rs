@@ -3,16 +3,18 @@
 use crate::orchestrator;
 use crate::orchestrator::Count;
 use crate::problems::Problem;
+use crate::problems::problem::Victim;
 use crate::problems::rules::nodes::{is_down, is_recovering};
 use crate::problems::rules::releases::ROLLED_BACK_FOR;
 use crate::problems::rules::replicas::{
-    PLACING, Replica, describe, has_failed, is_starting, replicas,
+    PLACING, Replica, has_failed, is_starting, may_quote_output, replicas,
 };
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::NodeId;
 use weft_proto::object::{Service, Task, UpdateState};
+use weft_proto::problem::Severity;
 use weft_proto::reason::TaskReason;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -22,13 +24,13 @@ pub(super) const UPDATE_ROLLED_BACK: &str = "update-rolled-back";
 const TAG_GRACE: Duration = Duration::from_secs(60 * 60);
 
 /// The services that lack tasks only because a node is down, sick or just back, by that node.
-pub(super) type Stranded<'a> = BTreeMap<NodeId, Vec<&'a Service>>;
+pub(super) type Stranded<'a> = BTreeMap<NodeId, Vec<Victim<'a>>>;
 
 /// Returns the problems of a service, with `failing`, that of its requests.
 pub(super) fn problems<'a>(
     state: &State,
     service: &'a Service,
-    failing: Option<Problem>,
+    mut failing: Option<Problem>,
     now: Timestamp,
     stranded: &mut Stranded<'a>,
 ) -> Vec<Problem> {
@@ -37,37 +39,34 @@ pub(super) fn problems<'a>(
         return Vec::new();
     }
     let replicas = replicas(state, service);
-    let wanted = || replicas.values().flat_map(|replica| &replica.wanted);
-    let mut blame = |nodes: BTreeSet<NodeId>, problem: Problem| {
-        for node in &nodes {
-            stranded.entry(*node).or_default().push(service);
-        }
-        problem.inhibited_if(!nodes.is_empty())
-    };
-    let loops = replicas.values().filter_map(|replica| replica.crash_loop(service, now));
-    let loops = loops.map(|crashes| (crashes.last().and_then(|it| sick_node(state, it)), crashes));
-    // One on a healthy node comes first.
-    let of_tasks = match loops.min_by_key(|(sick, _)| *sick) {
-        Some((sick, crashes)) => {
-            Some(blame(sick.into_iter().collect(), crashing(service, &crashes)))
-        }
-        None => not_listening(service, &replicas)
-            .or_else(|| exited(service, &replicas, count))
-            .or_else(|| unreplaced(service, &replicas, count, now)),
-    };
-    let of_tasks = of_tasks.or_else(|| {
-        let problem = lacking(service, &replicas, count, failing.is_some(), now)?;
-        let lost = lost_slots(state, service, now);
-        let is_stranded = lost.len() >= missing(count);
-        Some(blame(lost.into_values().filter(|_| is_stranded).collect(), problem))
-    });
-    // While old tasks serve, the trouble is that of the update: it ends, or says so by pausing.
+    let is_old = |task: &Task| !service.spec.task.keeps_tasks_of(&task.spec);
+    let stable = replicas.values().filter(|replica| !replica.crashes_at_start(service, now));
+    let working: Vec<_> = stable
+        .flat_map(|replica| &replica.wanted)
+        .filter(|task| serves(state, task) && !fails_to_listen(task))
+        .collect();
+    let urgent = failing.as_ref().is_some_and(|it| it.severity == Severity::Critical);
+    let mut finding = diagnose(state, service, &replicas, count, urgent, now);
     let is_unfinished = service.update.as_ref().is_some_and(|update| {
         !matches!(update.state, UpdateState::Completed | UpdateState::RollbackCompleted)
     });
-    let is_in_update = is_unfinished
-        && wanted()
-            .any(|task| serves(state, task) && !service.spec.task.keeps_tasks_of(&task.spec));
+    // While old tasks serve, the trouble of new ones is that of the update: it ends, or says so by pausing.
+    if is_unfinished && working.iter().any(|task| is_old(task)) {
+        let (old, new): (Replicas<'_>, Replicas<'_>) =
+            replicas.clone().into_iter().partition(|(_, it)| it.newest().is_some_and(is_old));
+        let replaced =
+            new.values().filter(|it| !it.wanted.iter().any(|task| serves(state, task))).count();
+        let wanted = count.wanted.saturating_sub(u32::try_from(replaced).unwrap_or(u32::MAX));
+        let hidden = finding.map(|(problem, nodes)| (problem.inhibited_if(true), nodes));
+        finding = diagnose(state, service, &old, Count { wanted, ..count }, urgent, now).or(hidden);
+    }
+    let victim = Victim { service, is_down: working.is_empty() };
+    let of_tasks = finding.map(|(problem, nodes)| {
+        for node in &nodes {
+            stranded.entry(*node).or_default().push(victim);
+        }
+        problem.inhibited_if(!nodes.is_empty()).affecting(service, victim.is_down)
+    });
     let running = format!("{} of {} tasks are running.", count.running, count.wanted);
     let given_up = of_tasks.iter().flat_map(|_| orchestrator::pending_reasons(state, service.id));
     let given_up =
@@ -76,17 +75,48 @@ pub(super) fn problems<'a>(
             Some(format!("{}: {}", task.name(), reason.why))
         });
     let requests = failing.iter().flat_map(|failing| &failing.evidence);
-    let of_tasks = of_tasks.map(|it| {
-        it.because(given_up).because([&running]).because(requests).inhibited_if(is_in_update)
-    });
+    let mut of_tasks =
+        of_tasks.map(|it| it.because(given_up).because([&running]).because(requests));
     let is_explained = of_tasks.as_ref().is_some_and(|it| !it.inhibited);
-    let failing = failing.map(|it| it.inhibited_if(is_explained || count.running == 0));
+    if let Some((cause, failing)) = of_tasks.as_mut().zip(failing.as_mut())
+        && (is_explained || victim.is_down)
+    {
+        cause.hide(failing);
+    }
     let of_update = of_update(service, &replicas, now)
         .map(|it| it.because([&running]).inhibited_if(is_explained));
     [of_tasks, failing, of_update].into_iter().flatten().collect()
 }
 
 type Replicas<'a> = BTreeMap<u32, Replica<'a>>;
+
+/// Returns the problem of some replicas, and the nodes that explain it.
+fn diagnose(
+    state: &State,
+    service: &Service,
+    replicas: &Replicas<'_>,
+    count: Count,
+    urgent: bool,
+    now: Timestamp,
+) -> Option<(Problem, BTreeSet<NodeId>)> {
+    let loops = replicas.values().filter_map(|replica| replica.crash_loop(service, now));
+    let loops = loops.map(|crashes| (crashes.last().and_then(|it| sick_node(state, it)), crashes));
+    // One on a healthy node comes first.
+    if let Some((sick, crashes)) = loops.min_by_key(|(sick, _)| *sick) {
+        return Some((crashing(service, &crashes), sick.into_iter().collect()));
+    }
+    let own = not_listening(service, replicas)
+        .or_else(|| exited(service, replicas, count))
+        .or_else(|| unreplaced(service, replicas, count, now));
+    if let Some(problem) = own {
+        return Some((problem, BTreeSet::new()));
+    }
+    let problem = lacking(service, replicas, count, urgent, now)?;
+    let mut lost = lost_slots(state, service, now);
+    lost.retain(|slot, _| replicas.contains_key(slot));
+    let is_stranded = lost.len() >= missing(count);
+    Some((problem, lost.into_values().filter(|_| is_stranded).collect()))
+}
 
 fn missing(count: Count) -> usize {
     let missing = count.wanted.saturating_sub(count.running.saturating_add(count.completed));
@@ -96,8 +126,7 @@ fn missing(count: Count) -> usize {
 /// All problems of tasks share one key, since one outage often goes through several of them.
 fn of_tasks(service: &Service, what: &str, task: Option<&Task>) -> Problem {
     Problem::of_service("service", service, &format!("Service {} {what}", service.spec.name))
-        .because(task.map(describe))
-        .with_task(task.map(|task| task.id))
+        .shown_by(task)
 }
 
 fn crashing(service: &Service, crashes: &[&Task]) -> Problem {
@@ -125,12 +154,15 @@ fn exited(service: &Service, replicas: &Replicas<'_>, count: Count) -> Option<Pr
 }
 
 /// One closed port among open ones is usually a feature that is turned off.
+fn fails_to_listen(task: &Task) -> bool {
+    task.fails_to_listen_for_routes()
+        || (task.status.reason == Some(TaskReason::NotListening)
+            && task.status.listening.is_empty())
+}
+
 fn not_listening(service: &Service, replicas: &Replicas<'_>) -> Option<Problem> {
-    let task = replicas.values().flat_map(|replica| &replica.wanted).find(|task| {
-        task.fails_to_listen_for_routes()
-            || (task.status.reason == Some(TaskReason::NotListening)
-                && task.status.listening.is_empty())
-    })?;
+    let task =
+        replicas.values().flat_map(|replica| &replica.wanted).find(|task| fails_to_listen(task))?;
     Some(of_tasks(service, "does not listen on its port", Some(task)).remedy(
         "Make it listen on 0.0.0.0, or correct the port of its route or published port.",
         &format!("weft service ps {}", service.spec.name),
@@ -208,8 +240,9 @@ fn of_update(service: &Service, replicas: &Replicas<'_>, now: Timestamp) -> Opti
         | UpdateState::RollbackCompleted => return None,
     };
     let failed = replicas.values().flat_map(|it| &it.exited).filter(|task| has_failed(task));
-    let task = failed.max_by_key(|task| task.status.at).map(|task| task.id);
-    Some(problem.warning().because([&update.message]).with_task(task))
+    let task = failed.clone().max_by_key(|task| task.status.at).map(|task| task.id);
+    let has_output = task.is_none() || failed.copied().any(may_quote_output);
+    Some(problem.warning().quoting([&update.message], has_output).with_task(task))
 }
 
 pub(super) fn unfollowed_tag(service: &Service, now: Timestamp) -> Option<Problem> {
@@ -234,30 +267,23 @@ fn sick_node(state: &State, task: &Task) -> Option<NodeId> {
     node.blocking_condition(&task.spec).map(|_| node.id)
 }
 
-/// Returns the slots that no task serves since their node failed, each with that node.
+/// Returns the slots that would be served if the node of their last task had not failed, each with that
+/// node.
 fn lost_slots(state: &State, service: &Service, now: Timestamp) -> BTreeMap<u32, NodeId> {
+    let mut tasks: Vec<_> = state.tasks_of_service(service.id).collect();
+    tasks.sort_by_key(|task| (serves(state, task), task.meta.created_at));
     let mut lost = BTreeMap::new();
-    for task in state.tasks_of_service(service.id) {
-        let Some(node) = task.node.and_then(|id| state.node(id)) else {
-            continue;
-        };
+    for task in tasks {
+        let Some(node) = task.node.and_then(|id| state.node(id)) else { continue };
         // A global service wants no task on a node that is down.
-        let is_lost = (is_down(node) && !service.spec.mode.is_global())
+        let has_failed = (is_down(node) && !service.spec.mode.is_global())
             || sick_node(state, task).is_some()
             || (is_recovering(node, now) && task.meta.created_at < node.status.since);
-        if is_lost {
+        let would_fit = task.spec.reservations == service.spec.task.reservations
+            && service.spec.task.constraints.iter().all(|constraint| node.meets(constraint));
+        if has_failed && would_fit && !serves(state, task) {
             lost.insert(task.slot, node.id);
-        }
-    }
-    // A slot that has been served elsewhere since has troubles of its own.
-    for task in state.tasks_of_service(service.id) {
-        let lost_at = lost.get(&task.slot).and_then(|id| state.node(*id)).map(|node| {
-            node.status.conditions.values().copied().fold(node.status.since, Timestamp::max)
-        });
-        let failed_since = has_failed(task)
-            && sick_node(state, task).is_none()
-            && lost_at.is_some_and(|at| task.meta.created_at > at);
-        if serves(state, task) || failed_since {
+        } else if task.status.state >= TaskState::Running || !is_starting(task, false, now) {
             lost.remove(&task.slot);
         }
     }

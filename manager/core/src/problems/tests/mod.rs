@@ -9,7 +9,7 @@ use crate::fixture::TaskFixture;
 use crate::store::State;
 use weft_proto::object::{Node, NodeState, Object, PeerPath, Service, UpdateState, UpdateStatus};
 use weft_proto::problem::Mute;
-use weft_proto::spec::{Availability, STACK_LABEL, TaskSpec};
+use weft_proto::spec::{Availability, HealthCheck, STACK_LABEL, TaskSpec};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
@@ -23,7 +23,8 @@ fn at(seconds: i64) -> Timestamp {
 /// Returns the problems that a receiver of this stack, or of the cluster, would hear of.
 fn reported(objects: Vec<Object>, stack: Option<&str>) -> Vec<Problem> {
     let stack = stack.map(fixture::name);
-    let mut found = find(&fixture::state(objects), &Observations::default(), at(0));
+    let mut found =
+        find(&fixture::state(objects), &Observations::default(), &Timeline::new(at(0)), at(0));
     found.retain(|problem| !problem.inhibited && problem.concerns(stack.as_ref()));
     found
 }
@@ -70,7 +71,7 @@ fn a_dead_node_and_its_services_are_one_problem() {
     let found = reported(objects.clone(), None);
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0].title, "Node n1 is down");
-    assert!(found[0].text().contains("30 services lack tasks"), "{found:?}");
+    assert!(found[0].text(false).contains("30 services lack tasks"), "{found:?}");
     for stack in [None, Some("shop")] {
         assert_eq!(reported(objects.clone(), stack)[0].to_wire(at(0)).service_ids.len(), 30);
     }
@@ -84,7 +85,7 @@ fn services_get_time_to_start_on_a_node_that_is_back() {
     let back_for = |seconds: i64| {
         titles(with_lost_services(&node_in(NodeState::Ready, at(-seconds))), None).len()
     };
-    assert_eq!((back_for(120), back_for(600)), (0, 30));
+    assert_eq!((back_for(30), back_for(90)), (0, 30));
 }
 
 #[test]
@@ -100,7 +101,7 @@ fn a_service_that_keeps_crashing_is_failing_even_while_it_runs() {
     let found = reported(crash_loop(&fixture::service(1, 1), &fixture::node(1)), None);
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0].title, "Service svc1 is failing");
-    assert!(found[0].text().contains("exit code 1 Resolved: nothing"), "{found:?}");
+    assert!(found[0].text(false).contains("exit code 1 Resolved: nothing"), "{found:?}");
 }
 
 #[test]
@@ -185,7 +186,7 @@ fn a_muted_problem_is_listed_but_not_sent_until_its_mute_ends() {
     let state = fixture::state(vec![cluster.into(), labeled.into(), other.into()]);
     let mut timeline = Timeline::new(at(0));
     for (now, active) in [(at(59), 0), (at(60), 1)] {
-        timeline.observe(find(&state, &Observations::default(), now), now);
+        timeline.observe(find(&state, &Observations::default(), &Timeline::new(now), now), now);
         assert_eq!((timeline.listed().count(), timeline.active().count()), (2, active));
         assert_eq!(Timeline::from(timeline.to_wire()), timeline);
     }
@@ -197,5 +198,22 @@ fn a_full_disk_explains_the_crashes_on_its_node() {
     node.status.conditions.insert(weft_proto::object::NodeCondition::DiskFull, at(-60));
     let found = reported(crash_loop(&fixture::service(1, 1), &node), None);
     assert_eq!(found.len(), 1, "{found:?}");
-    assert!(found[0].cause == "disk-full" && found[0].text().contains("svc1"), "{found:?}");
+    assert!(found[0].cause == "disk-full" && found[0].text(false).contains("svc1"), "{found:?}");
+}
+
+#[test]
+fn the_output_of_a_health_check_is_sent_only_on_request() {
+    let mut service = fixture::service(1, 1);
+    service.spec.task.health =
+        Some(HealthCheck { command: vec!["check".to_owned()], ..HealthCheck::off() });
+    let mut objects = crash_loop(&service, &fixture::node(1));
+    for object in &mut objects {
+        if let Object::Task(task) = object {
+            task.status.error =
+                "unhealthy: its check failed once: exit code 1:\npg://app:PW@db".to_owned();
+        }
+    }
+    let [without, with] = [false, true].map(|it| reported(objects.clone(), None)[0].text(it));
+    assert!(without.contains("svc1.1 was unhealthy") && !without.contains("PW"), "{without}");
+    assert!(with.contains("PW"), "{with}");
 }

@@ -136,7 +136,8 @@ fn requests_fail_if_many_did_lately_and_todays_tasks_got_them() {
             |&(errors, requests)| wire::HttpTraffic { requests, errors, ..Default::default() };
         let mut observations = Observations::default();
         observations.traffic.insert(service.id, (steps.iter().map(step).collect(), at(-1)));
-        let found = find(&lived(&service, &[life]), &observations, at(0)).into_iter();
+        let found = find(&lived(&service, &[life]), &observations, &Timeline::new(at(0)), at(0))
+            .into_iter();
         let titles: String = found.filter(|it| !it.inhibited).map(|it| it.title).collect();
         assert_eq!(titles, expected, "{life:?} {steps:?}");
     }

@@ -169,6 +169,7 @@ impl State {
             | Feature::ResumableRuns
             | Feature::DataPaths
             | Feature::StartInterval
+            | Feature::ProblemEffects
             | Feature::NodeHealth
             | Feature::SpecVersions
             | Feature::Problems
