@@ -116,7 +116,7 @@ impl RequestError {
     }
 
     /// Reports whether an idempotent request should be sent again.
-    pub(crate) fn is_retryable(&self) -> bool {
+    pub fn is_retryable(&self) -> bool {
         self.code == Code::Unavailable || self.is_disconnected()
     }
 
@@ -163,7 +163,7 @@ impl From<Status> for RequestError {
         if let Some(why) = weft_pki::explain(&status) {
             return RequestError { code, message: why, broken: true, used_by: None };
         }
-        let broken = BROKEN.contains(&status.message());
+        let broken = BROKEN.iter().any(|text| status.message().starts_with(text));
         let message = match (code, status.message()) {
             (Code::Cancelled, "Timeout expired") => format!(
                 "the daemon did not respond within {} s: check its log with \"journalctl -u weft\"",

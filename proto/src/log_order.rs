@@ -160,6 +160,38 @@ impl Stream for Merge {
     }
 }
 
+/// How far the log of a task has been read. A reader that resumes by time gets some lines again.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ReadPosition {
+    /// The time of the last line.
+    pub at_ms: i64,
+    /// The number of lines with that time.
+    count: usize,
+    /// How many of these have yet to come again.
+    repeats: usize,
+}
+
+impl ReadPosition {
+    /// Expects the log to start again, at this position or before it.
+    pub fn resume(&mut self) {
+        self.repeats = self.count;
+    }
+
+    /// Takes the time of a line, and returns whether the line is new.
+    pub fn advance(&mut self, at_ms: i64) -> bool {
+        if self.repeats > 0 && at_ms <= self.at_ms {
+            self.repeats -= usize::from(at_ms == self.at_ms);
+            return false;
+        }
+        *self = ReadPosition {
+            at_ms,
+            count: if at_ms == self.at_ms { self.count + 1 } else { 1 },
+            repeats: 0,
+        };
+        true
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -46,6 +46,13 @@ impl LogRetention {
         }
     }
 
+    /// Checks whether one of its limits is lower, so that output is deleted which `old` has kept.
+    pub fn keeps_less_than(&self, old: &LogRetention) -> bool {
+        self.max_age() < old.max_age()
+            || self.service_bytes() < old.service_bytes()
+            || self.node_bytes() < old.node_bytes()
+    }
+
     /// Returns the message; `None` if no limit is set.
     pub fn to_wire(self) -> Option<wire::LogRetention> {
         let LogRetention { max_age_ms, service_bytes, node_bytes } = self;

@@ -1,7 +1,7 @@
 // Reads the escape sequences of terminals: colors and emphasis become classes, and all else is dropped.
 
-// Control sequences, strings such as links and titles, other escapes, and single control characters.
-const CODES = /\x1b\[([0-?]*)[ -/]*([@-~])|\x1b[\]PX^_][^\x07\x1b]*(?:\x07|\x1b\\)?|\x1b[ -/]*[0-~]|[\x00-\x08\x0b-\x1f\x7f-\x9f]/g;
+// Control sequences, strings such as links and titles, other escapes, and single control characters, also those that reorder text.
+const CODES = /\x1b\[([0-?]*)[ -/]*([@-~])|\x1b[\]PX^_][^\x07\x1b]*(?:\x07|\x1b\\)?|\x1b[ -/]*[0-~]|[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g;
 // Black and white have no class: one of them would be invisible.
 const COLORS = ['', 'red', 'green', 'yellow', 'blue', 'magenta', 'cyan', ''];
 const EMPHASIS = { 1: 'bold', 2: 'dim', 3: 'italic', 4: 'underline' };

@@ -176,11 +176,19 @@ class Logs extends HTMLElement {
   }
 
   async download(button) {
-    const texts = [];
+    const [texts, counts, tail] = [[], new Map(), this.each(MAX_DOWNLOAD)];
     button.disabled = true;
     try {
-      await read({ ...this.query, tail: this.each(MAX_DOWNLOAD) }, this.stop.signal,
-        (line) => texts.push(line.note ? `weft: ${line.task} ${line.text}\n` : `${new Date(line.at).toISOString()} ${line.task} | ${line.text}\n`));
+      await read({ ...this.query, tail }, this.stop.signal, (line) => {
+        counts.set(line.task_id, (counts.get(line.task_id) ?? 0) + 1);
+        texts.push(line.note ? `weft: ${line.task} ${line.text}\n` : `${new Date(line.at).toISOString()} ${line.task} | ${line.text}\n`);
+      });
+      if ([...counts.values()].some((count) => count >= tail)) {
+        const note = `a download has only the last ${plural(tail, 'line')} of each task: narrow the time range, or use "weft service logs"`;
+        texts.unshift(`weft: ${note}\n`);
+        this.notices.add(note);
+        this.draw();
+      }
       const href = URL.createObjectURL(new Blob(texts, { type: 'text/plain' }));
       h('a', { href, download: `${this.getAttribute('name')}.log` }).click();
       setTimeout(() => URL.revokeObjectURL(href), 60_000);

@@ -1,6 +1,7 @@
 //! Combines the runtimes of a node: host programs run as processes, and images as containers.
 
 use crate::cgroup::Usage;
+use crate::log::LogRotation;
 use crate::{
     LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess, TaskLaunch,
     TaskObservation, VolumeStorage,
@@ -166,8 +167,8 @@ impl Runtime for Runtimes {
         self.processes.log_dir(task)
     }
 
-    async fn log_rotation_dir(&self, task: TaskId) -> Option<PathBuf> {
-        self.of(task).log_rotation_dir(task).await
+    async fn log_rotation(&self, task: TaskId) -> Option<LogRotation> {
+        self.of(task).log_rotation(task).await
     }
 
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {

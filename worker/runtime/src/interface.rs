@@ -1,6 +1,7 @@
 //! Defines the interface of a task runtime.
 
 use crate::cgroup::Usage;
+use crate::log::LogRotation;
 use crate::{
     LogLines, LogQuery, RuntimeError, StopPolicy, TaskAccess, TaskLaunch, TaskObservation,
 };
@@ -161,9 +162,9 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         None
     }
 
-    /// Returns the directory in which a file is created whenever the log of a task is rotated.
-    async fn log_rotation_dir(&self, task: TaskId) -> Option<PathBuf> {
-        self.log_dir(task)
+    /// Returns how the log of a task is rotated.
+    async fn log_rotation(&self, task: TaskId) -> Option<LogRotation> {
+        Some(LogRotation { dir: self.log_dir(task)?, json: None })
     }
 
     /// Reads the logs of a task, oldest line first.

@@ -11,7 +11,7 @@ use weft_proto::log_pattern::{InvalidPattern, LogPattern};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId, wire};
 use weft_runtime::log::LogFilter;
-use weft_runtime::log::store::{LogEvent, LogOwner, LogRead, LogStore};
+use weft_runtime::log::store::{LogEvent, LogGap, LogOwner, LogRead, LogStore};
 use weft_runtime::{LogStream, RuntimeError, Tail};
 
 /// How long a line is held back for earlier lines of other tasks: briefly if it is new, to keep
@@ -61,6 +61,11 @@ impl NodeLogs {
             wire::LogLine { task_id, task_name, service_id, node_id, ..Default::default() };
         let lines = self.store.read(task, read).map(move |event| match event {
             Ok(LogEvent::PastEnd) => past_end(),
+            Ok(LogEvent::Gap(gap)) => wire::LogLine {
+                note: describe(gap),
+                mark: wire::LogMark::Missing.into(),
+                ..source.clone()
+            },
             Ok(LogEvent::Line(line)) => wire::LogLine {
                 at_ms: Timestamp::from(line.time).as_millis(),
                 stderr: line.stream == LogStream::Stderr,
@@ -78,6 +83,15 @@ impl NodeLogs {
         });
         lines.boxed()
     }
+}
+
+fn describe(gap: LogGap) -> String {
+    let time = |at| Timestamp::from(at).rfc3339();
+    format!(
+        "lines from {} to {} may be missing: its log was rotated before they were stored",
+        gap.from.map_or_else(|| "its start".to_owned(), time),
+        time(gap.to)
+    )
 }
 
 /// Builds the note for a request that is not answered.

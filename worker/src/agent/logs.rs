@@ -2,7 +2,7 @@
 
 use crate::agent::log_query::{LogOutput, NodeLogs, refusal};
 use futures::{FutureExt, StreamExt};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
@@ -14,9 +14,12 @@ use weft_proto::wire::agent_message::Kind;
 use weft_proto::{NodeId, wire};
 use weft_runtime::log::store::LogStore;
 
-/// Maximum number of log subscriptions in one session. Users watch a handful; a faulty manager must
-/// not exhaust the node's memory.
-const MAX_SUBSCRIPTIONS: usize = 64;
+/// Places for readers. A user or stack may take as many as remain free, so one alone gets half.
+const PLACES: usize = 128;
+/// Readers that each may have, whatever the others do.
+const MIN_SHARE: usize = 4;
+/// Maximum subscriptions of one reader, which needs up to one for each task of the node.
+const MAX_SUBSCRIPTIONS: usize = 2_048;
 /// Maximum number of log lines in one message.
 const MAX_LINES: usize = 100;
 /// A message that has reached this size in bytes gets no more lines. Even with one more line of 1
@@ -40,9 +43,39 @@ pub(super) struct LogSubscriptions {
 
 #[derive(Debug)]
 struct Subscription {
+    reader: Reader,
     handle: AbortHandle,
     /// Remaining credit, in messages.
     window: Arc<Semaphore>,
+}
+
+/// One command of a user.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Reader {
+    share: String,
+    id: String,
+}
+
+impl Reader {
+    /// Older managers name neither, so each of their subscriptions is a reader.
+    fn of(request: &wire::LogRequest) -> Reader {
+        let wire::LogSelection { share, reader, .. } =
+            request.selection.clone().unwrap_or_default();
+        Reader {
+            share,
+            id: if reader.is_empty() { request.subscription.to_string() } else { reader },
+        }
+    }
+
+    /// Checks whether it gets another subscription, given the readers of the open ones.
+    fn is_admitted<'a>(&self, open: impl Iterator<Item = &'a Reader> + Clone) -> bool {
+        let readers: BTreeSet<&Reader> = open.clone().collect();
+        if readers.contains(self) {
+            return open.filter(|it| *it == self).count() < MAX_SUBSCRIPTIONS;
+        }
+        let own = readers.iter().filter(|it| it.share == self.share).count();
+        own < PLACES.saturating_sub(readers.len()).max(MIN_SHARE)
+    }
 }
 
 impl LogSubscriptions {
@@ -72,22 +105,21 @@ impl LogSubscriptions {
             window => usize::try_from(window).unwrap_or(1),
         };
         let window = Arc::new(Semaphore::new(window));
-        let handle = if self.subscriptions.len() >= MAX_SUBSCRIPTIONS {
-            warn!(subscription, "log request rejected: too many subscriptions");
-            self.running.spawn(async move {
-                let note = refusal(format!(
-                    "a node has {MAX_SUBSCRIPTIONS} readers of logs already: close some"
-                ));
-                // The session is over if this fails.
-                let _ = up.send(chunk(subscription, vec![note], true)).await;
-            })
-        } else {
-            let is_awaited = request.selection.as_ref().is_some_and(|it| it.ordered);
-            let logs = NodeLogs { node: self.node, store: Arc::clone(&self.store), desired };
-            let lines = logs.read(request).flatten_stream().boxed();
-            self.running.spawn(send(lines, is_awaited, subscription, Arc::clone(&window), up))
-        };
-        self.subscriptions.insert(subscription, Subscription { handle, window });
+        let reader = Reader::of(&request);
+        if !reader.is_admitted(self.subscriptions.values().map(|it| &it.reader)) {
+            warn!(subscription, share = reader.share, "log request rejected: too many readers");
+            let note = refusal("you have too many readers of a node's logs: close some".to_owned());
+            // The session is over if this fails.
+            self.running
+                .spawn(async move { _ = up.send(chunk(subscription, vec![note], true)).await });
+            return;
+        }
+        let is_awaited = request.selection.as_ref().is_some_and(|it| it.ordered);
+        let logs = NodeLogs { node: self.node, store: Arc::clone(&self.store), desired };
+        let lines = logs.read(request).flatten_stream().boxed();
+        let handle =
+            self.running.spawn(send(lines, is_awaited, subscription, Arc::clone(&window), up));
+        self.subscriptions.insert(subscription, Subscription { reader, handle, window });
     }
 
     /// Lets a subscription send this many more messages.
@@ -164,6 +196,23 @@ fn chunk(subscription: u64, lines: Vec<wire::LogLine>, end: bool) -> wire::Agent
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_user_takes_all_places_and_a_reader_can_always_add_tasks() {
+        let mut open = Vec::new();
+        let admitted = ["a", "b", "c", "d", "e", "f", "g"].map(|share| {
+            let before = open.len();
+            for id in 0..PLACES {
+                let reader = Reader { share: share.to_owned(), id: id.to_string() };
+                if reader.is_admitted(open.iter()) {
+                    open.push(reader);
+                }
+            }
+            open.len() - before
+        });
+        assert_eq!(admitted, [64, 32, 16, 8, 4, 4, 4]);
+        assert!(open[0].is_admitted(open.iter()));
+    }
 
     #[test]
     fn long_lines_are_spread_over_messages() {

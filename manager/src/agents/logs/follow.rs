@@ -12,9 +12,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use weft_core::store::{State, View};
+use weft_proto::log_order::ReadPosition;
 use weft_proto::object::Task;
 use weft_proto::spec::is_only_of_stack;
 use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
 use weft_proto::{Name, ServiceId, TaskId, wire};
 
 /// Delay before a task's stream is resumed: an agent that lost its manager has another one by then.
@@ -55,7 +57,11 @@ pub fn follow(
     store: &Store,
     followed: Followed,
     query: LogQuery,
+    now: Timestamp,
 ) -> LogLines {
+    let mut start = ReadPosition::default();
+    // A task that sends nothing of its tail must not resume from its first line.
+    start.at_ms = if query.all { 0 } else { now.as_millis() };
     let mut following = Following {
         source,
         views: store.subscribe(),
@@ -72,12 +78,14 @@ pub fn follow(
             until_ms: query.until_ms,
             selection: wire::LogSelection {
                 grep: query.selection.grep.clone(),
+                reader: query.selection.reader.clone(),
+                share: query.selection.share.clone(),
                 ..Default::default()
             },
             ..LogQuery::default()
         },
         again: BTreeMap::new(),
-        read: BTreeMap::new(),
+        read: query.tasks.iter().map(|task| (*task, start)).collect(),
         told: BTreeMap::new(),
     };
     following.open(query);
@@ -88,15 +96,6 @@ pub fn follow(
         Some((line, following))
     });
     lines.boxed()
-}
-
-/// Read position in a task's log.
-#[derive(Clone, Copy, Debug, Default)]
-struct Read {
-    /// Timestamp of the last line, and the number of lines with that timestamp.
-    last: (i64, usize),
-    /// Lines with that time to skip after a resume, since they were read already.
-    skip: usize,
 }
 
 /// A line of one query; `None` at its end.
@@ -119,7 +118,7 @@ struct Following {
     later: LogQuery,
     /// Tasks to resume, and when.
     again: BTreeMap<TaskId, Instant>,
-    read: BTreeMap<TaskId, Read>,
+    read: BTreeMap<TaskId, ReadPosition>,
     /// Last note about each node.
     told: BTreeMap<String, String>,
 }
@@ -219,14 +218,7 @@ impl Following {
         if self.carriers.get(&task).is_some_and(|carrier| !Arc::ptr_eq(carrier, query)) {
             return None;
         }
-        let read = self.read.entry(task).or_default();
-        let (last, count) = read.last;
-        if line.at_ms == last && read.skip > 0 {
-            read.skip -= 1;
-            return None;
-        }
-        read.last = (line.at_ms, if line.at_ms == last { count + 1 } else { 1 });
-        Some(line)
+        self.read.entry(task).or_default().advance(line.at_ms).then_some(line)
     }
 
     /// Schedules the tasks of a query that still run to be resumed: all, or those of one node.
@@ -250,9 +242,8 @@ impl Following {
         for task in due {
             self.again.remove(&task);
             let read = self.read.entry(task).or_default();
-            let (since_ms, seen) = read.last;
-            read.skip = seen;
-            let since_ms = since_ms.max(self.later.since_ms);
+            read.resume();
+            let since_ms = read.at_ms.max(self.later.since_ms);
             self.open(LogQuery { tasks: vec![task], since_ms, ..self.later.clone() });
         }
     }
@@ -339,7 +330,7 @@ mod tests {
             ..LogQuery::default()
         };
         let followed = Followed::Service(service_id(1));
-        follow(agents.clone(), &fake.store(), followed, query)
+        follow(agents.clone(), &fake.store(), followed, query, Timestamp::default())
     }
 
     #[tokio::test]
@@ -417,13 +408,19 @@ mod tests {
         let agents = Arc::new(Agents::default());
         let selection = wire::LogSelection { grep: "a".to_owned(), ..Default::default() };
         let query = LogQuery { tasks: vec![task_id(1)], selection, ..LogQuery::default() };
-        let mut lines = follow(agents.clone(), &fake.store(), Followed::Listed, query);
+        let mut lines = follow(
+            agents.clone(),
+            &fake.store(),
+            Followed::Listed,
+            query,
+            Timestamp::from_millis(1),
+        );
         let (_, old) = agents.asked().await;
         let (node_id, mark) = (node_id(1).to_string(), wire::LogMark::Missing.into());
         old.send(wire::LogLine { node_id, mark, session_ended: true, ..note("ended") }).unwrap();
         let reading = tokio::spawn(async move { text(&mut lines).await });
         let (query, new) = agents.asked().await;
-        assert_eq!(query.selection.grep, "a");
+        assert_eq!((query.selection.grep.as_str(), query.since_ms), ("a", 1));
         old.send(line(1, 1, "a late one")).unwrap();
         new.send(line(1, 1, "a")).unwrap();
         assert_eq!(reading.await.unwrap(), "a");

@@ -55,10 +55,9 @@ pub(super) async fn update(
         |state: &State| settings::update(before.insert(state.clone()), &request, check_credentials);
     let (_, view) = api.commit(id, decide).await?.parts();
     tracing::info!(ttl_ms = request.certificate_ttl_ms, "cluster updated");
-    Ok(wire::UpdateClusterResponse {
-        routes_applied: request.routes.is_some(),
-        warnings: dependents::warnings(before.as_ref(), Some(&view), scope, None),
-    })
+    let mut warnings = dependents::warnings(before.as_ref(), Some(&view), scope, None);
+    warnings.extend(before.and_then(|before| settings::log_warning(&before, &view)));
+    Ok(wire::UpdateClusterResponse { routes_applied: request.routes.is_some(), warnings })
 }
 
 async fn resume(

@@ -45,6 +45,10 @@ pub(in crate::api) async fn query(
     if state.manager_without(Feature::RetainedLogs).is_some() {
         selection = wire::LogSelection::default();
     }
+    selection.share = match scope.only() {
+        Some(stack) => format!("stack {stack}"),
+        None => requests::caller_name(state, scope),
+    };
     if let Some(error) = unknown {
         let any = LogQuery { tail: 1, selection: selection.clone(), ..LogQuery::default() };
         check_kept(log_lines::in_scope(source.logs(any), state, scope), error).await?;

@@ -62,7 +62,8 @@ pub(super) async fn logs(
         Err(Some(ProposeError::NoLeader(_)))
     );
     let view = if stale { api.replica.store.view() } else { fresh? };
-    let (followed, query) = logs::query(&view, scope, &request, &*api.logs).await?;
+    let (followed, mut query) = logs::query(&view, scope, &request, &*api.logs).await?;
+    query.selection.reader = api.ids.bits().to_string();
     let stale = stale.then(|| wire::LogLine {
         note: "no leader: these are the tasks that this manager knows".to_owned(),
         ..wire::LogLine::default()
@@ -71,7 +72,7 @@ pub(super) async fn logs(
         .filter(|_| query.tasks.is_empty())
         .map(|note| wire::LogLine { note: note.to_owned(), ..wire::LogLine::default() });
     let lines = if query.follow {
-        follow(api.logs.clone(), &api.replica.store, followed, query)
+        follow(api.logs.clone(), &api.replica.store, followed, query, api.now())
     } else {
         api.logs.logs(query)
     };

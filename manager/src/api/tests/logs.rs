@@ -51,6 +51,8 @@ async fn the_logs_of_a_service_are_those_of_its_tasks_that_had_a_node() {
         selection: wire::LogSelection {
             service_ids: vec![service(1, 3).id.to_string()],
             ordered: true,
+            reader: requested.selection.reader.clone(),
+            share: "root".to_owned(),
             ..Default::default()
         },
     };

@@ -164,3 +164,37 @@ fn containers_keep_the_promises_of_tasks_on_docker() -> anyhow::Result<()> {
 fn containers_keep_the_promises_of_tasks_on_podman() -> anyhow::Result<()> {
     promises_hold(Node::start("promises-p", Docker::start_podman)?)
 }
+
+#[test]
+fn bursts_are_kept_and_what_was_rotated_away_without_the_daemon_is_a_gap() -> anyhow::Result<()> {
+    const LINES: usize = 12_000;
+    let node = Node::start("log-bursts", Docker::start)?;
+    let print =
+        format!("busybox seq {LINES} | busybox sed s/$/_$(busybox printf %01000d 0)/; echo done");
+    let script = format!("while :; do until busybox rm /go 2>&-; do sleep 1; done; {print}; done");
+    node.create("chat", "--log-opt max-size=3m", &script)?;
+    node.cluster.wait_running("chat", 1)?;
+    let container = node.engine.run(&["ps", "--quiet"])?.trim().to_owned();
+    let burst = || {
+        let last = || node.engine.run(&["logs", "--timestamps", "--tail", "1", &container]);
+        let before = last()?;
+        node.engine.run(&["exec", &container, "busybox", "touch", "/go"])?;
+        node.cluster
+            .wait("its last line", || last().ok().filter(|it| it.contains("done") && *it != before))
+    };
+    let logs = |pattern| node.host().weft(&["service", "logs", "--raw", "chat", "--grep", pattern]);
+    burst()?;
+    let kept = logs("_")?;
+    let numbers =
+        kept.stdout.lines().filter_map(|line| line.split('_').next()?.parse::<usize>().ok());
+    ensure!(numbers.eq(1..=LINES), "{} lines: {}", kept.stdout.lines().count(), kept.stderr);
+
+    node.host().stop_daemon()?;
+    burst()?;
+    node.start_daemon()?;
+    node.cluster.wait("a search that admits the gap", || {
+        logs("absent").ok().filter(|it| !it.success() && it.stderr.contains("may be missing"))
+    })?;
+    drop(node.engine);
+    node.cluster.down()
+}

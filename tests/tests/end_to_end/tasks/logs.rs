@@ -35,6 +35,7 @@ fn after_100_crashes_the_first_one_and_the_last_good_release_can_be_read() -> an
     let read = all.lines().filter_map(|line| line.split(" of ").next());
     ensure!(["good release".to_owned()].into_iter().chain(expected).eq(read), "{all}");
 
+    ensure!(weft("cluster update --log-max-service-size 1").is_err(), "a forgotten unit");
     // Room for a third of the tasks.
     weft("cluster update --log-max-service-size 1M")?;
     cluster
@@ -46,6 +47,47 @@ fn after_100_crashes_the_first_one_and_the_last_good_release_can_be_read() -> an
     let found = weft(r"service logs --raw -i --grep ^RUN.1\b web")?;
     let task = found.trim().strip_prefix("run 1 of ").context("the first crash is not found")?;
     ensure!(weft(&format!("service logs --raw {task}"))? == found);
+    cluster.down()
+}
+
+#[test]
+fn a_follower_of_many_tasks_outlasts_a_restart_and_locks_nobody_out() -> anyhow::Result<()> {
+    let cluster = Cluster::start("followers", 1, 1)?;
+    let (manager, worker) = (cluster.first_manager(), cluster.node("n2")?);
+    for (name, replicas, script) in [
+        ("s_quiet", 70, "echo old; exec sleep 999"),
+        ("s_count", 1, "for n in $(seq 9999); do echo $n; sleep 0.1; done"),
+    ] {
+        let create = format!(
+            "service create -d --name {name} --replicas {replicas} --label com.docker.stack.namespace=s \
+             --constraint node.role==worker -- sh -c"
+        );
+        manager.weft_ok(&create.split_whitespace().chain([script]).collect::<Vec<_>>())?;
+        cluster.wait_running(name, replicas)?;
+    }
+    let quiet = || {
+        manager
+            .weft_ok(&["stack", "logs", "--raw", "s", "quiet"])
+            .ok()
+            .filter(|it| *it == "old\n".repeat(70))
+    };
+    cluster.wait("the first lines", quiet)?;
+    let file = manager.dir().join("followed");
+    let mut command = std::process::Command::new(weft_tests::weft_binary()?);
+    command.arg("--socket").arg(manager.socket()).args(["stack", "logs", "--raw", "-fn0", "s"]);
+    let mut follower = manager.spawn(command.stdout(std::fs::File::create(&file)?))??;
+    let read = || std::fs::read_to_string(&file).unwrap_or_default();
+    for restarted in [None, Some(worker), Some(manager)] {
+        restarted.map(|node| cluster.restart(node)).transpose()?;
+        let before = read().lines().count();
+        cluster.wait("more lines", || (read().lines().count() > before + 20).then_some(()))?;
+        cluster.wait("another reader", quiet)?;
+    }
+    follower.kill()?;
+    follower.wait()?;
+    let numbers =
+        read().lines().map(str::parse).collect::<Result<Vec<u32>, _>>().with_context(read)?;
+    ensure!(numbers.windows(2).all(|pair| pair[0] + 1 == pair[1]), "{numbers:?}");
     cluster.down()
 }
 

@@ -11,7 +11,7 @@ use std::path::Path;
 use weft_proto::spec::LogDriver;
 
 const MAX_SIZE: &str = "max-size";
-const MAX_FILE: &str = "max-file";
+pub(super) const MAX_FILE: &str = "max-file";
 /// Drivers whose files grow without limit. Podman's default may be one, and it has no name.
 const UNLIMITED_DRIVERS: [&str; 3] = ["json-file", "k8s-file", ""];
 const PODMAN_CONFIG: &str = "/etc/containers/containers.conf";
@@ -46,18 +46,18 @@ pub(super) fn config(
     // Docker applies its default options only to its default driver.
     let inherits = engine.kind == EngineKind::Podman || *driver == engine.log_driver;
     let is_set = |key: &str| options.contains_key(key) || (inherits && configured.contains(key));
-    if UNLIMITED_DRIVERS.contains(&driver.as_str()) && !is_set(MAX_SIZE) {
-        let mebibytes = FILE_BYTES >> 20;
-        let limits = match engine.kind {
-            EngineKind::Docker if is_set(MAX_FILE) => vec![(MAX_SIZE, format!("{mebibytes}m"))],
-            EngineKind::Docker => {
-                vec![(MAX_SIZE, format!("{mebibytes}m")), (MAX_FILE, FILES_KEPT.to_string())]
-            }
-            // Podman has a single file, which it empties when it is full.
-            EngineKind::Podman => vec![(MAX_SIZE, format!("{}m", mebibytes * FILES_KEPT as u64))],
-        };
-        options.extend(limits.into_iter().map(|(key, value)| (key.to_owned(), value)));
-    }
+    let mebibytes = FILE_BYTES >> 20;
+    let mut limits = match engine.kind {
+        _ if !UNLIMITED_DRIVERS.contains(&driver.as_str()) => Vec::new(),
+        // Docker's default is one file, which it discards when it is full.
+        EngineKind::Docker => {
+            vec![(MAX_SIZE, format!("{mebibytes}m")), (MAX_FILE, FILES_KEPT.to_string())]
+        }
+        // Podman has a single file, which it empties when it is full.
+        EngineKind::Podman => vec![(MAX_SIZE, format!("{}m", mebibytes * FILES_KEPT as u64))],
+    };
+    limits.retain(|(key, _)| !is_set(key));
+    options.extend(limits.into_iter().map(|(key, value)| (key.to_owned(), value)));
     HostConfigLogConfig { typ: requested.map(|driver| driver.name.clone()), config: Some(options) }
 }
 
@@ -89,10 +89,10 @@ mod tests {
         for (engine, configured, requested, expected) in [
             (&docker, &[][..], "", "max-file=3 max-size=10m"),
             (&docker, &[], "json-file tag=a", "max-file=3 max-size=10m tag=a"),
-            (&docker, &[], "json-file max-size=1m", "max-size=1m"),
+            (&docker, &[], "json-file max-size=1m", "max-file=3 max-size=1m"),
             (&docker, &[], "json-file max-file=9", "max-file=9 max-size=10m"),
             (&docker, &[], "syslog", ""),
-            (&docker, &[MAX_SIZE], "", ""),
+            (&docker, &[MAX_SIZE], "", "max-file=3"),
             (&docker, &[MAX_FILE], "", "max-size=10m"),
             (&journal, &[], "", ""),
             (&journal, &[MAX_SIZE], "json-file", "max-file=3 max-size=10m"),

@@ -1,13 +1,13 @@
 //! Reads the output of a task from the engine.
 
 use crate::engine::client::{Engine, EngineError, EngineKind};
-use crate::log::{RECORD_BYTES, join_records, parse_time};
+use crate::engine::log_limits::MAX_FILE;
+use crate::log::{JsonLog, LogRotation, RECORD_BYTES, join_records, parse_time, without_newline};
 use crate::{LogLine, LogLines, LogQuery, LogStream, RuntimeError, Tail};
 use bollard::Docker;
 use bollard::container::LogOutput;
 use bollard::errors::Error;
 use bollard::query_parameters::LogsOptionsBuilder;
-use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use std::future::ready;
 use std::io;
@@ -48,13 +48,27 @@ pub(super) fn stream(engine: Engine, container: &str, task: TaskId, query: LogQu
         .boxed()
 }
 
-/// Returns the directory of a container's rotated log files. Podman has none.
-pub(super) async fn rotation_dir(engine: &Engine, container: &str) -> Option<PathBuf> {
+/// Returns how a container's log is rotated. Podman does not rotate.
+pub(super) async fn rotation(engine: &Engine, container: &str) -> Option<LogRotation> {
     if engine.kind == EngineKind::Podman {
         return None;
     }
-    let file = engine.docker.inspect_container(container, None).await.ok()?.log_path?;
-    Path::new(&file).parent().map(Path::to_owned)
+    let found = engine.docker.inspect_container(container, None).await.ok()?;
+    let config = found.host_config?.log_config?;
+    if config.typ.as_deref() == Some("local") {
+        let root = PathBuf::from(engine.docker.info().await.ok()?.docker_root_dir?);
+        return Some(LogRotation {
+            dir: root.join("containers").join(found.id?).join("local-logs"),
+            json: None,
+        });
+    }
+    let (path, options) = (PathBuf::from(found.log_path?), config.config.unwrap_or_default());
+    let max_files = options.get(MAX_FILE).and_then(|it| it.parse().ok()).unwrap_or(1);
+    let is_plain = options.get("compress").is_none_or(|it| it == "false");
+    Some(LogRotation {
+        dir: path.parent()?.to_owned(),
+        json: is_plain.then_some(JsonLog { path, max_files }),
+    })
 }
 
 /// Sends requests to Podman's own API. It takes the same query, but also frames the records of a
@@ -114,18 +128,10 @@ fn time_prefix(message: &[u8]) -> Option<(SystemTime, &[u8])> {
     Some((parse_time(std::str::from_utf8(&message[..space]).ok()?)?, &message[..=space]))
 }
 
-/// Strips the newline, and returns whether the line is partial. A terminal ends lines with CRLF.
-fn without_newline(bytes: Bytes) -> (Bytes, bool) {
-    let Some(text) = bytes.strip_suffix(b"\n") else {
-        return (bytes, true);
-    };
-    let text = text.strip_suffix(b"\r").unwrap_or(text);
-    (bytes.slice(..text.len()), false)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bytes::Bytes;
 
     fn line(chunk: LogOutput) -> Option<LogLine> {
         records(chunk).pop()

@@ -76,6 +76,7 @@ use crate::engine::pulled_images::PulledImages;
 use crate::engine::registry::pull_backoff::Pauses;
 use crate::engine::registry::{Failure, RegistryConfig};
 use crate::engine::task_entry::Entry;
+use crate::log::LogRotation;
 use crate::process::{open_ports, own_listeners};
 use crate::shim::Clock;
 use crate::task_table::{TaskEntry, TaskTable};
@@ -574,10 +575,10 @@ impl Runtime for EngineRuntime {
         volume::remove(&state, self.shared.record.exists(), name).await
     }
 
-    async fn log_rotation_dir(&self, task: TaskId) -> Option<PathBuf> {
+    async fn log_rotation(&self, task: TaskId) -> Option<LogRotation> {
         let entry = self.shared.tasks.get(task).ok()?;
         let engine = self.engine(task).await.ok()?;
-        logs::rotation_dir(&engine, &entry.container).await
+        logs::rotation(&engine, &entry.container).await
     }
 
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {

@@ -35,6 +35,15 @@ pub(super) fn decode(record: &[u8]) -> Option<LogLine> {
     Some(LogLine { time, stream, bytes: Bytes::copy_from_slice(parts.next()?), partial })
 }
 
+/// Strips the newline, and returns whether the line is partial. A terminal ends lines with CRLF.
+pub(crate) fn without_newline(bytes: Bytes) -> (Bytes, bool) {
+    let Some(text) = bytes.strip_suffix(b"\n") else {
+        return (bytes, true);
+    };
+    let text = text.strip_suffix(b"\r").unwrap_or(text);
+    (bytes.slice(..text.len()), false)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

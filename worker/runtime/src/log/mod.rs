@@ -14,6 +14,7 @@ mod timestamp;
 mod writer;
 
 pub(crate) use follow::stream;
+pub(crate) use format::without_newline;
 pub(crate) use reader::join_records;
 pub use search::LogFilter;
 pub(crate) use timestamp::parse_any as parse_time;
@@ -81,6 +82,24 @@ pub struct LogQuery {
     pub follow: bool,
     /// Skips older lines.
     pub since: Option<SystemTime>,
+}
+
+/// Describes how the log of a task is rotated.
+#[derive(Clone, Debug)]
+pub struct LogRotation {
+    /// The directory in which a file is created each time.
+    pub dir: PathBuf,
+    /// Set if the files can be read without the engine.
+    pub json: Option<JsonLog>,
+}
+
+/// The uncompressed files of Docker's driver `json-file`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JsonLog {
+    /// The current file. Older ones have the suffixes `.1`, `.2` and so on.
+    pub path: PathBuf,
+    /// Number of files that Docker keeps.
+    pub max_files: usize,
 }
 
 /// A stream of log lines; ends after the first error.

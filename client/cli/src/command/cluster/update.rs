@@ -258,7 +258,7 @@ async fn update(
     request: wire::UpdateClusterRequest,
 ) -> anyhow::Result<()> {
     let request = wire::UpdateClusterRequest { request_id: context.request_id(), ..request };
-    client.send(&request, Control::update_cluster).await?;
+    output::warnings(&client.send(&request, Control::update_cluster).await?.warnings);
     Ok(())
 }
 

@@ -1,5 +1,6 @@
 //! Stores the output of one task: a directory with log files, and a record that describes them.
 
+use super::backlog::Backlog;
 use crate::Exit;
 use crate::log::search::{LogFile, line_end, list, records};
 use crate::log::{FILE_BYTES, LogLine, RECORD_BYTES, file, format, writer};
@@ -21,6 +22,9 @@ use weft_proto::{Name, ServiceId, TaskId};
 const RECORD_FILE: &str = "task";
 /// Exit codes after SIGKILL and SIGTERM.
 const STOP_CODES: [i32; 2] = [137, 143];
+
+/// Beyond this number, the oldest gaps of a log are joined.
+const MAX_GAPS: usize = 8;
 
 /// Encrypts the records of logs.
 pub trait RecordKey: Send + Sync + std::fmt::Debug {
@@ -77,6 +81,15 @@ pub(super) struct End {
     pub(super) outcome: Outcome,
 }
 
+/// A time in which lines may have been rotated away before they were stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogGap {
+    /// `None`: the start of the task.
+    pub from: Option<SystemTime>,
+    /// The time of the next line.
+    pub to: SystemTime,
+}
+
 /// What the store has taken over.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Kept {
@@ -85,6 +98,8 @@ pub(super) struct Kept {
     /// Of a running container: the engine has the lines from this time on.
     pub(super) copied_before: Option<SystemTime>,
     pub(super) end: Option<End>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) gaps: Vec<LogGap>,
     #[serde(skip)]
     pub(super) files: Vec<LogFile>,
 }
@@ -101,6 +116,8 @@ pub(super) struct Entry {
     key: Option<Arc<dyn RecordKey>>,
     owner: Arc<LogOwner>,
     kept: Mutex<Kept>,
+    /// Of a container whose engine's files can be read.
+    pub(super) backlog: Mutex<Option<Backlog>>,
     /// Held while files are added or deleted.
     pub(super) writing: tokio::sync::Mutex<()>,
 }
@@ -135,6 +152,7 @@ impl Entry {
             key,
             owner: Arc::new(owner),
             kept: Mutex::new(kept),
+            backlog: Mutex::default(),
             writing: Default::default(),
         }
     }
@@ -149,6 +167,17 @@ impl Entry {
 
     pub(super) fn end(&self) -> Option<End> {
         self.kept.lock().end
+    }
+
+    /// Records a gap, which the next commit stores.
+    pub(super) fn add_gap(&self, gap: LogGap) {
+        let gaps = &mut self.kept.lock().gaps;
+        if gaps.last().is_none_or(|last| last.to < gap.to) {
+            gaps.push(gap);
+        }
+        if gaps.len() > MAX_GAPS {
+            gaps[0].from = gaps.remove(0).from;
+        }
     }
 
     /// Prepares for new files, and returns the number of the first.
@@ -166,9 +195,14 @@ impl Entry {
         let first = self.begin()?;
         let (mut next, all) = (first, list(from)?);
         for (index, source) in all.iter().enumerate().filter(|(_, it)| it.number >= first) {
+            if source.number > next {
+                let from = files(&self.dir, next)?.last().map(|last| last.modified);
+                self.add_gap(LogGap { from, to: first_time(source).unwrap_or(source.modified) });
+            }
             let target = file(&self.dir, source.number);
             match fs::hard_link(&source.path, &target).map_err(|error| error.kind()) {
-                Ok(()) | Err(io::ErrorKind::NotFound) => {}
+                Ok(()) => {}
+                Err(io::ErrorKind::NotFound) => continue,
                 // On another file system, a file is copied once it is complete.
                 Err(_) if has_exited || index + 1 < all.len() => {
                     _ = fs::copy(&source.path, &target)?
@@ -211,7 +245,7 @@ impl Entry {
             at: files.last().map_or(at, |file| file.modified.max(at)),
             outcome,
         });
-        let kept = Kept { next_file, copied_before, end, files };
+        let kept = Kept { next_file, copied_before, end, files, ..self.kept() };
         *self.kept.lock() = kept.clone();
         create_dir(&self.dir)?;
         let record = Record { owner: LogOwner::clone(&self.owner), kept };
@@ -234,7 +268,10 @@ impl Entry {
             }
         });
         let files = files(&self.dir, kept.next_file)?;
-        self.kept.lock().files = files;
+        let first = files.first().and_then(first_time);
+        let mut kept = self.kept.lock();
+        kept.gaps.retain(|gap| first.is_some_and(|first| gap.to > first));
+        kept.files = files;
         shortened
     }
 

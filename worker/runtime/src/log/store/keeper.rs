@@ -1,9 +1,11 @@
 //! Takes over output from the runtime, and deletes what exceeds the limits.
 
+use super::backlog::Backlog;
 use super::entry::{Entry, Outcome, create_dir, read_json};
 use super::rotations::Rotations;
 use super::{LogStore, RETENTION_FILE, retention};
 use crate::engine::DiskSpace;
+use crate::log::LogRotation;
 use crate::log::follow::blocking;
 use crate::{Exit, ExitReason, LogQuery, TaskObservation};
 use futures::StreamExt;
@@ -12,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{debug, warn};
 use weft_kernel::durable;
 use weft_proto::TaskId;
@@ -62,10 +64,10 @@ impl LogStore {
             return;
         }
         let exit = exit.map(|exit| (exit.at, Outcome::of(exit)));
-        let taken = timeout(TIMEOUT, self.take_over(Arc::clone(&entry), exit)).await;
-        if let Err(error) = taken.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+        if let Err(error) = self.take_over(Arc::clone(&entry), exit).await {
             warn!(%task, error = error_chain(&error), "the output of a task is not kept");
         }
+        entry.backlog.lock().take_if(|_| exit.is_some());
         self.grown.notify_one();
     }
 
@@ -116,6 +118,10 @@ impl LogStore {
                     known = seen;
                 }
                 Some(tasks) = async { rotations.as_ref()?.next().await } => {
+                    // At once: the task may be busy with a copy for several more rotations.
+                    for entry in tasks.iter().filter_map(|task| self.entry(*task)) {
+                        entry.backlog.lock().iter_mut().for_each(Backlog::refresh);
+                    }
                     due.retain(|(task, _)| !tasks.contains(task));
                     due.extend(tasks.into_iter().map(|task| (task, Cause::Rotated)));
                 }
@@ -152,11 +158,15 @@ impl LogStore {
             }
             Some(TaskObservation::Running { .. }) => {
                 if let Some(rotations) = rotations
-                    && let Ok(Some(dir)) =
-                        timeout(TIMEOUT, self.runtime.log_rotation_dir(task)).await
-                    && let Err(error) = rotations.watch(task, &dir)
+                    && let Ok(Some(rotation)) =
+                        timeout(TIMEOUT, self.runtime.log_rotation(task)).await
                 {
-                    debug!(%task, %error, "output is kept only when the task exits");
+                    if let Err(error) = rotations.watch(task, &rotation.dir) {
+                        debug!(%task, %error, "output is kept only when the task exits");
+                    }
+                    if self.open_backlog(task, rotation).is_some_and(|it| it.has_rotated()) {
+                        self.keep(task, None).await;
+                    }
                 }
                 // Links are cheap, and log collectors read them.
                 if self.runtime.log_dir(task).is_some() {
@@ -166,6 +176,16 @@ impl LogStore {
             Some(TaskObservation::Prepared | TaskObservation::Starting) | None => {}
         }
         task
+    }
+
+    /// Starts to hold a container's files, unless that is done already. Returns those that are held.
+    fn open_backlog(&self, task: TaskId, rotation: LogRotation) -> Option<Backlog> {
+        let entry = self.entry(task)?;
+        let mut backlog = entry.backlog.lock();
+        if backlog.is_none() {
+            *backlog = Backlog::open(rotation.json?);
+        }
+        backlog.clone()
     }
 
     async fn take_over(
@@ -178,12 +198,36 @@ impl LogStore {
             return blocking(move || entry.commit(entry.link(&dir, exit.is_some())?, None, exit))
                 .await;
         }
-        if let Some(passed) = exit.and_then(|(at, _)| self.clock.now().duration_since(at).ok()) {
-            sleep(SETTLED_AFTER.saturating_sub(passed)).await;
+        let now = self.clock.now();
+        let passed = exit.and_then(|(at, _)| now.duration_since(at).ok()).unwrap_or_default();
+        sleep(SETTLED_AFTER.saturating_sub(passed)).await;
+        let before = Some(now).max(entry.kept().copied_before).filter(|_| exit.is_none());
+        let deadline = Instant::now() + TIMEOUT;
+        // It may have exited before it was seen running.
+        if entry.backlog.lock().is_none()
+            && let Some(rotation) = timeout_at(deadline, self.runtime.log_rotation(task)).await?
+        {
+            self.open_backlog(task, rotation);
         }
-        let since = entry.kept().copied_before;
-        let settled = Some(self.clock.now() - SETTLED_AFTER).max(since);
-        let before = settled.filter(|_| exit.is_none());
+        entry.backlog.lock().iter_mut().for_each(Backlog::refresh);
+        let backlog = entry.backlog.lock().clone();
+        match backlog {
+            Some(backlog) => blocking(move || copy_files(&entry, &backlog, before, exit)).await,
+            None => {
+                let next = timeout_at(deadline, self.copy_from_engine(Arc::clone(&entry), before))
+                    .await??;
+                blocking(move || entry.commit(next, before, exit)).await
+            }
+        }
+    }
+
+    /// Returns the number of the next file.
+    async fn copy_from_engine(
+        &self,
+        entry: Arc<Entry>,
+        before: Option<SystemTime>,
+    ) -> io::Result<u64> {
+        let (task, since) = (entry.owner().task, entry.kept().copied_before);
         let query = LogQuery { since, ..LogQuery::default() };
         let mut lines = self.runtime.logs(task, query).await.map_err(io::Error::other)?;
         let target = Arc::clone(&entry);
@@ -201,7 +245,7 @@ impl LogStore {
                 size = 0;
             }
         }
-        blocking(move || entry.commit(entry.append(number, &batch)? + 1, before, exit)).await
+        blocking(move || Ok(entry.append(number, &batch)? + 1)).await
     }
 
     /// Applies the limits. Continues after an error, and returns the first.
@@ -210,6 +254,9 @@ impl LogStore {
         let entries = self.all();
         let mut present = self.assigned.lock().clone();
         present.extend(self.runtime.observe().into_keys());
+        for gone in entries.iter().filter(|entry| !present.contains(&entry.owner().task)) {
+            gone.backlog.lock().take();
+        }
         let logs = entries.iter().map(|entry| retention::Log {
             owner: entry.owner(),
             kept: entry.kept(),
@@ -234,6 +281,27 @@ impl LogStore {
         }
         outcome
     }
+}
+
+fn copy_files(
+    entry: &Entry,
+    backlog: &Backlog,
+    before: Option<SystemTime>,
+    exit: Option<(SystemTime, Outcome)>,
+) -> io::Result<()> {
+    let (mut number, mut batch, mut size) = (entry.begin()?, Vec::new(), 0);
+    let copied = backlog.read(entry.kept().copied_before, before, |line| {
+        size += line.bytes.len() + size_of_val(&line);
+        batch.push(line);
+        if size >= BATCH_BYTES {
+            (number, size) = (entry.append(number, &std::mem::take(&mut batch))?, 0);
+        }
+        Ok(())
+    })?;
+    copied.gaps.iter().for_each(|gap| entry.add_gap(*gap));
+    entry.commit(entry.append(number, &batch)? + 1, before, exit)?;
+    entry.backlog.lock().iter_mut().for_each(|it| it.release(&copied));
+    Ok(())
 }
 
 /// Why a task needs attention.

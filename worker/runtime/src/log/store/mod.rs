@@ -5,6 +5,7 @@
 //! of a container as a copy. Following every container instead would cost an inotify instance each
 //! in Docker 20, and polling in Podman.
 
+mod backlog;
 mod entry;
 mod keeper;
 mod read;
@@ -13,7 +14,7 @@ mod rotations;
 #[cfg(test)]
 mod tests;
 
-pub use entry::{LogOwner, RecordKey};
+pub use entry::{LogGap, LogOwner, RecordKey};
 pub use read::{LogEvent, LogEvents, LogRead};
 
 use crate::Runtime;

@@ -1,6 +1,7 @@
 //! Reads the output of tasks: first what the store has, then what only the runtime has.
 
-use super::entry::Entry;
+use super::backlog::Backlog;
+use super::entry::{Entry, LogGap};
 use super::{LogOwner, LogStore};
 use crate::log::follow::{blocking, resume};
 use crate::log::search::{LogFile, Search, list};
@@ -39,6 +40,8 @@ pub struct LogRead {
 pub enum LogEvent {
     /// A line of output.
     Line(LogLine),
+    /// Some of the lines that were asked for may be missing.
+    Gap(LogGap),
     /// The following lines are new.
     PastEnd,
 }
@@ -123,6 +126,13 @@ impl LogStore {
         mut read: LogRead,
     ) -> Result<LogEvents, RuntimeError> {
         let failed = move |source| RuntimeError::Logs { task, source };
+        let unstored =
+            self.entry(task).and_then(|it| it.backlog.lock().as_ref().map(Backlog::deleted_bytes));
+        if unstored > Some(0) && read.tail != Tail::Last(0) {
+            // Neither the store nor the engine has these lines now. Spawned, since it takes a lock.
+            let store = Arc::clone(&self);
+            _ = tokio::spawn(async move { store.keep(task, None).await }).await;
+        }
         let kept = self.entry(task).map(|entry| entry.kept()).unwrap_or_default();
         let dir = self.runtime.log_dir(task);
         let (mut files, mut recent) = (kept.files, stream::empty().boxed());
@@ -137,6 +147,17 @@ impl LogStore {
         }
         let suffix = self.suffix(&files, read.tail, &read.filter).await.map_err(failed)?;
         let search = Search::new(&files, suffix.bytes, read.filter.clone());
+        let mut gaps = kept.gaps;
+        // A tail that the last lines fill has no gap.
+        let is_recent = read.filter.pattern.is_none()
+            && read.tail == Tail::Last(suffix.lines)
+            && suffix.bytes <= files.last().map_or(0, |file| file.bytes);
+        gaps.retain(|gap| {
+            !is_recent
+                && read.tail != Tail::Last(0)
+                && read.filter.overlaps(gap.from.unwrap_or(UNIX_EPOCH), gap.to)
+        });
+        let gaps = stream::iter(gaps).map(LogEvent::Gap).map(Ok);
         let reading = Reading {
             store: self,
             task,
@@ -150,7 +171,7 @@ impl LogStore {
                 None => Ok(None),
             }
         });
-        Ok(parts.map_err(failed).try_flatten().chain(recent).boxed())
+        Ok(gaps.chain(parts.map_err(failed).try_flatten()).chain(recent).boxed())
     }
 
     /// Reads a container's lines that are not `copied`. Also returns the tail that is left for those

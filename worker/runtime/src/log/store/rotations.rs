@@ -39,7 +39,7 @@ impl Rotations {
             let name = event.file_name().and_then(|name| name.to_str().ok()).unwrap_or_default();
             if event.events().contains(inotify::ReadFlags::IGNORED) {
                 tasks.remove(&event.wd());
-            } else if name.starts_with("log.") || name.ends_with("-json.log") {
+            } else if name.starts_with("log.") || name.ends_with(".log") {
                 rotated.extend(tasks.get(&event.wd()).copied());
             }
         }

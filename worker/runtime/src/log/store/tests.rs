@@ -79,6 +79,7 @@ impl Node {
     async fn read(&self, task: TaskId, read: LogRead) -> Vec<String> {
         let texts = self.store.read(task, read).map(|event| match event.unwrap() {
             LogEvent::Line(line) => String::from_utf8(line.bytes.to_vec()).unwrap(),
+            LogEvent::Gap(_) => "gap".to_owned(),
             LogEvent::PastEnd => "now".to_owned(),
         });
         texts.collect().await

@@ -1,17 +1,24 @@
 //! `weft service logs` and `weft stack logs`.
 
+mod context;
+mod pretty;
+mod reconnect;
+
 use crate::cli_context::CliContext;
 use crate::fetch;
 use crate::output::ReadArgs;
 use crate::render::task::NodeNames;
 use crate::render::time;
 use clap::Args;
+use context::Matches;
+use reconnect::LogStream;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::io::Write;
 use weft_client::terminal_text::one_line;
 use weft_client::time_point::TimePoint;
 use weft_client::{Client, RequestError, time_point};
+use weft_proto::log_pattern::LogPattern;
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, NodeId, TaskId, log_pattern, wire};
 
@@ -31,6 +38,9 @@ pub(crate) struct StackLogsArgs {
     /// Stack name
     #[arg(value_name = "STACK")]
     stack: Name,
+    /// Show only these services, named as in the stack's file or in full
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
     #[command(flatten)]
     options: LogOptions,
 }
@@ -56,6 +66,12 @@ struct LogOptions {
     /// Ignore case in --grep
     #[arg(short, long, requires = "grep")]
     ignore_case: bool,
+    /// Also show this many lines of the same task before and after each match of --grep
+    #[arg(short = 'C', long, value_name = "LINES", requires = "grep", conflicts_with = "tail", value_parser = clap::value_parser!(u16).range(..=1_000))]
+    around: Option<u16>,
+    /// Show lines of JSON as their level, message and other fields
+    #[arg(long)]
+    pretty: bool,
     /// Show timestamps, in UTC
     #[arg(short, long)]
     timestamps: bool,
@@ -111,49 +127,70 @@ struct Sources {
 
 pub(super) async fn run(context: &CliContext, args: LogsArgs) -> anyhow::Result<()> {
     let request = request(&args.options, context.now());
-    show(context, &args.options, wire::ServiceLogsRequest { target: args.target, ..request }).await
+    show(context, &args.options, wire::ServiceLogsRequest { target: args.target, ..request }, &[])
+        .await
 }
 
 pub(crate) async fn of_stack(context: &CliContext, args: StackLogsArgs) -> anyhow::Result<()> {
     let (stack, request) = (args.stack.to_string(), request(&args.options, context.now()));
-    show(context, &args.options, wire::ServiceLogsRequest { stack, ..request }).await
+    show(context, &args.options, wire::ServiceLogsRequest { stack, ..request }, &args.services)
+        .await
 }
 
 async fn show(
     context: &CliContext,
     args: &LogOptions,
-    request: wire::ServiceLogsRequest,
+    mut request: wire::ServiceLogsRequest,
+    services: &[String],
 ) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.read);
     let mut sources = Sources::default();
-    // Keeps name lookups fast when there is no leader.
-    let names = client.continued();
-    let request = wire::ServiceLogsRequest { read: client.read_options(), ..request };
-    let mut lines =
-        weft_client::logs::open(client.control(), request).await.map_err(RequestError::from)?;
+    let mut matches = None;
+    if let Some(around) = args.around {
+        // Nodes would send only the matches.
+        let pattern = LogPattern::new(&std::mem::take(&mut request.grep))
+            .map_err(|error| anyhow::anyhow!("the pattern {error}"))?;
+        matches = pattern.map(|pattern| Matches::new(pattern, around.into()));
+    }
+    let selected: BTreeSet<String> = services
+        .iter()
+        .flat_map(|name| [format!("{}_{name}", request.stack), name.clone()])
+        .collect();
+    request.read = client.read_options();
+    let mut lines = LogStream::open(context, client, request).await?;
     let (mut is_incomplete, mut has_output) = (false, false);
-    let explain = |error: RequestError| match error.is_disconnected() {
-        true => anyhow::anyhow!(
-            "the connection to the manager was lost: run the command again, with --since to skip what you have"
-        ),
-        false => error.into(),
-    };
-    while let Some(line) = lines.message().await.map_err(|status| explain(status.into()))? {
+    while let Some(line) = lines.next().await? {
+        let service = line.task_name.rsplit_once('.').map(|(service, _)| service);
+        if service.is_some_and(|it| !selected.is_empty() && !selected.contains(it)) {
+            continue;
+        }
         match line.mark() {
             wire::LogMark::PastEnd => continue,
             wire::LogMark::Replaced if args.raw || args.grep.is_some() => continue,
-            wire::LogMark::Replaced => {}
+            wire::LogMark::Replaced | wire::LogMark::Unspecified => {}
             wire::LogMark::Missing => is_incomplete = true,
-            wire::LogMark::Unspecified => has_output |= line.note.is_empty(),
         }
         if !args.raw {
-            sources.resolve_names(&names, &line).await;
+            sources.resolve_names(&lines.client, &line).await;
         }
-        print(args, &sources, &line)?;
+        let shown = match &mut matches {
+            Some(matches) if line.note.is_empty() => matches.select(line),
+            Some(_) | None => vec![line],
+        };
+        for line in shown {
+            has_output |= line.note.is_empty();
+            print(args, &sources, &line)?;
+        }
+    }
+    if !has_output && !services.is_empty() {
+        eprintln!(
+            "weft: no lines of {}: \"weft stack services\" lists the names",
+            one_line(&services.join(", "))
+        );
     }
     anyhow::ensure!(
         has_output || !is_incomplete,
-        "no lines to show, and some logs could not be read: see \"weft node ls\""
+        "no lines to show, and some logs could not be read: see above, and \"weft node ls\""
     );
     Ok(())
 }
@@ -283,7 +320,10 @@ fn text(args: &LogOptions, sources: &Sources, line: &wire::LogLine) -> Vec<u8> {
         bytes.extend_from_slice(sources.prefix(line).as_bytes());
         bytes.extend_from_slice(b" | ");
     }
-    bytes.extend_from_slice(line.line.strip_suffix(b"\n").unwrap_or(&line.line));
+    match args.pretty.then(|| pretty::format(&line.line)).flatten() {
+        Some(text) => bytes.extend_from_slice(text.as_bytes()),
+        None => bytes.extend_from_slice(line.line.strip_suffix(b"\n").unwrap_or(&line.line)),
+    }
     bytes.push(b'\n');
     bytes
 }
@@ -295,6 +335,8 @@ mod tests {
     fn args() -> LogOptions {
         LogOptions {
             grep: None,
+            around: None,
+            pretty: false,
             ignore_case: false,
             follow: false,
             tail: None,
