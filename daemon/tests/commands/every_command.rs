@@ -252,7 +252,7 @@ fn only_a_few_files_write_to_the_terminal_directly() {
         "command/dial_stdio.rs",
         "command/exec.rs",
         "command/run_streams.rs",
-        "command/service/logs.rs",
+        "command/service/logs/mod.rs",
     ];
     // A build's output is that of the user's own engine.
     let without_text = ["command/console/mod.rs", "command/image/engine.rs", "terminal.rs"];
