@@ -55,7 +55,9 @@ pub(crate) fn network_names(
     aliases.otherwise(unready_aliases);
     let mut hostnames = DnsTable::builder();
     let tasks = task_names(desired, network);
-    names.reserve(tasks.len());
+    // Most tasks have a host name too.
+    names.reserve(2 * tasks.len());
+    hostnames.reserve(tasks.len());
     for (name, (hostname, addresses)) in tasks {
         kept(names.task(name, &addresses));
         if let Some(hostname) = hostname {

@@ -198,35 +198,29 @@ pub fn node_networks(
     cache: &mut ViewCache,
 ) -> NodeNetworks {
     let mut wanted = NodeNetworks::default();
-    let mut views = ServiceViews::new(desired, networks).reusing(std::mem::take(cache));
+    let mut views = ServiceViews::new(desired, networks).reusing(std::mem::take(cache), here);
+    let mut ports: BTreeMap<NetworkId, BTreeMap<TaskId, Port>> = BTreeMap::new();
     for task in tasks.values() {
         let net = links(here, task, networks, desired)
             .map(|links| task_net(task, links, networks, &mut views));
-        if let Ok(net) = &net {
-            for link in &net.links {
-                let Some(network) = networks.get(&link.network) else {
-                    continue;
-                };
-                let Ok(tunnel) = tunnel_for(here, network) else {
-                    continue;
-                };
-                let overlay = wanted
-                    .overlays
-                    .entry(network.id)
-                    .or_insert_with(|| overlay(here, tunnel, network, desired));
-                overlay.ports.insert(task.id, link.port);
-            }
+        for link in net.iter().flat_map(|net| &net.links) {
+            ports.entry(link.network).or_default().insert(task.id, link.port);
         }
         wanted.tasks.insert(task.id, net);
     }
-    for overlay in wanted.overlays.values_mut() {
-        let local: BTreeSet<_> = overlay.ports.values().map(|port| port.mac).collect();
-        overlay.remotes.retain(|_, remote| !local.contains(&remote.mac));
-        let broadcasts =
-            |task: &TaskId| matches!(wanted.tasks.get(task), Some(Ok(net)) if net.broadcasts);
-        if overlay.nodes.len() <= FLOODED_NODES_MAX && overlay.ports.keys().any(broadcasts) {
-            overlay.flooded.extend(overlay.remotes.values().map(|remote| remote.node));
-        }
+    for (id, ports) in ports {
+        let (Some(network), Some(cached)) = (networks.get(&id), views.overlay_of(id)) else {
+            continue;
+        };
+        let Ok(tunnel) = tunnel_for(here, network) else { continue };
+        let floods = ports
+            .keys()
+            .any(|task| matches!(wanted.tasks.get(task), Some(Ok(net)) if net.broadcasts));
+        cached.take_if(|(old, flooded)| old.ports != ports || *flooded != floods);
+        let (overlay, _) = cached.get_or_insert_with(|| {
+            (overlay(here, tunnel, network, desired, ports, floods), floods)
+        });
+        wanted.overlays.insert(id, overlay.clone());
     }
     *cache = views.into_cache();
     wanted
@@ -249,6 +243,8 @@ fn overlay(
     tunnel: Option<&Tunnel>,
     network: &NetworkRecord,
     desired: &Desired,
+    ports: BTreeMap<TaskId, Port>,
+    floods: bool,
 ) -> Overlay {
     let elsewhere = service_view::endpoints_of(desired, network.id)
         .filter(|endpoint| endpoint.node != here.node);
@@ -264,6 +260,13 @@ fn overlay(
         remotes.extend(ips.filter_map(|ip| Some((ip, Remote { mac, node: to? }))));
         nodes.insert(endpoint.node);
     }
+    let local: BTreeSet<_> = ports.values().map(|port| port.mac).collect();
+    remotes.retain(|_, remote| !local.contains(&remote.mac));
+    let flooded = remotes
+        .values()
+        .filter(|_| floods && nodes.len() <= FLOODED_NODES_MAX)
+        .map(|remote| remote.node)
+        .collect();
     Overlay {
         id: network.id,
         vni: network.vni,
@@ -272,10 +275,10 @@ fn overlay(
         // The default port is always free inside the tunnel.
         port: tunnel.map_or(here.port, |_| VXLAN_PORT),
         mtu: tunnel.map_or(here.mtu, |tunnel| tunnel.mtu),
-        ports: BTreeMap::new(),
+        ports,
         remotes,
         nodes,
-        flooded: BTreeSet::new(),
+        flooded,
     }
 }
 

@@ -9,6 +9,7 @@ use super::dns_records::Names;
 use super::node_networks::{ServiceView, TaskLink};
 use super::task::vip::{TaskVips, Vip, Vips};
 use crate::dns::DnsTable;
+use crate::node_networks::{LocalNode, Overlay};
 use crate::task::vip::Callers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
@@ -43,6 +44,9 @@ pub(crate) type MembersOfServices = BTreeMap<ServiceId, Members>;
 pub struct ViewCache {
     networks: BTreeMap<NetworkId, NetworkView>,
     views: BTreeMap<Vec<NetworkId>, ServiceView>,
+    ipv6_nodes: BTreeSet<NodeId>,
+    /// What the overlays were computed for.
+    here: Option<LocalNode>,
 }
 
 /// What tasks see of one network.
@@ -55,16 +59,17 @@ struct NetworkView {
     replicated: BTreeSet<ServiceId>,
     /// The tasks of the other services.
     callers: Callers,
+    /// Its overlay on this node, and whether a local task broadcasts.
+    overlay: Option<(Overlay, bool)>,
 }
 
-/// Everything that the view of a network depends on.
-#[derive(Debug, PartialEq, Eq)]
+/// Everything that the view of a network depends on, apart from which nodes have IPv6.
+#[derive(Debug)]
 struct Source {
     network: NetworkRecord,
     /// Each service, and true if this node has one of its tasks.
     services: Vec<(ServiceRecord, bool)>,
-    /// Each endpoint, and true if its node has IPv6.
-    endpoints: Vec<(EndpointRecord, bool)>,
+    endpoints: Vec<EndpointRecord>,
 }
 
 /// Computes and caches service views.
@@ -74,6 +79,8 @@ pub(crate) struct ServiceViews<'a> {
     networks: &'a BTreeMap<NetworkId, NetworkRecord>,
     /// The services that have tasks on this node.
     local: BTreeSet<ServiceId>,
+    /// The nodes that have got or lost IPv6 since the earlier round.
+    changed_nodes: BTreeSet<NodeId>,
     earlier: ViewCache,
     known: ViewCache,
 }
@@ -84,13 +91,26 @@ impl<'a> ServiceViews<'a> {
         networks: &'a BTreeMap<NetworkId, NetworkRecord>,
     ) -> Self {
         let local = desired.tasks.values().map(|task| task.service).collect();
-        let (earlier, known) = Default::default();
-        Self { desired, networks, local, earlier, known }
+        let (changed_nodes, earlier, known) = Default::default();
+        Self { desired, networks, local, changed_nodes, earlier, known }
     }
 
     /// Takes what has not changed from an earlier round.
-    pub(crate) fn reusing(self, earlier: ViewCache) -> Self {
+    pub(crate) fn reusing(mut self, mut earlier: ViewCache, here: &LocalNode) -> Self {
+        self.known.ipv6_nodes =
+            self.desired.peers.iter().filter(|(_, peer)| peer.ipv6).map(|(id, _)| *id).collect();
+        self.changed_nodes = &self.known.ipv6_nodes ^ &earlier.ipv6_nodes;
+        if earlier.here.as_ref() != Some(here) {
+            earlier.networks.values_mut().for_each(|view| view.overlay = None);
+            earlier.here = Some(here.clone());
+        }
+        self.known.here = earlier.here.take();
         Self { earlier, ..self }
+    }
+
+    /// Returns the place for a network's overlay, which is empty if the network has changed.
+    pub(crate) fn overlay_of(&mut self, id: NetworkId) -> Option<&mut Option<(Overlay, bool)>> {
+        Some(&mut self.known.networks.get_mut(&id)?.overlay)
     }
 
     /// Returns the views that were asked for, for the next round.
@@ -207,18 +227,24 @@ impl<'a> ServiceViews<'a> {
             return;
         };
         let desired = self.desired;
-        let source = Source {
-            network: network.clone(),
-            services: services_of(desired, id)
-                .map(|one| (one.clone(), self.local.contains(&one.service)))
-                .collect(),
-            endpoints: endpoints_of(desired, id)
-                .map(|one| (one.clone(), has_ipv6(desired, one.node)))
-                .collect(),
+        let services: Vec<_> = services_of(desired, id)
+            .map(|one| (one.clone(), self.local.contains(&one.service)))
+            .collect();
+        let is_same = |old: &Source| {
+            old.network == *network
+                && old.services == services
+                && old.endpoints.iter().eq(endpoints_of(desired, id))
+                && old.endpoints.iter().all(|one| !self.changed_nodes.contains(&one.node))
         };
         let view = match self.earlier.networks.remove(&id) {
-            Some(earlier) if earlier.source == source => earlier,
-            earlier => self.network_view(source, earlier.as_ref()),
+            Some(earlier) if is_same(&earlier.source) => earlier,
+            earlier => {
+                let endpoints = endpoints_of(desired, id).cloned().collect();
+                self.network_view(
+                    Source { network: network.clone(), services, endpoints },
+                    earlier.as_ref(),
+                )
+            }
         };
         self.known.networks.insert(id, view);
     }
@@ -265,7 +291,7 @@ impl<'a> ServiceViews<'a> {
             })
             .flatten()
             .collect();
-        NetworkView { source, vips, names, replicated, callers }
+        NetworkView { source, vips, names, replicated, callers, overlay: None }
     }
 }
 
@@ -318,11 +344,7 @@ pub fn derived_ipv6(
     node: NodeId,
     addr: IpAddr,
 ) -> Option<Ipv6Addr> {
-    network.derived_ipv6(addr).filter(|_| has_ipv6(desired, node))
-}
-
-fn has_ipv6(desired: &Desired, node: NodeId) -> bool {
-    desired.peers.get(&node).is_some_and(|peer| peer.ipv6)
+    network.derived_ipv6(addr).filter(|_| desired.peers.get(&node).is_some_and(|peer| peer.ipv6))
 }
 
 /// Returns the services of one network.

@@ -37,9 +37,13 @@ fn view(cluster: &Cluster, task: &str) -> ServiceView {
 
 fn cached_view(cluster: &Cluster, task: &str, cache: &mut ViewCache) -> ServiceView {
     let tunnel = Err("no tunnels in this test".to_owned());
-    let here = LocalNode { node: node(1), data_addr: data_addr(1), mtu: 1450, port: 4789, tunnel };
+    // So that the underlay changes with the cluster.
+    let mtu = 1450 - u32::from(cluster.desired.endpoints.values().all(|it| it.ready));
+    let here = LocalNode { node: node(1), data_addr: data_addr(1), mtu, port: 4789, tunnel };
     let desired = &cluster.desired;
     let wanted = node_networks(&here, &desired.tasks, &desired.networks, desired, cache);
+    let anew = &mut ViewCache::default();
+    assert_eq!(wanted, node_networks(&here, &desired.tasks, &desired.networks, desired, anew));
     wanted.tasks[&cluster.task(task)].clone().unwrap().services
 }
 

@@ -56,10 +56,10 @@ impl DnsTableBuilder {
         self
     }
 
-    /// Makes room for this many more tasks: a map that grows hashes all its names again.
-    pub fn reserve(&mut self, tasks: usize) {
-        self.table.names.reserve(tasks);
-        self.table.reverse.reserve(2 * tasks);
+    /// Makes room for this many more names: a map that grows hashes all its names again.
+    pub fn reserve(&mut self, names: usize) {
+        self.table.names.reserve(names);
+        self.table.reverse.reserve(names);
     }
 
     /// Adds a service with virtual IPs: its name, and PTR records for the addresses.
@@ -182,7 +182,18 @@ pub(super) fn parse(name: &str) -> Result<Name, InvalidName> {
     if name.contains('\\') {
         return Err(invalid(None));
     }
-    let mut parsed = Name::from_ascii(name).map_err(|source| invalid(Some(source)))?;
+    // The parser of that format allocates for every label.
+    let is_plain = |label: &[u8]| {
+        label.first().is_some_and(u8::is_ascii_alphanumeric)
+            && label.iter().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'-' | b'_'))
+    };
+    let labels = || name.as_bytes().split(|c| *c == b'.');
+    let parsed = if labels().all(is_plain) {
+        labels().try_fold(Name::new(), Name::append_label)
+    } else {
+        Name::from_ascii(name)
+    };
+    let mut parsed = parsed.map_err(|source| invalid(Some(source)))?;
     if parsed.is_root() || parsed.num_labels() == 0 {
         return Err(invalid(None));
     }
