@@ -22,7 +22,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 	- test(requests_stay_encrypted)
 
 .PHONY: release-check test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
-	applications stacks compose-judge traefik-judge docker-py discovery from-swarm log-shipping \
+	applications verdicts stacks compose-judge traefik-judge docker-py discovery from-swarm log-shipping \
 	sim chaos soak releases nat outages fuzz data figures bench cost large
 
 ## Before a release
@@ -80,6 +80,11 @@ applications: ## run real applications under Docker Compose and on Weft [ONLY=na
 	$(BUILD_WEFT) --example applications
 	ENGINE=$(ENGINE) $(BINARY) tests/scripts/test-applications.sh $(EXAMPLES)/applications \
 		--logs $(TARGET_DIR)/applications $(call option,only,ONLY) $(call option,side,SIDE) $(ARGS)
+
+verdicts: ## deploy good and bad releases of real applications, and check their verdicts [ONLY=names] [WEFT_BINARY=..]
+	@deploy/install-deps.sh applications
+	$(BUILD_WEFT) --example verdicts
+	$(BINARY) $(EXAMPLES)/verdicts --logs $(TARGET_DIR)/verdicts $(call option,only,ONLY) $(ARGS)
 
 stacks: ## check which stack files can be deployed [STACKS=directory] [DEPLOY=1: on a cluster]
 ifdef DEPLOY

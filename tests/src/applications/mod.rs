@@ -9,6 +9,7 @@ mod outcome;
 mod run;
 mod site;
 mod table;
+mod verdicts;
 
 pub use application::Application;
 pub use images::Images;
@@ -17,6 +18,7 @@ pub use outcome::{Outcome, Verdict};
 pub use run::Run;
 pub use site::Orchestrator;
 pub use table::table;
+pub use verdicts::check_verdicts;
 
 /// Returns the path of a file in `tests/`.
 fn in_tests(path: &str) -> std::path::PathBuf {

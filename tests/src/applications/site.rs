@@ -86,13 +86,18 @@ impl Site {
         self.hosts[turn % self.hosts.len()].addr()
     }
 
+    /// The directory of a project's files.
+    pub(super) fn project(&self, name: &str) -> PathBuf {
+        self.hosts[0].dir().join(PROJECTS).join(name)
+    }
+
     /// Deploys an application, and returns what that printed.
     pub(super) fn deploy(&self, application: &Application) -> anyhow::Result<String> {
-        self.command(application, "up --detach", "deploy")
+        self.command(&application.name, "up --detach", "deploy")
     }
 
     pub(super) fn release(&self, application: &Application) -> anyhow::Result<String> {
-        let project = self.hosts[0].dir().join(PROJECTS).join(&application.name);
+        let project = self.project(&application.name);
         fs::write(project.join("compose.override.yaml"), application.release())?;
         self.deploy(application)
     }
@@ -100,19 +105,14 @@ impl Site {
     /// Removes an application, and returns its tasks and logs from before.
     pub(super) fn remove(&self, application: &Application) -> String {
         [("ps --all", "ps"), ("logs -t --tail 60", "logs -t --tail 60"), ("down", "rm")]
-            .map(|(compose, weft)| self.command(application, compose, weft))
+            .map(|(compose, weft)| self.command(&application.name, compose, weft))
             .map(|output| output.unwrap_or_else(|error| format!("{error:#}")))
             .join("\n\n")
     }
 
     /// Runs a subcommand of `docker-compose` or of `weft stack` in the application's directory.
-    fn command(
-        &self,
-        application: &Application,
-        compose: &str,
-        weft: &str,
-    ) -> anyhow::Result<String> {
-        let (host, name) = (&self.hosts[0], &application.name);
+    pub(super) fn command(&self, name: &str, compose: &str, weft: &str) -> anyhow::Result<String> {
+        let host = &self.hosts[0];
         let (program, line) = match &self.orchestrator {
             Orchestrator::Compose(program) => (program, compose.to_owned()),
             Orchestrator::Weft(program) => (program, format!("stack {weft} {name}")),

@@ -1,0 +1,79 @@
+# The Compose files that the releases of table.yaml change. Each has a route for $SITE.
+
+django:
+  services:
+    web: &web
+      image: apps.test/django:1
+      restart: always
+      environment: {DB_HOST: db, DB_PASSWORD: example}
+      configs: [{source: urls, target: /app/urls.py}, {source: view, target: /app/view.py}]
+      deploy:
+        replicas: 2
+        labels: {weft.http.host: $SITE, weft.http.port: "8000"}
+  configs: &code
+    urls:
+      content: |
+        import view
+        from django.http import HttpResponse
+        from django.urls import path
+        def home(request):
+            return HttpResponse(status=view.status())
+        urlpatterns = [path("", home), path("health", lambda _: HttpResponse()), path("bug", lambda _: 1 / 0)]
+    view:
+      content: "def status(): return 200"
+
+behind-nginx:
+  services:
+    web:
+      <<: *web
+      deploy: {replicas: 2}
+    nginx:
+      image: apps.test/nginx:1
+      restart: always
+      configs: [{source: proxy, target: /etc/nginx/conf.d/default.conf}]
+      depends_on: [web]
+      deploy:
+        labels: {weft.http.host: $SITE, weft.http.port: "80"}
+  configs:
+    <<: *code
+    proxy:
+      content: "server { listen 80; location / { proxy_pass http://web:8000; } }"
+
+with-postgres:
+  services:
+    web:
+      <<: *web
+      depends_on: [db]
+    db:
+      image: apps.test/postgres:1
+      restart: always
+      environment: {POSTGRES_PASSWORD: example}
+      configs: [{source: init, target: /docker-entrypoint-initdb.d/init.sql}]
+      volumes: ["db:/var/lib/postgresql/data"]
+      healthcheck: {test: pg_isready -h localhost -U postgres, interval: 10s, retries: 9}
+  configs:
+    <<: *code
+    init:
+      content: CREATE DATABASE app;
+    view:
+      content: |
+        from django.db import connection
+        def status():
+            connection.cursor().execute("SELECT 1")
+            return 200
+  volumes:
+    db: {}
+
+static:
+  services:
+    nginx:
+      image: apps.test/nginx:1
+      restart: always
+      configs: [{source: site, target: /etc/nginx/conf.d/default.conf}, {source: page, target: /site/index.html}]
+      deploy:
+        labels: {weft.http.host: $SITE, weft.http.port: "80"}
+  configs:
+    site:
+      content: "server { listen 80; root /site; }"
+    page:
+      content: Hello

@@ -1,0 +1,178 @@
+# Releases whose verdict is known. A good one must succeed. A bad one must fail, and leave a first page that works.
+#
+#   site       Its Compose file in sites.yaml
+#   before     An override file for both versions
+#   change     The override file of the release
+#   retried    The release is deployed a second time, which must end alike
+#   lossless   No request for the first page may fail
+#   also       A path that visitors ask for once the release has begun
+
+bad:
+  exception:
+    site: django
+    change: &exception {configs: {view: {content: "def status(): return 1 / 0"}}}
+  syntax-error:
+    site: django
+    change: {configs: {view: {content: "def status("}}}
+  not-found:
+    site: django
+    change: {configs: {view: {content: "def status(): return 404"}}}
+  hangs:
+    site: django
+    change: &hangs {configs: {view: {content: "import time\ndef status(): time.sleep(999)"}}}
+  half-fails:
+    site: django
+    change: &half {configs: {view: {content: "import random\ndef status(): return random.choice([200, 500])"}}}
+  half-fails-retried:
+    site: django
+    before: {services: {web: {deploy: {update_config: {failure_action: pause}}}}}
+    change: *half
+    retried: true
+  healthy-but-broken:
+    site: django
+    before: &checked
+      services:
+        web:
+          healthcheck:
+            test: [CMD, python, -c, "import urllib.request as r; r.urlopen('http://127.0.0.1:8000/health')"]
+    change: *exception
+  exits:
+    site: django
+    change: {services: {web: {command: python -m gunicorn --no-such-option}}}
+  loopback:
+    site: django
+    change: &loopback
+      services: {web: {command: "python -m gunicorn --bind 127.0.0.1:8000 'django.core.wsgi:get_wsgi_application()'"}}
+  allowed-hosts:
+    site: django
+    change:
+      services: {web: {environment: {DJANGO_SETTINGS_MODULE: strict}, configs: [{source: strict, target: /app/strict.py}]}}
+      configs:
+        strict:
+          content: |
+            from settings import *
+            ALLOWED_HOSTS = ["other.test"]
+            MIDDLEWARE = ["django.middleware.common.CommonMiddleware"]
+  proxied-exception:
+    site: behind-nginx
+    change: *exception
+  proxied-hangs:
+    site: behind-nginx
+    change: *hangs
+  proxied-loopback:
+    site: behind-nginx
+    before: *checked
+    change: *loopback
+  proxied-other-port:
+    site: behind-nginx
+    change: &other-port
+      services: {web: {command: "python -m gunicorn --bind 0.0.0.0:9000 'django.core.wsgi:get_wsgi_application()'"}}
+  wrong-upstream:
+    site: behind-nginx
+    change: {configs: {proxy: {content: "server { listen 80; location / { proxy_pass http://web:9000; } }"}}}
+  wrong-password:
+    site: with-postgres
+    change: {services: {web: {environment: {DB_PASSWORD: wrong}}}}
+  wrong-route-port:
+    site: static
+    change: {services: {nginx: {deploy: {labels: {weft.http.port: "8080"}}}}}
+  wrong-protocol:
+    site: static
+    change: {services: {nginx: {deploy: {labels: {weft.http.protocol: https}}}}}
+  wrong-root:
+    site: static
+    change: {configs: {site: {content: "server { listen 80; root /etc/nginx; }"}}}
+  redirect-loop:
+    site: static
+    change: {configs: {site: {content: "server { listen 80; return 301 /; }"}}}
+  invalid-config:
+    site: static
+    change: {configs: {site: {content: "server { listen 80 }"}}}
+  worker-prints-usage:
+    site: static
+    before: {services: {worker: {image: "apps.test/django:1", restart: on-failure, init: true, command: sleep 9999}}}
+    change: {services: {worker: {command: python --help}}}
+
+good:
+  new-code:
+    site: django
+    change: &new {services: {web: {environment: {RELEASE: "2"}}}}
+    lossless: true
+  checked:
+    site: django
+    before: *checked
+    change: *new
+    lossless: true
+  old-bug:
+    site: django
+    change: *new
+    also: /bug
+  scanned:
+    site: django
+    change: *new
+    also: /wp-login.php
+  warms-up:
+    site: django
+    change:
+      configs: {view: {content: "import time\nstart = time.time()\ndef status(): return 200 if time.time() > start + 8 else 503"}}
+  slower:
+    site: django
+    change: {configs: {view: {content: "import time\ndef status(): return time.sleep(0.3) or 200"}}}
+  always-flaky:
+    site: django
+    before: {configs: {view: {content: "import random\ndef status(): return 500 if random.random() < 0.1 else 200"}}}
+    change: *new
+  stop-first:
+    site: django
+    before: {services: {web: {deploy: {replicas: 1, update_config: {order: stop-first}}}}}
+    change: &slow
+      services:
+        web:
+          command: [sh, -c, "sleep 5; exec python -m gunicorn --bind 0.0.0.0:8000 'django.core.wsgi:get_wsgi_application()'"]
+  proxied:
+    site: behind-nginx
+    change: *new
+    lossless: true
+  proxied-slow-start:
+    site: behind-nginx
+    change: *slow
+    lossless: true
+  proxied-port-moves:
+    site: behind-nginx
+    change:
+      <<: *other-port
+      configs: {proxy: {content: "server { listen 80; location / { proxy_pass http://web:9000; } }"}}
+  database-setting:
+    site: with-postgres
+    change: {services: {db: &tuned {command: postgres -c work_mem=8MB}}}
+  database-and-code:
+    site: with-postgres
+    change: {services: {db: *tuned, web: {environment: {RELEASE: "2"}}}}
+  new-page:
+    site: static
+    change: {configs: {page: {content: Welcome}}}
+    lossless: true
+  page-moves:
+    site: static
+    change: {configs: {site: {content: "server { listen 80; root /site; location = / { return 302 /index.html; } }"}}}
+  port-moves:
+    site: static
+    change:
+      services: {nginx: {deploy: {labels: {weft.http.port: "8080"}}}}
+      configs: {site: {content: "server { listen 8080; root /site; }"}}
+  label-only:
+    site: static
+    change: {services: {nginx: {deploy: {labels: {weft.http.compress: "true"}}}}}
+    lossless: true
+  scaled:
+    site: static
+    change: {services: {nginx: {deploy: {replicas: 3}}}}
+    lossless: true
+  batch-worker:
+    site: static
+    before: {services: {worker: {image: "apps.test/django:1", restart: always, command: sleep 10}}}
+    change: &new-worker {services: {worker: {environment: {RELEASE: "2"}}}}
+  set-up-command:
+    site: static
+    before: {services: {worker: {image: "apps.test/django:1", command: python -m django --version}}}
+    change: *new-worker
