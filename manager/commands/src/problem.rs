@@ -29,14 +29,11 @@ pub fn list(timeline: &Timeline, stack: Option<&Name>) -> Vec<wire::Problem> {
     listed.map(|it| wire::Problem { stacks: only(it.stacks, stack), ..it }).collect()
 }
 
-/// Lists the mutes of problems that have ended and may return, which those of removed services cannot.
+/// Lists the mutes of problems that have ended.
 pub fn idle_mutes(state: &State, timeline: &Timeline, now: Timestamp) -> Vec<wire::ProblemMute> {
     let mutes = state.cluster().into_iter().flat_map(|cluster| &cluster.mutes);
-    let idle = mutes.filter(|(key, mute)| {
-        mute.until > now
-            && timeline.listed().all(|(it, _)| it.key != **key)
-            && service_of(key).is_none_or(|id| state.service(id).is_some())
-    });
+    let idle = mutes
+        .filter(|(key, mute)| mute.until > now && timeline.listed().all(|(it, _)| it.key != **key));
     idle.map(|(key, mute)| mute.to_wire(key)).collect()
 }
 
