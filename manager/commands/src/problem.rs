@@ -3,7 +3,7 @@
 use crate::error::ApiError;
 use crate::feature_gate;
 use weft_core::caller::Scope;
-use weft_core::problems::{MAX_EFFECTS, Timeline, service_of};
+use weft_core::problems::{MAX_EFFECTS, Timeline};
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_proto::command::Change;
