@@ -16,6 +16,8 @@ use weft_proto::{Generation, defaults, wire};
 
 /// Maximum number of networks that may read metrics. Every node gets them with each of its peers.
 const MAX_METRICS_CLIENTS: usize = 32;
+/// A smaller limit of logs has probably lost its unit: a task without output counts for half of it.
+const USEFUL_LOG_BYTES: u64 = 64 << 10;
 
 /// Applies the requested cluster settings.
 pub fn update(
@@ -89,7 +91,6 @@ pub fn update(
     }
     if let Some(change) = request.log_retention {
         feature_gate::check(state, Feature::RetainedLogs)?;
-        check_log_sizes(&change)?;
         cluster.settings.log_retention = old.settings.log_retention.with(change);
     }
     if let Some(on) = request.image_cache {
@@ -289,25 +290,20 @@ fn read_ttl(millis: u64, development: bool) -> Result<Duration, ApiError> {
     if allowed.contains(&ttl) { Ok(ttl) } else { Err(ApiError::CertificateTtl(ttl)) }
 }
 
-/// A size without a unit would delete all logs at once.
-fn check_log_sizes(change: &wire::LogRetention) -> Result<(), ConvertError> {
-    const MIN_BYTES: u64 = 64 << 10;
-    match [change.service_bytes, change.node_bytes].into_iter().flatten().find(|it| *it < MIN_BYTES)
-    {
-        Some(bytes) => Err(ConvertError::at(
-            "log_retention",
-            format!(
-                "a size of {bytes} bytes holds no logs: give at least 64K, with a unit as in 1G; \
-                 --log-max-age 0s keeps none"
-            ),
-        )),
-        None => Ok(()),
-    }
-}
-
 /// Warns that a change has lowered the limits of logs.
 pub fn log_warning(before: &State, after: &State) -> Option<String> {
     let (old, new) =
         (before.cluster()?.settings.log_retention, after.cluster()?.settings.log_retention);
-    new.keeps_less_than(&old).then(|| "the nodes now delete their oldest logs beyond the new limit, including those of removed services".to_owned())
+    let smallest = new.service_bytes().min(new.node_bytes());
+    let hint = if (1..USEFUL_LOG_BYTES).contains(&smallest) {
+        format!("; a size of {smallest} B holds almost nothing: give a unit, as in 1G")
+    } else {
+        String::new()
+    };
+    new.keeps_less_than(&old).then(|| {
+        format!(
+            "the nodes now delete their oldest logs beyond the new limit, including those of \
+             removed services{hint}"
+        )
+    })
 }

@@ -35,7 +35,6 @@ fn after_100_crashes_the_first_one_and_the_last_good_release_can_be_read() -> an
     let read = all.lines().filter_map(|line| line.split(" of ").next());
     ensure!(["good release".to_owned()].into_iter().chain(expected).eq(read), "{all}");
 
-    ensure!(weft("cluster update --log-max-service-size 1").is_err(), "a forgotten unit");
     // Room for a third of the tasks.
     weft("cluster update --log-max-service-size 1M")?;
     cluster
@@ -47,6 +46,11 @@ fn after_100_crashes_the_first_one_and_the_last_good_release_can_be_read() -> an
     let found = weft(r"service logs --raw -i --grep ^RUN.1\b web")?;
     let task = found.trim().strip_prefix("run 1 of ").context("the first crash is not found")?;
     ensure!(weft(&format!("service logs --raw {task}"))? == found);
+    for (size, has_hint) in [("1", true), ("0", false)] {
+        let set =
+            cluster.first_manager().weft(&["cluster", "update", "--log-max-service-size", size])?;
+        ensure!(set.success() && set.stderr.contains("give a unit") == has_hint, "{}", set.stderr);
+    }
     cluster.down()
 }
 
