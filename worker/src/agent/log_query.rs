@@ -61,11 +61,8 @@ impl NodeLogs {
             wire::LogLine { task_id, task_name, service_id, node_id, ..Default::default() };
         let lines = self.store.read(task, read).map(move |event| match event {
             Ok(LogEvent::PastEnd) => past_end(),
-            Ok(LogEvent::Gap(gap)) => wire::LogLine {
-                note: describe(gap),
-                mark: wire::LogMark::Missing.into(),
-                ..source.clone()
-            },
+            // Not `Missing`, with which an empty search fails: no retry would find more.
+            Ok(LogEvent::Gap(gap)) => wire::LogLine { note: describe(gap), ..source.clone() },
             Ok(LogEvent::Line(line)) => wire::LogLine {
                 at_ms: Timestamp::from(line.time).as_millis(),
                 stderr: line.stream == LogStream::Stderr,

@@ -193,7 +193,7 @@ fn bursts_are_kept_and_what_was_rotated_away_without_the_daemon_is_a_gap() -> an
     burst()?;
     node.start_daemon()?;
     node.cluster.wait("a search that admits the gap", || {
-        logs("absent").ok().filter(|it| !it.success() && it.stderr.contains("may be missing"))
+        logs("absent").ok().filter(|it| it.success() && it.stderr.contains("may be missing"))
     })?;
     drop(node.engine);
     node.cluster.down()
