@@ -38,7 +38,7 @@ pub fn read(
 ) -> Result<SecretOrConfig, ApiError> {
     let name = read_name("name", &request.name)?;
     let format = match request.format.as_str() {
-        "" => usual_format(&request.url),
+        "" => usual_format(&request.url, state.defaults()),
         text => text.parse::<MessageFormat>().map_err(|why| ConvertError::at("format", why))?,
     };
     check_url(&request.url, format).map_err(|why| ConvertError::at("url", why))?;

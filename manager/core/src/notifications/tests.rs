@@ -15,7 +15,7 @@ use weft_proto::object::{
 use weft_proto::problem::{Mute, Severity};
 use weft_proto::spec::STACK_LABEL;
 use weft_proto::time::Timestamp;
-use weft_proto::{Role, wire};
+use weft_proto::{Generation, Role, wire};
 
 /// Long after the nodes of fixtures became ready.
 const NOW_MS: i64 = 3_600_000;
@@ -426,9 +426,11 @@ fn the_end_of_a_removed_service_is_no_recovery() {
 }
 
 #[test]
-fn workflows_of_teams_are_recognized() {
+fn workflows_of_teams_are_recognized_only_in_new_clusters() {
     for host in ["prod-1.westeurope.logic.azure.com:443", "a.b.environment.api.powerplatform.com"] {
-        assert_eq!(usual_format(&format!("https://{host}/workflows/1")), MessageFormat::Teams);
+        let url = format!("https://{host}/workflows/1");
+        assert_eq!(usual_format(&url, Generation::LATEST), MessageFormat::Teams);
+        assert_eq!(usual_format(&url, Generation::FIRST), MessageFormat::Json);
     }
 }
 
