@@ -92,6 +92,14 @@ fn a_follower_of_many_tasks_outlasts_a_restart_and_locks_nobody_out() -> anyhow:
     let numbers =
         read().lines().map(str::parse).collect::<Result<Vec<u32>, _>>().with_context(read)?;
     ensure!(numbers.windows(2).all(|pair| pair[0] + 1 == pair[1]), "{numbers:?}");
+
+    let typo = manager.weft(&["stack", "logs", "s", "quiet", "typo"])?;
+    ensure!(!typo.success() && typo.stderr.contains("has no service typo,"), "{}", typo.stderr);
+    manager.weft_ok(&["service", "rm", "s_count"])?;
+    cluster.wait("the logs of a removed service", || {
+        manager.weft_ok(&["stack", "logs", "s", "count"]).ok().filter(|it| !it.is_empty())
+    })?;
+    manager.weft_ok(&["stack", "logs", "s", "count", "--grep", "absent"])?;
     cluster.down()
 }
 

@@ -3,6 +3,7 @@
 mod context;
 mod pretty;
 mod reconnect;
+mod service_names;
 
 use crate::cli_context::CliContext;
 use crate::fetch;
@@ -152,10 +153,9 @@ async fn show(
             .map_err(|error| anyhow::anyhow!("the pattern {error}"))?;
         matches = pattern.map(|pattern| Matches::new(pattern, around.into()));
     }
-    let selected: BTreeSet<String> = services
-        .iter()
-        .flat_map(|name| [format!("{}_{name}", request.stack), name.clone()])
-        .collect();
+    service_names::check(&client, &request.stack, services).await?;
+    let selected: BTreeSet<String> =
+        services.iter().flat_map(|name| service_names::spellings(&request.stack, name)).collect();
     request.read = client.read_options();
     let mut lines = LogStream::open(context, client, request).await?;
     let (mut is_incomplete, mut has_output) = (false, false);
@@ -181,12 +181,6 @@ async fn show(
             has_output |= line.note.is_empty();
             print(args, &sources, &line)?;
         }
-    }
-    if !has_output && !services.is_empty() {
-        eprintln!(
-            "weft: no lines of {}: \"weft stack services\" lists the names",
-            one_line(&services.join(", "))
-        );
     }
     anyhow::ensure!(
         has_output || !is_incomplete,
