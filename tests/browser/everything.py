@@ -138,8 +138,11 @@ class Views(unittest.TestCase):
             browser.click("Investigate")
             for action, muted in [("Mute", True), ("Unmute", False)]:
                 browser.click(action)
+                if muted:
+                    browser.type("dialog input", "wrong port")
                 browser.confirm(f"weft problem {action.lower()}", "muted")
                 until(action, lambda: problems("lost")[0]["muted"] == muted)
+                until("the reason", lambda: (": wrong port" in browser.text()) == muted)
 
     def test_logs_are_searched_on_the_nodes_and_stand_still_for_a_reader(self):
         script = "echo 'Needle (1)'; seq 30000; i=30000; while sleep 0.05; do seq $((i+1)) $((i+=10)); done"

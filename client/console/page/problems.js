@@ -20,18 +20,21 @@ const MUTE_HOURS = [[1, '1 hour'], [8, '8 hours'], [24, '1 day'], [168, '1 week'
 const mute = ({ key, title, muted }) => confirm({
   title: muted ? 'Unmute this problem?' : 'Mute this problem?',
   text: `${title}. ${muted ? 'It causes notifications again.' : 'It stays in the list, but nobody is notified unless it gets worse.'}`,
-  fields: [!muted && { name: 'For', tag: 'select', content: MUTE_HOURS.map(([value, text]) => h('option', { value }, text)) }],
-  line: (hours) => (muted ? `weft problem unmute ${quoted(key)}` : `weft problem mute ${quoted(key)} --for ${hours}h`),
+  fields: muted ? [] : [
+    { name: 'For', tag: 'select', content: MUTE_HOURS.map(([value, text]) => h('option', { value }, text)) },
+    { name: 'Reason (optional)', input: { maxlength: 300 } },
+  ],
+  line: (hours, reason) => (muted ? `weft problem unmute ${quoted(key)}` : `weft problem mute ${quoted(key)} --for ${hours}h${reason && ` --reason=${quoted(reason)}`}`),
   yes: muted ? 'Unmute' : 'Mute',
   path: 'problems/mute',
-  body: (hours) => ({ key, duration_ms: Number(hours) * 3_600_000 }),
+  body: (hours, reason) => ({ key, duration_ms: muted ? 0 : Number(hours) * 3_600_000, reason }),
   done: () => `The problem is ${muted ? 'no longer ' : ''}muted.`,
 });
 
 /** @param {Problem} problem */
 const muteButton = (problem) => problem.key && hasQuorum() && !(problem.muted && !problem.muted_until) && buttons(problem, [[problem.muted ? 'Unmute' : 'Mute', mute]]);
 /** @param {Problem} problem */
-const mutedText = ({ muted, muted_until: until, muted_by: by }) => muted && (until ? `by ${by} until ${clock(until)}` : 'by the label weft.problems.mute');
+const mutedText = ({ muted, muted_until: until, muted_by: by, mute_reason: reason }) => muted && (until ? `by ${by} until ${clock(until)}${reason && `: ${reason}`}` : 'by the label weft.problems.mute');
 /** @param {Problem} problem */
 const remedy = (problem) => problem.remedy && h('p.remedy', {}, prose(problem.remedy), ' ', problem.command && command(problem.command));
 

@@ -7,7 +7,7 @@ interface Subject extends Named { key: string; kind: string; stacks: string[]; t
 
 interface Problem extends Subject {
   cause: string; grade: 'problem' | 'warning'; why: string; remedy: string; command: string;
-  since: number; muted: boolean; muted_until: number; muted_by: string; services: string[];
+  since: number; muted: boolean; muted_until: number; muted_by: string; mute_reason: string; services: string[];
 }
 interface Entry extends Subject {
   what: 'problem' | 'release' | 'restart'; at: number; ended: number; details: string[]; state: string; number: number;

@@ -52,6 +52,8 @@ pub struct Problem {
     pub muted_until: i64,
     /// Who has muted it.
     pub muted_by: String,
+    /// Why it was muted; may be empty.
+    pub mute_reason: String,
     /// ID of a task whose output may explain it.
     pub task: String,
 }
@@ -83,6 +85,7 @@ impl From<wire::Problem> for Problem {
             muted: problem.muted,
             muted_until: problem.muted_until_ms,
             muted_by: problem.muted_by,
+            mute_reason: problem.mute_reason,
             task: problem.task_id,
         }
     }

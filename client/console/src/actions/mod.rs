@@ -82,15 +82,16 @@ struct Mute {
     key: String,
     /// 0 unmutes.
     duration_ms: u64,
+    #[serde(default)]
+    reason: String,
 }
 
-async fn mute(caller: Caller, Json(Mute { key, duration_ms }): Json<Mute>) -> Result<Notes> {
-    let request = wire::MuteProblemRequest {
-        key,
-        duration_ms,
-        reason: String::new(),
-        request_id: caller.request_id(),
-    };
+async fn mute(
+    caller: Caller,
+    Json(Mute { key, duration_ms, reason }): Json<Mute>,
+) -> Result<Notes> {
+    let request =
+        wire::MuteProblemRequest { key, duration_ms, reason, request_id: caller.request_id() };
     let sent = caller.client.send(&request, Control::mute_problem);
     sent.await?;
     Ok(Json(Vec::new()))

@@ -62,6 +62,7 @@ fn a_service_whose_tasks_run_has_the_color_of_its_problem() {
             evidence: vec!["exit code 1".to_owned(), "Twice.".to_owned()],
             service_ids: vec!["s2".to_owned()],
             muted,
+            mute_reason: "known".to_owned(),
             ..wire::Problem::default()
         });
         assert_eq!(titles(&lists), ["Requests fail"]);
@@ -69,6 +70,7 @@ fn a_service_whose_tasks_run_has_the_color_of_its_problem() {
         assert_eq!((overview.services[0].health, overview.nodes[0].health), (health, Health::Good));
         assert_eq!(overview.problems[0].why, "exit code 1. Twice.");
         assert_eq!(overview.problems[0].services, ["s2"]);
+        assert_eq!(overview.problems[0].mute_reason, "known");
         assert!(overview.services[0].says.starts_with("Requests fail"));
     }
 }
