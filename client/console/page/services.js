@@ -1,9 +1,10 @@
 // Shows services: all of them, and one with its update, tasks, logs and spec.
 
 import { h } from './dom.js';
-import { find, store } from './store.js';
+import { find, now, store } from './store.js';
 import { changeImage, remove, restart, rollBack, runNow, scale, start, stop } from './actions.js';
 import { buttons, byHealth, excerpt, facts, joined, link, list, missing, networkLink, progress, prose, rank, section, stackLink, state, table, tabs, time } from './components.js';
+import { clock, duration } from './format.js';
 import { logs } from './logs.js';
 import { problemList } from './problems.js';
 import { remote, withRemote } from './remote.js';
@@ -72,11 +73,14 @@ function status(service, spec, tasks) {
     facts([
       ['Runs', h(service.runs.length > LONG_COMMAND ? 'code.long' : 'code', {}, service.runs)],
       ['Mode', service.schedule ? `${service.mode}, at ${service.schedule} (UTC)` : service.mode],
+      ['Last run', service.last_run > 0 && time(service.last_run)],
+      ['Next run', service.next_run > 0 && `${clock(service.next_run)} (in ${duration(service.next_run - now())})`],
       ['Stack', stackLink(service.stack)],
       ['Networks', joined(service.networks.map(networkLink))],
       ['Published ports', ports(service, 5)],
       ['Restarts this week', restartLink(service)],
-      ['Changed', time(service.changed)],
+      // Each run changes the record of a scheduled job.
+      ['Changed', !service.schedule && time(service.changed)],
       ['Last update', last && !last.active && !last.paused && [`${last.state}, started `, time(last.started)]],
     ]),
     update(service),

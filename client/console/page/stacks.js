@@ -26,7 +26,8 @@ function summary(name, services) {
     health: [services.sort(byHealth)[0], ...problems.map((problem) => ({ health: problemHealth(problem) }))].sort(byHealth)[0].health,
     status: problems.length ? plural(problems.length, 'problem') : stopped === services.length ? 'stopped' : healthy,
     running: services.reduce((sum, service) => sum + service.running, 0),
-    changed: Math.max(...services.map((service) => service.changed)),
+    // Each run changes the record of a scheduled job.
+    changed: Math.max(...services.map((service) => (service.schedule ? 0 : service.changed))),
   };
 }
 
@@ -42,7 +43,7 @@ const columns = [
   { name: 'Stack', kind: 'main', by: 'name', cell: (stack) => stackLink(stack.name) },
   { name: 'State', kind: 'status', by: rank, cell: (stack) => state(stack.health, stack.status) },
   { name: 'Running tasks', kind: 'wide number', by: 'running', cell: (stack) => number(stack.running) },
-  { name: 'Changed', kind: 'wide', by: (stack) => -stack.changed, cell: (stack) => time(stack.changed) },
+  { name: 'Changed', kind: 'wide', by: (stack) => -stack.changed, cell: (stack) => stack.changed > 0 && time(stack.changed) },
   { name: 'Needs attention', kind: 'note', cell: ({ problems }) => excerpt(problems.map(({ title }) => title).join('; ')) },
 ];
 

@@ -15,6 +15,7 @@ interface Entry extends Subject {
 interface Service extends Named {
   stack: string; health: Health; says: string; mode: string; stopped: boolean; running: number; wanted: number;
   completed: number | null; runs: string; ports: string[]; schedule: string; changed: number; has_previous: boolean;
+  last_run: number; next_run: number;
   update: { state: string; active: boolean; paused: boolean; message: string; started: number } | null;
 }
 interface Task extends Named { service: string; node: string; health: Health; state: string; says: string; wanted: boolean; outdated: boolean }

@@ -184,6 +184,8 @@ mod tests {
             networks: Vec::new(),
             update: None,
             schedule: String::new(),
+            last_run: 0,
+            next_run: 0,
             changed: 0,
             has_previous: false,
         };

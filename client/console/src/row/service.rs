@@ -5,6 +5,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_client::terminal_text::command_line;
+use weft_proto::spec::Schedule;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -49,6 +50,10 @@ pub struct ServiceRow {
     pub update: Option<UpdateRow>,
     /// Cron schedule of a job; empty if it has none.
     pub schedule: String,
+    /// Start of a job's last run, in milliseconds of Unix time; 0 if there was none.
+    pub last_run: i64,
+    /// Start of its next scheduled run, likewise.
+    pub next_run: i64,
     /// Time of the last change, in milliseconds of Unix time.
     pub changed: i64,
     /// It has a previous spec to roll back to.
@@ -115,6 +120,9 @@ impl ServiceRow {
             .map(|status| UpdateRow::new(&status, tasks));
         let is_job = mode.ends_with("job");
         let changed = service.meta.unwrap_or_default().updated_at_ms;
+        let next_run = Some(spec.schedule.as_str())
+            .filter(|text| !text.is_empty() && !service.stopped)
+            .and_then(|text| text.parse::<Schedule>().ok()?.next_after(now));
         let mut row = ServiceRow {
             id: service.id,
             stack: stack(&spec.labels),
@@ -140,6 +148,8 @@ impl ServiceRow {
             networks: task.networks.into_iter().map(|on| on.network_id).collect(),
             update,
             schedule: spec.schedule,
+            last_run: service.run.map_or(0, |run| run.started_ms),
+            next_run: next_run.map_or(0, Timestamp::as_millis),
             changed,
             has_previous: service.previous.is_some(),
         };

@@ -48,6 +48,20 @@ fn a_healthy_cluster_has_no_problems() {
 }
 
 #[test]
+fn a_scheduled_job_has_a_next_run_unless_it_is_stopped() {
+    for (stopped, next) in [(false, (NOW_MS / 60_000 + 1) * 60), (true, 0)] {
+        let mut lists = lists();
+        let job = lists.services.services[0].service.as_mut().unwrap();
+        job.spec.as_mut().unwrap().schedule = "* * * * *".to_owned();
+        job.run = Some(wire::JobRun { iteration: 2, started_ms: 7, ..Default::default() });
+        job.stopped = stopped;
+        let overview = Overview::new(&lists, NOW);
+        let row = &overview.services[0];
+        assert_eq!((row.last_run, row.next_run / 1_000), (7, next));
+    }
+}
+
+#[test]
 fn a_service_whose_tasks_run_has_the_color_of_its_problem() {
     for (severity, muted, health) in [
         ("critical", false, Health::Bad),
