@@ -20,7 +20,9 @@ function summary(name, services) {
   const count = (test) => services.filter(test).length;
   const problems = store.problems.filter((problem) => problem.stacks.includes(name) || services.some(({ id }) => problem.services.includes(id)));
   const stopped = count((service) => service.stopped);
-  const healthy = `${count((service) => service.health === 'good')}/${services.length} healthy${stopped ? `, ${stopped} stopped` : ''}`;
+  // A canary may hold for days, with all tasks running.
+  const updating = count(({ health, update, running, wanted }) => health === 'working' && (update?.active || update?.paused) && running >= wanted);
+  const healthy = `${count((service) => service.health === 'good') + updating}/${services.length} healthy${updating ? `, ${updating} updating` : ''}${stopped ? `, ${stopped} stopped` : ''}`;
   return {
     id: name, name, services, problems,
     health: [services.sort(byHealth)[0], ...problems.map((problem) => ({ health: problemHealth(problem) }))].sort(byHealth)[0].health,
