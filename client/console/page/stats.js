@@ -19,14 +19,16 @@ export const rangeChoice = () => choice(RANGE, [[3_600, 'Hour'], [86_400, 'Day']
 const history = (kind, id) => remote(`/api/stats/${kind}/${id}?seconds=${seconds()}`, STEP);
 const show = (value, format) => (value === null || value === undefined ? DASH : format(value));
 
-// Two significant digits, so that small services differ.
-const cores = (nano) => (nano > 0 && nano < 1e5 ? '<0.0001' : String(Number(nano < 1e9 ? (nano / 1e9).toPrecision(2) : (nano / 1e9).toFixed(2))));
+const cores = (nano) => (nano > 0 && nano < 1e7 ? '<0.01' : String(Number((nano / 1e9).toFixed(2))));
+// Services and tasks mostly use a small part of a CPU. As in `docker stats`, 100% is one CPU.
+const cpuPercent = (nano) => (nano > 0 && nano < 1e5 ? '<0.01%' : `${Number((nano / 1e7).toFixed(nano < 1e7 ? 2 : nano < 1e8 ? 1 : 0))}%`);
 const RESOURCES = [
-  { name: 'CPUs', key: 'cpu', format: cores, capacity: 'nano_cpus', least: 1e7 },
+  { name: 'CPUs', key: 'cpu', format: cores, capacity: 'nano_cpus', least: 2e7 },
   { name: 'Memory', key: 'memory', format: bytes, capacity: 'memory', binary: true },
   { name: 'Disk', key: 'disk', format: bytes, binary: true },
 ];
-const resources = (kind) => RESOURCES.filter(({ key }) => kind === 'nodes' || key !== 'disk');
+const [CPU, MEMORY] = RESOURCES;
+const resources = (kind) => (kind === 'nodes' ? RESOURCES : [{ ...CPU, format: cpuPercent }, MEMORY]);
 export const USAGE = RESOURCES.map(({ name }) => name);
 
 function amount(kind, object, { key, capacity }) {
