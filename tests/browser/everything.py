@@ -167,6 +167,22 @@ class Views(unittest.TestCase):
             browser.open("services/chatty/logs?until=86400000")
             until("an empty range", lambda: browser.text("weft-logs > p") == "0 lines.")
 
+    def test_logs_of_a_stack_have_a_filter_readable_json_and_the_context_of_a_match(self):
+        for name in ["one", "two"]:
+            script = f"""echo '{{"level":"warn","msg":"from {name}"}}'; echo afterwards; exec sleep 999"""
+            weft(f"service create --name talk_{name} --label weft.stack=talk --stop-signal KILL -- sh -c", script)
+            self.addCleanup(weft, f"service rm talk_{name}")
+        with signed_in("ada", "stacks/talk/logs") as browser:
+            browser.sees("4 lines")
+            browser.find("weft-logs [type=checkbox]").click()
+            browser.sees("WARN from one")
+            browser.find("weft-logs [aria-label=Service]").send_keys("talk_two")
+            browser.sees("2 lines")
+            browser.type("weft-logs .filter", "from")
+            browser.sees("1 matching line")
+            browser.click("Context")
+            browser.sees("afterwards", ".output")
+
     def test_a_shell_is_one_click_from_a_service_and_takes_any_keyboard(self):
         with signed_in("bob", "services/shop_api") as browser:
             browser.click("Shell")

@@ -7,6 +7,8 @@ import { clock } from './format.js';
 import { stream } from './stream.js';
 
 const TASK_COLORS = ['blue', 'magenta', 'cyan', 'green', 'yellow'];
+// How much of a task's log is shown before and after a match, in milliseconds.
+const AROUND = 2_000;
 
 /**
  * Calls `take` with the last `tail` lines of each task, and with `follow` also with new ones.
@@ -39,6 +41,9 @@ export async function read({ follow = false, ...query }, signal, take, opened) {
 const author = ({ task, task_id: id }) => h(`a.${TASK_COLORS[parseInt(id.slice(-4), 36) % TASK_COLORS.length]}`, { href: `#/tasks/${id}`, title: `${task} ${id}`, tabindex: -1 },
   task.length > 24 ? `…${task.slice(-23)}` : task);
 
+/** @param {LogLine} line */
+const contextLink = ({ task_id: id, at }) => h('a', { href: `#/tasks/${id}/logs?since=${at - AROUND}&until=${at + AROUND}`, title: 'Show the lines around this one' }, 'Context');
+
 /** @param {LogLine} line @param {boolean} withTask @param {RegExp} [search] */
 export function row(line, withTask, search) {
   const found = search ? [...line.text.matchAll(search)].map((match) => [match.index, match.index + match[0].length]) : [];
@@ -53,7 +58,7 @@ export function row(line, withTask, search) {
     return h('span', { class: classes || null }, pieces, upTo(end));
   });
   return h(`div.said${line.note ? `.note.${line.mark ?? 'plain'}` : line.err ? '.err' : ''}`, { title: line.err && 'Standard error' },
-    line.at > 0 && h('time', {}, clock(line.at)), withTask && line.task && author(line), h('span', {}, parts));
+    line.at > 0 && h('time', {}, clock(line.at)), withTask && line.task && author(line), h('span', {}, parts), search && !line.note && contextLink(line));
 }
 
 // <weft-last-lines target="ID" lines="5" until="TIME" explain>: without `explain`, nothing is shown if there are none.

@@ -1,8 +1,9 @@
 // Shows the logs of a stack, service or task. Nodes do the searching.
 
 import { h } from './dom.js';
+import { readable } from './log-json.js';
 import { read, row } from './log-lines.js';
-import { now, query, store } from './store.js';
+import { find, now, query, store } from './store.js';
 import { sleep } from './stream.js';
 import { dayAndTime, plural } from './format.js';
 
@@ -33,11 +34,16 @@ class Logs extends HTMLElement {
     this.range = h('select', { 'aria-label': 'Time range', onchange: () => this.reload(0) }, RANGES.map(([value, text]) => h('option', { value }, text)));
     if (this.since.value || this.until.value) this.range.value = 'custom';
     this.search = h('input.filter', { type: 'search', maxlength: 200, placeholder: 'Search all stored lines', 'aria-label': 'Search the logs', oninput: () => this.reload(TYPING) });
+    const stack = this.getAttribute('stack');
+    const names = [...store.services.values()].filter((service) => stack && service.stack === stack).map(({ name }) => name).sort();
+    this.service = h('select', { 'aria-label': 'Service', onchange: () => this.reload(0) }, ['', ...names].map((value) => h('option', { value }, value || 'All services')));
+    this.pretty = h('input', { type: 'checkbox', onchange: () => this.reformat() });
     this.pause = button('Pause', () => this.setPaused(!this.frozen));
     this.older = button('Older lines', () => this.showOlder());
     this.output = h('div.output', { tabindex: 0, role: 'log', 'aria-live': 'off', 'aria-label': 'Logs', onscroll: () => this.hasScrolledUp() && this.setPaused(true) });
     [this.gaps, this.note] = [h('p.says.calm'), h('p.quiet')];
-    this.replaceChildren(h('div.bar', {}, this.search, this.range, this.period, h('span.buttons', {}, this.pause, this.older, button('Download', (event) => this.download(event.target)))), this.gaps, this.output, this.note);
+    this.replaceChildren(h('div.bar', {}, this.search, names.length > 0 && this.service, this.range, this.period, h('label', {}, this.pretty, 'Format JSON'),
+      h('span.buttons', {}, this.pause, this.older, button('Download', (event) => this.download(event.target)))), this.gaps, this.output, this.note);
     this.reload(0);
   }
 
@@ -47,7 +53,14 @@ class Logs extends HTMLElement {
 
   // Managers count lines for each task.
   each(total) {
-    return Math.ceil(total / Math.max(1, Number(this.getAttribute('tasks'))));
+    const { value } = this.service;
+    const tasks = value ? [...store.tasks.values()].filter((task) => store.services.get(task.service)?.name === value).length : Number(this.getAttribute('tasks'));
+    return Math.ceil(total / Math.max(1, tasks));
+  }
+
+  reformat() {
+    this.drawn = new Map();
+    this.draw();
   }
 
   async reload(delay) {
@@ -57,7 +70,8 @@ class Logs extends HTMLElement {
     const [isCustom, search] = [this.range.value === 'custom', this.search.value];
     this.period.hidden = !isCustom;
     const since = isCustom ? Date.parse(this.since.value) : this.range.value && now() - this.range.value * 60_000;
-    this.query = { target: this.getAttribute('target'), stack: this.getAttribute('stack'), search, since, until: isCustom && Date.parse(this.until.value) + 999 };
+    const source = this.service.value ? { target: this.service.value } : { target: this.getAttribute('target'), stack: this.getAttribute('stack') };
+    this.query = { ...source, search, since, until: isCustom && Date.parse(this.until.value) + 999 };
     this.pattern = search ? new RegExp(search.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'), 'gi') : undefined;
     // No more lines are shown than any one task may send, or those of a busy task would be missing among them.
     this.page = Math.min(PAGE, Math.max(50, this.each(MAX_READ)));
@@ -77,7 +91,7 @@ class Logs extends HTMLElement {
     };
     try {
       await read({ ...this.query, tail: this.page, follow }, signal, (line) => this.add(line), opened);
-      if (hasEnded() || (this.query.target && !this.hasAttribute('single') && !store.services.has(this.query.target))) this.state = 'ended';
+      if (hasEnded() || (this.query.target && !this.hasAttribute('single') && !find(store.services, this.query.target))) this.state = 'ended';
       else this.trouble = 'The logs ended; reconnecting.';
     } catch (error) {
       if (signal.aborted) return true;
@@ -150,7 +164,7 @@ class Logs extends HTMLElement {
   draw() {
     const { output, frozen, state } = this;
     this.trim();
-    const rows = new Map((frozen ?? this).lines.map((line) => [line, this.drawn.get(line) ?? row(line, !this.hasAttribute('single'), this.pattern)]));
+    const rows = new Map((frozen ?? this).lines.map((line) => [line, this.drawn.get(line) ?? row(this.pretty.checked ? readable(line) : line, !this.hasAttribute('single'), this.pattern)]));
     // Rows that stay are not touched, which keeps the selection.
     const kept = new Set(rows.values());
     for (const child of [...output.children]) if (!kept.has(child)) child.remove();
@@ -190,7 +204,7 @@ class Logs extends HTMLElement {
         this.draw();
       }
       const href = URL.createObjectURL(new Blob(texts, { type: 'text/plain' }));
-      h('a', { href, download: `${this.getAttribute('name')}.log` }).click();
+      h('a', { href, download: `${this.service.value || this.getAttribute('name')}.log` }).click();
       setTimeout(() => URL.revokeObjectURL(href), 60_000);
     } catch (error) {
       this.notices.add(`the download failed: ${error.message}`);

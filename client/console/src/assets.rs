@@ -63,6 +63,7 @@ pub(crate) const FILES: &[File] = &[
     file!("releases.js", SCRIPT),
     file!("spec.js", SCRIPT),
     file!("log-lines.js", SCRIPT),
+    file!("log-json.js", SCRIPT),
 ];
 
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
