@@ -249,6 +249,10 @@ features! {
     ProblemEffects = "problem-effects", V0_5, Managers,
         "reasons for mutes, and reports of problems that get worse",
         harmless: "a mute covers the whole problem there";
+    /// Probes of routes, and the baselines that releases store.
+    Probes = "probes", V0_5, Managers,
+        "probes of routes during a release",
+        harmless: "only the requests of visitors count there";
 }
 
 impl Feature {

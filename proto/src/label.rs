@@ -35,6 +35,8 @@ labels! {
     ContainerName = "weft.container-name",
     /// Of a service: the interval between checks of its image's tag.
     FollowTag = "weft.follow-tag",
+    /// Of a service: the path that releases request from its routes, or `off`.
+    Probe = "weft.probe",
     /// Of a service: which tasks are near.
     Prefer = "weft.prefer",
     /// Of a job: its cron schedule.

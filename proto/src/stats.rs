@@ -15,6 +15,13 @@ pub const RECENT_POINTS: usize = 10;
 /// Time that nodes get to store a step, before it is shown.
 pub const SETTLE: Duration = Duration::from_secs(5);
 
+/// Status of a request whose client has left before the answer, as in nginx.
+pub const CLIENT_GONE: u16 = 499;
+/// Status of a probe whose redirects do not end.
+pub const REDIRECT_LOOP: u16 = 508;
+/// How long a probe waits for its answer.
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// A number of points at one resolution. Steps are counted from the Unix epoch, so they are the same
 /// on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

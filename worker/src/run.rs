@@ -179,6 +179,7 @@ pub async fn run(
 
     let mut components = JoinSet::new();
     spawn(&mut components, "completed task writer", completed.follow(outbox_rx.clone()));
+    let router_dir = http_router.as_ref().map(|router| router.dir.clone());
     let (by_kernel, router) = route_http(
         &mut components,
         http_router,
@@ -204,7 +205,8 @@ pub async fn run(
     let data = open_data(&config, &runtime, desired_rx.clone(), &volumes, &logs);
     spawn(&mut components, "volume sync", Arc::clone(&data).run(end.clone()));
     let disk = start_disk_watcher(&mut components, &config, &end);
-    let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx, disk, router };
+    let channels =
+        AgentChannels { desired, outbox: outbox_rx, applied: applied_rx, disk, router, router_dir };
     // Without an agent the desired state never changes; its channels must stay open.
     let idle_channels = match &config.credentials {
         None => Some(channels),
@@ -475,6 +477,7 @@ fn route_http(
 
 /// The agent's ends of the channels that connect it to the rest of the worker.
 struct AgentChannels {
+    router_dir: Option<PathBuf>,
     router: watch::Receiver<RouterReport>,
     desired: watch::Sender<Arc<Desired>>,
     outbox: watch::Receiver<Outbox>,
@@ -492,7 +495,7 @@ fn build_agent(
     volumes: &VolumeLink,
     logs: &Arc<LogStore>,
 ) -> (Agent, Renewal) {
-    let AgentChannels { desired, outbox, applied, disk, router } = channels;
+    let AgentChannels { desired, outbox, applied, disk, router, router_dir } = channels;
     let dial = dialer(live);
     let images = ManagerImages {
         dial: Arc::clone(&dial),
@@ -545,6 +548,7 @@ fn build_agent(
         }),
         sampler: Arc::new(Sampler::new(SamplerConfig {
             router,
+            router_dir,
             runtime: Arc::clone(runtime),
             metrics: config.metrics.clone(),
             nano_cpus: config.description.resources.nano_cpus,

@@ -88,6 +88,7 @@ mod tests {
             gpus_as_generic: None,
             dialect: None,
             failure_action: None,
+            states_replicas: false,
             monitor: None,
             build: None,
             gaps: Vec::new(),

@@ -1,7 +1,7 @@
 //! Chooses the restart policy of a service that states none. Swarm mode restarts it whenever it exits,
 //! and Compose never does, so it depends on which of them the file was written for.
 
-use crate::field::Fields;
+use crate::field::{Field, Fields};
 use crate::{Service, Stack};
 use weft_proto::{defaults, wire};
 
@@ -16,7 +16,14 @@ impl Dialect {
     pub(crate) fn of(service: &mut Fields<'_>) -> Option<Self> {
         // Swarm mode ignores `restart`.
         let compose = service.get("restart").map(|_| Self::Compose);
-        service.get("deploy").map(|_| Self::Swarm).or(compose)
+        // A file for Compose needs `deploy.labels` for its routes.
+        let only_labels =
+            |it: &Field<'_>| matches!(it.node.entries(), [one] if one.key == "labels");
+        service
+            .get("deploy")
+            .filter(|it| compose.is_none() || !only_labels(it))
+            .map(|_| Self::Swarm)
+            .or(compose)
     }
 }
 
@@ -47,6 +54,7 @@ mod tests {
             ("", "restart: always", true, Some(OnFailure)),
             ("", "restart: always", false, None),
             ("", "", true, None),
+            ("", "restart: always, deploy: {labels: [a=b]}", true, Some(OnFailure)),
             ("", "restart: always, deploy: {replicas: 2}", true, None),
             ("deploy: {replicas: 2}", "restart: always", true, None),
             ("ports: ['80:80']", "restart: always", true, None),

@@ -3,7 +3,7 @@
 use crate::api::control_service::{ControlService, RpcResult};
 use prost::Message;
 use tonic::{Status, Streaming};
-use weft_commands::dry_run::DryRun;
+use weft_commands::dry_run::{DryRun, take_steps};
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::wire;
@@ -11,6 +11,8 @@ use weft_proto::wire;
 /// Maximum number of requests, and their total size. The copy of the state holds them in memory.
 const MAX_REQUESTS: usize = 50_000;
 const MAX_BYTES: usize = 256 << 20;
+/// Maximum number of steps that wait for later ones. Each may be tried once for each other.
+const MAX_WAITING: usize = 100;
 
 pub(super) async fn check_deployment(
     api: &ControlService,
@@ -21,6 +23,7 @@ pub(super) async fn check_deployment(
     let mut dry_run = DryRun::new(state, scope.clone(), api.now());
     let mut refusals = Vec::new();
     let mut bytes = 0;
+    let mut waiting = Vec::new();
     while let Some(request) = requests.message().await? {
         bytes += request.encoded_len();
         if bytes > MAX_BYTES || refusals.len() == MAX_REQUESTS {
@@ -31,10 +34,20 @@ pub(super) async fn check_deployment(
             ))
             .into());
         }
-        let refusal = dry_run.apply(request, api.bits()).err();
+        let step = (request.in_release && waiting.len() < MAX_WAITING).then(|| request.clone());
+        let mut refusal = dry_run.apply(request, api.bits()).err();
+        if let Some(step) = step
+            && refusal.take().is_some()
+        {
+            waiting.push((refusals.len(), step));
+        }
         refusals.push(refusal.map(|error| error.message()).unwrap_or_default());
         // Thousands of buffered requests must not keep the thread from other work.
         tokio::task::yield_now().await;
+    }
+    for ((at, _), error) in take_steps(waiting, |(_, step)| dry_run.apply(step.clone(), api.bits()))
+    {
+        refusals[at] = error.message();
     }
     Ok(wire::CheckDeploymentResponse { refusals, warnings: dry_run.warnings() })
 }

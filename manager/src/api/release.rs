@@ -172,6 +172,8 @@ pub(super) async fn diff(
     let stack = stack(&request.stack, scope)?;
     let view = api.view().await?;
     let history = History::of(&view, &stack, api.now());
+    let from = rollback::target(&history.with_rotated_secrets(&view), request.from)
+        .map_or(request.from, |it| it.number);
     let content = |number| {
         let release = rollback::target(&history, number)?;
         if !release.started {
@@ -182,7 +184,7 @@ pub(super) async fn diff(
             Vec::from_iter(release.services.iter().filter_map(ReleaseStep::content)),
         ))
     };
-    let (from, before) = content(request.from)?;
+    let (from, before) = content(from)?;
     let after = match request.to {
         0 => members::of_stack(&view, &stack).into_iter().map(|service| &service.spec).collect(),
         number => content(number)?.1,

@@ -10,13 +10,12 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use weft_commands::controller::{Controller, Observations, Round, TASKS};
-use weft_core::http_routing::cluster_of_router;
+use weft_commands::release::probes::Queries;
+use weft_commands::release::samples::Traffic;
 use weft_core::problems::Timeline;
 use weft_core::store::{ChangeSet, State};
-use weft_proto::object::{Feature, NodeState};
 use weft_proto::time::Timestamp;
-use weft_proto::wire::HttpTraffic;
-use weft_proto::{NodeId, TaskId, wire};
+use weft_proto::{NodeId, wire};
 
 /// After a round without result, a controller pauses for this many times its duration
 /// (backpressure).
@@ -29,7 +28,7 @@ const NODE_TIMEOUT: Duration = Duration::from_millis(1500);
 struct Observer {
     loops: ControlLoops,
     elected: Instant,
-    traffic: Option<BTreeMap<TaskId, HttpTraffic>>,
+    traffic: Arc<Traffic>,
 }
 
 impl Observations for Observer {
@@ -57,8 +56,8 @@ impl Observations for Observer {
         self.loops.liveness.held()
     }
 
-    fn traffic(&self) -> Option<&BTreeMap<TaskId, HttpTraffic>> {
-        self.traffic.as_ref()
+    fn traffic(&self) -> Arc<Traffic> {
+        Arc::clone(&self.traffic)
     }
 
     fn problems(&self) -> Arc<Timeline> {
@@ -69,8 +68,11 @@ impl Observations for Observer {
 impl LeaderTerm {
     pub(super) async fn drive(mut self, mut controller: Box<dyn Controller>) {
         let name = controller.name();
-        let mut seen =
-            Observer { loops: self.loops.clone(), elected: Instant::now(), traffic: None };
+        let mut seen = Observer {
+            loops: self.loops.clone(),
+            elected: Instant::now(),
+            traffic: Arc::default(),
+        };
         let mut views = self.loops.store.subscribe();
         loop {
             let view = views.borrow_and_update().clone();
@@ -101,37 +103,32 @@ impl LeaderTerm {
             }
             let commits = round.transactions.into_iter().map(|it| self.commit(name, &view, it));
             let has_committed = join_all(commits).await.contains(&true);
-            seen.traffic =
-                if round.needs_traffic { Some(self.task_traffic(&view).await) } else { None };
+            if let Some(queries) = round.queries {
+                seen.traffic = Arc::new(self.ask_routers(&view, queries).await);
+                continue;
+            }
             drop(view);
 
-            if outcome == Outcome::Unchanged && !has_committed && !round.needs_traffic {
+            if outcome == Outcome::Unchanged && !has_committed {
                 sleep(round.pause.max((work * YIELD_FACTOR).min(MAX_YIELD))).await;
                 drop(timeout_at(started + round.deadline, views.changed()).await);
             }
         }
     }
 
-    /// Returns the latest requests of each task, summed over the routers that respond in time.
-    async fn task_traffic(&self, state: &State) -> BTreeMap<TaskId, HttpTraffic> {
-        let query = wire::NodeStatsRequest { task_traffic: true, ..Default::default() };
-        let mut asked = Vec::new();
-        for node in state.nodes() {
-            if node.status.state == NodeState::Ready
-                && node.description.features.contains(&Feature::Releases)
-                && cluster_of_router(state, node.id).is_some()
-            {
-                asked.push(timeout(NODE_TIMEOUT, self.loops.nodes.stats(node.id, query.clone())));
-            }
-        }
-        let reports = join_all(asked).await.into_iter().filter_map(|answer| answer.ok()?);
-        let mut traffic: BTreeMap<TaskId, HttpTraffic> = BTreeMap::new();
-        for task in reports.flat_map(|report| report.task_traffic) {
-            if let Ok(id) = task.task_id.parse() {
-                let sum = traffic.entry(id).or_default();
-                *sum = sum.plus(task.latest.unwrap_or_default());
-            }
-        }
-        traffic
+    /// Returns the samples of the routers that respond in time.
+    async fn ask_routers(&self, state: &State, queries: Queries) -> Traffic {
+        let ControlLoops { clock, nodes, .. } = &self.loops;
+        let at = clock.timestamp();
+        let asked = queries.into_iter().map(|(node, query)| async move {
+            let request = wire::NodeStatsRequest {
+                task_traffic: true,
+                samples: Some(query),
+                ..Default::default()
+            };
+            let report = timeout(NODE_TIMEOUT, nodes.stats(node, request)).await.ok()??;
+            Some((clock.timestamp(), report))
+        });
+        Traffic::read(state, join_all(asked).await.into_iter().flatten().collect(), at)
     }
 }

@@ -88,8 +88,10 @@ impl TagChecker<'_> {
             let last = checked.get(&service.id);
             last.is_none_or(|(at, jitter)| at.elapsed() >= interval - interval / 10_000 * *jitter)
         };
-        let followers: Vec<_> =
-            view.services().filter_map(|service| Some((service, following(service)?))).collect();
+        let followers: Vec<_> = view
+            .services()
+            .filter_map(|service| Some((service, following(&view, service)?)))
+            .collect();
         if !followers.iter().any(|(service, (_, interval))| is_due(service, *interval)) {
             return Vec::new();
         }

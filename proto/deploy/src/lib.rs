@@ -5,5 +5,6 @@
 mod changes;
 pub mod plan;
 pub mod progress;
+pub mod replica;
 
 pub use changes::{changes, changes_with_versions, leaves};

@@ -1,5 +1,6 @@
 //! Evaluates how far a service has converged, from the tasks that a manager lists. Pure.
 
+use crate::replica::{self, ATTEMPTS, ended_badly};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::TaskId;
@@ -10,13 +11,10 @@ use weft_proto::spec::{Mode, RestartCondition};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
-/// Number of failures in one slot after which the service is reported as failing.
-const FAILURE_LIMIT: usize = 3;
-
 /// Maximum number of reasons in a progress line.
 const MAX_REASONS: usize = 3;
 
-/// A task that has exited with 0 after this long has done some work, as a poller does.
+/// What [`replica::min_run`] is for a new service without safe deploys.
 const SHORTEST_ROUND: Duration = Duration::from_secs(1);
 
 const NO_NODES: &str =
@@ -37,6 +35,8 @@ pub struct Goal {
     pub is_dependency: bool,
     /// The cluster has safe deploys. Without them, what release 0.3.0 accepted is no failure.
     pub strict: bool,
+    /// In place of [`replica::min_run`], if more is known than the tasks.
+    pub min_run: Option<Duration>,
 }
 
 impl Goal {
@@ -50,6 +50,7 @@ impl Goal {
             patient: false,
             is_dependency: false,
             strict: true,
+            min_run: None,
         }
     }
 }
@@ -169,8 +170,11 @@ pub fn evaluate<'a>(
             ..Progress::default()
         };
     }
+    let tasks: Vec<&Task> = tasks.into_iter().filter(|task| task.service == service.id).collect();
+    let longest = if goal.strict || goal.update.is_some() { Duration::MAX } else { SHORTEST_ROUND };
+    let min_run = goal.min_run.unwrap_or_else(|| replica::min_run(service, &tasks)).min(longest);
     let mut slots: BTreeMap<u32, Vec<&Task>> = BTreeMap::new();
-    for task in tasks.into_iter().filter(|task| task.service == service.id) {
+    for task in tasks {
         slots.entry(task.slot).or_default().push(task);
     }
     let mut progress = Progress {
@@ -185,7 +189,7 @@ pub fn evaluate<'a>(
         if progress.is_job {
             evaluate_job_slot(service, tasks, goal, &mut progress);
         } else {
-            evaluate_slot(service, tasks, goal, &mut progress);
+            evaluate_slot(service, tasks, goal, min_run, &mut progress);
         }
     }
     if let Some(towards) = goal.update {
@@ -273,22 +277,31 @@ fn evaluate_job_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: 
     {
         progress.reasons.push(reason(newest));
     }
-    progress.failure = progress.failure.take().or(failure(service, &present, goal.patient));
+    let failed: Vec<&Task> = present.into_iter().filter(|task| task.has_failed()).collect();
+    progress.failure = progress.failure.take().or(failure(service, &failed, goal.patient));
 }
 
 /// Evaluates one slot of a service; `tasks` newest first.
-fn evaluate_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: &mut Progress) {
+fn evaluate_slot(
+    service: &Service,
+    tasks: &[&Task],
+    goal: &Goal,
+    min_run: Duration,
+    progress: &mut Progress,
+) {
+    let failed: Vec<&Task> =
+        tasks.iter().filter(|task| ended_badly(task, tasks, min_run)).copied().collect();
     let recent: Vec<&Task> =
-        tasks.iter().filter(|task| task.meta.created_at >= goal.since).copied().collect();
+        failed.iter().filter(|task| task.meta.created_at >= goal.since).copied().collect();
     let current = |task: &Task| task.spec == service.spec.task;
-    let has_worked = |task: &&&Task| {
-        current(task)
-            && task.status.state == TaskState::Complete
-            && task.status.at.since(task.meta.created_at) >= SHORTEST_ROUND
-    };
-    if !goal.strict
-        && goal.update.is_none()
-        && let Some(round) = recent.iter().find(has_worked)
+    // A worker that exits after each batch works, whether or not it runs right now.
+    if let Some(round) = tasks.iter().find(|task| task.status.state.is_terminal())
+        && round.status.state == TaskState::Complete
+        && round.spec.restart.condition == RestartCondition::Any
+        && current(round)
+        && !failed.contains(round)
+        && !(goal.strict && round.takes_requests())
+        && tasks.iter().any(|task| task.desired == DesiredState::Running)
     {
         progress.done.insert(round.id);
         return;
@@ -330,7 +343,7 @@ fn evaluate_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: &mut
         failure(service, &recent, goal.patient)
     } else if newest.desired == DesiredState::Running && goal.update.is_none() {
         // An earlier failure counts only if nothing will start another task.
-        failure(service, tasks, true)
+        failure(service, &failed, true)
     } else {
         None
     };
@@ -343,13 +356,13 @@ fn shows_readiness(service: &Service) -> bool {
     task.health.is_some() || !service.spec.ports.is_empty() || !task.host_ports.is_empty()
 }
 
-/// Returns why a slot cannot converge: its tasks fail repeatedly, or are not restarted. If
-/// `patient`, only the latter.
-fn failure(service: &Service, tasks: &[&Task], patient: bool) -> Option<String> {
+/// Returns why a slot with these `failed` tasks cannot converge: they are too many, or are not
+/// restarted. If `patient`, only the latter.
+fn failure(service: &Service, failed: &[&Task], patient: bool) -> Option<String> {
     let restart = &service.spec.task.restart;
-    let ended = |task: &&&Task| has_failed(task);
+
     let attempts = usize::try_from(restart.max_attempts).unwrap_or(usize::MAX);
-    let limit = if patient { usize::MAX } else { FAILURE_LIMIT };
+    let limit = if patient { usize::MAX } else { ATTEMPTS };
     let enough = match (restart.condition, attempts) {
         (RestartCondition::None, _) => 1,
         (RestartCondition::OnFailure | RestartCondition::Any, 0) => limit,
@@ -357,36 +370,19 @@ fn failure(service: &Service, tasks: &[&Task], patient: bool) -> Option<String> 
             limit.min(attempts.saturating_add(1))
         }
     };
-    let ended: Vec<&&Task> =
-        tasks.iter().filter(|task| task.spec == service.spec.task).filter(ended).collect();
+    let ended: Vec<&&Task> = failed.iter().filter(|task| task.spec == service.spec.task).collect();
     let last = ended.first().filter(|_| ended.len() >= enough)?;
     let times = match ended.len() {
         1 => "once".to_owned(),
         count => format!("{count} times"),
     };
-    let advice = if last.status.state == TaskState::Complete {
-        " (if it is meant to run once, set its restart condition to on-failure)"
-    } else {
-        ""
-    };
+    let advice =
+        if last.status.state == TaskState::Complete && restart.condition == RestartCondition::Any {
+            " (if it is meant to run once, set its restart condition to on-failure)"
+        } else {
+            ""
+        };
     Some(format!("{} ended {times}: {}{advice}", last.name(), why(last)))
-}
-
-/// Checks whether a task has ended, and should not have.
-pub fn has_failed(task: &Task) -> bool {
-    match task.status.state {
-        TaskState::Failed | TaskState::Rejected => true,
-        TaskState::Complete => task.spec.restart.condition == RestartCondition::Any,
-        TaskState::New
-        | TaskState::Pending
-        | TaskState::Assigned
-        | TaskState::Accepted
-        | TaskState::Preparing
-        | TaskState::Starting
-        | TaskState::Running
-        | TaskState::Shutdown
-        | TaskState::Orphaned => false,
-    }
 }
 
 /// Says why a task is not running, as in `web.1: exit code 1`.

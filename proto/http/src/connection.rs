@@ -21,7 +21,10 @@ pub async fn exchange(
 }
 
 /// Sends a request. The connection closes when this future or the response is dropped.
-pub(crate) async fn send(
+///
+/// # Errors
+/// The connection fails, or the answer is not HTTP.
+pub async fn send(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     request: Request<Vec<u8>>,
 ) -> anyhow::Result<Response<Incoming>> {

@@ -10,6 +10,6 @@ mod happy_eyeballs;
 mod proxy;
 
 pub use client::{HttpsClient, pem_roots, send_without_tls, system_roots};
-pub use connection::{buffer, exchange};
+pub use connection::{buffer, exchange, send};
 pub use happy_eyeballs::race;
 pub use proxy::{Environment, is_local};

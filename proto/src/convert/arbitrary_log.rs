@@ -78,14 +78,18 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
             desired,
             addresses: place.1,
             ingress_addr: place.2,
-            ports: [PortSource::Route, PortSource::Published(place.4.1.then_some(8080))]
-                .map(|source| TaskPort {
-                    protocol: crate::spec::Protocol::Tcp,
-                    target: 80,
-                    source,
-                    required: place.4.0,
-                })
-                .into(),
+            ports: [
+                PortSource::Route,
+                PortSource::Inherited,
+                PortSource::Published(place.4.1.then_some(8080)),
+            ]
+            .map(|source| TaskPort {
+                protocol: crate::spec::Protocol::Tcp,
+                target: 80,
+                source,
+                required: place.4.0,
+            })
+            .into(),
             gpus: place.2.iter().map(|_| "nvidia.com/gpu=0".to_owned()).collect(),
             released: place.4.0,
             moving: place.4.1,

@@ -1,7 +1,9 @@
 //! Converts the releases of stacks.
 
 use crate::convert::{ConvertError, field, try_from_wire};
-use crate::object::{ReleaseSource, ReleaseStep, StackRelease, StepDependency};
+use crate::object::{
+    Answers, Baseline, HttpEndpoint, ReleaseSource, ReleaseStep, StackRelease, StepDependency,
+};
 use crate::spec::ServiceSpec;
 use crate::time::Timestamp;
 use crate::wire;
@@ -97,6 +99,9 @@ fn wire_step(step: &ReleaseStep) -> wire::ReleaseStep {
         since_ms: step.since.as_millis(),
         error: step.error.clone(),
         failed_task_id: field::shown_or_empty(step.failed_task),
+        baseline: step.baseline.as_ref().map(wire_baseline),
+        requests_fail: step.requests_fail,
+        unverified: step.unverified.clone(),
     }
 }
 
@@ -122,8 +127,28 @@ fn read_step(wire: wire::ReleaseStep) -> Result<ReleaseStep, ConvertError> {
         action: field::parse("action", &wire.action)?,
         since: Timestamp::from_millis(wire.since_ms),
         error: wire.error,
+        baseline: wire.baseline.map(read_baseline),
+        requests_fail: wire.requests_fail,
+        unverified: wire.unverified,
         failed_task: field::optional("failed_task_id", &wire.failed_task_id, field::parse)?,
     })
+}
+
+fn wire_baseline(baseline: &Baseline) -> wire::Baseline {
+    let endpoints = baseline.iter().map(|(endpoint, &Answers { requests, errors, rejected })| {
+        let HttpEndpoint { is_probe, name } = endpoint.clone();
+        wire::BaselineEndpoint { name, is_probe, requests, errors, rejected }
+    });
+    wire::Baseline { endpoints: endpoints.collect() }
+}
+
+fn read_baseline(wire: wire::Baseline) -> Baseline {
+    wire.endpoints
+        .into_iter()
+        .map(|wire::BaselineEndpoint { name, is_probe, requests, errors, rejected }| {
+            (HttpEndpoint { is_probe, name }, Answers { requests, errors, rejected })
+        })
+        .collect()
 }
 
 fn read_dependency(wire: wire::StepDependency) -> Result<StepDependency, ConvertError> {

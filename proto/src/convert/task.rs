@@ -129,10 +129,11 @@ pub(super) fn write_socket((protocol, target): (Protocol, u16)) -> wire::TaskPor
 
 fn write_port(port: &TaskPort) -> wire::TaskPort {
     let published = match port.source {
-        PortSource::Route => None,
+        PortSource::Route | PortSource::Inherited => None,
         PortSource::Published(number) => Some(number.map_or(0, u32::from)),
     };
-    wire::TaskPort { published, required: port.required, ..write_socket(port.socket()) }
+    let inherited = port.source == PortSource::Inherited;
+    wire::TaskPort { published, inherited, required: port.required, ..write_socket(port.socket()) }
 }
 
 pub(super) fn read_port(wire: wire::TaskPort) -> Result<TaskPort, ConvertError> {
@@ -140,6 +141,7 @@ pub(super) fn read_port(wire: wire::TaskPort) -> Result<TaskPort, ConvertError> 
         protocol: field::enumeration::<wire::Protocol, Protocol>("protocol", wire.protocol)?,
         target: field::port("target", wire.target)?,
         source: match wire.published {
+            None if wire.inherited => PortSource::Inherited,
             None => PortSource::Route,
             Some(0) => PortSource::Published(None),
             Some(number) => PortSource::Published(Some(field::port("published", number)?)),

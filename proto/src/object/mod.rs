@@ -5,6 +5,7 @@ mod acme;
 mod allowance;
 mod author;
 mod backup_target;
+mod baseline;
 mod certificate;
 mod certificate_settings;
 mod cluster;
@@ -43,6 +44,7 @@ pub use backup_target::{
     BackupLocation, BackupRecord, BackupRepository, BackupTarget, Credentials, TargetAccess,
     repository_password, repository_path,
 };
+pub use baseline::{Answers, Baseline, HttpEndpoint};
 pub use certificate::{
     Fingerprint, NodeCertificate, ParseFingerprintError, PreviousRoot, RootRotation, RotationStage,
 };

@@ -3,7 +3,7 @@
 use crate::id::{ReleaseId, ServiceId, TaskId};
 use crate::name::Name;
 use crate::named_enum::named_enum;
-use crate::object::{Author, Meta};
+use crate::object::{Author, Baseline, Meta};
 use crate::spec::ServiceSpec;
 use crate::time::Timestamp;
 use std::collections::BTreeSet;
@@ -104,6 +104,12 @@ pub struct ReleaseStep {
     pub error: String,
     /// The task whose output may explain the error.
     pub failed_task: Option<TaskId>,
+    /// How its routes have answered before the release; `None` until that is measured.
+    pub baseline: Option<Baseline>,
+    /// Requests fail since it was taken. Its update waits meanwhile.
+    pub requests_fail: bool,
+    /// Why it is unknown whether its routes work.
+    pub unverified: String,
 }
 
 /// A step that another one comes after.
@@ -266,6 +272,9 @@ impl ReleaseStep {
             since: Timestamp::default(),
             error: String::new(),
             failed_task: None,
+            baseline: None,
+            requests_fail: false,
+            unverified: String::new(),
         }
     }
 
@@ -277,6 +286,23 @@ impl ReleaseStep {
     /// Checks whether it has done anything to its service.
     pub fn has_acted(&self) -> bool {
         self.action != StepAction::Keep
+    }
+
+    /// Checks whether it gives a service that keeps running new tasks.
+    pub fn replaces_tasks(&self) -> bool {
+        self.goal == StepGoal::Deploy
+            && !self.spec.mode.is_job()
+            && self.before.as_ref().is_some_and(|old| !self.spec.task.keeps_tasks_of(&old.task))
+    }
+
+    /// Checks whether it has yet to be taken, or to converge.
+    pub fn is_open(&self) -> bool {
+        matches!(self.state, StepState::Pending | StepState::Applied)
+    }
+
+    /// Checks whether the file says that it depends on another step.
+    pub fn depends_on(&self, other: &ReleaseStep) -> bool {
+        self.after.iter().any(|it| it.service == other.spec.name)
     }
 
     /// Checks whether a new spec makes the service do some work once, as a migration does.

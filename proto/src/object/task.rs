@@ -123,6 +123,21 @@ impl Task {
         self.desired == DesiredState::Running && !self.status.state.is_terminal()
     }
 
+    /// Checks whether it has ended with an error, or could not start.
+    pub fn has_failed(&self) -> bool {
+        matches!(self.status.state, TaskState::Failed | TaskState::Rejected)
+    }
+
+    /// Checks whether it runs, and is meant to.
+    pub fn is_running(&self) -> bool {
+        self.is_wanted() && self.status.state == TaskState::Running
+    }
+
+    /// Checks whether a route or a published port leads to it.
+    pub fn takes_requests(&self) -> bool {
+        self.ports.iter().any(|port| port.source != PortSource::Inherited)
+    }
+
     /// Checks whether it runs, although its node has waited in vain for it to open this TCP port.
     pub fn fails_to_listen_on(&self, port: u16) -> bool {
         self.status.reason == Some(TaskReason::NotListening)

@@ -11,6 +11,8 @@ pub enum PortSource {
     Route,
     /// This published port; `None`: one that the cluster chose.
     Published(Option<u16>),
+    /// Other tasks, as far as that is known: a predecessor had it open.
+    Inherited,
 }
 
 /// A port of a task to which the cluster sends traffic.

@@ -17,7 +17,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("proto/http", &[]),
     ("proto/restic", &["proto"]),
     ("pki", &["proto"]),
-    ("manager/core", &["proto", "pki", "routes", "units"]),
+    ("manager/core", &["proto", "deploy", "pki", "routes", "units"]),
     ("manager/commands", &["core", "proto", "pki", "routes", "units", "deploy"]),
     ("manager", &["commands", "core", "proto", "http", "pki", "raft", "routes", "units", "deploy"]),
     ("manager/raft", &["proto", "pki"]),
@@ -26,6 +26,7 @@ const CRATES: &[(&str, &[&str])] = &[
     (
         "worker",
         &[
+            "http",
             "desired",
             "worker-network",
             "proto",

@@ -19,7 +19,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -149,6 +149,10 @@ impl Acceptor {
         }
     }
 
+    pub(crate) fn serve_in_memory(&self, stream: DuplexStream, connection: Connection) {
+        self.open.spawn_local(serve(stream, connection, Rc::clone(&self.worker)));
+    }
+
     /// Closes connections after their in-flight requests, and returns once all are closed.
     pub(crate) async fn finish(&self) {
         self.open.close();
@@ -169,6 +173,7 @@ impl Acceptor {
         match scheme {
             Scheme::Http => {
                 let connection = Connection {
+                    probed: None,
                     client: preread.client,
                     local: preread.local,
                     server_name: None,
@@ -226,6 +231,7 @@ impl Acceptor {
             return Ok(());
         }
         let connection = Connection {
+            probed: None,
             client,
             local,
             server_name: Some(name.unwrap_or_default()),

@@ -37,6 +37,8 @@ pub(crate) struct Exchange<'a> {
     pub(crate) error: &'a str,
     /// True if the request should be written to the access log.
     pub(crate) logged: bool,
+    /// True if Weft has sent it, so that it does not count as traffic.
+    pub(crate) is_probe: bool,
 }
 
 /// Records completed requests. Each thread has its own.

@@ -2,7 +2,7 @@
 
 use crate::accept::Shared;
 use crate::completed_request::Exchange;
-use crate::proxy::CLIENT_GONE;
+use crate::samples::{self, Sample, Samples};
 use crate::state::RoutedService;
 use crate::task_traffic::TaskTraffic;
 use std::collections::{BTreeMap, HashSet};
@@ -11,8 +11,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use weft_proto::TaskId;
+use weft_proto::stats::CLIENT_GONE;
 use weft_proto::time::Timestamp;
-use weft_proto::wire::HttpTraffic;
+use weft_proto::wire::{HttpTraffic, RequestSample};
 use weft_routes::{Action, Scheme};
 
 /// Upper bounds of the duration histogram's buckets, in milliseconds.
@@ -36,6 +37,7 @@ struct ServiceCounts {
     failed: u64,
     abandoned: u64,
     tasks: BTreeMap<TaskId, TaskTraffic>,
+    samples: Samples,
 }
 
 impl RequestCounts {
@@ -76,10 +78,15 @@ impl ServiceCounts {
         self.sent += exchange.sent;
         // The router responds on behalf of a task that is unreachable or resets the connection.
         self.failed += u64::from(exchange.status >= 500 && !exchange.error.is_empty());
-        self.abandoned +=
-            u64::from(exchange.status == CLIENT_GONE && exchange.duration >= ABANDONED_AFTER);
+        let has_moved_on = exchange.status == CLIENT_GONE && exchange.duration < ABANDONED_AFTER;
+        self.abandoned += u64::from(exchange.status == CLIENT_GONE && !has_moved_on);
+        let now = Instant::now();
+        if !has_moved_on && self.samples.has_room(now) {
+            let Exchange { duration, status, task_id: task, .. } = *exchange;
+            let endpoint = samples::endpoint(exchange.method, exchange.target);
+            self.samples.push(Sample { ended: now, duration, endpoint, task, status });
+        }
         if let Some(task) = exchange.task_id {
-            let now = Instant::now();
             self.tasks
                 .entry(task)
                 .or_insert_with(|| TaskTraffic::new(now))
@@ -160,6 +167,15 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
+    /// Returns the samples that the threads have of a service.
+    pub(crate) fn samples(&self, service: &str) -> Vec<RequestSample> {
+        self.requests
+            .iter()
+            .filter_map(|thread| Some(thread.lock().get(service)?.samples.report(service, false)))
+            .flatten()
+            .collect()
+    }
+
     /// Renders all metrics.
     pub(crate) fn page(&self) -> String {
         let mut page = Page::default();
@@ -259,11 +275,7 @@ impl Metrics {
                 }
             }
         }
-        page.begin(
-            "weft_http_task_latest_requests",
-            "gauge",
-            "The latest requests to a task, by which releases are judged.",
-        );
+        page.begin("weft_http_task_latest_requests", "gauge", "The latest requests to a task.");
         for ((name, task), sum) in &tasks {
             for (status, count) in [("5xx", sum.errors), ("other", sum.requests - sum.errors)] {
                 if count > 0 {

@@ -1,34 +1,51 @@
-//! Serves the metrics as `GET /metrics` over a Unix socket.
+//! Serves the metrics as `GET /metrics`, and samples of requests as `POST /samples`, over a Unix socket.
 
 use crate::metrics::Metrics;
+use crate::probe::Prober;
+use crate::samples;
+use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use std::convert::Infallible;
+use prost::Message;
+use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::UnixListener;
 use tokio::time::sleep;
+use weft_proto::wire;
 
 /// Prometheus' text format.
 const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
+/// Maximum number of samples of visitors in a response, and of probes.
+const MAX_SAMPLES: usize = 8_000;
 /// Backoff after `accept` fails.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Serves until the future is dropped.
-pub(crate) async fn serve(listener: UnixListener, metrics: Metrics) {
+pub(crate) async fn serve(listener: UnixListener, metrics: Metrics, prober: Arc<Prober>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let metrics = metrics.clone();
+        let (metrics, prober) = (metrics.clone(), Arc::clone(&prober));
         tokio::spawn(async move {
-            let service = service_fn(|request: Request<Incoming>| {
-                let response = respond(&metrics, &request);
-                async move { Ok::<_, Infallible>(response) }
+            let (metrics, prober) = (&metrics, &*prober);
+            let service = service_fn(|request: Request<Incoming>| async move {
+                let response = if request.method() == Method::POST && request.uri() == "/samples" {
+                    let query = wire::SampleQuery::decode(
+                        request.into_body().collect().await.map_err(io::Error::other)?.to_bytes(),
+                    )?;
+                    Response::new(sample(metrics, prober, query).encode_to_vec())
+                } else {
+                    respond(metrics, &request).map(String::into_bytes)
+                };
+                Ok::<_, io::Error>(response.map(Full::<Bytes>::from))
             });
             // An error means that the client has disconnected.
             let _ = http1::Builder::new()
@@ -37,6 +54,21 @@ pub(crate) async fn serve(listener: UnixListener, metrics: Metrics) {
                 .await;
         });
     }
+}
+
+fn sample(metrics: &Metrics, prober: &Prober, query: wire::SampleQuery) -> wire::RequestSamples {
+    query.probes.into_iter().for_each(|probe| prober.start(probe));
+    let limit = (MAX_SAMPLES / query.services.len().max(1)).clamp(1, 2 * samples::KEPT);
+    let samples = query
+        .services
+        .iter()
+        .flat_map(|service| [metrics.samples(service), prober.samples(service)])
+        .flat_map(|all| {
+            let step = all.len().div_ceil(limit).max(1);
+            all.into_iter().rev().step_by(step)
+        })
+        .collect();
+    wire::RequestSamples { samples }
 }
 
 fn respond<B>(metrics: &Metrics, request: &Request<B>) -> Response<String> {

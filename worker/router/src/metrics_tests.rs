@@ -23,6 +23,7 @@ fn exchange(service: Option<&'static str>, status: u16, error: &'static str) -> 
         request_id: "",
         error,
         logged: true,
+        is_probe: false,
     }
 }
 

@@ -24,7 +24,9 @@ impl ThreadRecorder {
 
 impl Recorder for ThreadRecorder {
     fn record(&self, exchange: &Exchange<'_>) {
-        self.counts.add(exchange);
+        if !exchange.is_probe {
+            self.counts.add(exchange);
+        }
         if exchange.logged {
             self.lines.add(exchange);
         }

@@ -8,6 +8,7 @@ use crate::draining::Drains;
 use crate::hot_restart::Predecessor;
 use crate::listeners::Ports;
 use crate::metrics::{Metrics, RequestCounts};
+use crate::probe::Prober;
 use crate::process::Clock;
 use crate::recorder::ThreadRecorder;
 use crate::services::{Changes, Services};
@@ -129,12 +130,14 @@ impl Router {
             lost_lines: access_log.lost(),
             started: clock().into(),
         };
-        let metrics = metrics_server::serve(listen(dir, METRICS)?, metrics);
+        let threads = Threads::start(&shared, recorders.collect()).map_err(RouterError::Start)?;
+        let prober = Arc::new(Prober::new(threads.loopback()));
+        let metrics = metrics_server::serve(listen(dir, METRICS)?, metrics, prober);
         let now = Instant::now();
         Ok(Self {
             dir: dir.to_owned(),
             clock,
-            threads: Threads::start(&shared, recorders.collect()).map_err(RouterError::Start)?,
+            threads,
             control: listen(dir, CONTROL)?,
             daemon: None,
             reported: wire::RouterReport::default(),

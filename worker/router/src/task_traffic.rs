@@ -1,4 +1,4 @@
-//! Counts the latest requests to each task, by which a release compares new tasks with old ones.
+//! Counts the latest requests to each task, by which managers of 0.4.0 judge a release.
 
 use std::time::{Duration, Instant};
 use weft_proto::wire::HttpTraffic;

@@ -1,6 +1,7 @@
 //! Runs the worker threads: one per core, each accepting its own connections.
 
 use crate::accept::{Acceptor, Shared};
+use crate::proxy::Connection;
 use crate::recorder::ThreadRecorder;
 use crate::write_batcher::WriteBatcher;
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
+use tokio::io::DuplexStream;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
@@ -33,6 +35,20 @@ pub(crate) struct Threads {
 enum Command {
     Listen(Scheme, TcpListener),
     Close(Scheme),
+    Serve(DuplexStream, Connection),
+}
+
+/// Connects to a thread in memory. It does not keep the thread from ending.
+#[derive(Clone, Debug)]
+pub(crate) struct Loopback(Option<mpsc::WeakUnboundedSender<Command>>);
+
+impl Loopback {
+    /// Returns the client's end; `None` once the router is stopping.
+    pub(crate) fn connect(&self, connection: Connection) -> Option<DuplexStream> {
+        let (client, server) = tokio::io::duplex(64 << 10);
+        self.0.as_ref()?.upgrade()?.send(Command::Serve(server, connection)).ok()?;
+        Some(client)
+    }
 }
 
 impl Threads {
@@ -68,6 +84,10 @@ impl Threads {
             commands.push(command);
         }
         Ok(Self { commands, running, abort })
+    }
+
+    pub(crate) fn loopback(&self) -> Loopback {
+        Loopback(self.commands.first().map(mpsc::UnboundedSender::downgrade))
     }
 
     /// Returns the number of threads.
@@ -120,6 +140,7 @@ async fn serve(
                 }
                 Err(error) => error!(%error, "a worker thread cannot listen"),
             },
+            Command::Serve(stream, connection) => acceptor.serve_in_memory(stream, connection),
             Command::Close(scheme) => {
                 accepting.remove(&scheme);
             }

@@ -140,6 +140,7 @@ impl Node {
             runtime: runtime.clone(),
             tracer: Arc::new(FakeTracer),
             sampler: Arc::new(crate::stats::Sampler::new(crate::stats::SamplerConfig {
+                router_dir: None,
                 router: tokio::sync::watch::channel(Default::default()).1,
                 runtime: runtime.clone(),
                 metrics: Default::default(),

@@ -16,12 +16,14 @@ mod traffic;
 use archive::Archive;
 use history::Histories;
 use parking_lot::Mutex;
+use prost::Message;
 use reading::Reading;
 use sample::Sample;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::UnixStream;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -44,6 +46,8 @@ const WINDOW_MAX: Duration = Duration::from_secs(15);
 const ROUTER_TIMEOUT: Duration = Duration::from_millis(500);
 /// Timeout for the stored samples. With the above, it fits into the time that a manager waits.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_millis(1800);
+/// Maximum size of the router's samples of requests.
+const MAX_SAMPLE_BYTES: usize = 3 << 20;
 /// Maximum number of problems with routes in a report.
 const MAX_ROUTE_PROBLEMS: usize = 500;
 /// A reading this long before the end of a step still ends it: timers do not follow the wall clock.
@@ -61,6 +65,8 @@ pub struct SamplerConfig {
     pub metrics: Registry,
     /// The router's last report.
     pub router: watch::Receiver<wire::RouterReport>,
+    /// The directory with the router's sockets.
+    pub router_dir: Option<PathBuf>,
     /// The CPUs that the node offers, in billionths.
     pub nano_cpus: u64,
     /// Directories whose disks are measured, besides those of the runtime.
@@ -116,6 +122,12 @@ impl Sampler {
         request: wire::NodeStatsRequest,
         desired: &Desired,
     ) -> wire::NodeStats {
+        if let Some(query) = &request.samples
+            && let Ok(samples @ Some(_)) =
+                timeout(ROUTER_TIMEOUT, self.request_samples(query)).await
+        {
+            return wire::NodeStats { samples, ..wire::NodeStats::default() };
+        }
         if request.task_traffic {
             let task_traffic = traffic::task_traffic(&self.router_page().await);
             return wire::NodeStats { task_traffic, ..wire::NodeStats::default() };
@@ -242,6 +254,19 @@ impl Sampler {
             self.traffic.lock().observe(&page, desired);
             *asked = Some(Instant::now());
         }
+    }
+
+    /// Returns `None` if the router does not answer, or is too old to keep samples.
+    async fn request_samples(&self, query: &wire::SampleQuery) -> Option<wire::RequestSamples> {
+        let stream = UnixStream::connect(self.config.router_dir.as_ref()?.join("metrics.sock"))
+            .await
+            .ok()?;
+        let request = http::Request::post("/samples").body(query.encode_to_vec()).ok()?;
+        let response = weft_http::exchange(stream, request, MAX_SAMPLE_BYTES)
+            .await
+            .ok()
+            .filter(|it| it.status().is_success())?;
+        wire::RequestSamples::decode(response.body().as_slice()).ok()
     }
 
     async fn router_page(&self) -> String {

@@ -28,6 +28,7 @@ fn sampler(dir: &Path) -> Sampler {
         router: tokio::sync::watch::channel(Default::default()).1,
         runtime: Arc::new(FakeRuntime::default()),
         metrics: Registry::default(),
+        router_dir: None,
         nano_cpus: reading::NANO,
         data_dirs: vec![dir.to_owned()],
         dir: dir.to_owned(),

@@ -24,6 +24,9 @@ const POLL_MAX: Duration = Duration::from_millis(160);
 /// The interval for a task that gets traffic already, and may never open the port.
 const POLL_RUNNING: Duration = Duration::from_secs(2);
 
+/// How long a running task gets for a port that it is given later.
+const CHANGED_PORT_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Tracks which tasks listen on their ports. Dropping it cancels all checks.
 #[derive(Debug)]
 pub struct PortReadiness {
@@ -37,6 +40,8 @@ pub struct PortReadiness {
 struct Watched {
     /// The ports that the managers ask about.
     asked: Vec<TaskPort>,
+    /// They want to know every open port, for the task's successor.
+    reports_all: bool,
     health: TaskHealth,
     open: BTreeSet<Port>,
     reported: bool,
@@ -74,7 +79,7 @@ impl PortReadiness {
             awaited: task
                 .ports
                 .iter()
-                .filter(|port| port.source == PortSource::Route)
+                .filter(|port| !matches!(port.source, PortSource::Published(_)))
                 .map(TaskPort::socket)
                 .collect(),
         };
@@ -84,20 +89,35 @@ impl PortReadiness {
         if wanted.required.is_empty() && !task.defaults.follows_compose() {
             wanted.awaited = wanted.all.clone();
         }
-        if wanted.all.is_empty() && old.is_none() {
+        let inherited = task.defaults.follows_compose()
+            && !task.takes_requests()
+            && wanted.all.len() == task.ports.len()
+            && task.iteration == 0
+            && !task.spec.networks.is_empty();
+        if wanted.all.is_empty() && old.is_none() && !inherited {
             return;
         }
         let is_late = task.status.reason == Some(TaskReason::NotListening);
-        let timeout = if is_late { Duration::ZERO } else { self.timeout };
+        let timeout = match old {
+            _ if is_late => Duration::ZERO,
+            Some(_) if served => self.timeout.min(CHANGED_PORT_TIMEOUT),
+            Some(_) | None => self.timeout,
+        };
         let first = task.spec.networks.first().and_then(|it| task.addresses.get(&it.id).copied());
         let addresses =
             first.into_iter().chain(first.and(task.ingress_addr).map(Into::into)).collect();
-        let mut wait = PortWait { wanted, addresses, timeout, ready, ..PortWait::default() };
+        let mut wait =
+            PortWait { wanted, addresses, timeout, ready, inherited, ..PortWait::default() };
         let open = BTreeSet::new();
         // One that is ready otherwise is not reported before the first look.
         let waits = !ready && !wait.wanted.all.is_empty();
-        let health =
-            if waits { wait.step(Duration::ZERO, &open, &[]) } else { TaskHealth::Starting };
+        let health = if waits {
+            wait.step(Duration::ZERO, &open, &[])
+        } else if inherited && !ready {
+            TaskHealth::Unchecked
+        } else {
+            TaskHealth::Starting
+        };
         let poll = Poll {
             task: task.id,
             begun: Instant::now(),
@@ -108,7 +128,14 @@ impl PortReadiness {
         let poll = self.polls.spawn(poll.until_change(Arc::clone(&self.runtime)));
         self.tasks.insert(
             task.id,
-            Watched { asked: task.ports.clone(), health, open, reported: true, poll },
+            Watched {
+                asked: task.ports.clone(),
+                reports_all: inherited,
+                health,
+                open,
+                reported: true,
+                poll,
+            },
         );
     }
 
@@ -128,6 +155,9 @@ impl PortReadiness {
             return BTreeSet::new();
         };
         watched.reported = true;
+        if watched.reports_all {
+            return watched.open.clone();
+        }
         watched
             .asked
             .iter()
@@ -164,7 +194,7 @@ impl PortReadiness {
             {
                 (watched.health, watched.open) = (poll.health.clone(), poll.open.clone());
                 watched.reported = false;
-                if poll.open != poll.wait.wanted.all
+                if (poll.wait.inherited || poll.open != poll.wait.wanted.all)
                     && !matches!(poll.health, TaskHealth::Unhealthy(_))
                 {
                     watched.poll = self.polls.spawn(poll.until_change(Arc::clone(&self.runtime)));
@@ -191,13 +221,19 @@ impl Poll {
     /// others, is not: the task's successor would have to open it too.
     async fn until_change(mut self, runtime: Arc<dyn Runtime>) -> Self {
         loop {
-            let mut open = &runtime.open_ports(self.task) & &self.wait.wanted.all;
             let listeners = runtime.listeners(self.task);
-            open.retain(|port| !self.wait.is_misbound(*port, &listeners));
-            let is_complete = open == self.wait.wanted.all;
+            let (open, is_news) = if self.wait.inherited {
+                let open = PortWait::reachable(&listeners);
+                (open.clone(), open != self.open)
+            } else {
+                let mut open = &runtime.open_ports(self.task) & &self.wait.wanted.all;
+                open.retain(|port| !self.wait.is_misbound(*port, &listeners));
+                (open.clone(), open == self.wait.wanted.all)
+            };
             let waited = self.begun.elapsed();
             let health = self.wait.step(waited, &open, &listeners);
-            if is_complete
+            self.wait.ready |= health == TaskHealth::Healthy;
+            if is_news
                 || self.open.is_empty() && !open.is_empty()
                 || discriminant(&health) != discriminant(&self.health)
                 || matches!(health, TaskHealth::SlowToListen(_)) && health != self.health
@@ -205,10 +241,13 @@ impl Poll {
                 return Poll { health, open, ..self };
             }
             let runs = matches!(health, TaskHealth::Healthy | TaskHealth::NeverListened(_));
-            sleep(
-                (waited / POLL_DIVISOR).clamp(POLL_MIN, if runs { POLL_RUNNING } else { POLL_MAX }),
-            )
-            .await;
+            let (shortest, longest) = match (runs, self.wait.inherited) {
+                (false, _) => (POLL_MIN, POLL_MAX),
+                (true, false) => (POLL_MIN, POLL_RUNNING),
+                // Nobody waits for the result, so an old task costs next to nothing.
+                (true, true) => (POLL_MAX, Duration::MAX),
+            };
+            sleep((waited / POLL_DIVISOR).clamp(shortest, longest)).await;
         }
     }
 }

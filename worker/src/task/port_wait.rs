@@ -4,6 +4,7 @@ use crate::task::health::TaskHealth;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
+use weft_proto::object::TaskPort;
 use weft_proto::spec::Protocol;
 use weft_runtime::Port;
 
@@ -39,6 +40,8 @@ pub(super) struct PortWait {
     pub(super) timeout: Duration,
     /// Those do not delay it: it has passed a health check, or runs already.
     pub(super) ready: bool,
+    /// The wanted ports are only those that a predecessor had open.
+    pub(super) inherited: bool,
     /// When a port was first found only at an address that gets no traffic.
     pub(super) misbound_since: Option<Duration>,
     /// When it first had a port open, and all that are required or awaited.
@@ -59,6 +62,16 @@ impl PortWait {
         own().next().is_some() && !own().any(|it| self.is_reached(it))
     }
 
+    /// Returns the first few ports at which other tasks can connect.
+    pub(super) fn reachable(listeners: &[SocketAddr]) -> BTreeSet<Port> {
+        let ports: BTreeSet<u16> = listeners
+            .iter()
+            .filter(|it| !it.ip().to_canonical().is_loopback())
+            .map(SocketAddr::port)
+            .collect();
+        ports.into_iter().take(TaskPort::MAX).map(|port| (Protocol::Tcp, port)).collect()
+    }
+
     /// Returns the health of the task after it has `waited`.
     pub(super) fn step(
         &mut self,
@@ -67,6 +80,11 @@ impl PortWait {
         listeners: &[SocketAddr],
     ) -> TaskHealth {
         self.wanted.required.retain(|port| !open.contains(port));
+        if self.inherited && !open.is_empty() {
+            // A program may drop a port, move it, or choose it at random.
+            self.wanted.required.clear();
+            self.wanted.awaited.retain(|_| open.len() < self.wanted.all.len());
+        }
         let must = !self.wanted.required.is_empty();
         let closed = if must { self.wanted.required.clone() } else { &self.wanted.all - open };
         if closed.is_empty() {
@@ -95,16 +113,21 @@ impl PortWait {
             );
         }
         let deadline = self.timeout * REQUIRED_FACTOR;
+        let hint = if self.inherited {
+            "; if it is meant to stop listening there, deploy with --force"
+        } else {
+            ""
+        };
         if must && stays_there {
-            TaskHealth::Unhealthy(format!("takes no connections on port {ports}"))
+            TaskHealth::Unhealthy(format!("takes no connections on port {ports}{hint}"))
         } else if must && waited >= deadline {
             TaskHealth::Unhealthy(format!(
                 "after {} s, nothing in it listens on port {ports}: correct the port, or add a \
-                 health check with a start period if it needs longer",
+                 health check with a start period if it needs longer{hint}",
                 deadline.as_secs()
             ))
         } else if !must && (waited >= self.timeout || self.ready && stays_there) {
-            TaskHealth::NeverListened(ports)
+            if self.inherited { TaskHealth::Healthy } else { TaskHealth::NeverListened(ports) }
         } else if !must && self.ready {
             TaskHealth::Healthy
         } else if waited >= REPORT_DELAY {
@@ -190,6 +213,34 @@ mod tests {
             outcome(&[], false, 2, "0.0.0.0:443"),
             (30, TaskHealth::NeverListened(_))
         ));
+    }
+
+    #[test]
+    fn a_task_without_published_ports_is_ready_when_it_listens_like_its_predecessor() {
+        for (addrs, second, is_healthy) in [
+            ("0.0.0.0:80 [::]:90", 0, true),
+            ("0.0.0.0:80 [::]:41234", 1, true),
+            ("0.0.0.0:90", 30, true),
+            ("127.0.0.1:80", 10, false),
+            ("", 180, false),
+        ] {
+            let all = BTreeSet::from([(Protocol::Tcp, 80), (Protocol::Tcp, 90)]);
+            let wanted = WantedPorts { required: all.clone(), awaited: all.clone(), all };
+            let mut wait = PortWait {
+                wanted,
+                inherited: true,
+                timeout: Duration::from_secs(30),
+                ..PortWait::default()
+            };
+            let bound: Vec<SocketAddr> = addrs.split(' ').flat_map(str::parse).collect();
+            let (at, health) = (0..999)
+                .map(|at| {
+                    (at, wait.step(Duration::from_secs(at), &PortWait::reachable(&bound), &bound))
+                })
+                .find(|(_, it)| matches!(it, TaskHealth::Healthy | TaskHealth::Unhealthy(_)))
+                .unwrap();
+            assert_eq!((at, health == TaskHealth::Healthy), (second, is_healthy), "{addrs}");
+        }
     }
 
     #[test]

@@ -61,7 +61,7 @@ async fn poll(
     let args = screen.args;
     let begun = Instant::now();
     let mut advanced = begun;
-    let mut states = Vec::new();
+    let (mut states, mut most_done) = (Vec::new(), 0);
     while let Some(left) = args.wait_timeout.checked_sub(advanced.elapsed()) {
         match timeout(left, release::get(client, stack.as_str(), number)).await {
             Ok(Ok(listed)) => {
@@ -71,12 +71,13 @@ async fn poll(
                 if rests || args.detach && release::is_applied(&listed) {
                     return Ok(Some(listed));
                 }
+                let done: u32 = listed.steps.iter().chain(&listed.undo).map(|it| it.done).sum();
                 let now: Vec<_> =
                     listed.steps.into_iter().chain(listed.undo).map(|it| it.state).collect();
                 // Monitoring ends by itself, and a timeout is for what may not.
-                if now != states || listed.monitoring {
+                if now != states || done > most_done || listed.monitoring {
                     advanced = Instant::now();
-                    states = now;
+                    (states, most_done) = (now, done);
                 }
             }
             Ok(Err(error)) if error.is_transient() || error.is_disconnected() => {
@@ -127,10 +128,13 @@ impl Screen<'_> {
             let new = || self.args.progress_reporter(self.context, &step.service);
             let bar = self.bars.entry(step.service.clone()).or_insert_with(new);
             bar.show_line(step.done.into(), step.total.into(), step.progress.clone());
-            step.warnings.iter().for_each(|warning| self.note(warning.clone()));
+
             if step.state.parse() != Ok(StepState::Ready) {
                 waits.push(format!("{}: {}", step.service, step.progress));
             }
+        }
+        for warning in listed.steps.iter().chain(&listed.undo).flat_map(|it| &it.warnings) {
+            self.note(warning.clone());
         }
         self.status =
             if waits.is_empty() { format!("it is {}", listed.state) } else { waits.join("; ") };

@@ -15,6 +15,7 @@ use weft_deploy::progress;
 use weft_deploy::progress::{Goal, Progress};
 use weft_proto::object::{Node, NodeState, ReleaseState, Service, Task};
 use weft_proto::spec::stack_of;
+use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId};
 
@@ -168,10 +169,10 @@ async fn watch(
                 progress_reporter.show(last);
                 if let Some(reason) = &last.failure {
                     let advice = progress::advice(&now.service, &now.tasks, &goal);
-                    let failed = now
-                        .tasks
-                        .iter()
-                        .filter(|it| progress::has_failed(it) && it.meta.created_at >= goal.since);
+                    let failed = now.tasks.iter().filter(|it| {
+                        (it.has_failed() || it.status.state == TaskState::Complete)
+                            && it.meta.created_at >= goal.since
+                    });
                     let task = failed.max_by_key(|task| task.meta.created_at);
                     let output =
                         last_output(client, task.map_or("", |task| task.id.as_str())).await;

@@ -10,11 +10,12 @@ use weft_proto::{defaults, wire};
 /// Label by which swarm-cronjob finds the services that it starts.
 const CRON_LABEL: &str = "swarm.cronjob.schedule";
 
-/// What an `update_config` says itself, as opposed to its defaults.
+/// What a service says itself, as opposed to its defaults.
 #[derive(Debug, Default)]
-pub(crate) struct StatedUpdate {
+pub(crate) struct Stated {
     pub(crate) failure_action: Option<FailureAction>,
     pub(crate) monitor: Option<Duration>,
+    pub(crate) replicas: bool,
 }
 
 /// Reads the deployment keys into `spec` and `devices`.
@@ -22,7 +23,7 @@ pub(crate) fn read(
     fields: &mut Fields<'_>,
     spec: &mut wire::ServiceSpec,
     devices: &mut Devices,
-) -> StatedUpdate {
+) -> Stated {
     let default = Some(wire::UpdateConfig::from(&defaults::AUTOMATIC_UPDATE));
     (spec.update, spec.rollback) = (default, default);
     let scale = fields.get("scale").and_then(|field| field.parse(amount::count));
@@ -34,7 +35,7 @@ pub(crate) fn read(
         let task = spec.task.get_or_insert_default();
         task.restart = old_restart;
         (task.limits, task.reservations) = old;
-        return StatedUpdate::default();
+        return Stated { replicas: scale.is_some(), ..Stated::default() };
     };
     let mut fields = field.fields();
     let replicas = fields.get("replicas");
@@ -93,7 +94,7 @@ pub(crate) fn read(
         }
     }
     fields.finish();
-    stated.unwrap_or_default()
+    Stated { replicas: count.or(scale).is_some(), ..stated.unwrap_or_default() }
 }
 
 fn mode(
@@ -167,7 +168,7 @@ fn restart_policy(field: Field<'_>, job: bool) -> wire::RestartPolicy {
     policy
 }
 
-fn update(field: Field<'_>) -> (wire::UpdateConfig, StatedUpdate) {
+fn update(field: Field<'_>) -> (wire::UpdateConfig, Stated) {
     let mut fields = field.fields();
     let mut config = wire::UpdateConfig::from(&defaults::AUTOMATIC_UPDATE);
     let parallelism = fields.get("parallelism").and_then(|field| field.parse(amount::count));
@@ -199,7 +200,10 @@ fn update(field: Field<'_>) -> (wire::UpdateConfig, StatedUpdate) {
     config.max_failure_thousandths = ratio.unwrap_or(config.max_failure_thousandths);
     fields.finish();
     let failure_action = action.and_then(|action| action.try_into().ok());
-    (config, StatedUpdate { failure_action, monitor: monitor.map(Duration::from_millis) })
+    (
+        config,
+        Stated { replicas: false, failure_action, monitor: monitor.map(Duration::from_millis) },
+    )
 }
 
 fn thousandths(text: &str) -> Result<u32, &'static str> {

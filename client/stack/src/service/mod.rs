@@ -51,6 +51,8 @@ pub struct Service {
     /// If it reserves GPUs as devices: the generic resource that counts them in clusters which
     /// advertise it.
     pub gpus_as_generic: Option<wire::GenericResource>,
+    /// The file sets its number of replicas.
+    pub states_replicas: bool,
     /// The `failure_action` that its `update_config` states.
     pub failure_action: Option<FailureAction>,
     /// The `monitor` that its `update_config` states.
@@ -159,6 +161,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         build,
         after: after.unwrap_or_default(),
         awaited,
+        states_replicas: stated.replicas,
         failure_action: stated.failure_action,
         monitor: stated.monitor,
         dialect,

@@ -11,15 +11,16 @@ pub mod tags;
 mod tasks;
 mod volume_jobs;
 
+use crate::release::probes::Queries;
+use crate::release::samples::Traffic;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_core::problems::Timeline;
 use weft_core::store::{ChangeSet, State};
+use weft_proto::NodeId;
 use weft_proto::command::Change;
 use weft_proto::time::Timestamp;
-use weft_proto::wire::HttpTraffic;
-use weft_proto::{NodeId, TaskId};
 
 /// Name of the controller that plans tasks.
 pub const TASKS: &str = "tasks";
@@ -74,8 +75,8 @@ pub trait Observations {
     fn applied(&self) -> BTreeMap<NodeId, u64>;
     /// Returns the newest key epoch that each node holds.
     fn held_keys(&self) -> BTreeMap<NodeId, u64>;
-    /// Returns the counts of the routers, in the round after one with [`Round::needs_traffic`].
-    fn traffic(&self) -> Option<&BTreeMap<TaskId, HttpTraffic>>;
+    /// Returns the answers to the last [`Round::queries`].
+    fn traffic(&self) -> Arc<Traffic>;
     /// Returns the problems.
     fn problems(&self) -> Arc<Timeline>;
 }
@@ -87,8 +88,8 @@ pub struct Round {
     pub changes: Vec<Change>,
     /// Transactions that do not depend on each other.
     pub transactions: Vec<Transaction>,
-    /// The next round follows as soon as the routers have reported.
-    pub needs_traffic: bool,
+    /// The next round follows as soon as the routers have answered these.
+    pub queries: Option<Queries>,
     /// The nodes that a key rotation waits for, if this round has looked.
     pub keys_awaited: Option<Vec<NodeId>>,
     /// Minimum pause until the next round.

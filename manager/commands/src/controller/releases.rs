@@ -2,13 +2,13 @@
 
 use super::{Audit, Controller, MANY_OBJECTS, Observations, Round, Transaction, scaled};
 use crate::release::advance::advance;
+use crate::release::history;
+use crate::release::probes::{self, Queries};
 use crate::release::verdict::Observed;
-use crate::release::{error_rate, history};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_core::store::State;
-use weft_proto::command::Change;
-use weft_proto::object::{Feature, Object, StackRelease};
+use weft_proto::object::Feature;
 
 /// Shortest time between two rounds, which bounds their cost while the state keeps changing.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
@@ -19,7 +19,9 @@ const INTERVAL_PER_NODE: Duration = Duration::from_millis(2);
 
 #[derive(Default)]
 pub(super) struct Releases {
-    next_error_check: Duration,
+    next_query: Duration,
+    /// The last round has asked the routers, which may have taken longer than the interval.
+    has_asked: bool,
 }
 
 impl Controller for Releases {
@@ -33,28 +35,23 @@ impl Controller for Releases {
         if stacks.is_empty() {
             return Round::on_change(MIN_INTERVAL, INTERVAL);
         }
-        if seen.traffic().is_some() {
-            self.next_error_check = seen.elapsed() + scaled(state, INTERVAL, INTERVAL_PER_NODE);
-        }
         let mut round = Round::after(MIN_INTERVAL);
-        let mut observed = Observed::at(seen.now(), Some(seen.applied()));
-        for stack in stacks {
-            let Some(release) = state.open_releases(stack.as_str()).first().copied() else {
-                continue;
-            };
-            if let Some(traffic) = seen.traffic() {
-                observed.error_rates = error_rate::failing(state, release, traffic);
-            }
-            let decision = advance(state, stack, &observed, &|| seen.bits());
-            let lacks_traffic =
-                seen.traffic().is_none() && !error_rate::watched(state, release).is_empty();
-            // No release succeeds on counts that are a second old, or that a new leader lacks.
-            if lacks_traffic
-                && (seen.elapsed() >= self.next_error_check
-                    || changes_state(release, &decision.changes))
-            {
-                round.needs_traffic = true;
-            } else if !decision.changes.is_empty() {
+        let running = || {
+            stacks.iter().filter_map(|stack| state.open_releases(stack.as_str()).first().copied())
+        };
+        if !std::mem::take(&mut self.has_asked) && seen.elapsed() >= self.next_query {
+            self.has_asked = true;
+            self.next_query = seen.elapsed() + scaled(state, INTERVAL, INTERVAL_PER_NODE);
+            let queries = round.queries.insert(Queries::new());
+            running()
+                .for_each(|release| probes::add_queries(state, release, &|| seen.bits(), queries));
+            return round;
+        }
+        let observed =
+            Observed { traffic: seen.traffic(), ..Observed::at(seen.now(), Some(seen.applied())) };
+        for release in running() {
+            let decision = advance(state, &release.stack, &observed, &|| seen.bits());
+            if !decision.changes.is_empty() {
                 let audit = decision.outcome.then(|| Audit {
                     identity: format!("{}/release/{}", release.source.author_name, release.number),
                     call: "Control/SubmitRelease",
@@ -65,13 +62,6 @@ impl Controller for Releases {
         }
         round
     }
-}
-
-fn changes_state(release: &StackRelease, changes: &[Change]) -> bool {
-    changes.iter().any(|change| {
-        let Change::Put { object: Object::Release(new), .. } = change else { return false };
-        new.state != release.state
-    })
 }
 
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use super::{Audit, Transaction};
 use crate::image::digest::FoundImage;
 use crate::service;
-use crate::service::follow_tag::{following, has_seen};
+use crate::service::follow_tag::{following, has_failed_with, has_seen};
 use std::sync::Arc;
 use weft_core::caller::Scope;
 use weft_core::store::{State, status_update};
@@ -22,7 +22,7 @@ pub fn decide(
     now: Timestamp,
 ) -> Option<Transaction> {
     let still_follows = |service: &&Arc<Service>| {
-        following(service).is_some_and(|(image, _)| image.reference == *reference)
+        following(state, service).is_some_and(|(image, _)| image.reference == *reference)
     };
     let old = state.service(id).filter(still_follows)?;
     let before = old.followed.as_deref().cloned().unwrap_or_default();
@@ -52,7 +52,7 @@ pub fn decide(
 
 /// Returns the changes of an ordinary update to an image; `None` if the service has seen it.
 fn update(state: &State, old: &Service, found: &FoundImage) -> Result<Option<Vec<Change>>, String> {
-    if has_seen(old, &found.digest) {
+    if has_seen(old, &found.digest) || has_failed_with(state, old, &found.digest) {
         return Ok(None);
     }
     let mut spec = wire::ServiceSpec::from(&old.spec);

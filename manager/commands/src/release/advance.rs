@@ -5,9 +5,11 @@ use crate::error::ApiError;
 use crate::image::registry_login::NewId;
 use crate::release::error::ReleaseError;
 use crate::release::history::fail;
+use crate::release::members::changes_spec;
 use crate::release::step::Writer;
+use crate::release::traffic::{self, Finding};
 use crate::release::verdict::{Observed, Verdict};
-use crate::release::{members, pacing, rollback, start, step, verdict};
+use crate::release::{members, pacing, probes, rollback, start, step, verdict};
 use std::sync::Arc;
 use weft_core::caller::{Grant, Scope};
 use weft_core::orchestrator;
@@ -17,8 +19,8 @@ use weft_deploy::plan::is_paused;
 use weft_proto::Name;
 use weft_proto::command::Change;
 use weft_proto::object::{
-    Author, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepGoal, StepState, Task,
-    UpdateState,
+    Author, Feature, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepGoal, StepState,
+    Task, UpdateState,
 };
 use weft_proto::spec::FailureAction;
 
@@ -75,6 +77,15 @@ impl Round<'_> {
                 return self.close(ReleaseState::Paused);
             }
             self.release = started;
+            // The routers have not been asked about its routes yet.
+            if probes::routed(self.state, &self.release).next().is_some() {
+                return None;
+            }
+        }
+        if self.stores_findings()
+            && !traffic::measure(self.state, &mut self.release, &self.seen.traffic)
+        {
+            return None;
         }
         let before = self.release.clone();
         let verdicts = match self.judge() {
@@ -92,25 +103,44 @@ impl Round<'_> {
         if self.release == before { self.conclude(&verdicts) } else { None }
     }
 
+    /// An older manager would drop them.
+    fn stores_findings(&self) -> bool {
+        self.state.manager_without(Feature::Probes).is_none()
+    }
+
     /// Judges the steps that have been taken, and returns the verdicts of those that may still work.
     /// If a failure has to pause a rolling update, returns that change at once.
     fn judge(&mut self) -> Result<Vec<Verdict>, Box<Change>> {
         let (state, release) = (self.state, self.release.clone());
         let mut verdicts = Vec::new();
+        let mut findings = traffic::judge(state, &release, &self.seen.traffic);
+        let stores_findings = self.stores_findings();
         for step in self.release.steps_mut() {
             if let Some(service) = state.service(step.id).filter(|_| !release.goes_back()) {
-                let completes =
-                    || state.tasks_of_service(step.id).any(|it| service.is_completed_by(it));
+                let completes = || verdict::has_completed(state, &release, step, service);
                 step.has_run |= (step.runs_once() || service.run.is_none() && completes())
                     && verdict::has_started(state, step);
             }
             // What the release has changed stays under watch until it ends.
             let is_watched =
                 step.state == StepState::Ready && step.has_acted() && !step.spec.mode.is_job();
-            if step.state != StepState::Applied && !is_watched {
+            let finding = findings.remove(&step.id);
+            if step.state == StepState::Failed {
                 continue;
             }
-            let (verdict, _) = verdict::judge(state, &release, step, self.seen);
+            step.requests_fail = stores_findings && finding >= Some(Finding::Doubtful);
+            let own = (step.state == StepState::Applied || is_watched)
+                .then(|| verdict::judge(state, &release, step, self.seen).0);
+            let verdict = match (own, finding) {
+                (None, None) => continue,
+                (Some(failed @ Verdict::Failed { .. }), _) => failed,
+                (_, Some(Finding::Failed(error))) => Verdict::Failed {
+                    error,
+                    task: verdict::culprit(step, &verdict::tasks(state, step.id)),
+                },
+                (None | Some(Verdict::Works), Some(_)) => Verdict::Monitored,
+                (Some(own), _) => own,
+            };
             match &verdict {
                 Verdict::Failed { error, task } => {
                     fail(step, error);
@@ -213,6 +243,7 @@ impl Round<'_> {
                 StepGoal::Deploy => {
                     match step.after.iter().find(|it| it.service == other.spec.name) {
                         Some(dependency) => (dependency.waits, dependency.required),
+                        None if pacing::is_database_of(state, other, step) => (false, false),
                         None => continue,
                     }
                 }
@@ -227,7 +258,8 @@ impl Round<'_> {
                 return Turn::Skip(other.spec.name.clone());
             }
             // A rollback does not wait for a sick service that it has not touched.
-            let waits = waits && (other.has_acted() || !release.goes_back());
+            let waits = waits && (other.has_acted() || !release.goes_back())
+                || pacing::is_restarted(state, other);
             let is_starting = || {
                 other.state == StepState::Applied
                     || pacing::is_healthy_early(state, other, self.seen.now)
@@ -271,8 +303,7 @@ impl Round<'_> {
     fn conclude(&mut self, verdicts: &[Verdict]) -> Option<Vec<Change>> {
         let (state, release) = (self.state, &self.release);
         let steps = release.steps();
-        let is_open =
-            |step: &ReleaseStep| matches!(step.state, StepState::Pending | StepState::Applied);
+
         let mut reason = String::new();
         if self.fatal_failure().is_some() {
             // Whether going back is safe depends on how these end.
@@ -281,7 +312,7 @@ impl Round<'_> {
                     && it.before.as_ref().is_some_and(|old| old.task.mounts != it.spec.task.mounts)
             };
             if steps.iter().any(|it| {
-                is_open(it) && (remounts(it) || rollback::may_change_data(state, release, it))
+                it.is_open() && (remounts(it) || rollback::may_change_data(state, release, it))
             }) {
                 return None;
             }
@@ -303,7 +334,7 @@ impl Round<'_> {
         let rolls_back = |step: &ReleaseStep| {
             step.has_acted() && update_state(state, step) == Some(UpdateState::RollingBack)
         };
-        if steps.iter().any(|step| is_open(step) || rolls_back(step)) {
+        if steps.iter().any(|step| step.is_open() || rolls_back(step)) {
             return None;
         }
         if steps.iter().any(|step| !step.error.is_empty()) {
@@ -317,11 +348,23 @@ impl Round<'_> {
             None
         } else if !release.undo.is_empty() {
             self.close(ReleaseState::RolledBack)
-        } else if release.canary.is_some() {
-            self.release.state = ReleaseState::Canary;
+        } else if release.state == ReleaseState::Canary {
             None
         } else {
-            self.close(ReleaseState::Succeeded)
+            self.note_unverified();
+            if self.release.canary.is_none() {
+                return self.close(ReleaseState::Succeeded);
+            }
+            self.release.state = ReleaseState::Canary;
+            None
+        }
+    }
+
+    fn note_unverified(&mut self) {
+        let release = self.release.clone();
+        for step in self.release.services.iter_mut().filter(|it| it.baseline.is_some()) {
+            step.unverified =
+                traffic::unverified(&release, step, &self.seen.traffic).unwrap_or_default();
         }
     }
 
@@ -371,6 +414,9 @@ fn outages(state: &State, steps: &[ReleaseStep]) -> String {
 pub(super) fn ended(release: &mut StackRelease, state: ReleaseState) {
     release.state = state;
     release.closing = None;
+    if state == ReleaseState::Succeeded {
+        release.services.iter_mut().for_each(|step| step.baseline = None);
+    }
     if !release.started {
         release.services.clear();
     }
@@ -390,11 +436,6 @@ fn author_scope(state: &State, release: &StackRelease) -> Result<Scope, ReleaseE
     scope
         .filter(|it| !it.is_viewer() && it.only().is_none_or(|own| *own == release.stack))
         .ok_or_else(|| ReleaseError::AuthorGone(release.source.author_name.clone()))
-}
-
-fn changes_spec(step: &ReleaseStep) -> bool {
-    let wanted = |before| step.content().map(|spec| members::restarted_like(spec, before));
-    step.before.as_ref().is_none_or(|before| wanted(before).as_ref() != Some(before))
 }
 
 /// Returns a step skipped. That is an error only if it would have changed something.

@@ -4,7 +4,7 @@
 use crate::idempotency;
 use crate::release::verdict::{Observed, Verdict};
 use crate::release::{members, start, verdict};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use weft_core::store::State;
@@ -13,6 +13,7 @@ use weft_proto::object::{
     Meta, ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, Service, StackRelease, StepGoal,
     StepState,
 };
+use weft_proto::spec::{SecretOrConfigKind, ServiceSpec, stack_of};
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, ReleaseId};
 
@@ -128,7 +129,17 @@ impl History {
             step.before = earlier.and_then(left_by).cloned();
             step.after = earlier.map(|it| it.after.clone()).unwrap_or_default();
             step.state = StepState::Ready;
-            if changed.iter().any(|service| service.id == step.id) {
+            let is_changed = changed.iter().any(|service| service.id == step.id);
+            // Only a release looks at requests, so only a release can show that they work again.
+            step.requests_fail = step.goal != StepGoal::Remove
+                && earlier.is_some_and(|it| it.requests_fail && it.state == StepState::Failed)
+                && !self.has_worked(&step.spec);
+            step.unproven_before |= step.requests_fail;
+            if step.requests_fail
+                || step.unproven_before && !is_changed && last.is_some_and(|it| !is_good(it))
+            {
+                fail(step, "it has failed in an earlier release, and was not deployed since");
+            } else if is_changed {
                 assess(state, &release, step, &seen);
             }
         }
@@ -139,6 +150,52 @@ impl History {
             (false, false) => ReleaseState::Succeeded,
         };
         Some(StackRelease { services: steps, ..release })
+    }
+
+    fn has_worked(&self, spec: &ServiceSpec) -> bool {
+        self.releases
+            .iter()
+            .filter(|it| is_good(it))
+            .filter_map(|it| it.step(&spec.name))
+            .any(|it| members::same_content(&it.spec, spec))
+    }
+
+    /// Returns the history as if the secrets that no deployment has replaced had always been as they are
+    /// now. Their old values rarely work, and may have leaked.
+    pub fn with_rotated_secrets(&self, state: &State) -> History {
+        let manual = self
+            .releases
+            .iter()
+            .filter(|it| it.kind == ReleaseKind::Manual)
+            .flat_map(|it| &it.services);
+        let rotated: BTreeMap<_, _> = manual
+            .flat_map(|step| {
+                let old = || step.before.iter().flat_map(|it| &it.task.files);
+                step.spec.task.files.iter().filter(move |new| {
+                    old().any(|it| {
+                        it.secret_or_config == new.secret_or_config && it.version < new.version
+                    })
+                })
+            })
+            .map(|file| (file.secret_or_config, file.version))
+            .collect();
+        let mut releases = self.releases.clone();
+        if state.cluster().is_some_and(|it| it.settings.defaults.follows_compose()) {
+            let steps = releases.iter_mut().flat_map(|it| &mut Arc::make_mut(it).services);
+            for file in steps
+                .flat_map(|step| &mut step.spec.task.files)
+                .filter(|it| it.kind == SecretOrConfigKind::Secret)
+            {
+                let external = state
+                    .secret_or_config(file.secret_or_config)
+                    .filter(|it| stack_of(&it.spec.labels) != Some(self.stack.as_str()));
+                let oldest = external
+                    .map(|it| it.current())
+                    .or(rotated.get(&file.secret_or_config).copied());
+                file.version = file.version.max(oldest.unwrap_or_default());
+            }
+        }
+        History { stack: self.stack.clone(), releases }
     }
 
     /// Returns the releases that are no longer kept.
@@ -200,7 +257,7 @@ pub(super) fn is_good(release: &StackRelease) -> bool {
 }
 
 /// Returns the spec that a step has left its service with.
-fn left_by(step: &ReleaseStep) -> Option<&weft_proto::spec::ServiceSpec> {
+fn left_by(step: &ReleaseStep) -> Option<&ServiceSpec> {
     let is_taken = step.since != Timestamp::default() || step.state == StepState::Ready;
     if is_taken { step.content() } else { step.before.as_ref() }
 }

@@ -44,7 +44,8 @@ pub fn release(
         undo: steps(&release.undo, true),
         cannot_return: rollback::obstacle(state, release).unwrap_or_default(),
         has_earlier: history.releases.iter().any(|it| it.number < release.number && is_good(it)),
-        monitoring: !release.state.has_ended() && release.steps().iter().any(is_monitored),
+        monitoring: !release.state.has_ended()
+            && release.steps().iter().any(|step| step.requests_fail || is_monitored(step)),
         urls: urls(state, release),
     }
 }
@@ -92,17 +93,24 @@ fn step(
         image: image.unwrap_or_default(),
         ..wire::StepListing::default()
     };
+    listing.warnings.extend(Some(step.unverified.clone()).filter(|it| !it.is_empty()));
     let Some(seen) = seen else { return listing };
     if step.state == StepState::Applied || step.state == StepState::Ready && step.has_acted() {
         let (verdict, progress) = verdict::judge(state, release, step, seen);
         if verdict == Verdict::Works && !step.has_acted() {
             return listing;
         }
-        let watch = if verdict == Verdict::Monitored { "; monitoring" } else { "" };
+        let watch = if step.requests_fail {
+            "; requests fail, waiting for that to pass"
+        } else if verdict == Verdict::Monitored {
+            "; monitoring"
+        } else {
+            ""
+        };
         listing.progress = progress.line() + watch;
         listing.done = u32::try_from(progress.done.len()).unwrap_or(u32::MAX);
         listing.total = u32::try_from(progress.total).unwrap_or(u32::MAX);
-        listing.warnings = progress.warnings;
+        listing.warnings.extend(progress.warnings);
         let bypass = state
             .service(step.id)
             .and_then(|it| weft_core::volumes::bypasses(state, it).pop_first());

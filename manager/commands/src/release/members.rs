@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::mem::discriminant;
 use weft_core::store::{Claim, State};
 use weft_proto::Name;
-use weft_proto::object::{ObjectKey, Service};
+use weft_proto::object::{ObjectKey, ReleaseStep, Service};
 use weft_proto::spec::{RUN_LABEL, ServiceSpec, is_only_of_stack, stack_of};
 
 /// Checks whether a spec is part of a stack's releases. The jobs of `weft run` are not.
@@ -60,4 +60,10 @@ pub(super) fn scaled_like(spec: &ServiceSpec, current: &ServiceSpec) -> ServiceS
 /// Checks whether two specs differ at most by restarts and scaling, which are no releases.
 pub(super) fn same_content(one: &ServiceSpec, other: &ServiceSpec) -> bool {
     one == other || scaled_like(one, other) == *other
+}
+
+/// Checks whether a step is to change its service.
+pub(super) fn changes_spec(step: &ReleaseStep) -> bool {
+    let wanted = |before| step.content().map(|spec| restarted_like(spec, before));
+    step.before.as_ref().is_none_or(|before| wanted(before).as_ref() != Some(before))
 }

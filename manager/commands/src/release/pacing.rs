@@ -2,10 +2,11 @@
 
 use crate::release::verdict;
 use std::time::Duration;
+use weft_core::orchestrator;
 use weft_core::store::State;
 use weft_core::volumes::quorum;
 use weft_proto::object::{ReleaseStep, StackRelease, StepAction, StepGoal, StepState, Task};
-use weft_proto::task_state::TaskState;
+use weft_proto::spec::ServiceSpec;
 use weft_proto::time::Timestamp;
 
 /// How long a member of a quorum runs before the next one stops, unless the release monitors for less:
@@ -14,7 +15,7 @@ const REJOIN: Duration = Duration::from_secs(10);
 
 fn running<'a>(state: &'a State, step: &ReleaseStep) -> impl Iterator<Item = &'a Task> + use<'a> {
     let tasks = verdict::tasks(state, step.id).into_iter();
-    tasks.filter(|task| task.is_wanted() && task.status.state == TaskState::Running)
+    tasks.filter(|task| task.is_running())
 }
 
 /// Checks whether Docker would not have called a dependency healthy yet. Many checks pass before the
@@ -52,4 +53,30 @@ pub(super) fn absent_peer<'a>(
     let mut updated =
         release.steps().iter().filter(|it| it.has_acted() && it.action != StepAction::Create);
     updated.find(|it| quorum::are_peers(&step.spec, &it.spec) && is_absent(it))
+}
+
+/// Checks whether the release restarts a dependency, which its clients must not be blamed for.
+pub(super) fn is_restarted(state: &State, dependency: &ReleaseStep) -> bool {
+    dependency.replaces_tasks()
+        && state.service(dependency.id).is_some_and(|it| it.defaults.follows_compose())
+}
+
+/// Checks whether a step comes first although the file does not say so: it restarts a service with
+/// data, which depends on nothing, and needs no port or route that the `client` may free.
+pub(super) fn is_database_of(state: &State, step: &ReleaseStep, client: &ReleaseStep) -> bool {
+    let has_data = |it: &ReleaseStep| {
+        state
+            .service(it.id)
+            .is_some_and(|it| orchestrator::exclusive_data_of_service(state, it).is_some())
+    };
+    let keeps_claims = |old: &ServiceSpec| {
+        (&old.ports, &old.task.host_ports, &old.labels)
+            == (&step.spec.ports, &step.spec.task.host_ports, &step.spec.labels)
+    };
+    step.after.is_empty()
+        && client.replaces_tasks()
+        && is_restarted(state, step)
+        && step.before.as_ref().is_some_and(keeps_claims)
+        && has_data(step)
+        && !has_data(client)
 }

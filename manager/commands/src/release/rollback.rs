@@ -3,6 +3,7 @@
 use crate::release::error::ReleaseError;
 use crate::release::history::{History, is_good};
 use crate::release::{members, start, verdict};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_core::orchestrator;
 use weft_core::store::State;
@@ -54,9 +55,8 @@ fn differs(one: &StackRelease, other: &StackRelease) -> bool {
 
 /// Says why a stack cannot return to a release.
 pub(super) fn obstacle(state: &State, release: &StackRelease) -> Option<String> {
-    // What people did by hand has no steps that could be missing.
-    if !is_good(release) && release.kind != ReleaseKind::Manual {
-        return Some("it has not succeeded".to_owned());
+    if release.kind != ReleaseKind::Manual && !(release.started && release.state.has_ended()) {
+        return Some("it has not been rolled out".to_owned());
     }
     release.services.iter().filter_map(ReleaseStep::content).find_map(|spec| missing(state, spec))
 }
@@ -108,7 +108,12 @@ pub fn release(
             (false, false) => StepGoal::Deploy,
         };
         let spec = old.content().filter(|_| exists || goal == StepGoal::Deploy)?;
-        Some(returning(state, old, goal, spec))
+        let step = returning(state, old, goal, spec);
+        Some(if is_good(target) {
+            step
+        } else {
+            ReleaseStep { monitor: old.monitor.max(step.monitor), ..step }
+        })
     };
     Ok(StackRelease {
         restores: Some(origin(target)),
@@ -134,7 +139,20 @@ fn returning(state: &State, old: &ReleaseStep, goal: StepGoal, spec: &ServiceSpe
 
 /// Lists what a rollback to `target` does not undo.
 pub fn warnings(state: &State, history: &History, target: &StackRelease) -> Vec<String> {
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(
+        (!is_good(target)).then(|| format!("release {} had not succeeded", target.number)),
+    );
+    let files = |release: &StackRelease| {
+        Vec::from_iter(release.services.iter().flat_map(|step| step.spec.task.files.clone()))
+    };
+    let stored = history.get(target.number).map(|it| files(it)).unwrap_or_default();
+    let kept: BTreeSet<_> = files(target)
+        .into_iter()
+        .zip(stored)
+        .filter(|(new, old)| new != old)
+        .map(|(new, _)| new.name)
+        .collect();
+    warnings.extend(kept.iter().map(|name| format!("secret {name} was replaced outside of a deployment, and keeps that value unless you use --with-secrets")));
     for release in history.releases.iter().filter(|it| it.number > origin(target)) {
         warnings.extend(release.services.iter().filter(|step| step.has_run).map(|step| {
             format!(

@@ -50,12 +50,20 @@ fn observe(
     service: &Service,
     earlier: Option<&ReleaseStep>,
 ) {
-    let has_completed = state.tasks_of_service(service.id).any(|it| service.is_completed_by(it));
     let has_failed = |it: &ReleaseStep| {
         it.state == StepState::Failed
-            && it.has_acted()
+            && (it.has_acted() || it.requests_fail)
             && members::same_content(&it.spec, &service.spec)
     };
+    step.unproven_before =
+        !verdict::is_rolled_out(state, service) || earlier.is_some_and(has_failed);
+    // A worker may exit with 0 some day, or in a release that fails for it.
+    let is_meant_to = service.spec.task.restart.condition == RestartCondition::None
+        || service.defaults.is_first()
+        || earlier.is_some_and(|it| it.has_run);
+    let has_completed = is_meant_to
+        && !step.unproven_before
+        && state.tasks_of_service(service.id).any(|it| service.is_completed_by(it));
     let has_become_server = earlier.is_some_and(|it| it.state == StepState::Ready)
         && verdict::live_tasks(state, service.id) > 0;
     step.one_shot = (has_completed || earlier.is_some_and(|it| it.one_shot) && !has_become_server)
@@ -66,8 +74,6 @@ fn observe(
     step.id = service.id;
     step.before = Some(service.spec.clone());
     step.stopped = service.stopped && earlier.is_some_and(|it| it.stopped);
-    step.unproven_before =
-        !verdict::is_rolled_out(state, service) || earlier.is_some_and(has_failed);
 }
 
 /// Checks whether a service has a published port or a route.

@@ -155,7 +155,7 @@ impl Writer<'_> {
             }
             (true, false) => return Ok(unchanged(old)),
         };
-        // The routers still count the errors that failed its running tasks.
+        // Its running tasks may have failed by their answers, and get a new start as those that exit do.
         let has_errors = action == StepAction::Resume
             && state.service_routes(old.id).is_some()
             && state.tasks_of_service(old.id).any(|it| it.is_wanted() && it.spec == old.spec.task);

@@ -1,5 +1,6 @@
 //! Admits a release as a whole, and puts it into the queue of its stack.
 
+use crate::dry_run::take_steps;
 use crate::error::ApiError;
 use crate::error_kind::ErrorKind;
 use crate::image::registry_login;
@@ -121,25 +122,14 @@ pub(super) fn dry_run(
         return Err(ReleaseError::TooLarge(taken.stack).into());
     }
     let mut after = state.clone();
-    let mut pending: Vec<usize> = (0..taken.services.len()).collect();
-    // A step that is refused may need a port or a route that a later one frees.
-    while !pending.is_empty() {
-        let count = pending.len();
-        let mut refusal = None;
-        for at in std::mem::take(&mut pending) {
-            let step = &taken.services[at];
-            let written = writer.take(&after, &taken, step);
-            match written.and_then(|it| Ok((writer.apply(&after, &it.changes)?, it.outcome))) {
-                Ok(done) => (after, taken.services[at]) = done,
-                Err(error) => {
-                    refusal = refusal.or(Some(refused(step.spec.name.as_str(), error)));
-                    pending.push(at);
-                }
-            }
-        }
-        if let Some(error) = refusal.filter(|_| pending.len() == count) {
-            return Err(error);
-        }
+    let refusals = take_steps(Vec::from_iter(0..taken.services.len()), |&at| {
+        let written = writer.take(&after, &taken, &taken.services[at])?;
+        after = writer.apply(&after, &written.changes)?;
+        taken.services[at] = written.outcome;
+        Ok(())
+    });
+    if let Some((at, error)) = refusals.into_iter().next() {
+        return Err(refused(taken.services[at].spec.name.as_str(), error));
     }
     for step in &mut release.services {
         if let Some(admitted) = taken.step(&step.spec.name) {

@@ -1,6 +1,7 @@
 //! Judges whether a service works after a release has written it.
 
 use crate::release::members;
+use crate::release::samples::Traffic;
 use crate::service::applied_endpoints;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,26 +11,22 @@ use weft_core::orchestrator;
 use weft_core::store::State;
 use weft_deploy::plan::{ended_in_failure, is_paused, is_repeated};
 use weft_deploy::progress;
-use weft_deploy::progress::{Goal, Progress, has_failed};
+use weft_deploy::progress::{Goal, Progress};
+use weft_deploy::replica::{
+    self, LISTEN_DEADLINE, MIN_RUN, SHORT_LIFE, START_DEADLINE, ended_badly,
+};
 use weft_proto::object::{
-    NodeState, ReleaseStep, Service, StackRelease, StepAction, StepGoal, Task, UpdateState,
+    NodeState, ReleaseState, ReleaseStep, Service, StackRelease, StepAction, StepGoal, Task,
+    TaskPort, UpdateState,
 };
 use weft_proto::reason::TaskReason;
-use weft_proto::spec::{FailureAction, RestartCondition};
+use weft_proto::spec::{FailureAction, Protocol, RestartCondition};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, ServiceId, TaskId};
 
-/// How long a task outside of a rolling update may wait for a node: as long as it may take to start
-/// in one.
-const PLACEMENT_DEADLINE: Duration = Duration::from_secs(10 * 60);
-/// How long a task with a route may run without listening, after its node has stopped waiting for
-/// that: three minutes in all, as in an update.
-const LISTEN_DEADLINE: Duration = Duration::from_secs(150);
 /// After this, a service that has not converged no longer keeps the next release waiting.
 const STALLED_AFTER: Duration = Duration::from_secs(60);
-/// A task that failed within this time may be part of a crash loop.
-const SHORT_LIFE: Duration = Duration::from_secs(2 * 60);
 
 /// What a verdict depends on besides the state.
 #[derive(Debug, Default)]
@@ -38,14 +35,14 @@ pub struct Observed {
     pub now: Timestamp,
     /// The revision that each node's kernel has applied, if that is known.
     pub(crate) applied: Option<BTreeMap<NodeId, u64>>,
-    /// Services whose new tasks answer with errors, and how many.
-    pub(crate) error_rates: BTreeMap<ServiceId, String>,
+    /// The latest requests to the routes of open releases.
+    pub(crate) traffic: Arc<Traffic>,
 }
 
 impl Observed {
-    /// Returns observations without error rates.
+    /// Returns observations without traffic.
     pub fn at(now: Timestamp, applied: Option<BTreeMap<NodeId, u64>>) -> Self {
-        Observed { now, applied, error_rates: BTreeMap::new() }
+        Observed { now, applied, traffic: Arc::default() }
     }
 }
 
@@ -90,34 +87,44 @@ pub(super) fn judge(
         let error = format!("the update was rolled back: {}", update.message);
         return (Verdict::Failed { error, task: culprit(step, &tasks) }, Progress::default());
     }
-    let mut progress =
-        progress::evaluate(service, tasks.iter().copied(), &goal(state, release, step, service));
+    let min_run = min_run(state, release, step, service, &tasks);
+    let goal = Goal { min_run: Some(min_run), ..goal(state, release, step, service) };
+    let failures: Vec<&Task> =
+        tasks.iter().copied().filter(|it| ended_badly(it, &tasks, min_run)).collect();
+    let mut progress = progress::evaluate(service, tasks.iter().copied(), &goal);
     if service.stopped {
         return (Verdict::Works, progress);
     }
-    let closed = not_listening(state, service, &tasks).filter(|_| step.has_acted());
-    let is_late = |task: &&Task| seen.now.since(task.status.at) > LISTEN_DEADLINE;
+    let closed = not_listening(state, step, service, &tasks).filter(|_| step.has_acted());
+    let is_late = |task: &&Task| {
+        task.status.at < step.since || seen.now.since(task.status.at) > LISTEN_DEADLINE
+    };
     // Whether it stays paused is up to the release.
     let paused =
         service.update.as_ref().filter(|_| is_paused(service) && progress.failure.is_some());
     let failure = paused
         .map(|update| update.message.clone())
         .or_else(|| progress.failure.clone())
-        .or_else(|| early_exit(step, service, &tasks, progress.total))
+        .or_else(|| early_exit(step, service, &failures, progress.total))
         .or_else(|| {
             unplaced(step, &tasks, seen.now).or(closed.filter(is_late)).map(progress::reason)
-        })
-        .or_else(|| seen.error_rates.get(&service.id).cloned());
+        });
     if let Some(error) = failure {
         return (Verdict::Failed { error, task: culprit(step, &tasks) }, progress);
     }
     let done = || tasks.iter().filter(|task| progress.done.contains(&task.id));
     let running: Vec<_> = done().filter(|it| it.status.state == TaskState::Running).collect();
     let holds = state.canary(service).is_some_and(|canaries| {
-        progress.outdated > 0 && progress.done.len() >= canaries && progress.surplus == 0
+        // Whatever happens in the other slots is the old version's doing.
+        let is_replaced = |old: &&Task| {
+            old.spec != service.spec.task
+                && !old.status.state.is_terminal()
+                && done().any(|new| new.slot == old.slot)
+        };
+        (canaries..progress.total).contains(&progress.done.len()) && !tasks.iter().any(is_replaced)
     });
     // With another command, it may be meant to keep running.
-    let must_complete = step.one_shot
+    let must_complete = awaits_exit(step, service)
         && step.before.as_ref().is_some_and(|old| old.task.command == step.spec.task.command);
     let is_unfinished = closed.is_some() || must_complete && !running.is_empty();
     if !(holds || progress.is_complete()) || is_unfinished {
@@ -133,7 +140,7 @@ pub(super) fn judge(
     }
     let verdict = if !progress.unprogrammed.is_empty() {
         unconverged(step, service, &tasks, seen.now)
-    } else if running.iter().any(|task| seen.now < proven_at(step, task, &tasks)) {
+    } else if running.iter().any(|task| seen.now < proven_at(step, task, &tasks, min_run)) {
         Verdict::Monitored
     } else {
         Verdict::Works
@@ -153,8 +160,60 @@ fn goal(state: &State, release: &StackRelease, step: &ReleaseStep, service: &Ser
         update: update.map(|it| it.state),
         patient: step.awaited,
         strict: state.has_safe_deploys(),
+        min_run: None,
         is_dependency: dependencies.any(|it| it.waits && it.service == step.spec.name),
     }
+}
+
+/// Like [`replica::min_run`], but the tasks of a failed release are no standard.
+fn min_run(
+    state: &State,
+    release: &StackRelease,
+    step: &ReleaseStep,
+    service: &Service,
+    tasks: &[&Task],
+) -> Duration {
+    let usual = replica::min_run(service, tasks);
+    let has_worked = || {
+        state.releases_of(release.stack.as_str()).iter().any(|it| {
+            it.state == ReleaseState::Succeeded
+                && it.step(&step.spec.name).is_some_and(|old| {
+                    !old.has_run && old.spec.task.restart == step.spec.task.restart
+                })
+        })
+    };
+    if step.unproven_before && !step.one_shot && !release.goes_back() && has_worked() {
+        usual.max(MIN_RUN)
+    } else if step.before.is_some()
+        && !step.replaces_tasks()
+        && release.steps().iter().any(members::changes_spec)
+    {
+        // It exits as it did before, which is not what this release is about.
+        Duration::ZERO
+    } else {
+        usual
+    }
+}
+
+/// Checks whether a service has run its command to the end, as it is meant to.
+pub(super) fn has_completed(
+    state: &State,
+    release: &StackRelease,
+    step: &ReleaseStep,
+    service: &Service,
+) -> bool {
+    let tasks = tasks(state, service.id);
+    tasks.iter().any(|it| {
+        service.is_completed_by(it)
+            && !ended_badly(it, &tasks, min_run(state, release, step, service, &tasks))
+    })
+}
+
+/// Checks whether a release waits for a service to exit. With `on-failure`, it may as well be a worker.
+fn awaits_exit(step: &ReleaseStep, service: &Service) -> bool {
+    step.one_shot
+        && (step.spec.task.restart.condition == RestartCondition::None
+            || service.defaults.is_first())
 }
 
 /// Reports new tasks that have ended after the rolling update stopped monitoring them. A new service
@@ -162,7 +221,7 @@ fn goal(state: &State, release: &StackRelease, step: &ReleaseStep, service: &Ser
 fn early_exit(
     step: &ReleaseStep,
     service: &Service,
-    tasks: &[&Task],
+    failures: &[&Task],
     total: usize,
 ) -> Option<String> {
     let config = service.spec.update;
@@ -173,7 +232,7 @@ fn early_exit(
         return None;
     }
     let is_new = |task: &Task| task.spec == service.spec.task && task.status.at > step.since;
-    let failed: Vec<_> = tasks.iter().filter(|task| is_new(task) && has_failed(task)).collect();
+    let failed: Vec<_> = failures.iter().filter(|task| is_new(task)).collect();
     let slots: BTreeSet<u32> = failed.iter().map(|task| task.slot).collect();
     let first =
         failed.first().filter(|_| config.max_failure_ratio.is_exceeded_by(slots.len(), total))?;
@@ -183,26 +242,38 @@ fn early_exit(
 fn unplaced<'a>(step: &ReleaseStep, tasks: &[&'a Task], now: Timestamp) -> Option<&'a Task> {
     tasks.iter().copied().find(|task| {
         let waited = now.since(task.meta.created_at.max(step.since));
-        task.is_wanted() && task.status.state <= TaskState::Pending && waited > PLACEMENT_DEADLINE
+        task.is_wanted() && task.status.state <= TaskState::Pending && waited > START_DEADLINE
     })
 }
 
-/// Returns a running task, if none of them can answer the requests of the service's routes. Some
-/// programs listen only in the replica that is their leader.
-fn not_listening<'a>(state: &State, service: &Service, tasks: &[&'a Task]) -> Option<&'a Task> {
+/// Returns a running task, if none of them can answer the requests of the service's routes, or of a
+/// published port that has a new target. Some programs listen only in the replica that is their leader.
+fn not_listening<'a>(
+    state: &State,
+    step: &ReleaseStep,
+    service: &Service,
+    tasks: &[&'a Task],
+) -> Option<&'a Task> {
     let is_required =
         state.has_safe_deploys() && service.spec.update.failure_action != FailureAction::Continue;
-    let running = || {
-        tasks.iter().copied().filter(|it| it.is_wanted() && it.status.state == TaskState::Running)
+    let running = || tasks.iter().copied().filter(|it| it.is_running());
+    let old = step.before.as_ref().map(|spec| state.task_ports(service, spec)).unwrap_or_default();
+    let is_closed = |task: &Task| {
+        let has_moved = |port: &&TaskPort| {
+            port.protocol == Protocol::Tcp
+                && port.formerly(&old, &task.ports).is_some_and(|it| it.target != port.target)
+        };
+        task.fails_to_listen_for_routes()
+            || task.ports.iter().filter(has_moved).any(|it| task.fails_to_listen_on(it.target))
     };
-    running().next().filter(|_| is_required && running().all(Task::fails_to_listen_for_routes))
+    running().next().filter(|_| is_required && running().all(is_closed))
 }
 
 fn unconverged(step: &ReleaseStep, service: &Service, tasks: &[&Task], now: Timestamp) -> Verdict {
     // A rolling update has deadlines of its own.
     let is_updating = service.update.as_ref().is_some_and(|update| !update.state.has_ended());
     let is_stuck = |task: &&Task| {
-        has_failed(task) && task.status.at > step.since || task.is_wanted() && !is_placeable(task)
+        task.has_failed() && task.status.at > step.since || task.is_wanted() && !is_placeable(task)
     };
     let stalls = now.since(step.since) > STALLED_AFTER || tasks.iter().any(is_stuck);
     if stalls && !is_updating { Verdict::Stalled } else { Verdict::Converging }
@@ -215,27 +286,30 @@ fn is_placeable(task: &Task) -> bool {
 /// Returns when a running task has shown that it works: a new one must pass the monitoring time, and
 /// one that may be in a crash loop, or a failing one-shot command, must outlive its predecessor by
 /// that much.
-fn proven_at(step: &ReleaseStep, task: &Task, tasks: &[&Task]) -> Timestamp {
+fn proven_at(step: &ReleaseStep, task: &Task, tasks: &[&Task], min_run: Duration) -> Timestamp {
     let earlier =
         tasks.iter().filter(|it| it.slot == task.slot && it.meta.created_at < task.meta.created_at);
     let crashed_after = earlier
         .max_by_key(|it| it.meta.created_at)
         .filter(|it| {
-            has_failed(it)
+            ended_badly(it, tasks, min_run)
                 && (it.spec == task.spec || task.spec.restart.condition != RestartCondition::Any)
         })
-        .map(|it| it.status.at.since(it.meta.created_at))
+        .map(|it| replica::lifetime(it))
         .filter(|life| *life < SHORT_LIFE);
     let new = (step.has_acted() || task.meta.created_at >= step.since).then_some(Duration::ZERO);
     let proven = crashed_after.or(new).map(|life| task.status.at.after(life).after(step.monitor));
-    let retried = (step.action == StepAction::Resume).then(|| step.since.after(step.monitor));
-    proven.max(retried).unwrap_or_default()
+    let changed = step.has_acted().then(|| step.since.after(step.monitor));
+    proven.max(changed).unwrap_or_default()
 }
 
 /// Returns the task whose output is most likely to explain a failure.
-fn culprit(step: &ReleaseStep, tasks: &[&Task]) -> Option<TaskId> {
+pub(super) fn culprit(step: &ReleaseStep, tasks: &[&Task]) -> Option<TaskId> {
     let own = tasks.iter().filter(|it| it.spec == step.spec.task && orchestrator::may_have_run(it));
-    own.max_by_key(|task| (has_failed(task), task.meta.created_at)).map(|task| task.id)
+    own.max_by_key(|task| {
+        (task.has_failed(), task.status.state == TaskState::Complete, task.meta.created_at)
+    })
+    .map(|task| task.id)
 }
 
 /// Returns the tasks of a service, except those whose state is unknown while their nodes are down.
@@ -260,7 +334,8 @@ pub(super) fn is_working(state: &State, step: &ReleaseStep) -> bool {
         let is_active =
             |task: &Arc<Task>| task.is_wanted() && is_placeable(task) || task.is_suspended();
         run.is_some_and(|run| run.started == Timestamp::default())
-            || (run.is_some() || step.one_shot) && state.tasks_of_service(service.id).any(is_active)
+            || (run.is_some() || awaits_exit(step, service))
+                && state.tasks_of_service(service.id).any(is_active)
     })
 }
 

@@ -3,6 +3,7 @@
 use crate::error::ApiError;
 use crate::feature_gate;
 use crate::image::digest::FoundImage;
+use std::sync::Arc;
 use std::time::Duration;
 use weft_core::admission;
 use weft_core::caller::Scope;
@@ -11,7 +12,7 @@ use weft_core::images::registry_logins;
 use weft_core::store::State;
 use weft_proto::convert::ConvertError;
 use weft_proto::login::Login;
-use weft_proto::object::{FOLLOW_TAG_LABEL, Feature, Service};
+use weft_proto::object::{FOLLOW_TAG_LABEL, Feature, ReleaseState, Service, StackRelease};
 use weft_proto::spec::{Digest, Image, ImageRef, PullPolicy, ServiceSpec, stack_of};
 
 /// Shortest interval between two checks of a tag.
@@ -48,9 +49,11 @@ fn followable(spec: &ServiceSpec) -> Option<&Image> {
     (image.reference.digest().is_none() && image.pull != PullPolicy::Never).then_some(image)
 }
 
-/// Returns the image whose tag a service follows now: not while it is stopped or being updated.
-pub fn following(service: &Service) -> Option<(&Image, Duration)> {
-    let is_updating = service.update.as_ref().is_some_and(|update| !update.state.has_ended());
+/// Returns the image whose tag a service follows now: not while it is stopped or being updated, or
+/// a release of its stack is open.
+pub fn following<'a>(state: &State, service: &'a Service) -> Option<(&'a Image, Duration)> {
+    let is_updating = service.update.as_ref().is_some_and(|update| !update.state.has_ended())
+        || releases(state, service).any(|it| !it.state.has_ended());
     let interval = interval(&service.spec).filter(|_| !service.stopped && !is_updating)?;
     Some((followable(&service.spec)?, interval))
 }
@@ -86,4 +89,22 @@ pub fn has_seen(service: &Service, digest: &Digest) -> bool {
     let tried = service.followed.iter().map(|followed| &followed.digest);
     let mut seen = specs.filter_map(|spec| Some(&spec.task.image.as_ref()?.digest)).chain(tried);
     seen.any(|seen| seen.as_ref() == Some(digest))
+}
+
+fn releases<'a>(
+    state: &'a State,
+    service: &Service,
+) -> impl Iterator<Item = &'a Arc<StackRelease>> {
+    stack_of(&service.spec.labels).map(|stack| state.releases_of(stack)).into_iter().flatten()
+}
+
+/// Checks whether a release that has not succeeded was to give a service this digest.
+pub(crate) fn has_failed_with(state: &State, service: &Service, digest: &Digest) -> bool {
+    releases(state, service)
+        .filter(|it| it.state != ReleaseState::Succeeded)
+        .flat_map(|it| &it.services)
+        .filter(|step| step.id == service.id)
+        .any(|step| {
+            step.spec.task.image.as_ref().is_some_and(|it| it.digest.as_ref() == Some(digest))
+        })
 }

@@ -37,6 +37,7 @@ fn decide(label: KnownLabel) -> Unreadable {
         L::TakeHttpPorts
         | L::Schedule
         | L::FollowTag
+        | L::Probe
         | L::Prefer
         | L::RescheduleDelay
         | L::MuteProblems

@@ -2,11 +2,11 @@
 //! processes never see and their node still fits.
 
 use crate::orchestrator::node_eligibility::spec_mismatch;
-use crate::orchestrator::rolling_update::is_paused;
 use crate::orchestrator::slot_history::SlotHistory;
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use weft_deploy::plan::is_paused;
 use weft_proto::NodeId;
 use weft_proto::object::{Node, Service, Task};
 use weft_proto::spec::{GenericResources, Resources, TaskSpec};

@@ -5,12 +5,13 @@ use crate::orchestrator::in_place_update::update_in_place;
 use crate::orchestrator::node_return::replaced_at;
 use crate::orchestrator::plan_builder::SlotKey;
 use crate::orchestrator::reconcile::MOVE_DEADLINE;
+use crate::orchestrator::restart;
 use crate::orchestrator::slot_history::task_histories;
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
-use crate::orchestrator::{restart, rolling_update};
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use weft_deploy::plan::is_paused;
 use weft_proto::object::Service;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -48,7 +49,7 @@ pub fn pending_reasons(state: &State, service: ServiceId) -> BTreeMap<TaskId, Pe
     let Some(service) = state.service(service).filter(|s| !s.spec.mode.is_job()) else {
         return reasons;
     };
-    let paused = rolling_update::is_paused(service);
+    let paused = is_paused(service);
     let tasks: Vec<SlotTasks> = histories
         .into_iter()
         .map(|(number, history)| {

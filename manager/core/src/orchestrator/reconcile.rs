@@ -15,6 +15,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use weft_deploy::plan::is_paused;
 use weft_proto::TaskId;
 use weft_proto::object::{Service, Task};
 use weft_proto::spec::UpdateOrder;
@@ -37,7 +38,7 @@ pub(super) fn plan(
     mut slots: Vec<Slot>,
     omitted: usize,
 ) {
-    let paused = rolling_update::is_paused(service);
+    let paused = is_paused(service);
     let histories = slots.iter_mut().map(|slot| &mut slot.history);
     let taken_over = update_in_place(builder.state, service, histories);
     plan_slots(builder, service, &slots, omitted, paused);
@@ -63,14 +64,17 @@ fn plan_slots(
         // The spec was rolled back or the update paused: the next round continues from there.
         return;
     };
+    let requests_fail =
+        builder.state.updating_release(service).is_some_and(|(_, step)| step.requests_fail);
     // Once one new task has outlasted it, the other slots need none.
-    let overlaps = builder.state.overlap(service).is_some_and(|overlap| {
-        let new =
-            tasks.iter().flat_map(|tasks| &tasks.current).filter(|it| is_current(it, service));
-        let first =
-            new.filter(|it| it.status.state == TaskState::Running).map(|it| it.status.at).min();
-        first.is_some_and(|at| !builder.is_due(at.after(overlap)))
-    });
+    let overlaps = requests_fail
+        || builder.state.overlap(service).is_some_and(|overlap| {
+            let new =
+                tasks.iter().flat_map(|tasks| &tasks.current).filter(|it| is_current(it, service));
+            let first =
+                new.filter(|it| it.status.state == TaskState::Running).map(|it| it.status.at).min();
+            first.is_some_and(|at| !builder.is_due(at.after(overlap)))
+        });
     let mut reconciler = SlotReconciler {
         overlaps,
         held,
@@ -86,6 +90,9 @@ fn plan_slots(
     for (slot, tasks) in slots.iter().zip(&tasks) {
         match reconciler.reconcile(slot, tasks) {
             Reconciled::Done => {}
+            Reconciled::AwaitsReplacement
+                if requests_fail
+                    && tasks.outdated.iter().all(|old| old.cause == ReplaceCause::SpecChanged) => {}
             Reconciled::AwaitsReplacement => waiting.push((slot, tasks)),
             Reconciled::AwaitsStop => prepared.push(tasks),
             Reconciled::AwaitsAddress => starved.push(tasks),
@@ -165,7 +172,7 @@ impl SlotReconciler<'_, '_> {
     fn await_start(&mut self, slot: &Slot, tasks: &SlotTasks, current: &Arc<Task>) -> Reconciled {
         let replaced = current.replaces.is_some() || slot.history.was_replaced();
         let replacing = !tasks.outdated.is_empty() || self.progress.active && replaced;
-        if replacing && !self.has_failed_slot(slot) {
+        if replacing && !self.has_ended_slot(slot) {
             self.mark_replacing(tasks);
         }
         self.enforce_move_deadline(slot, tasks, &current.status.message);
@@ -278,7 +285,7 @@ impl SlotReconciler<'_, '_> {
             }
             Restart::At(due) => {
                 self.builder.wake(due);
-                if !self.has_failed_slot(slot) {
+                if !self.has_ended_slot(slot) {
                     self.mark_replacing(tasks);
                 }
             }
@@ -298,7 +305,7 @@ impl SlotReconciler<'_, '_> {
             self.replacing += 1;
             return;
         }
-        let held_up = self.progress.active && !self.has_failed_slot(slot);
+        let held_up = self.progress.active && !self.has_ended_slot(slot);
         let restart = match slot.ended(self.service, self.is_paused(slot)) {
             Some(ended) => self.decide(slot, ended),
             None => Restart::Now,
@@ -343,8 +350,8 @@ impl SlotReconciler<'_, '_> {
         self.progress.paused || self.held.contains(&slot.key.slot)
     }
 
-    fn has_failed_slot(&self, slot: &Slot) -> bool {
-        self.progress.failed_slots.contains(&slot.key.slot)
+    fn has_ended_slot(&self, slot: &Slot) -> bool {
+        self.progress.ended_slots.contains(&slot.key.slot)
     }
 
     /// Stops tasks that must move and whose replacement does not run in time, so that every drain

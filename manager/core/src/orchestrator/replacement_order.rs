@@ -35,10 +35,17 @@ pub(super) fn requested(
     let task = &service.spec.task;
     let is_routed =
         || state.service_routes(service.id).is_some_and(|routes| !routes.read().routes.is_empty());
+    // As an application is behind its proxy.
+    let has_clients = || {
+        state.updating_release(service).is_some_and(|(release, step)| {
+            release.services.iter().any(|other| other.depends_on(step))
+        }) && service.defaults.follows_compose()
+            && state.tasks_of_service(service.id).any(|task| !task.status.listening.is_empty())
+    };
     let starts_first = config.automatic_order
         && can_prepare
         && state.has_safe_deploys()
-        && (!service.spec.ports.is_empty() || is_routed())
+        && (!service.spec.ports.is_empty() || is_routed() || has_clients())
         && task.host_ports.is_empty()
         && !task.options.host_network
         && task.options.devices.is_empty();

@@ -3,8 +3,11 @@
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::slot_history::{SlotHistory, is_current};
 use crate::orchestrator::slot_tasks::Slot;
-use weft_proto::object::{Feature, Service, Task, TaskPort, UpdateState};
+use crate::store::State;
+use std::collections::BTreeSet;
+use weft_proto::object::{Feature, PortSource, Service, Task, TaskPort, UpdateState};
 use weft_proto::reason::TaskReason;
+use weft_proto::spec::Protocol;
 use weft_proto::task_state::TaskState;
 
 /// Sets the ports of the tasks that the plan creates, and updates those of current tasks: routes and
@@ -15,7 +18,11 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Sl
         return;
     }
     let plain = state.task_ports(service, &service.spec);
-    let ports = with_required(&plain, service, slots);
+    let ports = match service.update.as_ref().map(|status| status.state) {
+        None | Some(UpdateState::Completed | UpdateState::RollbackCompleted) => plain.clone(),
+        Some(_) if plain.is_empty() => inherited(state, service, slots),
+        Some(_) => with_required(&plain, slots),
+    };
     for task in builder.created_mut() {
         task.ports = match service.fallback_spec().filter(|_| !is_current(task, service)) {
             Some(previous) => state.task_ports(service, previous),
@@ -23,7 +30,11 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Sl
         };
     }
     for task in slots.iter().flat_map(|slot| slot.history.wanted()) {
-        let has = task.ports.iter().map(|port| TaskPort { required: false, ..*port });
+        let has = task
+            .ports
+            .iter()
+            .filter(|port| port.source != PortSource::Inherited)
+            .map(|port| TaskPort { required: false, ..*port });
         if is_current(task, service) && !has.eq(plain.iter().copied()) {
             let ports = if task.status.state < TaskState::Running { &ports } else { &plain };
             builder.update_in_place(Task { ports: ports.clone(), ..Task::clone(task) });
@@ -31,13 +42,41 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Sl
     }
 }
 
-/// Until an update has completed, requires the ports that all replicas have served. Some programs
-/// listen only in the replica that is their leader.
-fn with_required(ports: &[TaskPort], service: &Service, slots: &[Slot]) -> Vec<TaskPort> {
-    let state = service.update.as_ref().map(|status| status.state);
-    if matches!(state, None | Some(UpdateState::Completed | UpdateState::RollbackCompleted)) {
-        return ports.to_vec();
-    }
+/// Returns the ports for a service that only other tasks connect to: those of the replica with the
+/// fewest. Only a release requires them, since it can be forced.
+fn inherited(state: &State, service: &Service, slots: &[Slot]) -> Vec<TaskPort> {
+    let required = state.updating_release(service).is_some_and(|(release, _)| !release.force);
+    slots
+        .iter()
+        .filter_map(|slot| opened(&slot.history))
+        .min_by_key(|ports| (ports.len(), ports.clone()))
+        .into_iter()
+        .flatten()
+        .map(|(protocol, target)| TaskPort {
+            protocol,
+            target,
+            source: PortSource::Inherited,
+            required,
+        })
+        .collect()
+}
+
+/// Returns the ports that a slot has opened without a route or published port; `None` if that is unknown.
+pub(super) fn opened(history: &SlotHistory) -> Option<BTreeSet<(Protocol, u16)>> {
+    history.tasks.iter().rev().find_map(|task| {
+        if task.takes_requests() {
+            Some(BTreeSet::new())
+        } else if task.status.state == TaskState::Running || !task.status.listening.is_empty() {
+            Some(task.status.listening.clone())
+        } else {
+            task.ports.first().map(|_| task.ports.iter().map(TaskPort::socket).collect())
+        }
+    })
+}
+
+/// Requires the ports that all replicas have served. Some programs listen only in the replica that is
+/// their leader.
+fn with_required(ports: &[TaskPort], slots: &[Slot]) -> Vec<TaskPort> {
     let by_all = slots
         .iter()
         .filter_map(|slot| served(ports, &slot.history))

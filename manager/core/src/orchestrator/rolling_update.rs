@@ -4,7 +4,7 @@
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::replacement_order::stops_first_note;
 use crate::orchestrator::restart::{Restart, decide};
-use crate::orchestrator::slot_history::is_current;
+use crate::orchestrator::slot_history::{is_current, may_have_run};
 use crate::orchestrator::slot_tasks::{ReplaceCause, Slot, SlotTasks};
 use crate::orchestrator::{handover, rollback};
 use crate::store::State;
@@ -12,22 +12,18 @@ use crate::volumes;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use weft_deploy::plan::is_paused;
+use weft_deploy::progress;
+use weft_deploy::replica::{self, PLACEMENT_DEADLINE, START_ALLOWANCE, START_DEADLINE};
 use weft_proto::object::{Service, Task, UpdateState, UpdateStatus};
-use weft_proto::spec::{FailureAction, RestartCondition, UpdateConfig, UpdateOrder};
+use weft_proto::spec::{FailureAction, UpdateConfig, UpdateOrder};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
-/// How long a new task may take to start before it counts as failed: long enough for a large image
-/// on a slow link. The time that its predecessor takes to stop does not count.
-const START_DEADLINE: Duration = Duration::from_secs(10 * 60);
-/// How long a replacement may wait for a node while the old task serves: long enough for a daemon
-/// to restart, and short enough for the user to still be watching.
-const PLACEMENT_DEADLINE: Duration = Duration::from_secs(30);
-/// Allowance for the time between creating and starting a task when its monitor period is checked.
-/// The state knows when a task was created and when it ended, not when it started to run.
-const START_ALLOWANCE: Duration = Duration::from_secs(30);
 /// Waits longer than this are shown in the update's status.
 const REPORT_WAIT_AFTER: Duration = Duration::from_secs(10);
+
+const OVERLAP_HINT: &str = " (the old task ran beside it: if only one may run at a time, set the update order to stop-first)";
 
 /// State of an update in this round, with its limits.
 #[derive(Clone, Debug)]
@@ -41,14 +37,9 @@ pub(super) struct UpdateProgress {
     pub(super) config: UpdateConfig,
     /// How long a new task must run before the next slot's turn (minReadySeconds in Kubernetes).
     pub(super) min_ready: Duration,
-    /// Slots whose new task failed, within the tolerated ratio. They do not block the update.
-    pub(super) failed_slots: BTreeSet<u32>,
-}
-
-/// Returns true if the update or rollback is paused until a user resumes it.
-pub(super) fn is_paused(service: &Service) -> bool {
-    let state = service.update.as_ref().map(|status| status.state);
-    matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused))
+    /// Slots whose new task has completed, or has failed within the tolerated ratio. They do not block
+    /// the update.
+    pub(super) ended_slots: BTreeSet<u32>,
 }
 
 /// Returns how many slots are replaced at a time.
@@ -79,7 +70,7 @@ pub(super) fn advance(
             since: Timestamp::default(),
             config: service.spec.update,
             min_ready: service.spec.update.delay,
-            failed_slots: BTreeSet::new(),
+            ended_slots: BTreeSet::new(),
         });
     };
     let mut status = old.clone();
@@ -88,8 +79,13 @@ pub(super) fn advance(
     }
     let config =
         if status.state.is_rollback() { service.spec.rollback } else { service.spec.update };
-    let monitor =
-        UpdateMonitor { service, since: status.started, config, capacity_since: OnceCell::new() };
+    let monitor = UpdateMonitor {
+        service,
+        since: status.started,
+        config,
+        capacity_since: OnceCell::new(),
+        min_run: OnceCell::new(),
+    };
     let failures: Vec<Option<String>> = slots
         .iter()
         .zip(tasks)
@@ -141,14 +137,17 @@ pub(super) fn advance(
         service.update = Some(status);
         builder.service(service);
     }
-    let failed_slots = slots.iter().zip(&failures).filter(|(_, failure)| failure.is_some());
+    let ended_slots = slots
+        .iter()
+        .zip(&failures)
+        .filter(|(slot, failure)| failure.is_some() || monitor.has_completed(slot));
     Some(UpdateProgress {
         paused: false,
         active: open > 0,
         since,
         config,
         min_ready: monitor.min_ready(builder, tasks),
-        failed_slots: failed_slots.map(|(slot, _)| slot.key.slot).collect(),
+        ended_slots: ended_slots.map(|(slot, _)| slot.key.slot).collect(),
     })
 }
 
@@ -214,6 +213,8 @@ struct UpdateMonitor<'a> {
     config: UpdateConfig,
     /// Caches [`UpdateMonitor::capacity_since`].
     capacity_since: OnceCell<Option<Timestamp>>,
+    /// Caches [`replica::min_run`].
+    min_run: OnceCell<Duration>,
 }
 
 impl UpdateMonitor<'_> {
@@ -237,7 +238,11 @@ impl UpdateMonitor<'_> {
                     return Some(format!("{} {missed}: {}", task.name(), task.status.message));
                 }
             } else if self.has_failed(builder, slot, task) {
-                return Some(format!("{}: {}", task.name(), why(task)));
+                let overlapped = self.config.automatic_order
+                    && may_have_run(task)
+                    && task.status.state != TaskState::Rejected
+                    && !tasks.outdated.is_empty();
+                return Some(progress::reason(task) + if overlapped { OVERLAP_HINT } else { "" });
             }
         }
         None
@@ -279,21 +284,28 @@ impl UpdateMonitor<'_> {
         })
     }
 
+    fn ended_badly(&self, state: &State, slot: &Slot, task: &Task) -> bool {
+        if task.status.state != TaskState::Complete {
+            return task.has_failed();
+        }
+        let all = || Vec::from_iter(state.tasks_of_service(self.service.id).map(AsRef::as_ref));
+        let min_run = *self.min_run.get_or_init(|| replica::min_run(self.service, &all()));
+        replica::ended_badly(
+            task,
+            &Vec::from_iter(slot.history.tasks.iter().map(AsRef::as_ref)),
+            min_run,
+        )
+    }
+
+    /// Checks whether a new task of a slot that has not failed has done a batch of work, and exited.
+    fn has_completed(&self, slot: &Slot) -> bool {
+        slot.history
+            .tasks
+            .iter()
+            .any(|task| self.is_new(task) && task.status.state == TaskState::Complete)
+    }
+
     fn has_failed(&self, builder: &PlanBuilder<'_>, slot: &Slot, task: &Task) -> bool {
-        let restart = task.spec.restart.condition;
-        let ended = match task.status.state {
-            TaskState::Failed | TaskState::Rejected => true,
-            TaskState::Complete => restart == RestartCondition::Any,
-            TaskState::New
-            | TaskState::Pending
-            | TaskState::Assigned
-            | TaskState::Accepted
-            | TaskState::Preparing
-            | TaskState::Starting
-            | TaskState::Running
-            | TaskState::Shutdown
-            | TaskState::Orphaned => false,
-        };
         let never_ran = task.status.exit_code.is_none();
         let life = task.status.at.since(slot.history.free_since(task));
         let early = life <= self.config.monitor.saturating_add(START_ALLOWANCE);
@@ -301,7 +313,7 @@ impl UpdateMonitor<'_> {
             let last = slot.history.ended().is_some_and(|ended| ended.id == task.id);
             last && decide(&slot.history, task, builder.now) == Restart::Never
         };
-        ended && (never_ran || early || permanently())
+        self.ended_badly(builder.state, slot, task) && (never_ran || early || permanently())
     }
 
     /// Returns true if the update has nothing more to do in this slot.
@@ -315,7 +327,7 @@ impl UpdateMonitor<'_> {
         let over = slot
             .ended(self.service, false)
             .is_some_and(|task| decide(&slot.history, task, builder.now) == Restart::Never);
-        if failed {
+        if failed || self.has_completed(slot) {
             return tasks.outdated.is_empty() || over;
         }
         // Rebalancing is no part of the update.
@@ -355,14 +367,5 @@ impl UpdateMonitor<'_> {
         } else {
             delay.max(monitor)
         }
-    }
-}
-
-fn why(task: &Task) -> String {
-    let status = &task.status;
-    match (status.error.as_str(), status.exit_code) {
-        ("", Some(code)) => format!("exit code {code}"),
-        ("", None) => status.state.to_string(),
-        (error, _) => error.to_owned(),
     }
 }

@@ -13,8 +13,9 @@ use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use weft_deploy::plan::is_paused;
 use weft_proto::object::{Feature, JobKind, Node, ObjectKey, Service, Task, TaskPort};
-use weft_proto::spec::TaskSpec;
+use weft_proto::spec::{Protocol, TaskSpec};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{ServiceId, Shared, TaskId};
@@ -154,7 +155,7 @@ impl Inputs {
             placement: mode.is_global().then(|| placement_spec(state, service).clone()),
             ports: state.task_ports(service, &service.spec),
             sets_ports: state.manager_without(Feature::Releases).is_none(),
-            paused: rolling_update::is_paused(service),
+            paused: is_paused(service),
             updating_since: update.map(|update| update.started),
             parallelism: config.parallelism,
             watched_for: config.delay.max(monitor.unwrap_or_default()),
@@ -170,6 +171,8 @@ struct Kind {
     outdated: bool,
     /// See [`required_ports::served`].
     served: Option<Vec<bool>>,
+    /// See [`required_ports::opened`].
+    opened: Option<BTreeSet<(Protocol, u16)>>,
 }
 
 #[derive(Clone, Debug)]
@@ -266,8 +269,11 @@ impl ServiceSlots {
             && task.status.at.after(self.inputs.watched_for) <= builder.now
             && history.tasks.iter().all(|other| other.id == task.id || is_over(other))
             && stays(builder.state, builder.state.node(task.node?)?, task);
-        is_idle
-            .then(|| Kind { outdated, served: required_ports::served(&self.inputs.ports, history) })
+        is_idle.then(|| Kind {
+            outdated,
+            opened: required_ports::opened(history),
+            served: required_ports::served(&self.inputs.ports, history),
+        })
     }
 }
 

@@ -73,8 +73,12 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
             }
             // It may have been promoted.
             ObjectKey::Release(id) => {
-                let canary = before.stack_release(id).filter(|release| release.canary.is_some());
-                services.extend(canary.iter().flat_map(|it| &it.services).map(|step| step.id));
+                let Some(release) = before.stack_release(id) else { continue };
+                let held = release
+                    .services
+                    .iter()
+                    .filter(|step| release.canary.is_some() || step.requests_fail);
+                services.extend(held.map(|step| step.id));
             }
             ObjectKey::VolumeJob(id) => {
                 let matters = |state: &State| {

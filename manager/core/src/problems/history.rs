@@ -2,7 +2,7 @@
 
 use crate::problems::Timeline;
 use crate::problems::problem::{lines, object, service_ref, stack};
-use crate::problems::rules::{describe, has_failed, release_errors};
+use crate::problems::rules::{describe, release_errors};
 use crate::store::State;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -159,7 +159,7 @@ impl History {
     fn record_restarts(&mut self, state: &State, service: &Service, now: Timestamp) {
         let tasks = state.tasks_of_service(service.id);
         let mut failed: Vec<_> =
-            tasks.filter(|task| has_failed(task) && now.since(task.status.at) < KEEP).collect();
+            tasks.filter(|task| task.has_failed() && now.since(task.status.at) < KEEP).collect();
         failed.sort_by_key(|task| task.status.at);
         let name = &service.spec.name;
         for task in failed {

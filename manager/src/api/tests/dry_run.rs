@@ -18,7 +18,9 @@ fn refusals_for(scope: Scope, requests: impl IntoIterator<Item = Request>) -> Ve
     let state = state(vec![Object::Cluster(cluster()), node(1).into()]);
     let mut dry_run = DryRun::new(state, scope, Timestamp::from_millis(1));
     let apply = |(request, bits)| {
-        let refusal = dry_run.apply(wire::DeploymentRequest { request: Some(request) }, bits).err();
+        let refusal = dry_run
+            .apply(wire::DeploymentRequest { request: Some(request), in_release: false }, bits)
+            .err();
         refusal.map(|error| error.message()).unwrap_or_default()
     };
     requests.into_iter().zip(1000..).map(apply).collect()

@@ -107,6 +107,7 @@ mod tests {
             request_id: "r1",
             error: "",
             logged: true,
+            is_probe: false,
         };
         let line = |exchange| {
             let mut line = Vec::new();

@@ -20,6 +20,7 @@ fn exchange(target: &str) -> Exchange<'_> {
         request_id: "r1",
         error: "",
         logged: true,
+        is_probe: false,
     }
 }
 

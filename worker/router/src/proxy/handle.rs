@@ -25,6 +25,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use weft_routes::{Balance, Compression, Scheme};
 
+/// Tells a probe which task it has reached.
+pub(crate) const ANSWERED_BY: http::HeaderName = http::HeaderName::from_static("weft-answered-by");
 /// Path prefix of ACME HTTP-01 challenges.
 const ACME_CHALLENGE_PREFIX: &str = "/.well-known/acme-challenge/";
 
@@ -61,6 +63,11 @@ fn finish(
     }
     let id = response.headers_mut().entry(REQUEST_ID);
     id.or_insert_with(|| context.request_id.clone());
+    if context.client.connection.probed.is_some()
+        && let Some(task) = context.open.as_ref().and_then(|it| it.task_id().as_str().parse().ok())
+    {
+        response.headers_mut().insert(ANSWERED_BY, task);
+    }
     context.set_status(response.status());
     match upgraded {
         None => response.map(|payload| ResponseBody::new(payload, Some(context))),

@@ -40,8 +40,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub(crate) use handle::ANSWERED_BY;
 pub(crate) use limits::Spawn;
-pub(crate) use request_context::CLIENT_GONE;
 pub(crate) use timers::{Timer, Timers, millis};
 pub(crate) use worker::Worker;
 
@@ -56,6 +56,8 @@ pub(crate) struct Connection {
     pub(crate) server_name: Option<String>,
     /// True if ALPN negotiated HTTP/2.
     pub(crate) http2: bool,
+    /// Of a probe: the task that should answer.
+    pub(crate) probed: Option<weft_proto::TaskId>,
 }
 
 /// Serves a connection until it closes, including any protocol it is upgraded to. Must be called in

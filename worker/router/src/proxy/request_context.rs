@@ -13,13 +13,12 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
+use weft_proto::stats::CLIENT_GONE;
 
 /// The request ID header.
 pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 /// Maximum length of a client-supplied request ID, in bytes.
 const REQUEST_ID_MAX: usize = 128;
-/// Status logged when the client disconnects before the response, as in nginx.
-pub(crate) const CLIENT_GONE: u16 = 499;
 
 /// A request and the state of its response.
 pub(crate) struct RequestContext {
@@ -135,6 +134,7 @@ impl Drop for RequestContext {
             request_id: self.request_id.to_str().unwrap_or_default(),
             error: if gone { "client-gone" } else { self.error },
             logged: self.logged,
+            is_probe: self.client.connection.probed.is_some(),
         };
         self.client.worker.recorder.record(&exchange);
         self.client.end();

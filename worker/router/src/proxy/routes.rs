@@ -145,7 +145,9 @@ impl Group {
         // If all remaining tasks are ejected, try one of them anyway.
         let left = |target: &Rc<Target>| !attempts.has(target);
         let random = worker.random();
-        let usable: [Usable<'_>; 2] = [&healthy, &left];
+        let probed = context.client.connection.probed;
+        let is_probed = |target: &Rc<Target>| Some(target.task_id()) == probed && left(target);
+        let usable: [Usable<'_>; 2] = [if probed.is_some() { &is_probed } else { &healthy }, &left];
         let mut chosen = None;
         for usable in usable {
             let input = BalanceInput {

@@ -4,5 +4,6 @@ mod acme_challenges;
 mod fixture;
 mod handover;
 mod https;
+mod probes;
 mod traefik;
 mod updates;

@@ -146,6 +146,10 @@ impl Target {
         Self { addr, ..self }
     }
 
+    pub(crate) fn task_id(&self) -> TaskId {
+        self.backend.task
+    }
+
     /// Returns the number of requests in flight to the task, across all threads.
     pub(crate) fn open_requests(&self) -> usize {
         self.backend.open.load(Ordering::Relaxed)

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use weft_deploy::plan::{is_paused, is_replaced, takes_over};
 use weft_proto::object::{Data, Network, SecretOrConfig, SecretOrConfigVersion, Service, Volume};
 use weft_proto::spec::{
-    DataSource, Labels, RUN_LABEL, SecretOrConfigKind, ServiceSpec, VolumeSpec, stack_of,
+    DataSource, Labels, Mode, RUN_LABEL, SecretOrConfigKind, ServiceSpec, VolumeSpec, stack_of,
 };
 use weft_proto::time::Timestamp;
 use weft_proto::{NetworkId, SecretOrConfigId, wire};
@@ -64,6 +64,23 @@ impl Cluster {
     /// Returns the existing service with this name in the cluster.
     pub(super) fn existing(&self, name: &str) -> Option<&Service> {
         self.services.iter().map(|(old, _)| old).find(|old| old.spec.name.as_str() == name)
+    }
+
+    /// Gives the services whose file names no number of replicas the one that they have. Returns hints.
+    pub(super) fn keep_scaling(&self, stack: &mut Stack) -> Vec<String> {
+        let mut hints = Vec::new();
+        for service in stack.services.iter_mut().filter(|it| !it.states_replicas) {
+            if let Some(old) =
+                self.existing(&service.spec.name).filter(|old| old.defaults.follows_compose())
+                && let (Mode::Replicated { replicas }, Some(new)) =
+                    (old.spec.mode, &mut service.spec.replicated)
+                && new.replicas != replicas
+            {
+                new.replicas = replicas;
+                hints.push(format!("service {} keeps its {replicas} replicas, since the file does not set deploy.replicas", old.spec.name));
+            }
+        }
+        hints
     }
 
     /// Decides what happens to a service of the stack.

@@ -59,6 +59,9 @@ pub(crate) struct RollbackArgs {
     /// Roll back even if a path then gets other data, or none
     #[arg(long)]
     force: bool,
+    /// Also bring back secrets that were replaced outside of a deployment
+    #[arg(long)]
+    with_secrets: bool,
     #[command(flatten)]
     wait: WaitArgs,
 }
@@ -143,11 +146,13 @@ pub(super) async fn roll_back(context: &CliContext, args: RollbackArgs) -> anyho
         dry_run: args.dry_run,
         request_id: context.request_id(),
         force: args.force,
+        with_secrets: args.with_secrets,
     };
     let wire::RollbackStackResponse { number, to, changes, warnings } =
         client.send(&request, Control::rollback_stack).await?;
     if number == 0 && changes.is_empty() {
         eprintln!("weft: stack {stack} already runs the content of release {to}");
+        output::warnings(&warnings);
         return Ok(());
     }
     eprintln!("weft: {} back to release {to}", if args.dry_run { "would roll" } else { "rolling" });

@@ -2,7 +2,7 @@
 
 use super::stack::refused;
 use crate::error_kind::ErrorKind;
-use crate::tests::releases::stack::{plain, request, service};
+use crate::tests::releases::stack::{migrating, plain, request, service};
 use crate::tests::world::World;
 use crate::{image, secret_or_config};
 use weft_core::caller::Scope;
@@ -10,7 +10,7 @@ use weft_core::fixture::{file, secret, stored_image};
 use weft_core::images::lookup_and_expiry;
 use weft_proto::command::Change;
 use weft_proto::object::{Data, StoredImage};
-use weft_proto::spec::{Image, Mode, TaskSpec};
+use weft_proto::spec::{Image, Mode, STACK_LABEL, TaskSpec};
 use weft_proto::time::Timestamp;
 use weft_proto::wire::update_release_request::Action;
 use weft_proto::{ServiceId, wire};
@@ -28,7 +28,7 @@ fn rolling_back_again_goes_further_back_and_keeps_the_replicas() {
     world.update_service("web", |spec| spec.mode = Mode::Replicated { replicas: 2 });
     world.pass(15);
     assert_eq!(world.history().len(), 4, "a restart and a scaling are no releases");
-    refused(world.roll_back_to(3), ErrorKind::FailedPrecondition, &["has not succeeded"]);
+
     world.roll_back_to(0).unwrap();
     assert_eq!(world.running(), "web:v2 web:v2");
     world.roll_back_to(0).unwrap();
@@ -78,7 +78,8 @@ fn changes_to_single_services_are_in_the_history_without_their_values() {
 
 #[test]
 fn kept_releases_keep_their_secrets_until_they_expire_or_are_forgotten() {
-    let password = secret(1, 1);
+    let mut password = secret(1, 1);
+    password.spec.labels.insert(STACK_LABEL.to_owned(), "shop".to_owned());
     let mut world = World::with_node(vec![password.clone().into()]);
     world.configure(wire::UpdateClusterRequest { release_history: Some(4), ..Default::default() });
     let versions = |world: &World| {
@@ -155,4 +156,55 @@ fn the_image_of_a_kept_release_neither_expires_nor_is_pruned() {
     refused(remove(false), ErrorKind::FailedPrecondition, &["service web"]);
     remove(true).unwrap();
     refused(world.roll_back_to(1), ErrorKind::FailedPrecondition, &["the image of service web"]);
+}
+
+#[test]
+fn a_rollback_keeps_a_secret_that_was_replaced_by_hand() {
+    for is_external in [true, false] {
+        let mut password = secret(1, 1);
+        password
+            .spec
+            .labels
+            .extend((!is_external).then(|| (STACK_LABEL.to_owned(), "shop".to_owned())));
+        let mut world = World::with_node(vec![password.clone().into()]);
+        for command in ["v1", "v2"] {
+            world.deploy(vec![service("web", command, |spec| {
+                spec.task.files = vec![file(&password, 1)]
+            })]);
+        }
+        world
+            .commit(secret_or_config::update(
+                &world.view(),
+                &Scope::Root,
+                password.kind,
+                "pw1",
+                &Data::new(vec![9]),
+                &[],
+            ))
+            .unwrap();
+        world.pass(15);
+
+        assert!(world.roll_back_to(0).unwrap().warnings[0].contains("--with-secrets"));
+        assert_eq!(
+            (world.running().as_str(), world.service_named("web").spec.task.files[0].version),
+            ("web:v1", 2)
+        );
+    }
+}
+
+#[test]
+fn a_change_by_hand_makes_no_failed_release_good_but_a_person_can_return_to_one() {
+    let stack = |version: &str, worker| {
+        [migrating(&format!("{version} 1 0"), version), vec![plain("worker", worker)]].concat()
+    };
+    let mut world = World::with(stack("v1", "v1"));
+    assert_eq!(world.deploy(stack("v2", "v2 12 1")), "paused");
+    world.update_service("web", |spec| spec.task.env = vec!["DEBUG=1".to_owned()]);
+    world.pass(15);
+    assert_eq!(world.deploy(stack("v3", "v3")), "succeeded");
+    assert_eq!(world.roll_back_to(0).unwrap().to, 1);
+
+    assert_eq!(world.deploy(migrating("v4 1 1", "v4")), "paused");
+    assert!(world.roll_back_to(6).unwrap().warnings[0].contains("had not succeeded"));
+    assert_eq!(world.running(), "web:v4 worker:v1");
 }

@@ -6,3 +6,4 @@ mod outcomes;
 mod pacing;
 mod queue;
 pub(super) mod stack;
+mod verdicts;

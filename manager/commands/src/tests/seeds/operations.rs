@@ -77,6 +77,7 @@ impl User {
         let version = format!("v{}", self.world.outside.number());
         let command = version.clone() + self.pick(&BEHAVIORS);
         self.say(format!("stack deploy {command}"));
+        self.world.leader.routers.visited = vec!["GET /"];
         let web = service("web", &command, |spec| {
             spec.mode = Mode::Replicated { replicas: 2 };
             spec.labels.insert("weft.http.host".to_owned(), "shop.test".to_owned());

@@ -1,18 +1,18 @@
 //! Runs the controllers, one of them with a planted fault if a test asks for that.
 
 use super::World;
+use super::routers::Routers;
 use crate::controller;
 use crate::controller::{Controller, Observations};
+use crate::release::samples::Traffic;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_core::problems;
 use weft_core::problems::Timeline;
 use weft_core::store::ChangeSet;
-use weft_proto::task_state::TaskState;
+use weft_proto::NodeId;
 use weft_proto::time::Timestamp;
-use weft_proto::wire::HttpTraffic;
-use weft_proto::{NodeId, TaskId};
 
 /// Interval at which problems are looked for, as in the daemon.
 const JUDGE_INTERVAL: Duration = Duration::from_secs(5);
@@ -34,6 +34,7 @@ pub(crate) struct Leader {
     /// Each counts as a second on the monotonic clock, so no controller waits for a tick.
     rounds: u64,
     pub(crate) problems: Arc<Timeline>,
+    pub(crate) routers: Routers,
     /// What the routers have reported.
     pub(crate) reports: problems::Observations,
     pub(crate) fault: Option<(&'static str, Fault)>,
@@ -47,6 +48,7 @@ impl Default for Leader {
             rounds: 0,
             problems,
             reports: Default::default(),
+            routers: Routers::default(),
             fault: None,
         }
     }
@@ -78,11 +80,11 @@ impl World {
 
     fn drive(&mut self, controller: &mut dyn Controller) {
         let fault = self.leader.fault.filter(|it| it.0 == controller.name()).map(|it| it.1);
-        let mut seen = Observer { world: self, fault, traffic: None };
-        let mut round = controller.round(&self.view(), &seen);
-        if round.needs_traffic {
-            seen.traffic = Some(seen.ask_routers());
-            round = controller.round(&self.view(), &seen);
+        let mut round = controller.round(&self.view(), &Observer { world: self, fault });
+        if let Some(queries) = round.queries {
+            let (view, now) = (self.view(), self.now());
+            self.leader.routers.ask(&view, &queries, now, fault == Some(Fault::IgnoresErrors));
+            round = controller.round(&view, &Observer { world: self, fault });
         }
         if fault == Some(Fault::LostWrites) {
             return;
@@ -98,30 +100,9 @@ impl World {
 struct Observer<'a> {
     world: &'a World,
     fault: Option<Fault>,
-    traffic: Option<BTreeMap<TaskId, HttpTraffic>>,
 }
 
 impl Observer<'_> {
-    /// Tasks with `5xx` in their command answer every request so.
-    fn ask_routers(&self) -> BTreeMap<TaskId, HttpTraffic> {
-        let running =
-            self.world.live().into_iter().filter(|it| it.status.state == TaskState::Running);
-        running
-            .map(|task| {
-                let fails =
-                    super::tasks::says(&task, "5xx") && self.fault != Some(Fault::IgnoresErrors);
-                (
-                    task.id,
-                    HttpTraffic {
-                        requests: 50,
-                        errors: 50 * u64::from(fails),
-                        ..Default::default()
-                    },
-                )
-            })
-            .collect()
-    }
-
     fn lagging(&self) -> Option<(NodeId, u64)> {
         if self.fault == Some(Fault::IgnoresLag) { None } else { self.world.lagging }
     }
@@ -153,8 +134,8 @@ impl Observations for Observer<'_> {
         self.applied().into_iter().filter(|(_, applied)| *applied == u64::MAX).collect()
     }
 
-    fn traffic(&self) -> Option<&BTreeMap<TaskId, HttpTraffic>> {
-        self.traffic.as_ref()
+    fn traffic(&self) -> Arc<Traffic> {
+        self.world.leader.routers.traffic.clone()
     }
 
     fn problems(&self) -> Arc<Timeline> {

@@ -4,6 +4,7 @@
 pub(super) mod invariants;
 pub(super) mod leader;
 pub(super) mod machines;
+mod routers;
 pub(super) mod tasks;
 mod volume_jobs;
 

@@ -61,6 +61,9 @@ pub(crate) fn report(task: &Task, state: TaskState, now: Timestamp) -> Change {
     if state == TaskState::Failed && says(&task, REFUSED) {
         task.status.set_message(TaskReason::NotStarted.with("failed to start"));
     }
+    if says(&task, "listens") && state >= TaskState::Running {
+        task.status.listening = [(weft_proto::spec::Protocol::Tcp, 8000)].into();
+    }
     if says(&task, "early") {
         task.status.dependents_delay = Duration::from_secs(30);
     }

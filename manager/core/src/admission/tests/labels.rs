@@ -60,6 +60,8 @@ fn decide(label: KnownLabel) -> Decision {
         L::TakeHttpPorts => Own,
         L::Standalone | L::BindPath | L::BindFiles | L::RescheduleDelay | L::Schedule => Own,
         L::MuteProblems => Own,
+        // A probe has the rights of an anonymous visitor.
+        L::Probe => Own,
         L::TaskId | L::NodeId | L::StandIn | L::RouterCluster | L::Ingress | L::PublicAddr => {
             Internal
         }

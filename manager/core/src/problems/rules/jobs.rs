@@ -2,7 +2,7 @@
 
 use crate::orchestrator;
 use crate::problems::Problem;
-use crate::problems::rules::replicas::{has_failed, is_starting, replicas};
+use crate::problems::rules::replicas::{is_starting, replicas};
 use crate::store::State;
 use weft_proto::object::{Service, Task};
 use weft_proto::task_state::TaskState;
@@ -23,7 +23,7 @@ pub(super) fn problem(state: &State, job: &Service, now: Timestamp) -> Option<Pr
     // The next scheduled run does not end the problem by starting, only by succeeding.
     let first_run = run.iteration.saturating_sub(job.spec.schedule.is_some().into());
     let outcomes = replicas.values().filter_map(|replica| replica.exited.last());
-    let failed = outcomes.filter(|task| has_failed(task) && task.iteration >= first_run);
+    let failed = outcomes.filter(|task| task.has_failed() && task.iteration >= first_run);
     if let Some(task) = failed.max_by_key(|task| task.status.at) {
         return Some(problem("is failing", task).remedy("Its output may say why.", &logs));
     }

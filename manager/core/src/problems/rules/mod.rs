@@ -15,7 +15,7 @@ mod services;
 mod volumes;
 
 pub(super) use releases::release_errors;
-pub(super) use replicas::{describe, has_failed};
+pub(super) use replicas::describe;
 
 use crate::problems::history::SETTLED;
 use crate::problems::problem::{object, stack};

@@ -4,6 +4,7 @@ use crate::problems::Problem;
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use weft_deploy::replica::{CRASH_SERIES, START_DEADLINE, lifetime};
 use weft_proto::object::{Service, Task};
 use weft_proto::reason::TaskReason;
 use weft_proto::task_state::TaskState;
@@ -11,13 +12,8 @@ use weft_proto::time::Timestamp;
 
 /// How long the leader may take to create and place a task.
 pub(super) const PLACING: Duration = Duration::from_secs(10);
-/// How long a task may take to pull its image, and then to start: the deadline of rolling updates.
-const STARTING: Duration = Duration::from_secs(10 * 60);
-/// The same while requests fail, and after a declared start period.
+/// How long a task may take to start while requests fail, and after a declared start period.
 const STARTING_URGENTLY: Duration = Duration::from_secs(45);
-/// A replica keeps exiting if it has done so this often, with at most this time in between.
-const SERIES: [(usize, Duration); 2] =
-    [(2, Duration::from_secs(15 * 60)), (3, Duration::from_secs(6 * 60 * 60))];
 /// A task that succeeds sooner, and is restarted sooner, has done no work: a server that exits.
 const MIN_WORK: Duration = Duration::from_secs(15);
 
@@ -37,7 +33,7 @@ pub(super) fn replicas<'a>(state: &'a State, service: &Service) -> BTreeMap<u32,
         let replica = replicas.entry(task.slot).or_default();
         if task.is_wanted() {
             replica.wanted.push(task);
-        } else if has_failed(task) || task.status.state == TaskState::Complete {
+        } else if task.has_failed() || task.status.state == TaskState::Complete {
             replica.exited.push(task);
         }
     }
@@ -53,7 +49,7 @@ impl<'a> Replica<'a> {
             let is_idle = task.spec.restart.delay < MIN_WORK
                 && lifetime(task) < STARTING_URGENTLY
                 && !service.is_completed_by(task);
-            (has_failed(task) || is_idle) && present.spec.keeps_tasks_of(&task.spec)
+            (task.has_failed() || is_idle) && present.spec.keeps_tasks_of(&task.spec)
         };
         let mut crashes: Vec<&Task> =
             self.exited.iter().copied().rev().take_while(is_crash).collect();
@@ -61,17 +57,17 @@ impl<'a> Replica<'a> {
         let running = self.wanted.iter().find(|task| task.status.state == TaskState::Running);
         // A task that began long after the last crash has replaced one that worked.
         let survived = now.since(crashes.last()?.status.at);
-        let survived = running.map_or(survived.saturating_sub(STARTING), |task| {
-            now.since(task.status.at).max(survived.saturating_sub(STARTING))
+        let survived = running.map_or(survived.saturating_sub(START_DEADLINE), |task| {
+            now.since(task.status.at).max(survived.saturating_sub(START_DEADLINE))
         });
-        SERIES.into_iter().find_map(|(count, gap)| {
+        CRASH_SERIES.into_iter().find_map(|(count, gap)| {
             let series =
                 crashes.chunk_by(|a, b| b.status.at.since(a.status.at) <= gap).next_back()?;
             // The first may have run for weeks.
             let longest = series.iter().skip(1).map(|task| lifetime(task)).max()?;
             // One slow start on a busy node does not end a series of immediate exits.
             let certain =
-                series.iter().filter(|task| has_failed(task) || lifetime(task) < MIN_WORK);
+                series.iter().filter(|task| task.has_failed() || lifetime(task) < MIN_WORK);
             let lasts = certain.count() >= count && survived < (longest * 2).max(MIN_WORK);
             lasts.then(|| series.to_vec())
         })
@@ -99,9 +95,9 @@ impl<'a> Replica<'a> {
             Some(task) if !is_starting(task, urgent, now) => Some(task),
             // After a task that has failed early, the next one gets no benefit of the doubt.
             Some(task) => self.exited.last().copied().filter(|last| {
-                has_failed(last)
+                last.has_failed()
                     && last.spec == task.spec
-                    && now.since(last.meta.created_at) < STARTING
+                    && now.since(last.meta.created_at) < START_DEADLINE
             }),
             None => self.exited.last().copied().filter(|task| !service.is_completed_by(task)),
         }
@@ -119,10 +115,6 @@ impl<'a> Replica<'a> {
     }
 }
 
-fn lifetime(task: &Task) -> Duration {
-    task.status.at.since(task.meta.created_at)
-}
-
 /// Checks whether a task that does not run yet is still within its time.
 pub(super) fn is_starting(task: &Task, urgent: bool, now: Timestamp) -> bool {
     let status = &task.status;
@@ -133,15 +125,11 @@ pub(super) fn is_starting(task: &Task, urgent: bool, now: Timestamp) -> bool {
             check.start_period.saturating_add(check.interval.max(STARTING_URGENTLY))
         }
         _ if urgent || status.state < TaskState::Preparing => STARTING_URGENTLY,
-        Some(_) | None => STARTING,
+        Some(_) | None => START_DEADLINE,
     };
     // A pending task's status is renewed with its message.
     let since = if status.state <= TaskState::Pending { task.meta.created_at } else { status.at };
     now.since(since) < allowed
-}
-
-pub(in crate::problems) fn has_failed(task: &Task) -> bool {
-    matches!(task.status.state, TaskState::Failed | TaskState::Rejected)
 }
 
 /// Says why a task has ended, or what it waits for.

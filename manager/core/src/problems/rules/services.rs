@@ -6,9 +6,7 @@ use crate::problems::Problem;
 use crate::problems::problem::Victim;
 use crate::problems::rules::nodes::{is_down, is_recovering};
 use crate::problems::rules::releases::ROLLED_BACK_FOR;
-use crate::problems::rules::replicas::{
-    PLACING, Replica, has_failed, is_starting, may_quote_output, replicas,
-};
+use crate::problems::rules::replicas::{PLACING, Replica, is_starting, may_quote_output, replicas};
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -71,7 +69,7 @@ pub(super) fn problems<'a>(
     let given_up = of_tasks.iter().flat_map(|_| orchestrator::pending_reasons(state, service.id));
     let given_up =
         given_up.filter(|(_, reason)| reason.until.is_none()).find_map(|(id, reason)| {
-            let task = state.task(id).filter(|task| has_failed(task))?;
+            let task = state.task(id).filter(|task| task.has_failed())?;
             Some(format!("{}: {}", task.name(), reason.why))
         });
     let requests = failing.iter().flat_map(|failing| &failing.evidence);
@@ -204,7 +202,7 @@ fn lacking(
     let obstacle = obstacles.max_by_key(|task| task.status.at);
     let is_new = obstacle.is_none() && now.since(service.meta.updated_at) < PLACING;
     let problem = of_tasks(service, "lacks tasks", obstacle)
-        .critical_if(count.running == 0 || obstacle.is_some_and(has_failed))
+        .critical_if(count.running == 0 || obstacle.is_some_and(Task::has_failed))
         .remedy(
             "Fix what its tasks fail with, or provide what they wait for.",
             &format!("weft service ps {}", service.spec.name),
@@ -239,7 +237,7 @@ fn of_update(service: &Service, replicas: &Replicas<'_>, now: Timestamp) -> Opti
         | UpdateState::RollingBack
         | UpdateState::RollbackCompleted => return None,
     };
-    let failed = replicas.values().flat_map(|it| &it.exited).filter(|task| has_failed(task));
+    let failed = replicas.values().flat_map(|it| &it.exited).filter(|task| task.has_failed());
     let task = failed.clone().max_by_key(|task| task.status.at).map(|task| task.id);
     let has_output = task.is_none() || failed.copied().any(may_quote_output);
     Some(problem.warning().quoting([&update.message], has_output).with_task(task))

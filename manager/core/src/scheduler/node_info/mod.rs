@@ -79,7 +79,7 @@ impl NodeInfo {
 
     /// Adds a task of this node.
     pub(super) fn add(&mut self, task: &Task) {
-        if has_failed(task) {
+        if task.has_failed() {
             self.failures.entry(task.service).or_default().push(Failure {
                 task: task.id,
                 spec: task.spec.clone(),
@@ -122,7 +122,7 @@ impl NodeInfo {
 
     /// Removes a task. It must be as it was added.
     pub(super) fn remove(&mut self, task: &Task) {
-        if has_failed(task) {
+        if task.has_failed() {
             self.forget_failure(task.service, task.id);
         }
         if let Some(addr) = task.ingress_addr.filter(|_| NodeInfo::holds(task)) {
@@ -273,8 +273,4 @@ impl NodeInfo {
         let twice = self.handovers.both_wanted().filter(|of| *of == service).count();
         self.services.get(&service).copied().unwrap_or_default().saturating_sub(twice)
     }
-}
-
-fn has_failed(task: &Task) -> bool {
-    matches!(task.status.state, TaskState::Failed | TaskState::Rejected)
 }

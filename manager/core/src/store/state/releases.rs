@@ -57,7 +57,10 @@ impl State {
     }
 
     /// Returns the release and the step that have begun the update of a service.
-    fn updating_release(&self, service: &Service) -> Option<(&StackRelease, &ReleaseStep)> {
+    pub(crate) fn updating_release(
+        &self,
+        service: &Service,
+    ) -> Option<(&StackRelease, &ReleaseStep)> {
         service.update.as_ref().filter(|update| !update.state.is_rollback())?;
         let release = *self.open_releases(stack_of(&service.spec.labels)?).first()?;
         Some((release, release.step(&service.spec.name).filter(|step| step.has_acted())?))

@@ -170,6 +170,7 @@ impl State {
             | Feature::DataPaths
             | Feature::StartInterval
             | Feature::ProblemEffects
+            | Feature::Probes
             | Feature::NodeHealth
             | Feature::SpecVersions
             | Feature::Problems

@@ -167,6 +167,7 @@ impl Rig {
                 let (io, client) = listener.accept().await.unwrap();
                 io.set_nodelay(true).unwrap();
                 let connection = Connection {
+                    probed: None,
                     client,
                     local: addr,
                     server_name: server_name.map(String::from),

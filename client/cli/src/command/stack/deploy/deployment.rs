@@ -39,6 +39,8 @@ pub(super) struct Deployment<'a> {
     pub(super) cluster: Cluster,
     pub(super) stack: &'a Stack,
     pub(super) args: &'a DeployArgs,
+    /// The managers can roll it out.
+    pub(super) is_release: bool,
     /// Changes that have been printed.
     pub(super) announced: BTreeSet<String>,
     /// Services whose turn has come, by their names in the file. A retry does not run them again.

@@ -55,7 +55,9 @@ impl Deployment<'_> {
             if let Request::UpdateService(update) = &mut request {
                 update.force = self.args.force;
             }
-            wire::DeploymentRequest { request: Some(request) }
+            let in_release = self.is_release
+                && matches!(request, Request::CreateService(_) | Request::UpdateService(_));
+            wire::DeploymentRequest { request: Some(request), in_release }
         };
         let requests: Vec<_> = planned.iter().map(request).collect();
         match self.requests.check_deployment(&requests).await {

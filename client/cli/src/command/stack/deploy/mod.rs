@@ -82,9 +82,12 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         logins::attach(&client, &mut stack).await?;
     }
     crate::gpus::place(&client, &mut stack.services).await?;
+    let cluster = Cluster::fetch(&client, &stack).await?;
+    files::print_hints(&cluster.keep_scaling(&mut stack));
     let mut deployment = Deployment {
+        is_release: beginning.is_some(),
         requests: Requests { context, client: &client },
-        cluster: Cluster::fetch(&client, &stack).await?,
+        cluster,
         stack: &stack,
         args: &args,
         announced: BTreeSet::new(),
@@ -136,7 +139,11 @@ async fn finish_release(
     for (deployed, _) in crate::fetch::services(client, "").await.unwrap_or_default() {
         let name = deployed.spec.name.as_str();
         let Some(service) = stack.services.iter().find(|it| it.spec.name == name) else { continue };
-        files::print_hints(build::unbuilt_hint(service, &deployed).as_slice());
+        files::print_hints(
+            build::unbuilt_hint(service, &deployed)
+                .filter(|_| !args.no_build || deployed.spec.task.stored_image().is_none())
+                .as_slice(),
+        );
         files::print_hints(services::stopped_hint(&deployed).filter(|_| !is_cancelled).as_slice());
     }
     let succeeded = listed

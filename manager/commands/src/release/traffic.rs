@@ -1,0 +1,262 @@
+//! Judges the routes of a stack, by comparing their answers with those before the release.
+//!
+//! The routers keep the samples and the release keeps the baseline, so any leader comes to the same result.
+
+use crate::release::error_rate::{self, Errors};
+use crate::release::members::changes_spec;
+use crate::release::probes::{self, BASELINE_PROBES};
+use crate::release::samples::{Sample, Traffic};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use weft_core::store::State;
+use weft_proto::object::{Baseline, HttpEndpoint, ReleaseState, ReleaseStep, StackRelease};
+use weft_proto::stats::{CLIENT_GONE, PROBE_TIMEOUT};
+use weft_proto::time::Timestamp;
+use weft_proto::{ServiceId, defaults};
+
+/// How long a release waits for the probes of the old version.
+const BASELINE_DEADLINE: Duration = Duration::from_secs(5);
+/// How long it waits for the next probe: that and the one before it may both time out.
+const PROBE_DEADLINE: Duration = Duration::from_secs(2 * PROBE_TIMEOUT.as_secs() + 5);
+/// How long after the last change it waits for errors to become certain, or to pass.
+const DOUBT_DEADLINE: Duration = Duration::from_secs(60);
+/// Maximum number of endpoints in the baselines of a release.
+const MAX_ENDPOINTS: usize = 512;
+
+/// What the routes say about a step, in the order of precedence.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Finding {
+    /// Too little, so far.
+    Unproven,
+    /// Requests fail, which may pass.
+    Doubtful,
+    Failed(String),
+}
+
+/// Gives the routed steps their baselines. Returns false while it waits for probes.
+pub(super) fn measure(state: &State, release: &mut StackRelease, traffic: &Traffic) -> bool {
+    let is_urgent =
+        release.goes_back() || traffic.at.since(release.meta.updated_at) > BASELINE_DEADLINE;
+    let mut measured = BTreeMap::new();
+    for step in probes::routed(state, release).filter(|it| it.baseline.is_none()) {
+        let baseline = baseline(state, release, step, traffic);
+        let is_complete = probed(state, step).all(|endpoint| {
+            baseline.get(&endpoint).is_some_and(|it| it.requests >= BASELINE_PROBES)
+                || traffic
+                    .since(step, release.meta.created_at)
+                    .any(|it| it.endpoint == endpoint && it.task.is_none())
+        });
+        let is_asked = traffic.at > release.meta.created_at;
+        if !(is_asked && (is_complete || is_urgent)) && began(release).is_none() {
+            return false;
+        }
+        measured.insert(step.id, baseline);
+    }
+    for step in &mut release.services {
+        step.baseline = step.baseline.take().or(measured.remove(&step.id));
+    }
+    true
+}
+
+fn probed(state: &State, step: &ReleaseStep) -> impl Iterator<Item = HttpEndpoint> {
+    probes::of_step(state, step)
+        .into_iter()
+        .flatten()
+        .map(|(_, it)| HttpEndpoint { is_probe: true, name: it.endpoint })
+}
+
+fn began(release: &StackRelease) -> Option<Timestamp> {
+    release.services.iter().filter(|it| it.has_acted()).map(|it| it.since).min()
+}
+
+/// What has been running since a release failed is no standard, so that release passes its own on.
+fn baseline(
+    state: &State,
+    release: &StackRelease,
+    step: &ReleaseStep,
+    traffic: &Traffic,
+) -> Baseline {
+    let history = state.releases_of(release.stack.as_str());
+    let earlier = history.iter().rev().filter(|it| it.started && it.number < release.number);
+    let from = earlier.clone().next().map(|it| {
+        it.meta.updated_at.before(if it.state == ReleaseState::Succeeded {
+            step.monitor
+        } else {
+            Duration::ZERO
+        })
+    });
+    let until = began(release).unwrap_or(traffic.at);
+    let mut baseline =
+        error_rate::baseline(traffic.since(step, from.unwrap_or_default()).filter(|it| {
+            it.at < until && (!it.endpoint.is_probe || it.at >= release.meta.created_at)
+        }));
+    let inherited = earlier.take_while(|it| it.state != ReleaseState::Succeeded).find_map(|it| {
+        Some((it.state, it.services.iter().find(|old| old.id == step.id)?.baseline.clone()?))
+    });
+    match inherited {
+        Some((ReleaseState::RolledBack, inherited)) => {
+            baseline.extend(inherited.into_iter().filter(|(it, _)| !it.is_probe))
+        }
+        Some((_, inherited)) => {
+            baseline.retain(|_, it| it.errors == 0);
+            baseline.extend(inherited);
+        }
+        None => {}
+    }
+    if release.goes_back() {
+        // An earlier version may lack a page.
+        baseline.values_mut().for_each(|it| it.rejected = it.requests);
+    }
+    let mut endpoints = Vec::from_iter(baseline);
+    endpoints.sort_by_key(|(endpoint, answers)| (endpoint.is_probe, answers.requests));
+    endpoints
+        .into_iter()
+        .rev()
+        .take(MAX_ENDPOINTS / release.services.len().clamp(8, MAX_ENDPOINTS))
+        .collect()
+}
+
+/// Returns when the first and the last new task of a step began to run; `None` while its service is
+/// down for it.
+fn starts(state: &State, step: &ReleaseStep) -> Option<(Timestamp, Timestamp)> {
+    let mut slots = BTreeMap::new();
+    for task in state.tasks_of_service(step.id).filter(|it| it.meta.created_at >= step.since) {
+        if task.status.state.is_terminal() {
+            // A worker that exits after each batch must not postpone the verdict for ever.
+            slots.insert(task.slot, step.since);
+        } else if task.is_running() {
+            slots.entry(task.slot).or_insert(task.status.at);
+        }
+    }
+    let is_up = !step.is_open()
+        || !step.runs_once() && state.tasks_of_service(step.id).any(|it| it.is_running());
+    is_up.then(|| {
+        (*slots.values().min().unwrap_or(&step.since), *slots.values().max().unwrap_or(&step.since))
+    })
+}
+
+/// Returns the findings about the steps that have changed something.
+pub(super) fn judge(
+    state: &State,
+    release: &StackRelease,
+    traffic: &Traffic,
+) -> BTreeMap<ServiceId, Finding> {
+    let acted = || release.services.iter().filter(|it| it.has_acted());
+    let mut findings = BTreeMap::new();
+    for step in probes::routed(state, release).filter(|it| it.has_acted() || !changes_spec(it)) {
+        let Some(finding) = of_route(state, release, step, traffic) else { continue };
+        // A service that has not changed fails because of one behind it.
+        let closeness =
+            |it: &ReleaseStep| (it.id == step.id, !it.spec.mode.is_job(), step.depends_on(it));
+        let closest = acted().map(closeness).max();
+        for suspect in acted().filter(|it| Some(closeness(it)) == closest) {
+            let worst = findings.entry(suspect.id).or_insert(Finding::Unproven);
+            *worst = finding.clone().max(worst.clone());
+        }
+    }
+    findings
+}
+
+fn of_route(
+    state: &State,
+    release: &StackRelease,
+    step: &ReleaseStep,
+    traffic: &Traffic,
+) -> Option<Finding> {
+    let (steps, began) = (&release.services, began(release)?);
+    let baseline = step.baseline.clone().unwrap_or_else(|| baseline(state, release, step, traffic));
+    let is_current = |it: &&Sample| {
+        !step.has_acted()
+            || it
+                .task
+                .is_none_or(|id| state.task(id).is_some_and(|task| task.spec == step.spec.task))
+    };
+    let errors = |from| {
+        error_rate::find(&baseline, &Vec::from_iter(traffic.since(step, from).filter(is_current)))
+    };
+    let times: Option<Vec<_>> =
+        steps.iter().filter(|it| it.has_acted()).map(|it| starts(state, it)).collect();
+    // Errors while the release has a service down are its own doing.
+    let (all_up, settled) = times.map_or((traffic.at, traffic.at), |all| {
+        all.into_iter().fold((began, began), |max, it| (max.0.max(it.0), max.1.max(it.1)))
+    });
+    let has_new_task = steps.iter().any(|it| {
+        it.has_acted()
+            && !it.runs_once()
+            && starts(state, it).is_some_and(|(first, _)| first > it.since)
+    });
+    // So may those be that an old task causes after a migration, which the rest of the update cures.
+    let from = if steps.iter().all(|it| !it.is_open()) {
+        all_up
+    } else if release.goes_back() {
+        return None;
+    } else if step.has_acted() {
+        starts(state, step)?.0
+    } else if !steps.iter().any(|it| it.requests_fail)
+        && (errors(began).iter().any(|it| it.began < all_up) || !has_new_task)
+    {
+        return None;
+    } else {
+        all_up
+    };
+    let lasting = state.cluster()?.settings.release_monitor().min(defaults::RELEASE_MONITOR);
+    let has_lasted = |it: &Errors<'_>| {
+        it.are_certain
+            && it.last.at.since(it.began) >= lasting
+            && it.last.at >= settled.after(lasting / 2)
+    };
+    if let Some(errors) = errors(from.max(all_up)).into_iter().find(has_lasted) {
+        return Some(Finding::Failed(describe(step, &errors)));
+    }
+    let is_fresh = |it: &Errors<'_>| {
+        traffic.at.since(it.last.at)
+            < if it.last.status == CLIENT_GONE { PROBE_DEADLINE } else { defaults::MONITOR }
+    };
+    let waited = traffic.at.since(settled);
+    if waited < DOUBT_DEADLINE && errors(from).iter().any(is_fresh) {
+        return Some(Finding::Doubtful);
+    }
+    let is_answered = |endpoint| {
+        !baseline.contains_key(&endpoint)
+            || traffic.since(step, settled).any(|it| it.endpoint == endpoint)
+    };
+    (waited < PROBE_DEADLINE && !probed(state, step).all(is_answered)).then_some(Finding::Unproven)
+}
+
+fn describe(step: &ReleaseStep, errors: &Errors<'_>) -> String {
+    let Errors { last, counts, .. } = errors;
+    let cure = match (last.status, last.endpoint.is_probe) {
+        (502 | 503, _) => {
+            "; check the port, and if it only needs time to start, add a health check"
+        }
+        (..CLIENT_GONE, true) => {
+            "; if that is intended, set the label weft.probe to another path, or to off"
+        }
+        _ => "",
+    };
+    format!("at {}, {}: {counts}{cure}", step.spec.name, last.describe())
+}
+
+/// Says why it is unknown whether the routes of a step work, at the end of a release.
+pub(super) fn unverified(
+    release: &StackRelease,
+    step: &ReleaseStep,
+    traffic: &Traffic,
+) -> Option<String> {
+    step.before.as_ref()?;
+    let latest: Vec<_> = traffic
+        .since(step, began(release)?)
+        .filter(|it| it.task.is_some() || it.is_error())
+        .rev()
+        .take(3)
+        .collect();
+    let why = match latest.first() {
+        _ if latest.iter().any(|it| it.status < 400) => return None,
+        Some(last) => last.describe(),
+        None => "no request has reached it".to_owned(),
+    };
+    Some(format!(
+        "it is unknown whether {} works: {why}; the label weft.probe can name a page to check",
+        step.spec.name
+    ))
+}

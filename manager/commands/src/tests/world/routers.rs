@@ -1,0 +1,123 @@
+//! Plays the routers. The words of a task's command say how it answers.
+
+use super::tasks::says;
+use crate::release::probes::Queries;
+use crate::release::samples::Traffic;
+use std::sync::Arc;
+use std::time::Duration;
+use weft_core::store::State;
+use weft_proto::object::Task;
+use weft_proto::time::Timestamp;
+use weft_proto::wire;
+
+#[derive(Default)]
+pub(crate) struct Routers {
+    pub(super) traffic: Arc<Traffic>,
+    /// What visitors ask each task for, whenever the routers report.
+    pub(crate) visited: Vec<&'static str>,
+    /// They only count, as those of 0.4.0 do.
+    pub(crate) are_old: bool,
+    samples: Vec<(Timestamp, wire::RequestSample)>,
+}
+
+fn running<'a>(state: &'a State, service: &str) -> Vec<&'a Task> {
+    state
+        .tasks()
+        .map(AsRef::as_ref)
+        .filter(|it| it.is_running() && it.service_name.as_str() == service)
+        .collect()
+}
+
+fn status(state: &State, task: &Task, endpoint: &str, turn: usize, now: Timestamp) -> u32 {
+    // Scrambled, so that it is in step with no order of requests.
+    let chance = (turn * turn * 31 + turn * 17) % 101;
+    if says(task, "proxy") {
+        let behind = running(state, "app");
+        return behind
+            .get(turn % behind.len().max(1))
+            .map_or(502, |it| status(state, it, endpoint, turn, now));
+    }
+    let age = now.since(task.status.at).as_secs();
+    let rules = [
+        ("5xx", true, 500),
+        ("404", true, 404),
+        ("hangs", true, 499),
+        ("login", true, 401),
+        ("half", chance < 50, 500),
+        ("flaky", chance < 10, 500),
+        ("warms", age < 8, 503),
+        ("no-cart", endpoint == "GET /cart", 500),
+    ];
+    rules
+        .iter()
+        .find(|(word, applies, _)| *applies && says(task, word))
+        .map_or(if endpoint == "GET /bug" { 500 } else { 200 }, |it| it.2)
+}
+
+impl Routers {
+    pub(super) fn ask(
+        &mut self,
+        state: &State,
+        queries: &Queries,
+        now: Timestamp,
+        hides_errors: bool,
+    ) {
+        let mut task_traffic = Vec::new();
+        let has_time_passed = self.samples.last().is_none_or(|(at, _)| *at < now);
+        for service in queries.values().take(1).flat_map(|it| &it.services) {
+            for task in running(state, service) {
+                let task_id = task.id.to_string();
+                let latest = Some(wire::HttpTraffic {
+                    requests: 50,
+                    errors: 50 * u64::from(says(task, "5xx")),
+                    ..Default::default()
+                });
+                task_traffic.push(wire::TaskTraffic { task_id: task_id.clone(), latest });
+                let probes = queries
+                    .values()
+                    .flat_map(|it| &it.probes)
+                    .filter(|it| it.task_id == task_id)
+                    .map(|it| (it.endpoint.as_str(), true, it.count));
+                for (endpoint, is_probe, count) in probes
+                    .chain(self.visited.iter().map(|it| (*it, false, 4)))
+                    .filter(|_| has_time_passed)
+                {
+                    for _ in 0..count {
+                        let status = if hides_errors {
+                            200
+                        } else {
+                            status(state, task, endpoint, self.samples.len(), now)
+                        };
+                        self.samples.push((
+                            now,
+                            wire::RequestSample {
+                                service: service.clone(),
+                                endpoint: endpoint.to_owned(),
+                                is_probe,
+                                task_id: task_id.clone(),
+                                status,
+                                age_ms: 0,
+                            },
+                        ));
+                    }
+                }
+            }
+        }
+        let recent = self.samples.iter().filter(|(at, _)| now.since(*at) < Duration::from_secs(40));
+        let samples = recent
+            .map(|(at, it)| wire::RequestSample {
+                age_ms: now.since(*at).as_millis().try_into().unwrap(),
+                ..it.clone()
+            })
+            .collect();
+        let report = if self.are_old {
+            wire::NodeStats { task_traffic, ..Default::default() }
+        } else {
+            wire::NodeStats {
+                samples: Some(wire::RequestSamples { samples }),
+                ..Default::default()
+            }
+        };
+        self.traffic = Arc::new(Traffic::read(state, vec![(now, report)], now));
+    }
+}
