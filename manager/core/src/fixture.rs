@@ -10,11 +10,12 @@ use std::sync::Arc;
 use weft_proto::command::{Change, Command, CommandResult};
 use weft_proto::label::KnownLabel;
 use weft_proto::object::{
-    Cluster, IngressNodes, KeyDigest, ManagerStatus, Meta, Node, Object, User, UserRole,
+    Cluster, IngressNodes, KeyDigest, ManagerStatus, Meta, Node, Object, UpdateState, UpdateStatus,
+    User, UserRole, Volume,
 };
-use weft_proto::spec::{Mount, MountSource, VolumeSource};
+use weft_proto::spec::{Mount, MountSource, Port, Protocol, VolumeSource, VolumeSpec};
 use weft_proto::time::Timestamp;
-use weft_proto::{CommandId, Role, UserId};
+use weft_proto::{CommandId, Generation, Role, UserId, VolumeId};
 
 /// A state at revision 1 that holds these objects.
 pub fn state(objects: Vec<Object>) -> State {
@@ -48,6 +49,37 @@ pub fn after(state: &State, at: Timestamp, changes: Vec<Change>) -> State {
 pub fn volume_mount(name: &str, target: &str) -> Mount {
     let source = VolumeSource { name: Some(name.to_owned()), ..VolumeSource::default() };
     Mount { target: target.to_owned(), read_only: false, source: MountSource::Volume(source) }
+}
+
+/// A volume without copies.
+pub fn volume_of(id: VolumeId, spec: VolumeSpec) -> Volume {
+    Volume {
+        meta: Meta::default(),
+        id,
+        spec,
+        slot: None,
+        dump_author: None,
+        defaults: Generation::FIRST,
+        copies: [].into(),
+    }
+}
+
+/// A TCP port that is published on all addresses.
+pub fn tcp_port(published: u16, target: u16) -> Port {
+    Port { protocol: Protocol::Tcp, target, published: Some(published), address: None }
+}
+
+/// The status of an update, without an end or a message.
+pub fn update_status(state: UpdateState, started: Timestamp) -> UpdateStatus {
+    UpdateStatus {
+        state,
+        started,
+        ended: None,
+        message: String::new(),
+        restart_from: None,
+        automatic: false,
+        forced: false,
+    }
 }
 
 /// A cluster in which only labeled nodes serve published ports.

@@ -71,7 +71,7 @@ pub struct RaftStatus {
 
 impl RaftStatus {
     /// Returns the status of a member that has not started.
-    pub(crate) fn initial(me: Member, lease: Duration) -> Self {
+    pub fn initial(me: Member, lease: Duration) -> Self {
         RaftStatus {
             me,
             leader: None,

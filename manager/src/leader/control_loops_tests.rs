@@ -49,23 +49,15 @@ fn me() -> Member {
 /// A leader of three, whom a majority confirms now.
 fn leader() -> RaftStatus {
     RaftStatus {
-        me: me(),
         leader: Some(me()),
         is_leader: true,
         term: 7,
         last_applied: 1,
         committed: 1,
         last_log: 1,
-        snapshot: None,
-        purged: None,
         voters: [1, 2, 3].map(RaftId).into(),
-        learners: BTreeSet::new(),
-        members: BTreeMap::new(),
-        joint: false,
         quorum_acked: Some(Instant::now()),
-        followers: BTreeMap::new(),
-        lease: Duration::from_millis(600),
-        fatal: None,
+        ..RaftStatus::initial(me(), Duration::from_millis(600))
     }
 }
 

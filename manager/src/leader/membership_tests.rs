@@ -22,23 +22,17 @@ fn raft(voters: &[u16], answering: &[u16], now: Instant) -> RaftStatus {
     };
     let others = voters.iter().filter(|n| **n != 1);
     RaftStatus {
-        me: of(&1),
         leader: Some(of(&1)),
         is_leader: true,
         term: 1,
         last_applied: 9,
         committed: 9,
         last_log: 9,
-        snapshot: None,
-        purged: None,
         voters: members.keys().copied().collect(),
-        learners: BTreeSet::new(),
         members,
-        joint: false,
         quorum_acked: Some(now),
         followers: others.map(|n| (RaftId((*n).into()), heard(n))).collect(),
-        lease: Duration::from_millis(600),
-        fatal: None,
+        ..RaftStatus::initial(of(&1), Duration::from_millis(600))
     }
 }
 

@@ -131,12 +131,7 @@ mod tests {
     #[tokio::test]
     async fn rejected_service_blocks_only_its_own_tasks() {
         let [mut web, mut db, mail] = [1, 2, 3].map(|n| service(n, 1));
-        let port = |target| Port {
-            protocol: Protocol::Tcp,
-            target,
-            published: Some(30_000),
-            address: None,
-        };
+        let port = |target| tcp_port(30_000, target);
         let memory = memory(&[&web, &db, &mail]);
         for one in [&mut web, &mut db] {
             one.meta.version = memory.state.lock().service(one.id).unwrap().meta.version;

@@ -120,23 +120,17 @@ mod tests {
     fn status(term: u64, leader: Option<Member>, now: Instant) -> RaftStatus {
         let follower = Follower { matched: Some(7), last_ack: Some(now) };
         RaftStatus {
-            me: member(1),
             leader,
             is_leader: true,
             term,
             last_applied: 8,
             committed: 9,
             last_log: 10,
-            snapshot: None,
-            purged: None,
             voters: [1, 2].map(RaftId).into(),
-            learners: BTreeSet::new(),
             members: [1, 2].map(|n| (RaftId(n.into()), member(n))).into(),
-            joint: false,
             quorum_acked: Some(now),
             followers: BTreeMap::from([(RaftId(2), follower)]),
-            lease: Duration::from_secs(1),
-            fatal: None,
+            ..RaftStatus::initial(member(1), Duration::from_secs(1))
         }
     }
 

@@ -166,7 +166,7 @@ fn mode(mode: &Mode) -> &'static str {
 mod tests {
     use super::*;
     use weft_core::fixture;
-    use weft_core::fixture::TaskFixture;
+    use weft_core::fixture::{TaskFixture, update_status};
     use weft_proto::object::{Object, UpdateStatus};
     use weft_proto::task_state::TaskState;
     use weft_proto::time::Timestamp;
@@ -175,15 +175,7 @@ mod tests {
     fn service_metrics_have_running_and_desired_tasks() {
         let (node, mut web) = (fixture::node(1), fixture::service(1, 3));
         web.spec.labels = [("weft.stack".to_owned(), "shop".to_owned())].into();
-        web.update = Some(UpdateStatus {
-            state: UpdateState::Paused,
-            started: Timestamp::from_millis(7_000),
-            ended: None,
-            message: String::new(),
-            restart_from: None,
-            automatic: false,
-            forced: false,
-        });
+        web.update = Some(update_status(UpdateState::Paused, Timestamp::from_millis(7_000)));
         let runs = fixture::task(1, &web).on(&node).state(TaskState::Running);
         let mut drained = fixture::node(2);
         drained.spec.availability = Availability::Drain;

@@ -62,12 +62,7 @@ fn a_command_that_comes_twice_is_applied_once() {
 fn a_published_port_belongs_to_one_service_and_the_refusal_names_it() {
     let with_port = |n| {
         let mut service = service(n, 1);
-        service.ports = vec![Port {
-            protocol: Protocol::Tcp,
-            target: 80,
-            published: Some(8080),
-            address: None,
-        }];
+        service.ports = vec![tcp_port(8080, 80)];
         service
     };
     let start = state(vec![with_port(1).into()]);
@@ -231,14 +226,7 @@ fn tombstone_survives_snapshots_and_quarantines_its_addresses() {
 fn no_task_is_placed_with_a_concurrently_removed_volume() {
     let mut service = service(1, 1);
     let mut spec = task_spec();
-    spec.mounts = vec![Mount {
-        target: "/data".to_owned(),
-        read_only: false,
-        source: MountSource::Volume(VolumeSource {
-            name: Some("db".to_owned()),
-            ..VolumeSource::default()
-        }),
-    }];
+    spec.mounts = vec![volume_mount("db", "/data")];
     service.spec.task = spec.into();
     let mut busy = node(1);
     busy.volume_removals = [(weft_proto::VolumeId::FIRST, "db".into())].into();

@@ -26,7 +26,7 @@ pub(crate) fn ignored_options(state: &State, service: &Service) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::service::data_check;
-    use weft_core::fixture::{node, node_id, service, state, task};
+    use weft_core::fixture::{node, node_id, service, state, task, volume_of};
     use weft_proto::VolumeId;
     use weft_proto::object::{Meta, Volume};
     use weft_proto::spec::{Image, Labels, Mount, MountSource, TaskSpec, VolumeSource, VolumeSpec};
@@ -51,19 +51,7 @@ mod tests {
             options: device("/a"),
             labels: Labels::new(),
         };
-        let (meta, id) = (Meta::default(), VolumeId::FIRST);
-        let state = state(vec![
-            Volume {
-                meta,
-                id,
-                spec,
-                slot: None,
-                dump_author: None,
-                defaults: weft_proto::Generation::FIRST,
-                copies: [].into(),
-            }
-            .into(),
-        ]);
+        let state = state(vec![volume_of(VolumeId::FIRST, spec).into()]);
         let warnings = |options| ignored_options(&state, &mounting(service(1, 1), options)).len();
         assert_eq!([device("/a"), Labels::new(), device("/b")].map(warnings), [0, 0, 1]);
     }

@@ -7,7 +7,7 @@ use tonic::{Code, Status};
 use weft_commands::volume;
 use weft_commands::volume::data_choice;
 use weft_core::caller::Scope;
-use weft_core::fixture::{TaskFixture, name, node, node_id, service, state, task};
+use weft_core::fixture::{TaskFixture, name, node, node_id, service, state, task, volume_of};
 use weft_proto::object::*;
 use weft_proto::spec::*;
 use weft_proto::task_state::TaskState;
@@ -238,15 +238,9 @@ fn users_of_a_stack_see_and_choose_only_their_own_data() {
 }
 
 fn recorded(on: &[u128]) -> Volume {
-    Volume {
-        meta: Meta::default(),
-        id: VolumeId::from_entropy(5),
-        spec: VolumeSpec { name: "db".to_owned(), ..VolumeSpec::default() },
-        slot: None,
-        dump_author: None,
-        defaults: weft_proto::Generation::FIRST,
-        copies: on.iter().map(|n| (node_id(*n), VolumeCopy::default())).collect(),
-    }
+    let spec = VolumeSpec { name: "db".to_owned(), ..VolumeSpec::default() };
+    let copies = on.iter().map(|n| (node_id(*n), VolumeCopy::default())).collect();
+    Volume { copies, ..volume_of(VolumeId::from_entropy(5), spec) }
 }
 
 #[test]

@@ -24,13 +24,8 @@ impl ImageRegistries for Registries {
     }
 }
 
-fn digest_of(service: &wire::Service) -> &str {
-    let task = service.spec.as_ref().unwrap().task.as_ref().unwrap();
-    &task.image.as_ref().unwrap().digest
-}
-
-#[tokio::test]
-async fn digest_changes_only_with_a_new_image_or_replaced_tasks() {
+/// A manager whose registry does not respond yet, and a spec with an image.
+fn with_nginx() -> (super::Harness, Arc<Registries>, wire::ServiceSpec) {
     let mut harness = harness(vec![]);
     let registries = Arc::new(Registries::default());
     harness.control.images = Some(registries.clone());
@@ -39,6 +34,17 @@ async fn digest_changes_only_with_a_new_image_or_replaced_tasks() {
     task.command.clear();
     task.set_runtime(wire::Runtime::Container);
     task.image = Some(wire::Image { reference: "nginx:1.27".to_owned(), ..wire::Image::default() });
+    (harness, registries, requested)
+}
+
+fn digest_of(service: &wire::Service) -> &str {
+    let task = service.spec.as_ref().unwrap().task.as_ref().unwrap();
+    &task.image.as_ref().unwrap().digest
+}
+
+#[tokio::test]
+async fn digest_changes_only_with_a_new_image_or_replaced_tasks() {
+    let (harness, registries, mut requested) = with_nginx();
     let created = harness.create(requested.clone()).await.unwrap();
     assert_eq!(digest_of(&created), "");
 
@@ -63,14 +69,7 @@ async fn digest_changes_only_with_a_new_image_or_replaced_tasks() {
 
 #[tokio::test]
 async fn same_image_is_resolved_again_on_request() {
-    let mut harness = harness(vec![]);
-    let registries = Arc::new(Registries::default());
-    harness.control.images = Some(registries.clone());
-    let mut requested = spec(1, &[], &[]);
-    let task = requested.task.as_mut().unwrap();
-    task.command.clear();
-    task.set_runtime(wire::Runtime::Container);
-    task.image = Some(wire::Image { reference: "nginx:1.27".to_owned(), ..wire::Image::default() });
+    let (harness, registries, requested) = with_nginx();
     harness.create(requested.clone()).await.unwrap();
     let digest = format!("sha256:{}", "0123456789abcdef".repeat(4));
     *registries.0.lock() = Some(digest.parse().unwrap());

@@ -1,6 +1,6 @@
 use crate::api::tests::{Harness, harness, refused, rpc, spec};
 use tonic::{Code, Status};
-use weft_core::fixture::{TaskFixture, network, node, service, task};
+use weft_core::fixture::{TaskFixture, network, node, service, task, update_status};
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::{NodeState, Service, UpdateState, UpdateStatus};
 use weft_proto::spec::{Mode, RestartCondition};
@@ -23,15 +23,7 @@ impl Harness {
     fn roll(&self, state: UpdateState) {
         let view = self.fake.view();
         let mut service = Service::clone(view.services().next().unwrap());
-        service.update = Some(UpdateStatus {
-            state,
-            started: Timestamp::from_millis(1),
-            ended: None,
-            message: String::new(),
-            restart_from: None,
-            automatic: false,
-            forced: false,
-        });
+        service.update = Some(update_status(state, Timestamp::from_millis(1)));
         let object = service.into();
         let expect = Precondition::Any;
         self.fake.write(vec![Change::Put { object, expect }]);

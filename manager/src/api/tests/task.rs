@@ -1,7 +1,7 @@
 use crate::api::tests::{Harness, harness, refused, rpc};
 use std::time::Duration;
 use tonic::{Code, Status};
-use weft_core::fixture::{TaskFixture, node, service, task, task_id};
+use weft_core::fixture::{TaskFixture, node, service, task, task_id, update_status};
 use weft_proto::command::Change;
 use weft_proto::object::{Object, UpdateState, UpdateStatus};
 use weft_proto::task_state::TaskState;
@@ -76,15 +76,7 @@ async fn waiting_tasks_report_their_deadline() {
     let old = task(3, &svc).slot(3).on(&node(1)).state(TaskState::Running);
     svc.spec.task.env = vec!["NEW=1".to_owned()];
     svc.spec.update.delay = Duration::from_secs(60);
-    svc.update = Some(UpdateStatus {
-        state: UpdateState::Updating,
-        started: Timestamp::from_millis(1),
-        ended: None,
-        message: String::new(),
-        restart_from: None,
-        automatic: false,
-        forced: false,
-    });
+    svc.update = Some(update_status(UpdateState::Updating, Timestamp::from_millis(1)));
     let mut failed = task(1, &svc).slot(1).on(&node(1)).at(10).state(TaskState::Failed);
     failed.status.at = Timestamp::from_millis(20_000);
     let moves = task(2, &svc).slot(2).on(&drained).at(10).state(TaskState::Running);

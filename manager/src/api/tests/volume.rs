@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use tonic::{Code, Status};
 use weft_commands::volume;
 use weft_core::caller::Scope;
-use weft_core::fixture::{TaskFixture, node, node_id, service, service_id, task};
+use weft_core::fixture::{
+    TaskFixture, node, node_id, service, service_id, task, volume_mount, volume_of,
+};
 use weft_proto::command::Change;
 use weft_proto::object::*;
 use weft_proto::spec::*;
@@ -14,29 +16,16 @@ use weft_proto::{VolumeId, wire};
 
 fn db() -> Service {
     let mut db = service(1, 1);
-    db.spec.task.mounts = vec![Mount {
-        target: "/data".to_owned(),
-        read_only: false,
-        source: MountSource::Volume(VolumeSource {
-            name: Some("db".to_owned()),
-            ..VolumeSource::default()
-        }),
-    }];
+    db.spec.task.mounts = vec![volume_mount("db", "/data")];
     db
 }
 
 /// On node 2, for slot 1 of service 1.
 fn volume(name: &str) -> Volume {
     let slots = [(service_id(1), 1)].into();
-    Volume {
-        meta: Meta::default(),
-        id: VolumeId::from_entropy(5),
-        spec: VolumeSpec { name: name.to_owned(), ..VolumeSpec::default() },
-        slot: None,
-        dump_author: None,
-        defaults: weft_proto::Generation::FIRST,
-        copies: BTreeMap::from([(node_id(2), VolumeCopy { slots })]),
-    }
+    let spec = VolumeSpec { name: name.to_owned(), ..VolumeSpec::default() };
+    let copies = BTreeMap::from([(node_id(2), VolumeCopy { slots })]);
+    Volume { copies, ..volume_of(VolumeId::from_entropy(5), spec) }
 }
 
 impl Harness {

@@ -5,7 +5,7 @@ use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::request_context;
 use crate::request_context::{Origin, RequestContext};
 use tonic::{Code, Status};
-use weft_core::fixture::{node, stack_user};
+use weft_core::fixture::{node, stack_user, volume_of};
 use weft_proto::command::Change;
 use weft_proto::object::{
     BackupRecord, BackupRepository, Content, JobPhase, ManagerStatus, Meta, Object, Volume,
@@ -30,18 +30,7 @@ pub(super) fn cluster() -> Harness {
         let labels = [(STACK_LABEL.to_owned(), stack.to_owned())].into();
         let spec = VolumeSpec { name, labels, ..VolumeSpec::default() };
         let id = VolumeId::from_entropy(n);
-        objects.push(
-            Volume {
-                meta: Meta::default(),
-                id,
-                spec,
-                slot: None,
-                dump_author: None,
-                defaults: weft_proto::Generation::FIRST,
-                copies: [].into(),
-            }
-            .into(),
-        );
+        objects.push(volume_of(id, spec).into());
     }
     objects.push(first.into());
     harness(objects)

@@ -35,45 +35,29 @@ struct World {
     token: String,
 }
 
-/// A cluster of one manager with its log in `dir`.
-async fn founded(dir: &Path) -> World {
-    let advertise_addr = "192.0.2.1:2377".parse().unwrap();
-    let founded = bootstrap(BootstrapParams {
+fn params() -> BootstrapParams {
+    BootstrapParams {
         unlock_key: None,
         description: fixture::node(1).description,
         data_addr: fixture::node(1).data_addr,
-        advertise_addr,
+        advertise_addr: "192.0.2.1:2377".parse().unwrap(),
         settings: defaults::settings(),
         now: SystemClock.now(),
         cluster: ids()(),
         node: ids()(),
-    })
-    .unwrap();
-    let identity = founded.credentials.identity();
+    }
+}
+
+/// A cluster of one manager with its log in `dir`.
+async fn founded(dir: &Path) -> World {
+    let params = params();
+    let advertise_addr = params.advertise_addr;
+    let founded = bootstrap(params).unwrap();
     let root = founded.credentials.root().clone();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let addr = listener.local_addr().unwrap();
-    let manager = Manager::start(ManagerConfig {
-        node: identity.node,
-        cluster: identity.cluster,
-        raft_id: founded.raft_id,
-        addr: advertise_addr,
-        dir: dir.to_owned(),
-        vault: Arc::new(Vault::beside(dir)),
-        credentials: LiveCredentials::new(founded.credentials).unwrap(),
-        listener,
-        clock: Arc::new(SystemClock),
-        entropy: Arc::new(ids()),
-        images: None,
-        local_key: Box::new(|| None),
-        image_dir: dir.join("images"),
-        upstream: None,
-        authorities: Arc::new(crate::acme::http_client::NoAuthorities),
-        metrics: Registry::default(),
-        answering: tokio::sync::watch::Sender::default().subscribe(),
-    })
-    .await
-    .unwrap();
+    let config = settings(dir, &founded.credentials).await;
+    let addr = config.addr;
+    let config = ManagerConfig { raft_id: founded.raft_id, addr: advertise_addr, ..config };
+    let manager = Manager::start(config).await.unwrap();
     manager.bootstrap(founded.changes).await.unwrap();
     World { manager, addr, root, token: founded.worker_token.expose().to_owned() }
 }
@@ -159,17 +143,7 @@ async fn settings(dir: &Path, credentials: &Credentials) -> ManagerConfig {
 async fn missing_key_or_corrupt_log_error_explains_the_recovery() {
     let dir = tempfile::tempdir().unwrap();
     let raft = dir.path().join("raft");
-    let founding = bootstrap(BootstrapParams {
-        unlock_key: None,
-        description: fixture::node(1).description,
-        data_addr: fixture::node(1).data_addr,
-        advertise_addr: "192.0.2.1:2377".parse().unwrap(),
-        settings: defaults::settings(),
-        now: SystemClock.now(),
-        cluster: ids()(),
-        node: ids()(),
-    })
-    .unwrap();
+    let founding = bootstrap(params()).unwrap();
     let credentials = founding.credentials;
     let manager = Manager::start(settings(&raft, &credentials).await).await.unwrap();
     manager.bootstrap(founding.changes).await.unwrap();

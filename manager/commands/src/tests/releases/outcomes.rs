@@ -3,6 +3,7 @@
 use crate::tests::releases::stack::{migrating, plain, request, service};
 use crate::tests::world::World;
 use weft_core::fixture;
+use weft_core::fixture::tcp_port;
 use weft_proto::spec::{Image, Mode, Port, Protocol, RestartCondition, ServiceSpec, TaskSpec};
 use weft_proto::wire;
 use weft_proto::wire::update_release_request::Action;
@@ -142,12 +143,7 @@ fn a_change_by_another_command_fails_the_release_and_stays() {
 #[test]
 fn a_port_moves_between_services_in_either_direction() {
     let port = |spec: &mut ServiceSpec| {
-        spec.ports = vec![Port {
-            protocol: Protocol::Tcp,
-            target: 80,
-            published: Some(8080),
-            address: None,
-        }];
+        spec.ports = vec![tcp_port(8080, 80)];
     };
     let mut world = World::with(vec![plain("a", "v1"), service("b", "v1", port)]);
     assert_eq!(world.deploy(vec![service("a", "v1", port), plain("b", "v1")]), "succeeded");

@@ -6,7 +6,7 @@ use crate::receiver;
 use crate::tests::releases::stack::{plain, request, service};
 use std::time::Duration;
 use weft_core::caller::Scope;
-use weft_core::fixture::stored_image;
+use weft_core::fixture::{stored_image, tcp_port};
 use weft_core::notifications;
 use weft_proto::command::Change;
 use weft_proto::object::{NodeCondition, StoredImage};
@@ -147,12 +147,7 @@ impl User {
     fn scale_down_behind_lagging_node(&mut self) {
         let mut proxy = weft_core::fixture::service(9, 1);
         proxy.id = ServiceId::from_entropy(self.world.outside.number().into());
-        proxy.spec.ports = vec![Port {
-            protocol: Protocol::Tcp,
-            target: 80,
-            published: Some(8080),
-            address: None,
-        }];
+        proxy.spec.ports = vec![tcp_port(8080, 80)];
         let created = crate::service::create(
             &self.world.view(),
             &Scope::Root,

@@ -7,7 +7,7 @@ mod node_access;
 
 use crate::admission::refusal::Refusal;
 use crate::caller::Scope;
-use crate::fixture::{name, stack_user};
+use crate::fixture::{name, stack_user, volume_of};
 use crate::store::State;
 use crate::{admission, fixture};
 use weft_proto::VolumeId;
@@ -41,16 +41,7 @@ fn service(n: u8, stack: &str, change: impl FnOnce(&mut ServiceSpec)) -> Service
 fn volume(n: u128, name: &str, labels: Labels) -> Object {
     let spec = VolumeSpec { name: name.to_owned(), labels, ..VolumeSpec::default() };
     let id = VolumeId::from_entropy(n);
-    Volume {
-        meta: Meta::default(),
-        id,
-        spec,
-        slot: None,
-        dump_author: None,
-        defaults: weft_proto::Generation::FIRST,
-        copies: Default::default(),
-    }
-    .into()
+    volume_of(id, spec).into()
 }
 
 fn mount(spec: &mut ServiceSpec, source: MountSource) {

@@ -45,12 +45,7 @@ impl World {
     }
 
     fn published(mut self) -> Self {
-        self.service.ports = vec![Port {
-            protocol: Protocol::Tcp,
-            target: 80,
-            published: Some(8080),
-            address: None,
-        }];
+        self.service.ports = vec![tcp_port(8080, 80)];
         self
     }
 

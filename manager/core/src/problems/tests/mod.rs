@@ -5,7 +5,7 @@ mod over_time;
 
 use super::*;
 use crate::fixture;
-use crate::fixture::TaskFixture;
+use crate::fixture::{TaskFixture, update_status};
 use crate::store::State;
 use weft_proto::object::{Node, NodeState, Object, PeerPath, Service, UpdateState, UpdateStatus};
 use weft_proto::problem::Mute;
@@ -117,15 +117,8 @@ fn a_paused_update_and_its_failing_tasks_are_one_problem() {
     let (node, mut service) = (fixture::node(1), fixture::service(1, 2));
     let old = fixture::task(8, &service).slot(2).on(&node).state(TaskState::Running);
     service.spec.task = TaskSpec::of(["false"]).into();
-    service.update = Some(UpdateStatus {
-        state: UpdateState::Paused,
-        started: at(-10),
-        ended: Some(at(0)),
-        message: String::new(),
-        restart_from: None,
-        automatic: false,
-        forced: false,
-    });
+    service.update =
+        Some(UpdateStatus { ended: Some(at(0)), ..update_status(UpdateState::Paused, at(-10)) });
     let mut objects = crash_loop(&service, &node);
     assert_eq!(titles(objects.clone(), None), ["Service svc1 is failing"]);
     objects.push(old.into());
@@ -159,13 +152,9 @@ fn a_rollback_is_a_problem_for_a_day_unless_a_user_asked_for_it() {
         let node = fixture::node(1);
         let mut service = fixture::service(1, 1);
         service.update = Some(UpdateStatus {
-            state: UpdateState::RollbackCompleted,
-            started: at(-3600 * hours_ago),
             ended: Some(at(0)),
-            message: String::new(),
-            restart_from: None,
             automatic,
-            forced: false,
+            ..update_status(UpdateState::RollbackCompleted, at(-3600 * hours_ago))
         });
         let task = fixture::task(1, &service).on(&node).state(TaskState::Running);
         titles(vec![node.into(), service.into(), task.into()], None).concat()

@@ -26,12 +26,7 @@ fn service_on(n: u8, networks: &[u8]) -> Service {
         let vip = IpAddr::V4(Ipv4Addr::new(10, 0, *network, 100 + n));
         service.vips.insert(id, vip);
     }
-    service.ports = vec![Port {
-        protocol: Protocol::Tcp,
-        target: 80,
-        published: Some(8080 + u16::from(n)),
-        address: None,
-    }];
+    service.ports = vec![tcp_port(8080 + u16::from(n), 80)];
     service
 }
 

@@ -286,12 +286,7 @@ fn change_of_service(view: &View, n: u8, what: u8) -> Option<Change> {
     let mut service = Service::clone(service);
     service.ports.clear();
     if what & 1 != 0 {
-        service.ports.push(Port {
-            protocol: Protocol::Tcp,
-            target: 80,
-            published: Some(8000 + u16::from(n % 3)),
-            address: None,
-        });
+        service.ports.push(tcp_port(8000 + u16::from(n % 3), 80));
     }
     service.spec.prefer = match what >> 6 {
         0 => Prefer::None,
