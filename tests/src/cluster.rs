@@ -435,6 +435,15 @@ impl Cluster {
         Ok(self.first_manager().weft_ok(&Vec::from_iter(line.split_whitespace().chain(script)))?)
     }
 
+    /// Runs `whoami` on a new network `demo`, and waits until all nodes serve it on port 8000.
+    pub fn with_whoami(self, replicas: u32) -> anyhow::Result<Self> {
+        let flags = format!("--replicas {replicas} --network demo --publish 8000:8000");
+        self.command("network create demo", "")?;
+        self.command(&format!("service create --name whoami {flags} -- weft whoami"), "")?;
+        self.wait_for_responses(self.nodes(), 8000)?;
+        Ok(self)
+    }
+
     /// Kills a node's daemon and restarts it. Its router and its tasks keep running.
     pub fn restart(&self, node: &Host) -> anyhow::Result<()> {
         node.kill_daemon()?;

@@ -6,7 +6,7 @@
 
 use crate::data_plane::TestCluster;
 use crate::options::Options;
-use crate::peers::connect;
+use crate::peers::{connect, service_spec};
 use crate::report::{Better, Measurement, Report};
 use crate::stats::quantile_of;
 use anyhow::Context;
@@ -39,7 +39,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     let args = [&create[..], &labels, &["--", "weft", "whoami"]].concat();
     block_in_place(|| cluster.first_manager().weft_ok(&args))?;
     let control = ControlClient::new(connect(&cluster.first_manager().socket()).await?);
-    let spec = spec(&mut control.clone()).await?;
+    let spec = service_spec(&mut control.clone(), SERVICE).await?;
     futures::stream::iter(0..options.routes)
         .map(|number| fill(control.clone(), &spec, number))
         .buffer_unordered(CONCURRENCY)
@@ -72,22 +72,6 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     let measurement = Measurement::new("P23", "label change, p99", "ms", Better::Less, p99);
     report.add(measurement.goal(100.0, 50.0));
     Ok(())
-}
-
-async fn spec(control: &mut ControlClient<Channel>) -> anyhow::Result<wire::ServiceSpec> {
-    let request = wire::ListServicesRequest {
-        target: SERVICE.to_owned(),
-        ..wire::ListServicesRequest::default()
-    };
-    let service = control
-        .list_services(request)
-        .await?
-        .into_inner()
-        .services
-        .into_iter()
-        .next()
-        .and_then(|listing| listing.service);
-    service.and_then(|service| service.spec).context("the service is gone")
 }
 
 /// Creates a service with a route and without tasks.

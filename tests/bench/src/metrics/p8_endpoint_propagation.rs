@@ -10,7 +10,7 @@
 
 use crate::data_plane::TestCluster;
 use crate::options::Options;
-use crate::peers::{TIMEOUT, connect, cpu_with_children};
+use crate::peers::{TIMEOUT, connect, cpu_with_children, service_spec};
 use crate::report::{Better, Measurement, Report};
 use crate::stats::{quantile_of, to_f64};
 use anyhow::{Context, ensure};
@@ -173,19 +173,7 @@ async fn publish(
     control: &mut ControlClient<Channel>,
     ports: Vec<wire::Port>,
 ) -> anyhow::Result<()> {
-    let request = wire::ListServicesRequest {
-        target: SERVICE.to_owned(),
-        ..wire::ListServicesRequest::default()
-    };
-    let service = control
-        .list_services(request)
-        .await?
-        .into_inner()
-        .services
-        .into_iter()
-        .next()
-        .and_then(|listing| listing.service);
-    let spec = service.and_then(|service| service.spec).context("the service is gone")?;
+    let spec = service_spec(control, SERVICE).await?;
     let request = wire::UpdateServiceRequest {
         target: SERVICE.to_owned(),
         spec: Some(wire::ServiceSpec { ports, ..spec }),

@@ -16,7 +16,7 @@ pub(crate) use process::{cpu, cpu_with_children, memory};
 pub(crate) use socket::connect;
 pub(crate) use swarm::Swarm;
 pub(crate) use swarm_service::{SERVICE_NAME, SwarmService, SwarmTask};
-pub(crate) use weft::{Weft, object_size};
+pub(crate) use weft::{Weft, object_size, service_spec};
 
 use crate::load::Client;
 use futures::{StreamExt, TryStreamExt};

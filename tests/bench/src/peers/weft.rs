@@ -207,6 +207,24 @@ impl Group for Weft {
     }
 }
 
+async fn find_service(
+    control: &mut ControlClient<Channel>,
+    name: &str,
+) -> Result<Option<wire::Service>, Status> {
+    let request = wire::ListServicesRequest { target: name.to_owned(), ..Default::default() };
+    let services = control.list_services(request).await?.into_inner().services;
+    Ok(services.into_iter().next().and_then(|listing| listing.service))
+}
+
+/// Returns the spec of a service that must exist.
+pub(crate) async fn service_spec(
+    control: &mut ControlClient<Channel>,
+    name: &str,
+) -> anyhow::Result<wire::ServiceSpec> {
+    let service = find_service(control, name).await?;
+    service.and_then(|service| service.spec).context("the service is gone")
+}
+
 impl WeftClient {
     /// Finds or creates the service of this client.
     async fn adopt(&mut self) -> Result<(), Status> {
@@ -217,18 +235,7 @@ impl WeftClient {
         let service = match self.control.create_service(request).await {
             Ok(created) => created.into_inner().service,
             Err(status) if status.code() == Code::AlreadyExists => {
-                let request = wire::ListServicesRequest {
-                    target: self.spec.name.clone(),
-                    ..wire::ListServicesRequest::default()
-                };
-                self.control
-                    .list_services(request)
-                    .await?
-                    .into_inner()
-                    .services
-                    .into_iter()
-                    .next()
-                    .and_then(|listing| listing.service)
+                find_service(&mut self.control, &self.spec.name).await?
             }
             Err(status) => return Err(status),
         };

@@ -81,19 +81,10 @@ fn a_host_mode_port_is_served_only_by_the_node_of_its_task() -> anyhow::Result<(
     let cluster = Cluster::start("hostport", 1, 2)?;
     let manager = cluster.first_manager();
     let publish = "mode=host,published=8080,target=8000";
-    manager.weft_ok(&[
-        "service",
-        "create",
-        "--name",
-        "web",
-        "--replicas",
-        "2",
-        "--publish",
-        publish,
-        "--",
-        "weft",
-        "whoami",
-    ])?;
+    cluster.command(
+        &format!("service create --name web --replicas 2 --publish {publish} -- weft whoami"),
+        "",
+    )?;
     let running = cluster.wait_running("web", 2)?;
     let nodes: Vec<&str> = running.iter().map(|(_, node)| node.as_str()).collect();
     assert_ne!(nodes[0], nodes[1], "one port, one node each");
@@ -149,18 +140,11 @@ fn a_port_in_use_on_the_host_is_named_in_the_task_status() -> anyhow::Result<()>
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut server = manager.spawn(&mut command)??;
     cluster.wait("the host's own server", || get_from(manager, "http://127.0.0.1:8081/").ok())?;
-    manager.weft_ok(&[
-        "service",
-        "create",
-        "-d",
-        "--name",
-        "web",
-        "--publish",
-        "mode=host,published=8081,target=8000",
-        "--",
-        "weft",
-        "whoami",
-    ])?;
+    cluster.command(
+        "service create -d --name web --publish mode=host,published=8081,target=8000 \
+         -- weft whoami",
+        "",
+    )?;
     cluster.wait("the conflict in the task's status", || {
         let tasks = cluster.query_json(&["service", "ps", "web", "--format", "json"]).ok()?;
         let says = |task: &Value| {

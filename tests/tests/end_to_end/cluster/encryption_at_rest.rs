@@ -83,23 +83,13 @@ fn with_canaries(name: &str, options: &[&str]) -> anyhow::Result<Cluster> {
         first_manager.weft_ok(&["node", "update", "--label-add", &label, node])?;
     }
     let env = format!("PASSWORD={CANARY}");
-    first_manager.weft_ok(&[
-        "service",
-        "create",
-        "--name",
-        CANARY,
-        "--replicas",
-        "4",
-        "--network",
-        &net,
-        "--env",
-        &env,
-        "--publish",
-        "8000:8000",
-        "--",
-        "weft",
-        "whoami",
-    ])?;
+    cluster.command(
+        &format!(
+            "service create --name {CANARY} --replicas 4 --network {net} --env {env} \
+             --publish 8000:8000 -- weft whoami"
+        ),
+        "",
+    )?;
     cluster.wait_running(CANARY, 4)?;
     cluster.wait_for_responses(cluster.nodes(), 8000)?;
     Ok(cluster)

@@ -32,20 +32,10 @@ fn invalid_input_is_rejected_with_a_reason_and_changes_nothing() -> anyhow::Resu
     let cluster = Cluster::start("refusals", 1, 1)?;
     let manager = cluster.first_manager();
     manager.weft_ok(&["network", "create", "demo", "--subnet", "10.20.0.0/24"])?;
-    manager.weft_ok(&[
-        "service",
-        "create",
-        "-d",
-        "--name",
-        "web",
-        "--publish",
-        "8080:8000",
-        "--replicas",
-        "1",
-        "--",
-        "weft",
-        "whoami",
-    ])?;
+    cluster.command(
+        "service create -d --name web --publish 8080:8000 --replicas 1 -- weft whoami",
+        "",
+    )?;
     cluster.wait_running("web", 1)?;
     let before = state(&cluster)?;
 

@@ -12,19 +12,7 @@ fn managers_and_workers_leave_and_may_come_back() -> anyhow::Result<()> {
     let (stays, leaves, worker) =
         (cluster.first_manager(), &cluster.managers[1], &cluster.workers[0]);
     stays.weft_ok(&["network", "create", "demo"])?;
-    stays.weft_ok(&[
-        "service",
-        "create",
-        "--name",
-        "web",
-        "--network",
-        "demo",
-        "--replicas",
-        "3",
-        "--",
-        "sleep",
-        "1000",
-    ])?;
+    stays.weft_ok(&SERVICE)?;
 
     // One of two managers leaves. Both must agree first, so that the other can continue alone.
     leaves.weft_ok(&["cluster", "leave"])?;

@@ -9,29 +9,6 @@ use weft_tests::{Cluster, TIMEOUT};
 
 const FORCE: [&str; 3] = ["cluster", "init", "--force-new-cluster"];
 
-fn with_whoami(name: &str, managers: usize, workers: usize) -> anyhow::Result<Cluster> {
-    let cluster = Cluster::start(name, managers, workers)?;
-    let first_manager = cluster.first_manager();
-    first_manager.weft_ok(&["network", "create", "demo"])?;
-    first_manager.weft_ok(&[
-        "service",
-        "create",
-        "--name",
-        "whoami",
-        "--replicas",
-        "5",
-        "--network",
-        "demo",
-        "--publish",
-        "8000:8000",
-        "--",
-        "weft",
-        "whoami",
-    ])?;
-    cluster.wait_for_responses(cluster.nodes(), 8000)?;
-    Ok(cluster)
-}
-
 fn kept<'a>(processes: &'a [String], hosts: &[&str]) -> Vec<&'a String> {
     let on = |line: &&String| hosts.iter().any(|host| line.contains(&format!(" on {host} ")));
     processes.iter().filter(on).collect()
@@ -63,7 +40,7 @@ fn reports_lost_quorum(survivor: &Host) -> anyhow::Result<()> {
 #[test]
 fn one_command_recovers_a_cluster_that_permanently_lost_two_of_three_managers() -> anyhow::Result<()>
 {
-    let mut cluster = with_whoami("majority", 3, 2)?;
+    let mut cluster = Cluster::start("majority", 3, 2)?.with_whoami(5)?;
     let tasks = cluster.wait_running("whoami", 5)?;
     let alive = cluster.processes(&tasks)?;
     let survivor = cluster.managers[0].clone();
@@ -193,7 +170,7 @@ fn backup(manager: &Host, file: &str) -> anyhow::Result<Value> {
 #[test]
 fn a_backup_is_restored_at_the_same_address_and_agents_reconnect_automatically()
 -> anyhow::Result<()> {
-    let cluster = with_whoami("restore", 1, 2)?;
+    let cluster = Cluster::start("restore", 1, 2)?.with_whoami(5)?;
     let manager = cluster.first_manager();
     let tasks = cluster.wait_running("whoami", 5)?;
     let alive = cluster.processes(&tasks)?;
@@ -259,7 +236,7 @@ fn a_backup_is_restored_at_the_same_address_and_agents_reconnect_automatically()
 
 #[test]
 fn a_backup_is_restored_on_new_machines_and_services_run_there() -> anyhow::Result<()> {
-    let mut cluster = with_whoami("newhome", 3, 0)?;
+    let mut cluster = Cluster::start("newhome", 3, 0)?.with_whoami(5)?;
     let first_manager = cluster.first_manager().clone();
     let token = first_manager.weft_ok(&contract::join_token("worker"))?;
     let dir = tempfile::tempdir()?;

@@ -89,26 +89,14 @@ fn pairs_of_nodes_share_keys_while_keys_change_leaders_die_and_a_node_disconnect
     // Three of the four workers share the network, even while one is disconnected. No manager does.
     let outside = cluster.workers.last().context("a fourth worker")?;
     let elsewhere = format!("node.hostname!={}", outside.name());
-    manager.weft_ok(&[
-        "service",
-        "create",
-        "-d",
-        "--name",
-        "talk",
-        "--network",
-        "safe",
-        "--replicas",
-        "3",
-        "--replicas-max-per-node",
-        "1",
-        "--constraint",
-        &elsewhere,
-        "--constraint",
-        "node.role==worker",
-        "--",
-        "sleep",
-        "1000",
-    ])?;
+    cluster.command(
+        &format!(
+            "service create -d --name talk --network safe --replicas 3 \
+             --replicas-max-per-node 1 --constraint {elsewhere} --constraint node.role==worker \
+             -- sleep 1000"
+        ),
+        "",
+    )?;
     cluster.wait_running("talk", 3)?;
     let members = cluster.wait("tunnels", || {
         let members: Vec<&FakeAgent> = consumers.iter().filter(|c| c.peers() > 0).collect();

@@ -26,21 +26,11 @@ fn start_cluster(name: &str) -> anyhow::Result<Cluster> {
     let cluster = Cluster::start(name, 3, 2)?;
     let first_manager = cluster.first_manager();
     first_manager.weft_ok(&["network", "create", "demo"])?;
-    first_manager.weft_ok(&[
-        "service",
-        "create",
-        "--name",
-        "whoami",
-        "--mode",
-        "global",
-        "--network",
-        "demo",
-        "--publish",
-        "8000:8000",
-        "--",
-        "weft",
-        "whoami",
-    ])?;
+    cluster.command(
+        "service create --name whoami --mode global --network demo --publish 8000:8000 \
+         -- weft whoami",
+        "",
+    )?;
     cluster.wait_running("whoami", 5)?;
     Ok(cluster)
 }

@@ -20,18 +20,7 @@ fn replies_leave_by_the_second_uplink_with_the_rules_of_the_manual() -> anyhow::
     let recipe = recipe.context("the guide has no recipe")?;
     let cluster = Cluster::start("uplink", 1, 0)?;
     let node = cluster.first_manager();
-    node.weft_ok(&[
-        "service",
-        "create",
-        "-d",
-        "--name",
-        "web",
-        "-p",
-        "8000:8000",
-        "--",
-        "weft",
-        "whoami",
-    ])?;
+    cluster.command("service create -d --name web -p 8000:8000 -- weft whoami", "")?;
     cluster.wait_for_responses(cluster.nodes(), 8000)?;
 
     let seen =

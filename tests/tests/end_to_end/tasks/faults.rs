@@ -6,29 +6,6 @@ use std::time::Duration;
 use weft_rig::Host;
 use weft_tests::{Cluster, Whoami};
 
-fn with_whoami(name: &str, replicas: u32) -> anyhow::Result<Cluster> {
-    let cluster = Cluster::start(name, 3, 2)?;
-    let replicas = replicas.to_string();
-    cluster.first_manager().weft_ok(&["network", "create", "demo"])?;
-    cluster.first_manager().weft_ok(&[
-        "service",
-        "create",
-        "--name",
-        "whoami",
-        "--replicas",
-        &replicas,
-        "--network",
-        "demo",
-        "--publish",
-        "8000:8000",
-        "--",
-        "weft",
-        "whoami",
-    ])?;
-    cluster.wait_for_responses(cluster.nodes(), 8000)?;
-    Ok(cluster)
-}
-
 /// The process of every running task, by task name, to check that it survives.
 fn processes(cluster: &Cluster, tasks: &[(String, String)]) -> anyhow::Result<Vec<String>> {
     tasks
@@ -47,7 +24,7 @@ const MIN_REQUESTS: usize = 40;
 #[test]
 fn no_request_fails_when_the_leaders_daemon_is_killed_and_it_returns_with_its_tasks()
 -> anyhow::Result<()> {
-    let cluster = with_whoami("leader", 5)?;
+    let cluster = Cluster::start("leader", 3, 2)?.with_whoami(5)?;
     let before = cluster.wait_running("whoami", 5)?;
     let alive = processes(&cluster, &before)?;
     let leader = cluster.leader()?;
@@ -150,7 +127,7 @@ fn tasks_resolve_names_while_their_daemon_is_down() -> anyhow::Result<()> {
 
 #[test]
 fn tasks_of_a_machine_that_dies_run_elsewhere() -> anyhow::Result<()> {
-    let cluster = with_whoami("machine", 5)?;
+    let cluster = Cluster::start("machine", 3, 2)?.with_whoami(5)?;
     let dead = &cluster.workers[0];
     dead.cut()?;
     dead.kill_all()?;
@@ -179,7 +156,7 @@ fn tasks_of_a_machine_that_dies_run_elsewhere() -> anyhow::Result<()> {
 
 #[test]
 fn a_cluster_keeps_its_state_across_a_full_shutdown() -> anyhow::Result<()> {
-    let cluster = with_whoami("restart", 4)?;
+    let cluster = Cluster::start("restart", 3, 2)?.with_whoami(4)?;
     let tasks = cluster.wait_running("whoami", 4)?;
     let alive = processes(&cluster, &tasks)?;
     let identity = |host: &Host| host.weft_json(&["cluster", "info", "--format", "json"]);

@@ -65,23 +65,12 @@ fn a_secret_is_a_file_in_memory_and_a_new_version_rolls_out() -> anyhow::Result<
     let manager = cluster.first_manager();
     store(manager, &["secret", "create", "db.pw"], CANARY)?;
     store(manager, &["config", "create", "site.conf"], "listen 80")?;
-    manager.weft_ok(&[
-        "service",
-        "create",
-        "--name",
-        "web",
-        "--constraint",
-        "node.role==worker",
-        "--secret",
-        "db.pw",
-        "--secret",
-        "source=db.pw,target=own,uid=65534,gid=7,mode=0400",
-        "--config",
-        "source=site.conf,target=/etc/weft-e2e/site.conf",
-        "--",
-        "sleep",
-        "1000",
-    ])?;
+    cluster.command(
+        "service create --name web --constraint node.role==worker --secret db.pw \
+         --secret source=db.pw,target=own,uid=65534,gid=7,mode=0400 \
+         --config source=site.conf,target=/etc/weft-e2e/site.conf -- sleep 1000",
+        "",
+    )?;
     reads(&cluster, "web", "/run/secrets/db.pw", CANARY)?;
     reads(&cluster, "web", "/etc/weft-e2e/site.conf", "listen 80")?;
     let modes = ["stat", "-c", "%a %u:%g", "/run/secrets/db.pw", "/run/secrets/own"];
@@ -137,19 +126,10 @@ fn a_worker_without_managers_keeps_its_tasks_and_their_secrets() -> anyhow::Resu
     let cluster = Cluster::start("alone", 1, 1)?;
     let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
     store(manager, &["secret", "create", "pw"], CANARY)?;
-    manager.weft_ok(&[
-        "service",
-        "create",
-        "--name",
-        "web",
-        "--constraint",
-        "node.role==worker",
-        "--secret",
-        "pw",
-        "--",
-        "sleep",
-        "1000",
-    ])?;
+    cluster.command(
+        "service create --name web --constraint node.role==worker --secret pw -- sleep 1000",
+        "",
+    )?;
     reads(&cluster, "web", "/run/secrets/pw", CANARY)?;
     let tasks = cluster.wait_running("web", 1)?;
     let before = cluster.processes(&tasks)?;

@@ -43,14 +43,7 @@ fn a_proxy_and_further_replicas_read_the_files_of_two_writers() -> anyhow::Resul
 
     said(&cluster, "service update site_proxy --replicas 2", "run on one node")?;
     run(&cluster, "service scale site_backend=2")?;
-    cluster.first_manager().weft_ok(&[
-        "exec",
-        "site_backend.2",
-        "--",
-        "sh",
-        "-c",
-        "echo upload > /static/file",
-    ])?;
+    cluster.command("exec site_backend.2 -- sh -c", "echo upload > /static/file")?;
     assert_eq!(read("site_proxy.2")?, "upload\njs\n");
 
     let home = cluster.running("site_proxy")?.remove(0).1;
