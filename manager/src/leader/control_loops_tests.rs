@@ -2,7 +2,6 @@ use super::*;
 use crate::consensus::{Alone, StoreMachine};
 use crate::run::{Assembly, AssemblyConfig};
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;

@@ -75,7 +75,6 @@ mod tests {
     use weft_proto::CommandId;
     use weft_proto::command::{Change, Command};
     use weft_proto::object::Service;
-    use weft_proto::spec::{Port, Protocol};
     use weft_proto::time::Timestamp;
 
     /// An in-memory log with a limit on the size of entries.

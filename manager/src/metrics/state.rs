@@ -167,7 +167,7 @@ mod tests {
     use super::*;
     use weft_core::fixture;
     use weft_core::fixture::{TaskFixture, update_status};
-    use weft_proto::object::{Object, UpdateStatus};
+    use weft_proto::object::Object;
     use weft_proto::task_state::TaskState;
     use weft_proto::time::Timestamp;
 

@@ -28,7 +28,6 @@ mod tests {
     use crate::service::data_check;
     use weft_core::fixture::{node, node_id, service, state, task, volume_of};
     use weft_proto::VolumeId;
-    use weft_proto::object::{Meta, Volume};
     use weft_proto::spec::{Image, Labels, Mount, MountSource, TaskSpec, VolumeSource, VolumeSpec};
 
     fn device(path: &str) -> Labels {

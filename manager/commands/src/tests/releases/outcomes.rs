@@ -4,7 +4,11 @@ use crate::tests::releases::stack::{migrating, plain, request, service};
 use crate::tests::world::World;
 use weft_core::fixture;
 use weft_core::fixture::tcp_port;
-use weft_proto::spec::{Image, Mode, Port, Protocol, RestartCondition, ServiceSpec, TaskSpec};
+use weft_proto::spec::Image;
+use weft_proto::spec::Mode;
+use weft_proto::spec::RestartCondition;
+use weft_proto::spec::ServiceSpec;
+use weft_proto::spec::TaskSpec;
 use weft_proto::wire;
 use weft_proto::wire::update_release_request::Action;
 

@@ -10,7 +10,7 @@ use weft_core::fixture::{stored_image, tcp_port};
 use weft_core::notifications;
 use weft_proto::command::Change;
 use weft_proto::object::{NodeCondition, StoredImage};
-use weft_proto::spec::{Mode, Port, Protocol};
+use weft_proto::spec::Mode;
 use weft_proto::{SecretOrConfigId, ServiceId, wire};
 
 /// How a version of `web` behaves; see [`crate::tests::world::tasks`].

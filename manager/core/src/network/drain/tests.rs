@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use weft_proto::command::Change;
 use weft_proto::object::*;
-use weft_proto::spec::{Port, Protocol};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::{NetworkId, NodeId, TaskId};
 
