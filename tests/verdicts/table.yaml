@@ -174,5 +174,5 @@ good:
     change: &new-worker {services: {worker: {environment: {RELEASE: "2"}}}}
   set-up-command:
     site: static
-    before: {services: {worker: {image: "apps.test/django:1", command: python -m django --version}}}
+    before: {services: {worker: {image: "apps.test/django:1", command: python --version}}}
     change: *new-worker

@@ -127,7 +127,7 @@ impl History {
         for step in &mut steps {
             let earlier = earlier(&step.spec.name);
             step.before = earlier.and_then(left_by).cloned();
-            step.after = earlier.map(|it| it.after.clone()).unwrap_or_default();
+
             step.state = StepState::Ready;
             let is_changed = changed.iter().any(|service| service.id == step.id);
             // Only a release looks at requests, so only a release can show that they work again.

@@ -6,7 +6,7 @@ use weft_core::store::State;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::{Feature, Node, NodeState, ReleaseState, ReleaseStep, StackRelease};
 use weft_proto::{NodeId, wire};
-use weft_routes::Action;
+use weft_routes::{Action, Forward, Route};
 
 const LABEL: &str = KnownLabel::Probe.key();
 /// Requests before a release: enough to tell a page that fails now and then from one that fails often.
@@ -52,9 +52,7 @@ pub(super) fn of_step(state: &State, step: &ReleaseStep) -> Option<Vec<(NodeId, 
     for route in &state.service_routes(step.id)?.read().routes {
         let node = router_nodes(state, &route.service_cluster)
             .find(|id| state.node(*id).is_some_and(|it| answers(it, Feature::Probes)));
-        let (Action::Forward(_), Some(url), Some(node)) =
-            (&route.action, route.url((http.port, http.tls_port)), node)
-        else {
+        let (Some(url), Some(node)) = (url(route, (http.port, http.tls_port)), node) else {
             continue;
         };
         let (origin, own) =
@@ -74,6 +72,16 @@ pub(super) fn of_step(state: &State, step: &ReleaseStep) -> Option<Vec<(NodeId, 
         probes.entry(endpoint).or_insert((node, probe));
     }
     Some(probes.into_values().take(MAX_ROUTES).collect())
+}
+
+/// A route that is refused is probed as well, since it may have worked before.
+fn url(route: &Route, ports: (u16, u16)) -> Option<String> {
+    let forwarding = Route { action: Action::Forward(Box::new(Forward::to(80))), ..route.clone() };
+    match &route.action {
+        Action::Forward(_) => route.url(ports),
+        Action::Refuse(refusal) if !refusal.connections => forwarding.url(ports),
+        Action::Refuse(_) | Action::Redirect(_) | Action::Passthrough(_) | Action::Deny(_) => None,
+    }
 }
 
 /// Adds what a release needs to know.

@@ -32,6 +32,10 @@ pub(super) fn started(state: &State, waiting: &StackRelease) -> StackRelease {
         let earlier =
             last.and_then(|last| last.step(&step.spec.name)).filter(|it| it.id == service.id);
         observe(state, step, service, earlier);
+        // A deployment of single services does not name the dependencies of the others.
+        if step.goal == StepGoal::Leave && step.after.is_empty() {
+            step.after = earlier.map(|it| it.after.clone()).unwrap_or_default();
+        }
         // Any new spec would run it again.
         if goes_back && step.one_shot && step.goal == StepGoal::Deploy {
             step.goal = StepGoal::Leave;

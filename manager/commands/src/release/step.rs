@@ -100,6 +100,9 @@ impl Writer<'_> {
             let is_new = |run: &JobRun| step.runs_once() || run.started == Timestamp::default();
             amend(&mut written, |service| {
                 service.run.iter_mut().filter(|run| is_new(run)).for_each(|run| run.closed = true);
+                if let Some(update) = service.update.as_mut().filter(|_| !release.undo.is_empty()) {
+                    update.message = format!("release {} has failed", release.number);
+                }
             });
         }
         // Whether a failed release may be undone has been decided as a whole.

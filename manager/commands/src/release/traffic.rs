@@ -200,11 +200,10 @@ fn of_route(
         all_up
     };
     let lasting = state.cluster()?.settings.release_monitor().min(defaults::RELEASE_MONITOR);
-    let has_lasted = |it: &Errors<'_>| {
-        it.are_certain
-            && it.last.at.since(it.began) >= lasting
-            && it.last.at >= settled.after(lasting / 2)
-    };
+    // Each new task may need that long to warm up.
+    let newest = starts(state, step).filter(|_| step.has_acted()).map_or(settled, |(_, last)| last);
+    let has_lasted =
+        |it: &Errors<'_>| it.are_certain && it.last.at.since(it.began.max(newest)) >= lasting;
     if let Some(errors) = errors(from.max(all_up)).into_iter().find(has_lasted) {
         return Some(Finding::Failed(describe(step, &errors)));
     }

@@ -37,9 +37,8 @@ pub(super) fn requested(
         || state.service_routes(service.id).is_some_and(|routes| !routes.read().routes.is_empty());
     // As an application is behind its proxy.
     let has_clients = || {
-        state.updating_release(service).is_some_and(|(release, step)| {
-            release.services.iter().any(|other| other.depends_on(step))
-        }) && service.defaults.follows_compose()
+        state.has_dependents(service)
+            && service.defaults.follows_compose()
             && state.tasks_of_service(service.id).any(|task| !task.status.listening.is_empty())
     };
     let starts_first = config.automatic_order

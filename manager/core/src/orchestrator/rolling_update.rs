@@ -23,6 +23,7 @@ use weft_proto::time::Timestamp;
 /// Waits longer than this are shown in the update's status.
 const REPORT_WAIT_AFTER: Duration = Duration::from_secs(10);
 
+const EXIT_HINT: &str = " (too soon for this service: if it is meant to run once, make it a job)";
 const OVERLAP_HINT: &str = " (the old task ran beside it: if only one may run at a time, set the update order to stop-first)";
 
 /// State of an update in this round, with its limits.
@@ -242,7 +243,14 @@ impl UpdateMonitor<'_> {
                     && may_have_run(task)
                     && task.status.state != TaskState::Rejected
                     && !tasks.outdated.is_empty();
-                return Some(progress::reason(task) + if overlapped { OVERLAP_HINT } else { "" });
+                let hint = if overlapped {
+                    OVERLAP_HINT
+                } else if state == TaskState::Complete {
+                    EXIT_HINT
+                } else {
+                    ""
+                };
+                return Some(progress::reason(task) + hint);
             }
         }
         None

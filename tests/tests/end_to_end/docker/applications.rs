@@ -1,6 +1,7 @@
-//! Two light applications of `make applications`, which has seen them pass under Docker Compose.
+//! Two light applications of `make applications`, which has seen them pass under Docker Compose,
+//! and two releases of `make verdicts`.
 
-use weft_tests::applications::{Application, Images, Orchestrator, Run};
+use weft_tests::applications::{Application, Images, Orchestrator, Run, check_verdicts};
 use weft_tests::{TIMEOUT, weft_binary};
 
 #[test]
@@ -18,4 +19,15 @@ fn postfix_and_mosquitto_run_from_unchanged_compose_files() -> anyhow::Result<()
         assert!(outcome.passed(), "{log}");
     }
     Ok(())
+}
+
+#[test]
+fn django_behind_nginx_gets_the_right_verdicts() -> anyhow::Result<()> {
+    let only = ["proxied-exception-quiet", "proxied-slow-start-busy"].map(str::to_owned);
+    check_verdicts(
+        weft_binary()?,
+        &only,
+        only.len(),
+        concat!(env!("CARGO_TARGET_TMPDIR"), "/verdicts").as_ref(),
+    )
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use weft_proto::object::{Data, Meta, Network, SecretOrConfig, SecretOrConfigVersion, Service};
 use weft_proto::spec::{FileRef, NetworkSpec, SecretOrConfigKind, SecretOrConfigSpec, ServiceSpec};
 use weft_proto::time::Timestamp;
-use weft_proto::{NetworkId, SecretOrConfigId, ServiceId, fixture, wire};
+use weft_proto::{Generation, NetworkId, SecretOrConfigId, ServiceId, fixture, wire};
 use weft_stack::{Project, SourceFile, Sources, Stack};
 
 fn network(id: NetworkId, name: &str) -> Network {
@@ -255,5 +255,22 @@ fn no_sample_restarts_anything_when_it_is_deployed_again() {
             };
             assert_eq!(update.keys, ["environment.NEW (new)"], "{}", spec.name);
         }
+    }
+}
+
+#[test]
+fn scaling_stays_unless_the_file_sets_replicas() {
+    for (keys, defaults, expected) in [
+        ("", Generation::LATEST, 2),
+        ("", Generation::FIRST, 1),
+        ("scale: 1", Generation::LATEST, 1),
+        ("deploy: {replicas: 1}", Generation::LATEST, 1),
+    ] {
+        let (mut cluster, _) = cluster();
+        let old = &mut cluster.services[0].0;
+        (old.spec.name, old.defaults) = (fixture::name("shop_web"), defaults);
+        let mut stack = stack(&format!("services: {{web: {{image: a, {keys}}}}}"));
+        cluster.keep_scaling(&mut stack);
+        assert_eq!(stack.services[0].spec.replicated.unwrap().replicas, expected, "{keys}");
     }
 }

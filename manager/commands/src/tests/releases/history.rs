@@ -2,6 +2,7 @@
 
 use super::stack::refused;
 use crate::error_kind::ErrorKind;
+use crate::image::digest::FoundImage;
 use crate::tests::releases::stack::{migrating, plain, request, service};
 use crate::tests::world::World;
 use crate::{image, secret_or_config};
@@ -207,4 +208,38 @@ fn a_change_by_hand_makes_no_failed_release_good_but_a_person_can_return_to_one(
     assert_eq!(world.deploy(migrating("v4 1 1", "v4")), "paused");
     assert!(world.roll_back_to(6).unwrap().warnings[0].contains("had not succeeded"));
     assert_eq!(world.running(), "web:v4 worker:v1");
+}
+
+#[test]
+fn a_followed_tag_does_not_roll_out_the_image_of_a_failed_release() {
+    let digest = |number: u8| format!("sha256:{number:064}").parse().unwrap();
+    let image = Image::of("app:main".parse().unwrap());
+    let stack = |job, number| {
+        let mut stack = migrating(job, "web");
+        let task = TaskSpec::of_image(Image { digest: Some(digest(number)), ..image.clone() });
+        stack[1].spec = service("web", "web", |spec| {
+            spec.task = task.into();
+            spec.labels.insert("weft.follow-tag".to_owned(), "1m".to_owned());
+        })
+        .spec;
+        stack
+    };
+    let mut world = World::with(stack("v1 1 0", 1));
+    assert_eq!(world.deploy(stack("v2 1 1", 2)), "paused");
+
+    for (pushed, runs) in [(2, 1), (3, 3)] {
+        let found = Ok(FoundImage { digest: digest(pushed), processors: Vec::new() });
+        let followed = crate::controller::tags::decide(
+            &world.view(),
+            world.service_named("web").id,
+            &image.reference,
+            &found,
+            world.now(),
+        );
+        world.write(followed.unwrap().changes);
+        assert_eq!(
+            world.service_named("web").spec.task.image.as_ref().unwrap().digest,
+            Some(digest(runs))
+        );
+    }
 }

@@ -56,6 +56,14 @@ impl State {
         open.iter().flatten().any(|it| it.step(&job.spec.name).is_some_and(|step| step.awaited))
     }
 
+    /// Checks whether another service depends on this one, in the current release of their stack.
+    pub(crate) fn has_dependents(&self, service: &Service) -> bool {
+        let releases =
+            stack_of(&service.spec.labels).map(|stack| self.releases_of(stack)).unwrap_or_default();
+        let steps = releases.iter().rfind(|it| it.started).into_iter().flat_map(|it| &it.services);
+        steps.flat_map(|step| &step.after).any(|it| it.service == service.spec.name)
+    }
+
     /// Returns the release and the step that have begun the update of a service.
     pub(crate) fn updating_release(
         &self,
