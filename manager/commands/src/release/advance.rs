@@ -362,7 +362,13 @@ impl Round<'_> {
 
     fn note_unverified(&mut self) {
         let release = self.release.clone();
-        for step in self.release.services.iter_mut().filter(|it| it.baseline.is_some()) {
+        let routed: Vec<_> = probes::routed(self.state, &release).map(|it| it.id).collect();
+        for step in self
+            .release
+            .services
+            .iter_mut()
+            .filter(|it| it.baseline.is_some() && routed.contains(&it.id))
+        {
             step.unverified =
                 traffic::unverified(&release, step, &self.seen.traffic).unwrap_or_default();
         }

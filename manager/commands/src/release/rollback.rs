@@ -26,7 +26,16 @@ pub fn target(history: &History, number: u64) -> Result<&Arc<StackRelease>, Rele
 fn previous(history: &History) -> Option<&Arc<StackRelease>> {
     let newest_first = || history.releases.iter().rev();
     let current = newest_first().find(|it| it.started && it.state != ReleaseState::RolledBack)?;
-    let mut good = newest_first().filter(|release| is_good(release));
+    // A deployment that changes nothing, and fails, shows that the content does not work after all.
+    let refutes = |later: &StackRelease, release: &StackRelease| {
+        later.number >= release.number
+            && later.state == ReleaseState::Paused
+            && later.kind == ReleaseKind::Deploy
+            && !later.services.iter().any(ReleaseStep::has_acted)
+            && !differs(later, release)
+    };
+    let mut good =
+        newest_first().filter(|it| is_good(it) && !newest_first().any(|later| refutes(later, it)));
     if is_good(current) {
         good.find(|it| {
             origin(it) < origin(current) && it.number < origin(current) && differs(it, current)
@@ -153,6 +162,10 @@ pub fn warnings(state: &State, history: &History, target: &StackRelease) -> Vec<
         .map(|(new, _)| new.name)
         .collect();
     warnings.extend(kept.iter().map(|name| format!("secret {name} was replaced outside of a deployment, and keeps that value unless you use --with-secrets")));
+    warnings.extend(target.services.iter().filter(|step| !step.spec.mode.is_job()).filter_map(|step| {
+let (name, then) = (&step.spec.name, step.content()?.mode.slots()?);
+let now = members::named(state, &history.stack, name)?.spec.mode.slots().filter(|now| *now < then)?;
+Some(format!("{name} stays scaled to {now}: for the earlier number, run \"weft service scale {name}={then}\"")) }));
     for release in history.releases.iter().filter(|it| it.number > origin(target)) {
         warnings.extend(release.services.iter().filter(|step| step.has_run).map(|step| {
             format!(
@@ -243,7 +256,7 @@ fn risk(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<Str
     {
         Some(format!("{name} {obstacle}"))
     } else if step.unproven_before {
-        Some(format!("{name} had not been rolled out successfully before it either"))
+        Some(format!("{name} was failing or only partly updated before it"))
     } else if !state.service(step.id).map_or(step.goal == StepGoal::Remove, |it| is_own(&it.spec)) {
         Some(format!("another command has changed {name}"))
     } else {

@@ -24,7 +24,7 @@ use weft_proto::time::Timestamp;
 const REPORT_WAIT_AFTER: Duration = Duration::from_secs(10);
 
 const EXIT_HINT: &str = " (too soon for this service: if it is meant to run once, make it a job)";
-const OVERLAP_HINT: &str = " (the old task ran beside it: if only one may run at a time, set the update order to stop-first)";
+const OVERLAP_HINT: &str = " (the old task ran beside it: only if that is the cause, as with a lock, use the update order stop-first)";
 
 /// State of an update in this round, with its limits.
 #[derive(Clone, Debug)]

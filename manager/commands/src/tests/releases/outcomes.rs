@@ -1,14 +1,12 @@
 //! How a release ends, and what runs then.
 
+use crate::release::history::History;
+use crate::release::rollback;
 use crate::tests::releases::stack::{migrating, plain, request, service};
 use crate::tests::world::World;
 use weft_core::fixture;
 use weft_core::fixture::tcp_port;
-use weft_proto::spec::Image;
-use weft_proto::spec::Mode;
-use weft_proto::spec::RestartCondition;
-use weft_proto::spec::ServiceSpec;
-use weft_proto::spec::TaskSpec;
+use weft_proto::spec::{Image, Mode, RestartCondition, ServiceSpec, TaskSpec};
 use weft_proto::wire;
 use weft_proto::wire::update_release_request::Action;
 
@@ -39,6 +37,9 @@ fn a_crash_loop_that_began_after_the_release_is_not_up_to_date() {
     world.pass(45);
     assert_eq!(world.running(), "web:v2");
     assert_eq!(world.deploy(vec![plain("web", "v2 40 1")]), "paused");
+    let history = History::of(&world.view(), &fixture::name("shop"), world.now());
+    assert_eq!(rollback::target(&history, 0).unwrap().number, 1);
+    assert_eq!(world.deploy(vec![plain("web", "v3")]), "succeeded");
     assert_eq!(world.roll_back_to(0).unwrap().to, 1);
 }
 

@@ -2,6 +2,7 @@
 
 use super::stack::{migrating, plain, request, service};
 use crate::tests::world::World;
+use weft_proto::defaults::AUTOMATIC_UPDATE;
 use weft_proto::spec::{Mode, RestartCondition, UpdateOrder};
 use weft_proto::wire;
 
@@ -178,4 +179,30 @@ fn a_first_release_that_serves_only_errors_fails_however_often_it_is_deployed() 
         assert_eq!(world.deploy(site(false, "v1 5xx")), "paused");
         world.pass(5);
     }
+}
+
+#[test]
+fn a_service_with_clients_keeps_running_through_a_release_and_its_rollback() {
+    let stack = |command| {
+        vec![
+            service("app", command, |spec| {
+                (spec.update, spec.rollback) = (AUTOMATIC_UPDATE, AUTOMATIC_UPDATE)
+            }),
+            after("app", replicas("web", "proxy", 1)),
+        ]
+    };
+    let mut world = World::with(stack("v1 listens"));
+    world.submit(request(stack("v2 listens 5xx"))).unwrap();
+    for _ in 0..40 {
+        world.pass(1);
+        assert!(world.running().contains("app:"));
+    }
+    assert_eq!(world.outcome(2), "rolled-back");
+}
+
+#[test]
+fn a_rollback_names_the_replicas_that_it_does_not_bring_back() {
+    let mut world = World::with(site(false, "v1"));
+    world.deploy(vec![replicas("web", "v2", 0)]);
+    assert!(world.roll_back_to(0).unwrap().warnings[0].contains("weft service scale web=2"));
 }
