@@ -180,7 +180,7 @@ impl History {
             .map(|file| (file.secret_or_config, file.version))
             .collect();
         let mut releases = self.releases.clone();
-        if state.cluster().is_some_and(|it| it.settings.defaults.follows_compose()) {
+        if state.defaults().follows_compose() {
             let steps = releases.iter_mut().flat_map(|it| &mut Arc::make_mut(it).services);
             for file in steps
                 .flat_map(|step| &mut step.spec.task.files)

@@ -42,7 +42,7 @@ pub fn release(
         changes: changes(release),
         steps: steps(&release.services, release.undo.is_empty()),
         undo: steps(&release.undo, true),
-        cannot_return: rollback::obstacle(state, release).unwrap_or_default(),
+        cannot_return: rollback::obstacle(state, release, false).unwrap_or_default(),
         has_earlier: history.releases.iter().any(|it| it.number < release.number && is_good(it)),
         monitoring: !release.state.has_ended()
             && release.steps().iter().any(|step| step.requests_fail || is_monitored(step)),

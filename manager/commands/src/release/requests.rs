@@ -127,8 +127,8 @@ impl<'a> NewRelease<'a> {
         let rotated = history.with_rotated_secrets(state);
         let target =
             rollback::target(if request.with_secrets { &history } else { &rotated }, request.to)?;
-        let mut release = rollback::release(state, &history, target, self.source.clone())?;
-        release.force = request.force;
+        let mut release =
+            rollback::release(state, &history, target, self.source.clone(), request.force)?;
         let dry_run = submit::dry_run(state, writer, &mut release)?;
         let queued = match request.dry_run {
             true => Decision { changes: Vec::new(), outcome: 0 },

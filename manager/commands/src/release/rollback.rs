@@ -63,9 +63,15 @@ fn differs(one: &StackRelease, other: &StackRelease) -> bool {
 }
 
 /// Says why a stack cannot return to a release.
-pub(super) fn obstacle(state: &State, release: &StackRelease) -> Option<String> {
-    if release.kind != ReleaseKind::Manual && !(release.started && release.state.has_ended()) {
-        return Some("it has not been rolled out".to_owned());
+pub(super) fn obstacle(state: &State, release: &StackRelease, force: bool) -> Option<String> {
+    // What people did by hand has no steps that could be missing.
+    if !is_good(release) && release.kind != ReleaseKind::Manual {
+        if !release.started || !release.state.has_ended() {
+            return Some("it has not been rolled out".to_owned());
+        }
+        if state.defaults().is_first() && !force {
+            return Some("it has not succeeded, so that needs --force".to_owned());
+        }
     }
     release.services.iter().filter_map(ReleaseStep::content).find_map(|spec| missing(state, spec))
 }
@@ -95,8 +101,9 @@ pub fn release(
     history: &History,
     target: &StackRelease,
     source: ReleaseSource,
+    force: bool,
 ) -> Result<StackRelease, ReleaseError> {
-    if let Some(why) = obstacle(state, target) {
+    if let Some(why) = obstacle(state, target, force) {
         return Err(ReleaseError::CannotReturn {
             stack: history.stack.clone(),
             number: target.number,
@@ -126,6 +133,7 @@ pub fn release(
     };
     Ok(StackRelease {
         restores: Some(origin(target)),
+        force,
         services: target.services.iter().filter_map(step).collect(),
         ..history.next(
             ReleaseKind::Rollback,
