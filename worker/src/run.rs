@@ -248,10 +248,9 @@ pub async fn run(
     });
 
     let saver = persist_assignments(db, desired_rx.clone(), saved, end.clone());
-    let keeper = keep_outbox(reports_rx, desired_rx, outbox);
     spawn(&mut components, "resolv.conf watcher", config.resolvers.follow(end.clone()));
     spawn(&mut components, "assignment writer", saver);
-    spawn(&mut components, "outbox", keeper);
+    spawn(&mut components, "outbox", keep_outbox(reports_rx, desired_rx, outbox));
 
     let outcome = tokio::select! {
         _ = reconciler.run(end.clone()) => Err(RunError::Ended("reconciler")),

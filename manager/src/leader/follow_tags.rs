@@ -90,7 +90,7 @@ impl TagChecker<'_> {
         };
         let followers: Vec<_> = view
             .services()
-            .filter_map(|service| Some((service, following(&view, service)?)))
+            .filter_map(|service| Some((service, following(view, service)?)))
             .collect();
         if !followers.iter().any(|(service, (_, interval))| is_due(service, *interval)) {
             return Vec::new();
