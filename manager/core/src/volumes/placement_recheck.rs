@@ -22,7 +22,22 @@ pub fn misplaced(state: &State, task: &Task) -> Option<String> {
     };
     let suspect =
         task.status.state < TaskState::Running && (task.replaces.is_some() || lost() || moved());
-    (suspect && !is_allowed(state, task, true))
+    // The scheduler sends it to the empty copy that another service runs on, and would do so again.
+    let joins_sharer = || {
+        let own = task.data_mounts(None);
+        let shares = |other: &Task| {
+            other.service != task.service
+                && other.is_running()
+                && other
+                    .data_mounts(None)
+                    .iter()
+                    .any(|it| own.iter().any(|own| own.source == it.source))
+        };
+        task.replaces.is_none()
+            && state.tasks_of_node(node.id).any(|it| shares(it))
+            && may_start(state, task)
+    };
+    (suspect && !is_allowed(state, task, true) && !joins_sharer())
         .then(|| "its node does not have its current data".to_owned())
 }
 

@@ -139,10 +139,10 @@ fn sharers_keep_one_copy_through_choices_and_moves() {
     }
 }
 
-/// These have started a task on an outdated or empty copy.
+/// These have started a task on an outdated or empty copy, or scheduled it again without end.
 #[test]
 fn a_later_copy_wins_after_the_choice_of_an_empty_one() {
-    for seed in [230, 253, 333, 389, 390, 515, 535, 583, 782, 803, 929] {
+    for seed in [76, 230, 253, 333, 389, 390, 515, 535, 583, 782, 803, 929] {
         assert_eq!(live(&mut User::new(seed)), Ok(()), "seed {seed}");
     }
 }
