@@ -7,13 +7,9 @@ use crate::request_context::{Origin, RequestContext};
 use tonic::{Code, Status};
 use weft_core::fixture::{node, stack_user, volume_of};
 use weft_proto::command::Change;
-use weft_proto::object::BackupRecord;
-use weft_proto::object::BackupRepository;
-use weft_proto::object::Content;
-use weft_proto::object::JobPhase;
-use weft_proto::object::ManagerStatus;
-use weft_proto::object::Object;
-use weft_proto::object::VolumeJob;
+use weft_proto::object::{
+    BackupRecord, BackupRepository, Content, JobPhase, ManagerStatus, Object, VolumeJob,
+};
 use weft_proto::spec::{DataSource, STACK_LABEL, VolumeSpec};
 use weft_proto::time::Timestamp;
 use weft_proto::wire::control_server::Control;

@@ -11,8 +11,7 @@ use crate::fixture::{name, stack_user, volume_of};
 use crate::store::State;
 use crate::{admission, fixture};
 use weft_proto::VolumeId;
-use weft_proto::object::Object;
-use weft_proto::object::Service;
+use weft_proto::object::{Object, Service};
 use weft_proto::spec::{
     HostPort, Image, Labels, Mount, MountSource, NetworkRef, Port, Protocol, STACK_LABEL,
     ServiceSpec, TaskSpec, VolumeSource, VolumeSpec,

@@ -11,8 +11,7 @@ use weft_proto::assignment::{
     Assignment, AssignmentKey, EndpointRecord, PublishedRecord, ServiceRecord,
 };
 use weft_proto::object::*;
-use weft_proto::spec::NetworkRef;
-use weft_proto::spec::Protocol;
+use weft_proto::spec::{NetworkRef, Protocol};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, ServiceId};
