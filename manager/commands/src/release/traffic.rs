@@ -90,19 +90,13 @@ fn baseline(
         error_rate::baseline(traffic.since(step, from.unwrap_or_default()).filter(|it| {
             it.at < until && (!it.endpoint.is_probe || it.at >= release.meta.created_at)
         }));
-    let inherited = earlier.take_while(|it| it.state != ReleaseState::Succeeded).find_map(|it| {
-        Some((it.state, it.services.iter().find(|old| old.id == step.id)?.baseline.clone()?))
-    });
-    match inherited {
-        Some((ReleaseState::RolledBack, inherited)) => {
-            baseline.extend(inherited.into_iter().filter(|(it, _)| !it.is_probe))
-        }
-        Some((_, inherited)) => {
-            baseline.retain(|_, it| it.errors == 0);
-            baseline.extend(inherited);
-        }
-        None => {}
-    }
+    let running = earlier.clone().find(|it| it.state != ReleaseState::RolledBack);
+    let is_good = running.is_none_or(|it| it.state == ReleaseState::Succeeded);
+    baseline.retain(|_, it| is_good || it.errors == 0);
+    let inherited = earlier
+        .take_while(|it| it.state != ReleaseState::Succeeded)
+        .find_map(|it| it.services.iter().find(|old| old.id == step.id)?.baseline.clone());
+    baseline.extend(inherited.into_iter().flatten().filter(|(it, _)| !(is_good && it.is_probe)));
     if release.goes_back() {
         // An earlier version may lack a page.
         baseline.values_mut().for_each(|it| it.rejected = it.requests);
@@ -212,7 +206,11 @@ fn of_route(
             < if it.last.status == CLIENT_GONE { PROBE_DEADLINE } else { defaults::MONITOR }
     };
     let waited = traffic.at.since(settled);
-    if waited < DOUBT_DEADLINE && errors(from).iter().any(is_fresh) {
+    // The deadline may have passed while there was no leader.
+    let is_undecided = |it: &Errors<'_>| {
+        waited < DOUBT_DEADLINE || it.are_certain || traffic.at.since(it.began) < lasting
+    };
+    if errors(from).iter().any(|it| is_fresh(it) && is_undecided(it)) {
         return Some(Finding::Doubtful);
     }
     let is_answered = |endpoint| {

@@ -206,3 +206,12 @@ fn a_rollback_names_the_replicas_that_it_does_not_bring_back() {
     world.deploy(vec![replicas("web", "v2", 0)]);
     assert!(world.roll_back_to(0).unwrap().warnings[0].contains("weft service scale web=2"));
 }
+
+#[test]
+fn time_without_a_leader_proves_nothing() {
+    let mut world = World::with(site(false, "v1"));
+    world.submit(request(vec![replicas("web", "v2 5xx", 1)])).unwrap();
+    world.pass(4);
+    world.outside.now = world.now().after(std::time::Duration::from_secs(600));
+    assert_eq!(world.outcome(2), "rolled-back");
+}
