@@ -50,7 +50,7 @@ mke2fs        e2fsprogs
 " ;;
 esac
 
-# The other tests.
+# The other tests. Without dbconfig-sqlite3, installing Glewlwyd looks for a database server.
 case ${1:-all} in
 demo | package | check | test | applications) ;;
 *) needs="$needs
@@ -69,6 +69,9 @@ pebble        pebble
 unbound       unbound
 chromedriver  chromium-driver
 /usr/lib/python3/dist-packages/selenium python3-selenium
+npm           npm
+glewlwyd      glewlwyd
+glewlwyd      dbconfig-sqlite3
 sshd          openssh-server
 ufw           ufw
 protoc        protobuf-compiler
@@ -173,6 +176,7 @@ Run it as root, or: apt-get install $missing"
             keepalived) systemctl disable -q keepalived ;;
             unbound) systemctl disable -q unbound ;;
             docker.io) systemctl disable -q docker.service docker.socket containerd ;;
+            glewlwyd) systemctl disable -q glewlwyd ;;
             ufw) systemctl disable -q ufw ;;
             postgresql) systemctl disable -q postgresql ;;
             podman) systemctl disable -q podman.socket podman.service podman-restart podman-auto-update.timer ;;
