@@ -18,6 +18,9 @@ pub const LISTEN_DEADLINE: Duration = Duration::from_secs(150);
 pub const START_ALLOWANCE: Duration = Duration::from_secs(30);
 /// A task that exits with 0 sooner has done no work, unless its predecessors were as quick.
 pub const MIN_RUN: Duration = Duration::from_secs(5);
+/// A restarted task that keeps exiting with 0 sooner is a problem: a server that exits.
+pub const MIN_WORK: Duration = Duration::from_secs(15);
+
 /// Number of failures after which a new service has failed. It may have started before its database.
 pub const ATTEMPTS: usize = 3;
 /// A release waits for a task to outlive a predecessor that has failed within this time.

@@ -190,6 +190,14 @@ fn a_rollback_keeps_a_secret_that_was_replaced_by_hand() {
             (world.running().as_str(), world.service_named("web").spec.task.files[0].version),
             ("web:v1", 2)
         );
+        world
+            .roll_back_with(wire::RollbackStackRequest {
+                to: 1,
+                with_secrets: true,
+                ..Default::default()
+            })
+            .unwrap();
+        assert_eq!(world.service_named("web").spec.task.files[0].version, 1);
     }
 }
 

@@ -124,8 +124,13 @@ impl World {
         &mut self,
         to: u64,
     ) -> Result<wire::RollbackStackResponse, ApiError> {
-        let request =
-            wire::RollbackStackRequest { stack: "shop".to_owned(), to, ..Default::default() };
+        self.roll_back_with(wire::RollbackStackRequest { to, ..Default::default() })
+    }
+
+    pub(crate) fn roll_back_with(
+        &mut self,
+        request: wire::RollbackStackRequest,
+    ) -> Result<wire::RollbackStackResponse, ApiError> {
         let new = NewRelease::read(&self.view(), &Scope::Root, "shop", "", "", self.now())?;
         let new_id = || self.outside.number().into();
         let decision = new.roll_back(&self.view(), &request, &self.observed(), &new_id);

@@ -215,3 +215,20 @@ fn time_without_a_leader_proves_nothing() {
     world.outside.now = world.now().after(std::time::Duration::from_secs(600));
     assert_eq!(world.outcome(2), "rolled-back");
 }
+
+#[test]
+fn a_crash_names_the_update_order_only_if_the_old_task_ran_beside_it() {
+    for has_clients in [true, false] {
+        let stack = |command| {
+            let app = service("app", command, |spec| spec.update = AUTOMATIC_UPDATE);
+            [app]
+                .into_iter()
+                .chain(has_clients.then(|| after("app", replicas("web", "proxy", 1))))
+                .collect()
+        };
+        let mut world = World::with(stack("v1 listens"));
+        assert_eq!(world.deploy(stack("v2 locked")), "rolled-back");
+        let error = &world.release(2).steps[0].error;
+        assert_eq!(error.contains("stop-first"), has_clients, "{error}");
+    }
+}

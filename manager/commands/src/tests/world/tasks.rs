@@ -1,6 +1,6 @@
 //! Imitates the agents. A task does what its command says: after a version come `missing`, `refused`,
-//! `early` if it is healthy sooner than under Docker, or the seconds after which it exits and its
-//! exit code.
+//! `locked` if it crashes before it is ready, `early` if it is healthy sooner than under Docker, or
+//! the seconds after which it exits and its exit code.
 
 use super::World;
 use super::invariants::is_up;
@@ -40,7 +40,7 @@ pub(super) fn next_state(task: &Task, now: Timestamp) -> Option<TaskState> {
         TaskState::Rejected
     } else if state == TaskState::Assigned || task.replaces.is_some() {
         TaskState::Starting
-    } else if says(task, REFUSED) {
+    } else if says(task, REFUSED) || says(task, "locked") {
         TaskState::Failed
     } else if let Some((life, code)) = exit(task)
         && state == TaskState::Running

@@ -4,7 +4,9 @@ use crate::problems::Problem;
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use weft_deploy::replica::{CRASH_SERIES, START_DEADLINE, lifetime};
+use weft_deploy::replica::{
+    CRASH_SERIES, MIN_WORK, START_ALLOWANCE, START_DEADLINE, ended_badly, lifetime,
+};
 use weft_proto::object::{Service, Task};
 use weft_proto::reason::TaskReason;
 use weft_proto::task_state::TaskState;
@@ -14,8 +16,6 @@ use weft_proto::time::Timestamp;
 pub(super) const PLACING: Duration = Duration::from_secs(10);
 /// How long a task may take to start while requests fail, and after a declared start period.
 const STARTING_URGENTLY: Duration = Duration::from_secs(45);
-/// A task that succeeds sooner, and is restarted sooner, has done no work: a server that exits.
-const MIN_WORK: Duration = Duration::from_secs(15);
 
 /// The tasks of one slot.
 #[derive(Clone, Debug, Default)]
@@ -45,11 +45,12 @@ impl<'a> Replica<'a> {
     /// run twice as long as they did.
     pub(super) fn crash_loop(&self, service: &Service, now: Timestamp) -> Option<Vec<&'a Task>> {
         let present = self.wanted.first().or(self.exited.last())?;
+        let is_bad = |task: &Task, min_run| {
+            let may_exit = task.spec.restart.delay >= MIN_WORK || service.is_completed_by(task);
+            ended_badly(task, &self.exited, if may_exit { Duration::ZERO } else { min_run })
+        };
         let is_crash = |task: &&Task| {
-            let is_idle = task.spec.restart.delay < MIN_WORK
-                && lifetime(task) < STARTING_URGENTLY
-                && !service.is_completed_by(task);
-            (task.has_failed() || is_idle) && present.spec.keeps_tasks_of(&task.spec)
+            is_bad(task, MIN_WORK + START_ALLOWANCE) && present.spec.keeps_tasks_of(&task.spec)
         };
         let mut crashes: Vec<&Task> =
             self.exited.iter().copied().rev().take_while(is_crash).collect();
@@ -66,8 +67,7 @@ impl<'a> Replica<'a> {
             // The first may have run for weeks.
             let longest = series.iter().skip(1).map(|task| lifetime(task)).max()?;
             // One slow start on a busy node does not end a series of immediate exits.
-            let certain =
-                series.iter().filter(|task| task.has_failed() || lifetime(task) < MIN_WORK);
+            let certain = series.iter().filter(|task| is_bad(task, MIN_WORK));
             let lasts = certain.count() >= count && survived < (longest * 2).max(MIN_WORK);
             lasts.then(|| series.to_vec())
         })
