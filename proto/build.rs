@@ -55,6 +55,9 @@ fn main() -> Result<(), Box<dyn Error>> {
             ".weft.v1.RestoreSource",
             ".weft.v1.AddReceiverRequest",
             ".weft.v1.Password",
+            ".weft.v1.AddIssuerRequest",
+            ".weft.v1.Login",
+            ".weft.v1.FinishLoginRequest",
             ".weft.v1.SignInRequest",
             // `src/login/credentials.rs` implements `Debug` for this.
             ".weft.v1.RegistryCredentials",

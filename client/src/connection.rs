@@ -1,19 +1,20 @@
 //! Connects to the daemon's Unix socket or to a remote manager, over TLS or SSH.
 
-use crate::contexts::Bundle;
 use crate::error::{REQUEST_TIMEOUT, RequestError, Unreachable, root_cause};
 use crate::pushback::RetryingChannel;
 use crate::ssh::{self, Login};
 use crate::stale_reads::{STALE, StaleReads};
 use hyper_util::rt::TokioIo;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 use tower::service_fn;
-use weft_pki::{NEXT_MANAGER_AFTER, first_success, user_channel};
+use weft_pki::{NEXT_MANAGER_AFTER, UserCredentials, first_success, user_channel};
 use weft_proto::console_caller::ConsoleCaller;
 use weft_proto::wire::control_client::ControlClient;
 use weft_proto::wire::local_client::LocalClient;
@@ -75,15 +76,19 @@ impl Client {
     }
 
     /// Connects to the first reachable manager of a bundle.
-    pub async fn connect_remote(context: &Name, bundle: &Bundle) -> Result<Client, Unreachable> {
+    pub async fn connect_remote(
+        context: &Name,
+        managers: &[SocketAddr],
+        credentials: &Arc<UserCredentials>,
+    ) -> Result<Client, Unreachable> {
         let attempt = |&addr| {
-            let client = Client::new(user_channel(addr, bundle.credentials.clone()));
+            let client = Client::new(user_channel(addr, credentials.clone()));
             async move {
                 let probed = timeout(PROBE_TIMEOUT, client.probe()).await;
                 probed.unwrap_or_else(|_| Err(format!("{addr} does not answer"))).map(|()| client)
             }
         };
-        let attempts = bundle.managers.iter().map(attempt).collect();
+        let attempts = managers.iter().map(attempt).collect();
         first_success(attempts, NEXT_MANAGER_AFTER).await.map_err(|reasons| Unreachable::Managers {
             context: context.clone(),
             reason: reasons.join("; "),

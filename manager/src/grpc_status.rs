@@ -6,6 +6,7 @@ use weft_commands::enrollment::error::CaError;
 use weft_commands::error::ApiError;
 use weft_commands::error_kind::{Classify, ErrorKind};
 use weft_commands::user::error::UserError;
+use weft_commands::user::oidc::error::LoginError;
 
 impl Classify for ProposeError {
     fn kind(&self) -> ErrorKind {
@@ -83,6 +84,12 @@ impl From<ApiError> for RpcError {
 
 impl From<UserError> for RpcError {
     fn from(error: UserError) -> Self {
+        RpcError(status(error))
+    }
+}
+
+impl From<LoginError> for RpcError {
+    fn from(error: LoginError) -> Self {
         RpcError(status(error))
     }
 }

@@ -4,6 +4,7 @@
 //! expired or revoked one would go unnoticed: every connection does a full handshake.
 
 use std::sync::Arc;
+use weft_proto::ClusterId;
 
 use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
@@ -94,16 +95,32 @@ pub(crate) fn user_config(
     credentials: &UserCredentials,
     clock: Arc<dyn TimeProvider>,
 ) -> Result<Arc<ClientConfig>, rustls::Error> {
+    let builder = to_any_manager(credentials.roots(), credentials.identity().cluster, clock)?;
+    Ok(finished(builder.with_client_cert_resolver(resolver(credentials.certified_key()))))
+}
+
+/// Returns the client settings of a user who has yet to sign in.
+pub(crate) fn login_config(
+    roots: &[RootCert],
+    cluster: ClusterId,
+    clock: Arc<dyn TimeProvider>,
+) -> Result<Arc<ClientConfig>, rustls::Error> {
+    Ok(finished(to_any_manager(roots, cluster, clock)?.with_no_client_auth()))
+}
+
+fn to_any_manager(
+    roots: &[RootCert],
+    cluster: ClusterId,
+    clock: Arc<dyn TimeProvider>,
+) -> Result<Builder, rustls::Error> {
     let provider = provider();
     let verifier = NodeVerifier {
-        root: credentials.store()?,
-        cluster: credentials.identity().cluster,
+        root: crate::user::store(roots)?,
+        cluster,
         expect: Expect::any_manager(),
         algorithms: provider.signature_verification_algorithms,
     };
-    let config = client_builder(provider, Arc::new(verifier), clock)?
-        .with_client_cert_resolver(resolver(credentials.certified_key()));
-    Ok(finished(config))
+    client_builder(provider, Arc::new(verifier), clock)
 }
 
 /// Returns a verifier of client certificates for these roots.

@@ -195,13 +195,9 @@ impl UserCredentials {
     pub(crate) fn certified_key(&self) -> &Arc<CertifiedKey> {
         &self.certified
     }
-
-    pub(crate) fn store(&self) -> Result<RootCertStore, rustls::Error> {
-        store(&self.roots)
-    }
 }
 
-fn store(roots: &[RootCert]) -> Result<RootCertStore, rustls::Error> {
+pub(crate) fn store(roots: &[RootCert]) -> Result<RootCertStore, rustls::Error> {
     let mut all = RootCertStore::empty();
     for root in roots {
         all.extend(root.store()?.roots);

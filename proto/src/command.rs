@@ -15,6 +15,8 @@ pub enum Precondition {
     Absent,
     /// The object exists in exactly this version.
     Version(u64),
+    /// The user has the session with this [number](crate::object::UserSession::number).
+    Session(u64),
 }
 
 /// One change of a transaction.

@@ -176,6 +176,7 @@ pub fn settings() -> ClusterSettings {
         reschedule_delay: Duration::ZERO,
         certificate_grace: CERTIFICATE_GRACE,
         safe_deploys: true,
+        passwords_off: false,
         defaults: Generation::LATEST,
         log_retention: Default::default(),
         release_history: None,

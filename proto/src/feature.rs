@@ -253,6 +253,8 @@ features! {
     Probes = "probes", V0_5, Managers,
         "probes of routes during a release",
         harmless: "only the requests of visitors count there";
+    /// Issuers, their users and sessions, and the setting that turns passwords off.
+    Issuers = "issuers", V0_5, Managers, "single sign-on, and turning passwords off";
 }
 
 impl Feature {

@@ -40,7 +40,7 @@ opaque! {
 // It has the URL of a receiver.
 opaque! { AddReceiverRequest }
 // They have what signs a user in.
-opaque! { Password SignInRequest }
+opaque! { Password SignInRequest AddIssuerRequest Login FinishLoginRequest }
 
 impl fmt::Debug for wire::ExecStart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

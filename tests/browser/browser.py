@@ -15,7 +15,8 @@ class Browser:
         options = webdriver.ChromeOptions()
         for flag in ["headless", "no-sandbox", "disable-gpu", "disable-dev-shm-usage", "no-proxy-server"]:
             options.add_argument(f"--{flag}")
-        options.add_argument(f"--host-resolver-rules=MAP {HOST} {ADDRESS}, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
+        own = f"EXCLUDE 127.0.0.1, EXCLUDE localhost, EXCLUDE {ADDRESS}"
+        options.add_argument(f"--host-resolver-rules=MAP {HOST} {ADDRESS}, MAP * ~NOTFOUND, {own}")
         options.accept_insecure_certs = True
         options.ignore_local_proxy_environment_variables()
         self.driver = webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options)

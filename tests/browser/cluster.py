@@ -4,9 +4,14 @@ Arguments of every script: the binary, a directory, this node's address, and the
 """
 
 import json
+import os
+import signal
+import socket
+import struct
 import subprocess
 import sys
 import time
+from contextlib import contextmanager
 from pathlib import Path
 
 WEFT, DIRECTORY, ADDRESS, *SOCKETS = sys.argv[1:]
@@ -86,3 +91,22 @@ def deploy(database, message):
 
 def in_api(script, check=True):
     return weft("exec shop_api -- sh -c", script, check=check)
+
+
+@contextmanager
+def frozen(*pids):
+    try:
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        yield
+    finally:
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+
+
+def daemon(index):
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.connect(SOCKETS[index])
+        pid = struct.unpack("3i", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
+    assert pid > 0, "the daemon is in another PID namespace"
+    return pid

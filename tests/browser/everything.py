@@ -3,9 +3,6 @@
 import itertools
 import os
 import re
-import signal
-import socket
-import struct
 import subprocess
 import time
 import unittest
@@ -13,6 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from browser import Browser
+from cluster import daemon, frozen
 from cluster import (ADDRESS, FILES, HOST, SOCKETS, WEFT, certificate, deploy, enable_console, in_api, problems, until,
                      user, weft)
 
@@ -69,25 +67,6 @@ def local_console():
             browser.driver.get(link)
             browser.sees("Live", "header")
             yield browser, console.pid
-
-
-@contextmanager
-def frozen(*pids):
-    try:
-        for pid in pids:
-            os.kill(pid, signal.SIGSTOP)
-        yield
-    finally:
-        for pid in pids:
-            os.kill(pid, signal.SIGCONT)
-
-
-def daemon(index):
-    with socket.socket(socket.AF_UNIX) as connection:
-        connection.connect(SOCKETS[index])
-        pid = struct.unpack("3i", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
-    assert pid > 0, "the daemon is in another PID namespace"
-    return pid
 
 
 class Views(unittest.TestCase):

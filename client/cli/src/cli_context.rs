@@ -1,9 +1,9 @@
 //! Shared state of all commands: connection options, clock, terminal.
 
 use crate::convergence::progress_reporter::ProgressScreen;
-use crate::environment;
 use crate::render::time;
-use anyhow::bail;
+use crate::{environment, session};
+use anyhow::{Context as _, bail};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Args;
 use std::io::IsTerminal;
@@ -11,11 +11,13 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OnceCell;
 use weft_client::Client;
 use weft_client::contexts::{
     BUNDLE_VARIABLE, Bundle, BundleError, ContextError, Contexts, LOCAL, Remote,
 };
 use weft_proto::Name;
+use weft_proto::object::Issuer;
 use weft_proto::time::{Clock, SystemClock, Timestamp};
 use zeroize::Zeroizing;
 
@@ -52,6 +54,8 @@ pub struct CliContext {
     /// Directory of the user's contexts; `None` if the environment has no home.
     config_dir: Option<PathBuf>,
     clock: Arc<dyn Clock>,
+    /// The session for which this command has exchanged a CI job's token.
+    job_session: Arc<OnceCell<Bundle>>,
     /// Present if standard error is a terminal, where progress can be redrawn in place.
     pub(crate) terminal: Option<ProgressScreen>,
 }
@@ -63,6 +67,7 @@ impl CliContext {
             connection,
             config_dir: environment::config_dir(),
             clock: Arc::new(SystemClock),
+            job_session: Arc::default(),
             terminal: std::io::stderr().is_terminal().then(ProgressScreen::default),
         }
     }
@@ -112,7 +117,7 @@ impl CliContext {
     /// Loads the active context. A bundle from the environment is named after its user.
     pub(crate) fn context_in_use(&self) -> Result<Option<(Name, Remote)>, ContextError> {
         if let Some(bundle) = self.bundle_from_variable()? {
-            return Ok(Some((bundle.credentials.identity().name.clone(), Remote::Bundle(bundle))));
+            return Ok(Some((bundle.identity.name.clone(), Remote::Bundle(bundle))));
         }
         let Some(name) = self.context_name()? else {
             return Ok(None);
@@ -141,15 +146,54 @@ impl CliContext {
         };
         match remote {
             Remote::Bundle(bundle) => {
-                let credentials = &bundle.credentials;
+                let bundle = self.signed_in(&name, bundle).await?;
+                let credentials =
+                    bundle.credentials.as_ref().context("the manager sent no certificate")?;
                 let valid = credentials.not_before().into()..credentials.not_after().into();
                 let is_variable = self.bundle_from_variable()?.is_some();
-                if let Some(note) = expiry_warning(&name, valid, is_variable, self.now()) {
+                if let Some(note) = expiry_warning(&name, valid, is_variable, self.now())
+                    && !bundle.signs_in
+                {
                     eprintln!("{note}");
                 }
-                Ok(Client::connect_remote(&name, &bundle).await?)
+                Ok(Client::connect_remote(&name, &bundle.managers, credentials).await?)
             }
             Remote::Ssh(ssh) => Ok(Client::connect_ssh(&name, ssh.logins(), ssh.cluster).await?),
+        }
+    }
+
+    /// Checks whether a bundle has a certificate that has not expired.
+    pub(crate) fn has_session(&self, bundle: &Bundle) -> bool {
+        bundle.credentials.as_ref().is_some_and(|it| Timestamp::from(it.not_after()) > self.now())
+    }
+
+    /// Returns the bundle with credentials. A CI job signs in for them, once for each command.
+    pub(crate) async fn signed_in(&self, name: &Name, bundle: Bundle) -> anyhow::Result<Bundle> {
+        if !bundle.signs_in || self.has_session(&bundle) {
+            return Ok(bundle);
+        }
+        let start = || async {
+            match session::job_request(&bundle).await? {
+                Some(request) => Ok(session::start(&bundle, request).await?.0),
+                None if self.bundle_from_variable()?.is_some() => bail!(
+                    "the bundle in {BUNDLE_VARIABLE} has no key, and this job has no token: in GitHub \
+                     Actions give it the permission \"id-token: write\", elsewhere set WEFT_ID_TOKEN \
+                     to a token for the audience {}",
+                    Issuer::audience(bundle.identity.cluster)
+                ),
+                None if bundle.credentials.is_some() => {
+                    bail!("your session has expired: run \"weft --context {name} login\"")
+                }
+                None => bail!("you are not signed in: run \"weft --context {name} login\""),
+            }
+        };
+        self.job_session.get_or_try_init(start).await.cloned()
+    }
+
+    /// Ends the session of a CI job's command, whose key is lost now. Otherwise it expires.
+    pub(crate) async fn end_job_session(&self) {
+        if let Some(bundle) = self.job_session.get() {
+            drop(session::end(bundle).await);
         }
     }
 

@@ -15,7 +15,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
         &["status", "problem", "top", "console", "stats", "events", "notify", "explain", "doctor"],
     ),
     ("Cluster commands", &["node", "cluster", "init", "join", "leave", "daemon"]),
-    ("Access commands", &["context", "user", "audit", "docker"]),
+    ("Access commands", &["context", "user", "issuer", "login", "logout", "audit", "docker"]),
     ("Other commands", &[]),
 ];
 

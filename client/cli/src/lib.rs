@@ -19,6 +19,7 @@ mod multi_target;
 pub mod output;
 mod private_dir;
 pub mod render;
+mod session;
 mod terminal;
 #[cfg(test)]
 mod test_cli;

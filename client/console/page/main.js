@@ -13,7 +13,7 @@ import { onRedraw } from './components.js';
 import { routes } from './routes.js';
 import { file, files } from './secrets.js';
 import { service, services } from './services.js';
-import { signIn } from './sign-in.js';
+import { returnFromProvider, signIn } from './sign-in.js';
 import { stack, stacks } from './stacks.js';
 import { request, follow, hasQuorum, isLive, store } from './store.js';
 import { task, tasks } from './tasks.js';
@@ -105,6 +105,7 @@ async function start() {
       store.trouble = error.message;
     }
   }
+  await returnFromProvider();
   await follow(scheduleDraw);
 }
 

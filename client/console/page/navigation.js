@@ -5,6 +5,7 @@ import { h } from './dom.js';
 import { refresh } from './components.js';
 import { icon } from './icons.js';
 import { openSearch } from './search.js';
+import { askForAccount } from './sign-in.js';
 import { hasQuorum, isLive, mayAudit, mayReadSecrets, request, store } from './store.js';
 import { capitalized } from './format.js';
 
@@ -32,6 +33,7 @@ function connection() {
 }
 
 async function signOut() {
+  askForAccount();
   await request('/api/sign-out', '').catch(() => {});
   location.reload();
 }

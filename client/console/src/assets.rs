@@ -18,9 +18,11 @@ macro_rules! file {
     };
 }
 
+pub(crate) const PAGE: &str = include_str!("../page/index.html");
+
 /// All files. They need no session: cluster data comes only from the API.
 pub(crate) const FILES: &[File] = &[
-    ("/", HTML, include_str!("../page/index.html")),
+    ("/", HTML, PAGE),
     file!("console.css", STYLE),
     file!("layout.css", STYLE),
     file!("charts.css", STYLE),

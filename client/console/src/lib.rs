@@ -25,6 +25,7 @@ mod security;
 mod server;
 mod sessions;
 mod shell;
+mod single_sign_on;
 mod state;
 mod stream;
 #[cfg(test)]

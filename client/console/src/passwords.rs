@@ -75,7 +75,7 @@ impl Passwords {
         }
     }
 
-    fn cluster(&self, headers: &HeaderMap, session: Option<SessionToken>) -> Cluster {
+    pub(crate) fn cluster(&self, headers: &HeaderMap, session: Option<SessionToken>) -> Cluster {
         let name = session.as_ref().map(|session| session.user().to_string()).unwrap_or_default();
         let (dial, caller) =
             (self.0.clone(), ConsoleCaller { session, addr: client_addr(headers) });

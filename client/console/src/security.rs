@@ -88,13 +88,17 @@ impl Site {
 
     /// Finds the session secret in the cookies of a request.
     pub(crate) fn secret<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
-        headers
-            .get_all(header::COOKIE)
-            .iter()
-            .filter_map(|line| line.to_str().ok())
-            .flat_map(|line| line.split("; "))
-            .find_map(|pair| pair.strip_prefix(self.cookie.as_str())?.strip_prefix('='))
+        find_cookie(headers, &self.cookie)
     }
+}
+
+pub(crate) fn find_cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers
+        .get_all(header::COOKIE)
+        .iter()
+        .filter_map(|line| line.to_str().ok())
+        .flat_map(|line| line.split("; "))
+        .find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
 }
 
 /// Adds the security headers to a response.

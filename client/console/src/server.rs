@@ -4,7 +4,7 @@ use crate::error::{ApiError, Result};
 use crate::json::Json;
 use crate::passwords::Credentials;
 use crate::state::Console;
-use crate::{actions, assets, audit, explain, live, logs, security, shell, views};
+use crate::{actions, assets, audit, explain, live, logs, security, shell, single_sign_on, views};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::header::SET_COOKIE;
@@ -30,6 +30,7 @@ impl Console {
             .merge(views::routes())
             .merge(actions::routes())
             .merge(shell::routes())
+            .merge(single_sign_on::routes())
             .route("/api/sign-in", get(sign_in_method).post(sign_in))
             .route("/api/sign-in/password", post(sign_in_with_password))
             .route("/api/sign-out", post(sign_out))

@@ -18,7 +18,7 @@ use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
-use weft_pki::RootCert;
+use weft_pki::{RootCert, UserCredentials};
 use weft_proto::Name;
 
 /// Reserved context name for the socket of this machine.
@@ -245,8 +245,7 @@ pub fn read(path: &Path) -> Result<Bundle, ContextError> {
 }
 
 /// Writes the key, certificate and roots under the file names that Docker's tools expect.
-pub fn write_for_docker(dir: &Path, bundle: &Bundle) -> Result<(), ContextError> {
-    let credentials = &bundle.credentials;
+pub fn write_for_docker(dir: &Path, credentials: &UserCredentials) -> Result<(), ContextError> {
     let roots: String = credentials.roots().iter().map(RootCert::to_pem).collect();
     let at = |path: &Path| {
         let path = path.to_owned();
@@ -301,7 +300,7 @@ mod tests {
         let mode = fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         let Ok(Remote::Bundle(loaded)) = contexts.load(&name("prod")) else { panic!("no bundle") };
-        assert_eq!(loaded.credentials.identity().name, name("alice"));
+        assert_eq!(loaded.identity.name, name("alice"));
         assert_eq!(loaded.managers, bundle.managers);
         let taken = contexts.add(&name("prod"), &bundle).unwrap_err();
         assert!(taken.to_string().contains("already"), "{taken}");
@@ -338,7 +337,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("docker");
         for _ in ["new", "renewed"] {
-            write_for_docker(&dir, &bundle("alice")).unwrap();
+            write_for_docker(&dir, &bundle("alice").credentials.unwrap()).unwrap();
         }
         let key = dir.join("key.pem");
         assert_eq!(fs::metadata(&key).unwrap().permissions().mode() & 0o777, 0o600);

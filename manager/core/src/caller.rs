@@ -1,6 +1,7 @@
 //! Says who makes a request, and which objects they may touch.
 
-use weft_proto::object::{Author, User, UserRole};
+use weft_proto::command::Precondition;
+use weft_proto::object::{Author, KeyDigest, User, UserRole, UserSession};
 use weft_proto::spec::{Labels, is_only_of_stack};
 use weft_proto::{Name, UserId};
 
@@ -9,8 +10,10 @@ use weft_proto::{Name, UserId};
 pub struct Grant {
     /// The user.
     pub user: UserId,
-    /// Version of the user object; changes with every update.
-    pub version: u64,
+    /// What must be true of the user object when a change of this caller is applied.
+    pub guard: Precondition,
+    /// The person or job that has signed in at an issuer.
+    pub holder: Option<String>,
     /// Role of the user.
     pub role: UserRole,
     /// Stack that the user is limited to; `None` for no limit.
@@ -22,13 +25,41 @@ impl Grant {
     pub fn of(user: &User) -> Self {
         Grant {
             user: user.id,
-            version: user.meta.version,
+            guard: Precondition::Version(user.meta.version),
+            holder: None,
             role: user.role,
             stack: user.stack.clone(),
         }
     }
 
-    /// Compares the permissions, but not the version.
+    /// Returns the permissions of a session.
+    pub fn of_session(user: &User, session: &UserSession) -> Self {
+        let Some(holder) = &session.holder else { return Grant::of(user) };
+        // The version changes whenever a colleague signs in. Other permissions end the session.
+        Grant {
+            guard: Precondition::Session(session.number()),
+            holder: Some(holder.name.clone()),
+            ..Grant::of(user)
+        }
+    }
+
+    /// Returns the permissions of a certificate with this key, if it has any.
+    pub fn of_key(user: &User, key: KeyDigest) -> Option<Self> {
+        if user.rule.is_none() {
+            return (user.key == key).then(|| Grant::of(user));
+        }
+        user.sessions.iter().find(|it| it.secret == key).map(|it| Grant::of_session(user, it))
+    }
+
+    /// Adds the person or job to the name of the user.
+    pub fn name(&self, user: String) -> String {
+        match &self.holder {
+            Some(holder) => format!("{user} ({holder})"),
+            None => user,
+        }
+    }
+
+    /// Compares the permissions, but not the guard.
     pub fn same_permissions(&self, other: &Grant) -> bool {
         (self.user, self.role, &self.stack) == (other.user, other.role, &other.stack)
     }

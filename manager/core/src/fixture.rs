@@ -119,6 +119,7 @@ pub fn stack_user(n: u128, stack: &str, allow: &[&str]) -> User {
         issuer: None,
         allow: allow.iter().map(|text| text.parse().unwrap()).collect(),
         password: None,
+        rule: None,
         sessions: Vec::new(),
     }
 }

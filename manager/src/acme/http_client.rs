@@ -63,6 +63,8 @@ pub(crate) enum Purpose {
     Acme,
     DnsApi,
     Webhook,
+    /// An identity provider: HTTPS only.
+    Oidc,
 }
 
 /// Opens a connection per request. An order takes about a dozen, every two months.
@@ -93,7 +95,7 @@ impl Client {
         let url = request.uri().clone();
         let host = url.host().ok_or("the URL has no host")?.trim_matches(['[', ']']);
         let may_be_plain = match self.purpose {
-            Purpose::Acme => false,
+            Purpose::Acme | Purpose::Oidc => false,
             Purpose::DnsApi => host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback()),
             Purpose::Webhook => true,
         };

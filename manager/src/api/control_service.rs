@@ -5,6 +5,7 @@ use crate::agents::access::{ClusterAccess, Tickets};
 use crate::agents::logs::LogSource;
 use crate::agents::trace::ClusterTraces;
 use crate::api::image::registry_timeout::RegistryTimeouts;
+use crate::api::login::Logins;
 use crate::api::{ManagerLocks, Replica};
 use crate::blobs::Blobs;
 use crate::consensus::propose::Proposer;
@@ -56,6 +57,7 @@ pub struct ControlService {
     pub(crate) blobs: Option<Arc<Blobs>>,
     pub(crate) judge: Option<Arc<Judge>>,
     pub(crate) http_clients: Arc<dyn AuthorityClients>,
+    pub(crate) logins: Logins,
 }
 
 impl ControlService {
@@ -89,6 +91,7 @@ impl ControlService {
             blobs: None,
             judge: None,
             http_clients: Arc::new(NoAuthorities),
+            logins: Logins::default(),
         }
     }
 

@@ -5,8 +5,9 @@ use crate::api::control_service::{ControlService, RpcResult, with_scope};
 use crate::api::task::access;
 use crate::api::{
     audit, autolock, backup_target, ca_rotation, certificates, cluster, dry_run, explain, image,
-    join_token, key_rotation, network, node, problem, public_dns, receiver, registry_login,
-    release, secret_or_config, service, stats, task, user, volume, volume_job, watch,
+    issuer, join_token, key_rotation, login, network, node, problem, public_dns, receiver,
+    registry_login, release, secret_or_config, service, stats, task, user, volume, volume_job,
+    watch,
 };
 use futures::stream::BoxStream;
 use tonic::metadata::MetadataValue;
@@ -58,6 +59,9 @@ handlers! {
         sign_in(SignInRequest) -> SignInResponse = user::sign_in;
         sign_out(SignOutRequest) -> SignOutResponse = user::sign_out;
         renew_user(RenewUserRequest) -> RenewUserResponse = user::renew;
+        get_login_methods(GetLoginMethodsRequest) -> GetLoginMethodsResponse = login::methods;
+        begin_login(BeginLoginRequest) -> BeginLoginResponse = login::begin;
+        finish_login(FinishLoginRequest) -> FinishLoginResponse = login::finish;
         check_session(CheckSessionRequest) -> CheckSessionResponse = check_session;
     ]
     list_audit(ListAuditRequest) -> ListAuditResponse = audit::list;
@@ -144,6 +148,9 @@ handlers! {
     list_users(ListUsersRequest) -> ListUsersResponse = user::list;
     update_user(UpdateUserRequest) -> UpdateUserResponse = user::update;
     remove_user(RemoveUserRequest) -> RemoveUserResponse = user::remove;
+    add_issuer(AddIssuerRequest) -> AddIssuerResponse = issuer::add;
+    list_issuers(ListIssuersRequest) -> ListIssuersResponse = issuer::list;
+    remove_issuer(RemoveIssuerRequest) -> RemoveIssuerResponse = issuer::remove;
     create_volume(CreateVolumeRequest) -> CreateVolumeResponse = volume::create;
     list_volumes(ListVolumesRequest) -> ListVolumesResponse = volume::list;
     remove_volume(RemoveVolumeRequest) -> RemoveVolumeResponse = volume::remove;

@@ -34,7 +34,7 @@ pub(super) async fn create(
         }
     };
     tracing::info!(user = %user.name, role = %user.role, stack = ?user.stack, "user created");
-    let certificate = Some(certificate::response(&view, &chain)?);
+    let certificate = Some(certificate::response(&view, chain.as_ref())?);
     Ok(wire::CreateUserResponse { certificate, user: Some((&user).into()) })
 }
 
@@ -73,11 +73,11 @@ pub(super) async fn update(
         None => {
             let user = change::find(&view, &request.target)?;
             let issued = csr.map(|csr| certificate::reissue(&view, &user, csr, now)).transpose()?;
-            (User::clone(&user), issued.map(|(_, chain)| chain))
+            (User::clone(&user), issued.and_then(|(_, chain)| chain))
         }
     };
     tracing::info!(user = %user.name, role = %user.role, stack = ?user.stack, "user changed");
-    let certificate = chain.map(|chain| certificate::response(&view, &chain)).transpose()?;
+    let certificate = csr.map(|_| certificate::response(&view, chain.as_ref())).transpose()?;
     Ok(wire::UpdateUserResponse { user: Some((&user).into()), certificate })
 }
 
@@ -102,7 +102,7 @@ pub(super) async fn renew(
     let done = api.transact(|state| Ok(change::renew(state, name, csr, api.clock.now())?)).await?;
     let (user, chain) = done.outcome;
     tracing::info!(user = %user.name, "certificate of a user renewed");
-    let certificate = Some(certificate::response(&done.view, &chain)?);
+    let certificate = Some(certificate::response(&done.view, chain.as_ref())?);
     Ok(wire::RenewUserResponse { certificate, user: Some((&user).into()) })
 }
 
@@ -120,7 +120,7 @@ pub(super) async fn sign_in(
     let session = sign_in::new_session(&token, api.now());
     request_context::set_actor(format!("user/{}", user.name));
     request_context::set_summary(format!("signed in, session {}", session.id()));
-    api.transact(|state| Ok(sign_in::sign_in(state, &token, password, session)?)).await?;
+    api.transact(|state| Ok(sign_in::sign_in(state, &token, password, session.clone())?)).await?;
     Ok(wire::SignInResponse {})
 }
 
@@ -128,10 +128,15 @@ pub(super) async fn sign_out(
     api: &ControlService,
     request: Request<wire::SignOutRequest>,
 ) -> RpcResult<wire::SignOutResponse> {
-    if let Some(token) = ConsoleCaller::of(request.metadata().as_ref()).session {
-        let id = sign_in::new_session(&token, api.now()).id();
-        request_context::set_summary(format!("signed out, session {id}"));
-        api.transact(|state| Ok(sign_in::sign_out(state, &token, api.now()))).await?;
+    let session = match peer_of(request.extensions()) {
+        Some(peer) => peer.user.map(|user| (user.identity.name.clone(), user.key)),
+        None => ConsoleCaller::of(request.metadata().as_ref())
+            .session
+            .map(|token| (token.user().clone(), sign_in::new_session(&token, api.now()).secret)),
+    };
+    if let Some((user, secret)) = session {
+        request_context::set_summary(format!("signed out, session {:.12}", secret.to_string()));
+        api.change_sessions(|state| Ok(sign_in::sign_out(state, &user, secret))).await?;
     }
     Ok(wire::SignOutResponse {})
 }

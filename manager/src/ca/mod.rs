@@ -9,7 +9,6 @@
 mod bootstrap;
 mod nat_check;
 mod offline_issue;
-mod rate_limit;
 mod server;
 
 #[cfg(test)]

@@ -2,10 +2,10 @@
 
 use crate::ca::nat_check;
 use crate::ca::nat_check::Probe;
-use crate::ca::rate_limit::{JOINS, RENEWALS, RateLimiter};
 use crate::consensus::propose::Proposer;
 use crate::consensus::propose::retry::transact;
 use crate::grpc_status::status;
+use crate::rate_limit::{JOINS, RENEWALS, RateLimiter};
 use crate::request_context;
 use crate::request_context::LogLimiter;
 use futures::future::BoxFuture;

@@ -171,7 +171,10 @@ fn of_user(old: &User, new: &User) -> Vec<String> {
             None => "no stack".to_owned(),
         });
     }
-    if old.expires != new.expires {
+    if let Some(rule) = new.rule.as_ref().filter(|_| old.rule != new.rule) {
+        summary_parts.push(format!("issuer {}", rule.issuer));
+        summary_parts.extend(rule.claims.iter().map(ToString::to_string));
+    } else if old.expires != new.expires {
         summary_parts.push("certificate renewed".to_owned());
     }
     if old.password != new.password {

@@ -22,7 +22,7 @@ use tokio::task::futures::TaskLocalFuture;
 use weft_core::store::State;
 use weft_proto::NodeId;
 use weft_proto::audit::{ACTOR_TEXT, Actor};
-use weft_proto::command::{Change, Precondition};
+use weft_proto::command::Change;
 use weft_proto::object::ObjectKey;
 
 tokio::task_local! {
@@ -69,6 +69,7 @@ impl RequestContext {
     /// Adds the permissions of an authenticated user.
     #[must_use]
     pub fn granted(mut self, grant: Grant) -> Self {
+        self.identity = Mutex::new(grant.name(self.identity.into_inner()));
         self.grant = Some(grant);
         self
     }
@@ -155,10 +156,7 @@ pub(crate) fn grant() -> Option<Grant> {
 /// it is applied. So no command outlives a user's removal, even if this manager has a stale state.
 pub fn grant_guard() -> Option<Change> {
     let grant = grant()?;
-    Some(Change::Guard {
-        key: ObjectKey::User(grant.user),
-        expect: Precondition::Version(grant.version),
-    })
+    Some(Change::Guard { key: ObjectKey::User(grant.user), expect: grant.guard })
 }
 
 /// Overrides the audit summary, for requests whose changes do not explain themselves: "rotated the
@@ -225,7 +223,8 @@ mod tests {
         let state = state(Vec::new());
         let granted = context().unwrap().granted(Grant {
             user: weft_proto::UserId::from_entropy(1),
-            version: 1,
+            guard: weft_proto::command::Precondition::Version(1),
+            holder: None,
             role: weft_proto::object::UserRole::Operator,
             stack: None,
         });

@@ -18,8 +18,8 @@ pub(super) struct ConsoleSessions {
 
 impl SessionDirectory for ConsoleSessions {
     fn grant(&self, session: &SessionToken) -> Option<Grant> {
-        let (user, _) = find_session(&self.store.view(), session, self.clock.timestamp())?;
-        Some(Grant::of(&user))
+        let (user, session) = find_session(&self.store.view(), session, self.clock.timestamp())?;
+        Some(Grant::of_session(&user, &session))
     }
 
     fn grant_changed(&self, session: SessionToken, grant: Grant) -> BoxFuture<'static, ()> {

@@ -4,11 +4,12 @@ use crate::auth::authz::Directory;
 use crate::store::Store;
 use futures::future::BoxFuture;
 use std::sync::Arc;
+use weft_commands::user::change::find;
 use weft_core::caller::Grant;
 use weft_core::store::{Claim, State};
 use weft_pki::UserProof;
-use weft_proto::NodeId;
 use weft_proto::object::ObjectKey;
+use weft_proto::{Name, NodeId};
 
 impl Directory for Store {
     fn is_manager(&self, node: NodeId) -> bool {
@@ -18,6 +19,10 @@ impl Directory for Store {
 
     fn grant(&self, user: &UserProof) -> Option<Grant> {
         current_grant(&self.view(), user)
+    }
+
+    fn signs_in(&self, user: &Name) -> bool {
+        find(&self.view(), user.as_str()).is_ok_and(|user| user.rule.is_some())
     }
 
     fn grant_changed(&self, user: Arc<UserProof>, grant: Grant) -> BoxFuture<'static, ()> {
@@ -42,6 +47,5 @@ fn current_grant(state: &State, user: &UserProof) -> Option<Grant> {
     let ObjectKey::User(id) = state.holder(&Claim::UserName(user.identity.name.clone()))? else {
         return None;
     };
-    let known = state.user(id).filter(|known| known.key == user.key)?;
-    Some(Grant::of(known))
+    Grant::of_key(state.user(id)?, user.key)
 }

@@ -8,6 +8,7 @@ use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use weft_proto::object::KeyDigest;
 
 use parking_lot::Mutex;
 use rustls::ServerConfig;
@@ -70,9 +71,12 @@ const SITE_PREFIX: u32 = 64;
 /// second.
 const MAX_PER_NODE: usize = 128;
 
-/// Maximum number of open connections of one user: a command needs one, the console a few. A
+/// Maximum number of open connections of one key: a command needs one, the console a few. A
 /// removed user or a stolen bundle must not exhaust memory either.
-const MAX_PER_USER: usize = 64;
+const MAX_PER_KEY: usize = 64;
+
+/// The same for all keys of one user, who may be a whole team.
+const MAX_PER_USER: usize = 1024;
 
 /// Capacity of the queue of accepted connections.
 const ACCEPT_QUEUE: usize = 64;
@@ -254,10 +258,11 @@ fn node_disconnect(
 fn user_disconnect(
     user: &UserProof,
     lasts: Duration,
-    users: &Arc<ConnectionLimits<Name>>,
+    users: &Arc<ConnectionLimits<(Name, Option<KeyDigest>)>>,
 ) -> io::Result<Disconnect> {
     let place = users
-        .admit(user.identity.name.clone(), MAX_PER_USER)
+        .admit((user.identity.name.clone(), Some(user.key)), MAX_PER_KEY)
+        .zip(users.admit((user.identity.name.clone(), None), MAX_PER_USER))
         .ok_or_else(|| io::Error::other("too many connections from one user"))?;
     Ok(Disconnect::new(async move {
         let _place = place;
@@ -294,7 +299,7 @@ fn report(remote: SocketAddr, error: &io::Error) {
 struct OpenConnections {
     queue: Arc<HandshakeQueue>,
     nodes: Arc<ConnectionLimits<NodeIdentity>>,
-    users: Arc<ConnectionLimits<Name>>,
+    users: Arc<ConnectionLimits<(Name, Option<KeyDigest>)>>,
     anonymous: Arc<AnonymousLimits>,
 }
 

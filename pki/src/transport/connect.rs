@@ -1,5 +1,6 @@
 //! Opens TLS connections to managers, for nodes, joining nodes and users.
 
+use crate::RootCert;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -7,6 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use weft_proto::ClusterId;
 
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
@@ -173,9 +175,33 @@ pub fn user_channel_to_any(
     others: Vec<SocketAddr>,
     credentials: Arc<UserCredentials>,
 ) -> Channel {
+    to_any(first, others, move |addr| reach_as_user(addr, credentials.clone()))
+}
+
+/// Like [`user_channel_to_any`], for a user who has no certificate yet.
+pub fn login_channel(
+    first: SocketAddr,
+    others: Vec<SocketAddr>,
+    roots: Vec<RootCert>,
+    cluster: ClusterId,
+) -> Channel {
+    to_any(first, others, move |addr| {
+        let config = tls::login_config(&roots, cluster, Arc::new(DefaultTimeProvider));
+        async move {
+            Ok(TokioIo::new(
+                dial(addr, config.map_err(ConnectError::Setup)?, HANDSHAKE_TIMEOUT).await?,
+            ))
+        }
+    })
+}
+
+fn to_any<C, F>(first: SocketAddr, others: Vec<SocketAddr>, reach: C) -> Channel
+where
+    C: Fn(SocketAddr) -> F + Send + Sync + 'static,
+    F: Future<Output = Result<TokioIo<ClientStream>, ConnectError>> + Send + 'static,
+{
     lazy(first, move || {
-        let attempt = |addr: &SocketAddr| reach_as_user(*addr, credentials.clone());
-        let attempts = [first].iter().chain(&others).map(attempt).collect();
+        let attempts = [first].iter().chain(&others).copied().map(&reach).collect();
         async move {
             first_success(attempts, NEXT_MANAGER_AFTER)
                 .await

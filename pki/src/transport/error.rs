@@ -79,7 +79,7 @@ pub enum ConnectError {
     /// The user's certificate has expired.
     #[error(
         "your certificate expired at {}, and it is {} here: correct the clock, or ask an admin \
-         for a new bundle (weft user renew NAME)",
+         for a new bundle (weft user renew NAME); with single sign-on, run \"weft login\"",
         show(.not_after), show(.now)
     )]
     UserCertificateExpired {

@@ -16,8 +16,8 @@ mod server;
 pub use accept::{serve_hosts, serve_incoming, source as source_network};
 pub use address_book::{AddressBook, Alternative};
 pub use connect::{
-    Expect, NEXT_MANAGER_AFTER, channel, consensus_channel, enrol_channel, user_channel,
-    user_channel_to_any,
+    Expect, NEXT_MANAGER_AFTER, channel, consensus_channel, enrol_channel, login_channel,
+    user_channel, user_channel_to_any,
 };
 pub use error::{ConnectError, connect_error, explain};
 pub use in_process::{InProcessStream, channel_as};

@@ -165,9 +165,7 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 address_pools,
                 subnet_prefix,
                 ingress_pool: Ipv4Net::new(Ipv4Addr::from_bits(bits), prefix).unwrap().trunc(),
-                ingress_ranges: Vec::from_iter(
-                    Ipv4Net::new(Ipv4Addr::from_bits(!bits), prefix).ok().map(|net| net.trunc()),
-                ),
+                ingress_ranges: vec![Ipv4Net::new((!bits).into(), prefix).unwrap().trunc()],
                 certificate_ttl,
                 certificates: certificate_settings(ingress_encrypted),
                 key_rotation,
@@ -180,6 +178,7 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 reschedule_delay: std::time::Duration::from_secs(subnet_prefix.into()),
                 certificate_grace: std::time::Duration::from_secs(u64::from(subnet_prefix) * 2),
                 safe_deploys: ingress_encrypted,
+                passwords_off: !ingress_encrypted,
                 defaults: Generation::LATEST,
                 log_retention: crate::log_retention::LogRetention {
                     max_age_ms: ingress_encrypted.then_some(1),
@@ -558,6 +557,7 @@ pub(super) fn secret_or_config() -> impl Strategy<Value = SecretOrConfig> {
             versions,
             acme,
             receiver: receiver.map(Box::new),
+            issuer: None,
         })
         .boxed()
 }

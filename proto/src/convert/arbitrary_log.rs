@@ -128,7 +128,18 @@ pub(super) fn user() -> impl Strategy<Value = User> {
                 secret: KeyDigest::from_bytes(key),
                 started: expires,
                 expires,
+                holder: (ttl % 2 == 0).then(|| crate::object::SessionHolder {
+                    subject: "7".to_owned(),
+                    name: "alice".to_owned(),
+                    attempt: issuer.map(KeyDigest::from_bytes),
+                }),
             })),
+            rule: issuer.map(|_| crate::object::ClaimRule {
+                issuer: "team".parse().unwrap(),
+                issuer_url: "https://id.test".to_owned(),
+                claims: ["a=b=c".parse().unwrap()].into(),
+                subject: Some("7".to_owned()),
+            }),
         },
     )
 }

@@ -137,6 +137,7 @@ impl From<&Precondition> for wire::Expect {
                 Precondition::Any => ExpectKind::Any(true),
                 Precondition::Absent => ExpectKind::Absent(true),
                 Precondition::Version(version) => ExpectKind::Version(*version),
+                Precondition::Session(number) => ExpectKind::Session(*number),
             }),
         }
     }
@@ -147,6 +148,7 @@ pub(super) fn read_expect(wire: wire::Expect) -> Result<Precondition, ConvertErr
         ExpectKind::Any(_) => Precondition::Any,
         ExpectKind::Absent(_) => Precondition::Absent,
         ExpectKind::Version(version) => Precondition::Version(version),
+        ExpectKind::Session(number) => Precondition::Session(number),
     })
 }
 

@@ -28,6 +28,7 @@ mod gpu;
 mod health;
 mod http_routing;
 mod image;
+mod issuer;
 mod join_token;
 mod key_ring;
 mod limits;

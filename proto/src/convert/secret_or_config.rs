@@ -35,6 +35,7 @@ impl From<&SecretOrConfig> for wire::Material {
                 .collect(),
             acme: secret_or_config.acme.as_ref().map(Into::into),
             receiver: secret_or_config.receiver.as_deref().map(Into::into),
+            issuer: secret_or_config.issuer.as_deref().map(Into::into),
         }
     }
 }
@@ -55,8 +56,8 @@ pub(super) fn read(wire: wire::Material) -> Result<SecretOrConfig, ConvertError>
         wire.acme.map(acme::read_record).transpose().map_err(|error| error.within("acme"))?;
     let receiver =
         wire.receiver.map(receiver::read).transpose().map_err(|error| error.within("receiver"))?;
-    // An ACME certificate's secret exists before the certificate is issued.
-    if versions.is_empty() && acme.is_none() {
+    // An ACME certificate's secret exists before the certificate is issued. An issuer may have none.
+    if versions.is_empty() && acme.is_none() && wire.issuer.is_none() {
         return Err(ConvertError::at("versions", "is empty"));
     }
     Ok(SecretOrConfig {
@@ -67,6 +68,7 @@ pub(super) fn read(wire: wire::Material) -> Result<SecretOrConfig, ConvertError>
         versions,
         acme,
         receiver: receiver.map(Box::new),
+        issuer: wire.issuer.map(TryInto::try_into).transpose()?.map(Box::new),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use crate::convert::certificate::fingerprint;
 use crate::convert::{ConvertError, field, try_from_wire};
-use crate::object::{KeyDigest, User, UserRole, UserSession};
+use crate::object::{KeyDigest, SessionHolder, User, UserRole, UserSession};
 use crate::time::Timestamp;
 use crate::wire;
 use std::time::Duration;
@@ -22,6 +22,7 @@ impl From<&User> for wire::User {
             allow: user.allow.iter().map(ToString::to_string).collect(),
             password_sha256: user.password.map_or_else(Vec::new, |it| it.as_bytes().to_vec()),
             sessions: user.sessions.iter().map(Into::into).collect(),
+            rule: user.rule.as_ref().map(Into::into),
         }
     }
 }
@@ -32,6 +33,11 @@ impl From<&UserSession> for wire::UserSession {
             secret_sha256: session.secret.as_bytes().to_vec(),
             started_ms: session.started.as_millis(),
             expires_ms: session.expires.as_millis(),
+            holder: session.holder.as_ref().map(|holder| wire::SessionHolder {
+                subject: holder.subject.clone(),
+                name: holder.name.clone(),
+                attempt_sha256: holder.attempt.map_or_else(Vec::new, |it| it.as_bytes().to_vec()),
+            }),
         }
     }
 }
@@ -42,10 +48,20 @@ fn digest(field: &str, bytes: Vec<u8>) -> Result<KeyDigest, ConvertError> {
     bytes.try_into().map(KeyDigest::from_bytes).map_err(wrong)
 }
 
+fn holder(wire: wire::SessionHolder) -> Result<SessionHolder, ConvertError> {
+    let attempt = Some(wire.attempt_sha256).filter(|bytes| !bytes.is_empty());
+    Ok(SessionHolder {
+        subject: wire.subject,
+        name: wire.name,
+        attempt: attempt.map(|bytes| digest("attempt_sha256", bytes)).transpose()?,
+    })
+}
+
 fn session(wire: wire::UserSession) -> Result<UserSession, ConvertError> {
     Ok(UserSession {
         secret: digest("secret_sha256", wire.secret_sha256)?,
         started: Timestamp::from_millis(wire.started_ms),
+        holder: wire.holder.map(holder).transpose()?,
         expires: Timestamp::from_millis(wire.expires_ms),
     })
 }
@@ -73,6 +89,7 @@ pub(super) fn read(wire: wire::User) -> Result<User, ConvertError> {
         key,
         password: password.map(|bytes| digest("password_sha256", bytes)).transpose()?,
         sessions: field::list("sessions", wire.sessions, session)?,
+        rule: wire.rule.map(TryInto::try_into).transpose()?,
         expires: Timestamp::from_millis(wire.expires_ms),
         issuer,
         allow: field::list("allow", wire.allow, |text| field::parse("", &text))?

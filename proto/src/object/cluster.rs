@@ -164,6 +164,9 @@ pub struct ClusterSettings {
     /// likely mistakes are refused. Off in clusters that were created before this setting existed.
     #[serde(default)]
     pub safe_deploys: bool,
+    /// The console accepts no passwords.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub passwords_off: bool,
     /// The defaults of new services, networks and volumes.
     #[serde(default, skip_serializing_if = "Generation::is_first")]
     pub defaults: Generation,

@@ -13,6 +13,7 @@ mod connectivity;
 mod data;
 mod data_paths;
 mod hostname_template;
+mod issuer;
 mod join_token;
 mod key_ring;
 mod network;
@@ -62,6 +63,7 @@ pub use data::{
 };
 pub use data_paths::{DataChange, DataPaths, ImageDataCheck, Location};
 pub use hostname_template::HOSTNAME_MAX;
+pub use issuer::{ClaimRule, Issuer, ParseClaimError, RequiredClaim, SessionHolder};
 pub use join_token::{IssuedToken, PendingNode};
 pub use key_ring::{KeyBase, KeyEpoch, KeyPhase, KeyRing};
 pub use network::Network;

@@ -1,7 +1,7 @@
 //! Defines secrets and configs: named, versioned data that is mounted into tasks as files.
 
 use crate::id::SecretOrConfigId;
-use crate::object::{AcmeRecord, Meta, ObjectKey, Receiver};
+use crate::object::{AcmeRecord, Issuer, Meta, ObjectKey, Receiver};
 use crate::spec::{SecretOrConfigKind, SecretOrConfigSpec};
 use crate::time::Timestamp;
 use serde::Serialize;
@@ -30,6 +30,9 @@ pub struct SecretOrConfig {
     /// The receiver of notifications whose URL it holds. Such a secret is internal too.
     #[serde(skip)]
     pub receiver: Option<Box<Receiver>>,
+    /// The issuer whose client secret it holds. Such a secret is internal too.
+    #[serde(skip)]
+    pub issuer: Option<Box<Issuer>>,
 }
 
 /// One version of the data.
@@ -44,9 +47,12 @@ pub struct SecretOrConfigVersion {
 
 impl SecretOrConfig {
     /// Whether the cluster keeps it for itself, so that users can neither see nor mount it: a record
-    /// of ACME, a receiver of notifications, or the registry login of a service.
+    /// of ACME, a receiver of notifications, an issuer, or the registry login of a service.
     pub fn is_internal(&self) -> bool {
-        self.acme.is_some() || self.receiver.is_some() || self.login_service().is_some()
+        self.acme.is_some()
+            || self.receiver.is_some()
+            || self.issuer.is_some()
+            || self.login_service().is_some()
     }
 
     /// The key of this object.

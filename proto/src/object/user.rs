@@ -3,7 +3,7 @@
 use crate::hex::Hex;
 use crate::id::UserId;
 use crate::name::Name;
-use crate::object::{Allowance, Fingerprint, Meta};
+use crate::object::{Allowance, ClaimRule, Fingerprint, Meta, SessionHolder};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -58,6 +58,9 @@ impl fmt::Display for UserRole {
 pub struct KeyDigest([u8; 32]);
 
 impl KeyDigest {
+    /// The digest of no key.
+    pub const NONE: Self = KeyDigest([0; 32]);
+
     /// From the digest's bytes.
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         KeyDigest(bytes)
@@ -115,25 +118,35 @@ pub struct User {
     /// Digest of the password for the console; `None`: the user cannot sign in.
     #[serde(skip)]
     pub password: Option<KeyDigest>,
-    /// Sessions of the console, the oldest first. Some may have expired.
+    /// Sessions, the oldest first. Some may have expired.
     #[serde(skip)]
     pub sessions: Vec<UserSession>,
+    /// Set for a user who signs in at an issuer, and has neither a key nor a password.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rule: Option<ClaimRule>,
 }
 
-/// A browser that is signed in to the console.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A browser that is signed in to the console, or a client that has signed in at an issuer.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserSession {
-    /// Digest of the secret in its cookie.
+    /// Digest of the secret in its cookie, or of its certificate's key.
     pub secret: KeyDigest,
     /// When the user signed in.
     pub started: Timestamp,
     /// When it ends.
     pub expires: Timestamp,
+    /// `None` after a sign-in with a password.
+    pub holder: Option<SessionHolder>,
 }
 
 impl UserSession {
     /// How long a session lasts: a working day.
     pub const TTL: Duration = Duration::from_secs(12 * 60 * 60);
+
+    /// Returns the number by which a precondition names it.
+    pub fn number(&self) -> u64 {
+        self.secret.0.first_chunk().copied().map_or(0, u64::from_be_bytes)
+    }
 
     /// Returns the name by which admins end it.
     pub fn id(&self) -> String {

@@ -52,7 +52,7 @@ const CRATES: &[(&str, &[&str])] = &[
         "client/cli",
         &[
             "proto", "pki", "units", "routes", "archive", "restic", "client", "stack", "docker",
-            "console", "deploy",
+            "console", "deploy", "http",
         ],
     ),
     // Translates files to specs, without a cluster.

@@ -14,6 +14,7 @@ const OTHERS: &[&str] = &[
     "weft.internal",
     "weft.local",
     "weft.invalid",
+    "weft.issuer.",
     "weft.notify.",
     // Labels of containers, for other tools.
     "weft.slot",

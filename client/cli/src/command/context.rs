@@ -106,9 +106,14 @@ pub(super) fn run(context: &CliContext, command: ContextCommand) -> anyhow::Resu
         ContextCommand::Import(args) => {
             let file = if args.file.as_os_str() == "-" { "/dev/stdin".into() } else { args.file };
             let bundle = contexts::read(&file)?;
-            let own = bundle.credentials.identity().name.clone();
+            let own = bundle.identity.name.clone();
             let name = args.name.unwrap_or(own);
             contexts.add(&name, &bundle)?;
+            if bundle.signs_in {
+                return output::text(&format!(
+                    "Context {name} is stored. To sign in: weft --context {name} login"
+                ));
+            }
             print_ready(&name)
         }
         ContextCommand::Export(args) => {
@@ -119,7 +124,10 @@ pub(super) fn run(context: &CliContext, command: ContextCommand) -> anyhow::Resu
                     args.name
                 );
             };
-            contexts::write_for_docker(&args.dir, &bundle)?;
+            let Some(credentials) = &bundle.credentials else {
+                bail!("you are not signed in: run \"weft --context {} login\"", args.name);
+            };
+            contexts::write_for_docker(&args.dir, credentials)?;
             let dir = std::path::absolute(&args.dir)?;
             let host = bundle
                 .managers
@@ -190,10 +198,10 @@ fn row(name: &Name, remote: Option<Remote>, current: Option<&Name>) -> ContextRo
     match remote {
         None => damaged,
         Some(Remote::Bundle(bundle)) => ContextRow {
-            user: Some(bundle.credentials.identity().name.clone()),
-            cluster: Some(bundle.credentials.identity().cluster.to_string()),
+            user: Some(bundle.identity.name.clone()),
+            cluster: Some(bundle.identity.cluster.to_string()),
             managers: bundle.managers.iter().map(ToString::to_string).collect(),
-            expires: Some(Timestamp::from(bundle.credentials.not_after())),
+            expires: bundle.credentials.map(|it| Timestamp::from(it.not_after())),
             ..damaged
         },
         Some(Remote::Ssh(ssh)) => ContextRow {

@@ -79,8 +79,13 @@ async fn serve(
 ) -> anyhow::Result<impl Future<Output = anyhow::Result<()>> + use<>> {
     // Fails early, with the reason, if no manager is reachable.
     let channel = context.connect().await?.channel();
+    let mut reloaded = None;
     let cluster = match context.context_in_use()? {
-        Some((_, Remote::Bundle(bundle))) => {
+        Some((name, Remote::Bundle(bundle))) => {
+            reloaded = Some(name.clone()).filter(|_| {
+                bundle.signs_in && context.bundle_from_variable().is_ok_and(|it| it.is_none())
+            });
+            let bundle = context.signed_in(&name, bundle).await?;
             Cluster::remote(bundle.channel().unwrap_or(channel), context.clock())
         }
         Some((_, Remote::Ssh(_))) => Cluster::remote(channel, context.clock()),
@@ -93,10 +98,22 @@ async fn serve(
     let listener = UnixListener::bind(path);
     nix::sys::stat::umask(before);
     let listener = listener.with_context(|| format!("cannot listen on {}", path.display()))?;
+    let context = context.clone();
+    // The server outlasts sessions, so each client gets the one that `weft login` has stored last.
+    let newest = move || match context.contexts().ok()?.load(reloaded.as_ref()?).ok()? {
+        Remote::Bundle(bundle) if context.has_session(&bundle) => {
+            Some(Cluster::remote(bundle.channel()?, context.clock()))
+        }
+        Remote::Bundle(_) | Remote::Ssh(_) => None,
+    };
     Ok(async move {
-        weft_docker::serve(listener, cluster, CancellationToken::new())
-            .await
-            .context("the Docker API server failed")
+        weft_docker::serve_each(
+            listener,
+            move |_| newest().unwrap_or_else(|| cluster.clone()),
+            CancellationToken::new(),
+        )
+        .await
+        .context("the Docker API server failed")
     })
 }
 

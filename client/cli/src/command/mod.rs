@@ -14,6 +14,8 @@ mod exec;
 mod explain;
 mod forward;
 mod image;
+mod issuer;
+mod login;
 mod network;
 mod node;
 mod notify;
@@ -113,6 +115,13 @@ pub enum Command {
     /// Manage users with remote access to the cluster
     #[command(subcommand)]
     User(user::UserCommand),
+    /// Manage identity providers for single sign-on (OpenID Connect)
+    #[command(subcommand)]
+    Issuer(issuer::IssuerCommand),
+    /// Sign in with the cluster's identity provider
+    Login(login::LoginArgs),
+    /// End the session that `weft login` started
+    Logout,
     /// Run the Docker CLI against the cluster, or serve the Docker API locally
     Docker(docker::DockerArgs),
     /// Manage contexts (connections to remote clusters)
@@ -145,6 +154,7 @@ pub fn run(context: &CliContext, command: Command) -> anyhow::Result<ExitCode> {
         .build()
         .context("cannot start the async runtime")?;
     let result = runtime.block_on(dispatch(context, command));
+    runtime.block_on(context.end_job_session());
     // A thread may still be blocked on standard input.
     runtime.shutdown_background();
     result
@@ -165,6 +175,9 @@ async fn dispatch(context: &CliContext, command: Command) -> anyhow::Result<Exit
         Command::Registry(command) => registry::run(context, command).await?,
         Command::Dns(command) => dns::run(context, command).await?,
         Command::Notify(command) => notify::run(context, command).await?,
+        Command::Issuer(command) => issuer::run(context, command).await?,
+        Command::Login(args) => login::run(context, &args).await?,
+        Command::Logout => login::logout(context).await?,
         Command::Audit(args) => audit::run(context, &args).await?,
         Command::User(command) => user::run(context, command).await?,
         Command::Context(command) => context::run(context, command)?,

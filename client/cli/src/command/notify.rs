@@ -3,14 +3,13 @@
 use crate::cli_context::CliContext;
 use crate::output::{self, FormatArgs};
 use crate::render::receiver::{self as render, ReceiverRow};
+use crate::value::credentials::text_from_stdin;
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
-use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 use weft_client::{Client, Control, text_file};
 use weft_proto::object::MessageFormat;
 use weft_proto::wire;
-use zeroize::Zeroizing;
 
 const ADD_EXAMPLES: &str = "\
 Examples:
@@ -122,7 +121,7 @@ async fn add(context: &CliContext, client: &Client, args: AddArgs) -> anyhow::Re
     let name = args.name;
     let request = wire::AddReceiverRequest {
         name: name.clone(),
-        url: if args.url == "-" { url_from_stdin()? } else { args.url },
+        url: if args.url == "-" { text_from_stdin("URL")? } else { args.url },
         format: args.format.map(|format| format.to_string()).unwrap_or_default(),
         stack: args.stack.unwrap_or_default(),
         heartbeat_ms: args.heartbeat,
@@ -170,18 +169,6 @@ async fn list(client: &Client) -> anyhow::Result<wire::ListReceiversResponse> {
         Ok(response) => Ok(response.into_inner()),
         Err(status) => Err(client.older_manager(status).await.into()),
     }
-}
-
-fn url_from_stdin() -> anyhow::Result<String> {
-    if io::stdin().is_terminal() {
-        eprintln!("Enter the URL, then press Enter and Ctrl-D:");
-    }
-    let failed = "cannot read the URL from standard input";
-    let mut bytes = Zeroizing::new(Vec::new());
-    io::stdin().read_to_end(&mut bytes).context(failed)?;
-    let text = text_file::decode(&bytes).context(failed)?;
-    ensure!(!text.trim().is_empty(), "{failed}: it is empty");
-    Ok(text.trim().to_owned())
 }
 
 async fn ls(context: &CliContext, client: &Client, args: &LsArgs) -> anyhow::Result<()> {

@@ -81,6 +81,9 @@ pub(crate) struct ClusterState {
     pub(crate) log_retention: Option<String>,
     /// Deployments have the safer defaults.
     pub(crate) safe_deploys: bool,
+    /// The console accepts no passwords; absent if it does.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) passwords_off: bool,
     /// Generation of the defaults of new objects.
     pub(crate) defaults: Generation,
     /// Number of releases that are kept of each stack; absent if it is the default.
@@ -253,6 +256,7 @@ pub(crate) fn info(
                     format!("{}, {service} per service, {node} per node", time::span(it.max_age()))
                 }),
                 safe_deploys: settings.safe_deploys,
+                passwords_off: settings.passwords_off,
                 defaults: Generation::from_wire(settings.defaults),
                 release_history: settings.release_history,
                 release_monitor: settings
@@ -336,6 +340,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
             (!cluster.defaults.is_first())
                 .then(|| ("Defaults", format!("generation {}", cluster.defaults))),
         );
+        rows.extend(cluster.passwords_off.then(|| ("Passwords", "off".to_owned())));
         rows.extend(cluster.safe_deploys.then(|| ("Safe deploys", "on".to_owned())));
         rows.extend(cluster.release_history.map(|it| ("Release history", it.to_string())));
         rows.extend(cluster.release_monitor.clone().map(|it| ("Release monitor", it)));

@@ -147,6 +147,7 @@ mod tests {
             versions: BTreeMap::from([(1, version(b"old")), (2, version(data))]),
             acme: None,
             receiver: None,
+            issuer: None,
         };
         (secret_or_config, vec!["web".to_owned()])
     }

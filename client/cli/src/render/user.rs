@@ -2,7 +2,7 @@
 
 use crate::render::{table, time};
 use serde::Serialize;
-use weft_proto::object::{User, UserRole};
+use weft_proto::object::{ClaimRule, User, UserRole};
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, UserId};
 
@@ -15,6 +15,9 @@ pub(crate) struct UserRow {
     pub(crate) stack: Option<Name>,
     /// Expiry of the latest certificate, in milliseconds of Unix time.
     pub(crate) expires: Timestamp,
+    /// Absent for a user with a key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rule: Option<ClaimRule>,
 }
 
 /// Converts users to rows, by name.
@@ -27,6 +30,7 @@ pub(crate) fn rows(users: &[User]) -> Vec<UserRow> {
             role: user.role,
             stack: user.stack.clone(),
             expires: user.expires,
+            rule: user.rule.clone(),
         })
         .collect();
     rows.sort_by(|a, b| a.name.cmp(&b.name));
@@ -40,19 +44,29 @@ pub(crate) fn table(rows: &[UserRow], now: Timestamp) -> String {
             row.name.to_string(),
             row.role.to_string(),
             stack(row.stack.as_ref()),
-            ends(row.expires, now),
+            row.rule.as_ref().map_or_else(
+                || ends(row.expires, now),
+                |rule| format!("from {}, for {}", rule.issuer, claims(rule)),
+            ),
         ]
     };
     table::table(["NAME", "ROLE", "STACK", "CERTIFICATE"], rows.iter().map(line))
 }
 
-/// Session of the shared console in a list. The keys of its JSON are stable.
+fn claims(rule: &ClaimRule) -> String {
+    rule.claims.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
+}
+
+/// Session in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct SessionRow {
     id: String,
     user: Name,
     started: Timestamp,
     expires: Timestamp,
+    /// The person or job; absent after a sign-in with a password.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    holder: Option<String>,
 }
 
 /// Lists the sessions that have not expired.
@@ -65,6 +79,7 @@ pub(crate) fn sessions(users: &[User], now: Timestamp) -> Vec<SessionRow> {
             user: user.name.clone(),
             started: session.started,
             expires: session.expires,
+            holder: session.holder.as_ref().map(|it| it.name.clone()),
         })
         .collect()
 }
@@ -77,9 +92,10 @@ pub(crate) fn session_table(rows: &[SessionRow]) -> String {
             row.id.clone(),
             time::rfc3339(row.started),
             time::rfc3339(row.expires),
+            row.holder.clone().unwrap_or_default(),
         ]
     };
-    table::table(["USER", "SESSION", "SIGNED IN", "EXPIRES"], rows.iter().map(line))
+    table::table(["USER", "SESSION", "SIGNED IN", "EXPIRES", "WHO"], rows.iter().map(line))
 }
 
 fn stack(stack: Option<&Name>) -> String {
@@ -99,10 +115,20 @@ pub(crate) fn inspect(user: &User) -> String {
         ("Created", time::rfc3339(user.meta.created_at)),
         ("Role", user.role.to_string()),
         ("Stack", stack(user.stack.as_ref())),
-        ("Certificate lifetime", time::span(user.certificate_ttl)),
-        ("Newest certificate expires", time::rfc3339(user.expires)),
-        ("Key (SHA-256)", user.key.to_string()),
     ];
+    if let Some(rule) = &user.rule {
+        rows.extend([
+            ("Issuer", format!("{} ({})", rule.issuer, rule.issuer_url)),
+            ("Claims", claims(rule)),
+        ]);
+        rows.extend(rule.subject.clone().map(|subject| ("Pinned subject", subject)));
+    } else {
+        rows.extend([
+            ("Certificate lifetime", time::span(user.certificate_ttl)),
+            ("Newest certificate expires", time::rfc3339(user.expires)),
+            ("Key (SHA-256)", user.key.to_string()),
+        ]);
+    }
     if !user.allow.is_empty() {
         let allowed: Vec<String> = user.allow.iter().map(ToString::to_string).collect();
         rows.push(("Allowed", allowed.join(",")));
@@ -158,6 +184,7 @@ mod tests {
             issuer: None,
             allow: Default::default(),
             password: None,
+            rule: None,
             sessions: Vec::new(),
         }
     }

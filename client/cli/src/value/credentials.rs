@@ -64,6 +64,19 @@ fn variable(line: &str) -> Option<wire::Label> {
     Some(wire::Label { key: key.trim().to_owned(), value: value.to_owned() })
 }
 
+/// Reads one secret value from standard input.
+pub(crate) fn text_from_stdin(what: &str) -> anyhow::Result<String> {
+    if io::stdin().is_terminal() {
+        eprintln!("Enter the {what}, then press Enter and Ctrl-D:");
+    }
+    let failed = format!("cannot read the {what} from standard input");
+    let mut bytes = Zeroizing::new(Vec::new());
+    io::stdin().read_to_end(&mut bytes).with_context(|| failed.clone())?;
+    let text = text_file::decode(&bytes).with_context(|| failed.clone())?;
+    ensure!(!text.trim().is_empty(), "{failed}: it is empty");
+    Ok(text.trim().to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

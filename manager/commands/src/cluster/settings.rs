@@ -3,6 +3,7 @@
 use crate::cluster::ingress_ranges;
 use crate::error::ApiError;
 use crate::http_routes::certificate_settings;
+use crate::user::sign_in::end_password_sessions;
 use crate::{cluster, feature_gate, http_routes};
 use ipnet::IpNet;
 use std::time::Duration;
@@ -106,6 +107,10 @@ pub fn update(
             read_period(state, "cert_grace_period", millis, defaults::CERTIFICATE_GRACE_MAX)?;
     }
     update_releases(state, &mut cluster.settings, request)?;
+    if let Some(on) = request.passwords {
+        feature_gate::check(state, Feature::Issuers)?;
+        cluster.settings.passwords_off = !on;
+    }
     if let Some(number) = request.defaults {
         cluster.settings.defaults = read_defaults(state, number)?;
     }
@@ -119,6 +124,9 @@ pub fn update(
     let dns = dns.transpose()?.flatten();
     let mut decision = cluster::replace(&old, cluster);
     decision.changes.extend(dns);
+    if request.passwords == Some(false) {
+        decision.changes.extend(end_password_sessions(state));
+    }
     Ok(decision)
 }
 
@@ -256,6 +264,7 @@ pub fn summary(request: &wire::UpdateClusterRequest) -> String {
         request.name.as_ref().map(|name| format!("set the cluster's name to {name:?}")),
         request.console_url.as_ref().map(|_| "changed the URL of the console".to_owned()),
         request.defaults.map(|number| format!("set the defaults to generation {number}")),
+        request.passwords.map(|on| format!("turned passwords {}", if on { "on" } else { "off" })),
         life,
         grace,
         delay,

@@ -171,6 +171,7 @@ fn put(
             versions: BTreeMap::from([(1, version)]),
             acme: None,
             receiver: None,
+            issuer: None,
         })]);
     };
     let all = Scope::Root;

@@ -54,7 +54,11 @@ pub fn release(
 fn author(identity: &str) -> &str {
     match identity {
         "local/uid/0" => "root",
-        identity => identity.rsplit_once("user/").map_or(identity, |(_, name)| name),
+        // The holder of a session follows after a space, and may be any text.
+        identity => identity
+            .split_once("user/")
+            .filter(|(before, _)| !before.contains(' '))
+            .map_or(identity, |(_, name)| name),
     }
 }
 

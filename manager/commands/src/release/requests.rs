@@ -35,11 +35,11 @@ pub fn stack(name: &str, scope: &Scope) -> Result<Name, ApiError> {
 
 /// Returns the name of the caller, as a history shows it.
 pub fn caller_name(state: &State, scope: &Scope) -> String {
-    match scope.author() {
-        Some(Author::User(id)) => {
-            state.user(id).map(|user| user.name.to_string()).unwrap_or_default()
+    match scope {
+        Scope::User(grant) => {
+            grant.name(state.user(grant.user).map(|user| user.name.to_string()).unwrap_or_default())
         }
-        Some(Author::Root) | None => Author::Root.to_string(),
+        Scope::Root | Scope::Operators(_) => Author::Root.to_string(),
     }
 }
 

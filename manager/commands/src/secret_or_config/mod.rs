@@ -145,6 +145,7 @@ pub fn create(
         versions: BTreeMap::from([(1, version(data))]),
         acme: None,
         receiver: None,
+        issuer: None,
     };
     Ok(Decision {
         changes: vec![Change::create(secret_or_config.clone())],

@@ -3,6 +3,7 @@
 use crate::user::Certified;
 use crate::user::change::NewUser;
 use crate::user::error::UserError;
+use crate::user::oidc::issuers;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -31,7 +32,6 @@ pub fn create(
     request: &[u8],
     now: SystemTime,
 ) -> Result<Certified, UserError> {
-    let chain = issue(state, &wanted.name, request, now, wanted.ttl)?;
     let user = User {
         meta: Meta::default(),
         id,
@@ -39,23 +39,28 @@ pub fn create(
         role: wanted.role,
         stack: wanted.stack.clone(),
         certificate_ttl: wanted.ttl,
-        key: key_of(&chain)?,
-        expires: expires(&chain),
-        issuer: Some(issuer(state)?),
+        key: KeyDigest::NONE,
+        expires: Timestamp::default(),
+        issuer: None,
         allow: wanted.allow.clone(),
         password: None,
         sessions: Vec::new(),
+        rule: wanted.rule.as_ref().map(|rule| issuers::read_rule(state, rule, None)).transpose()?,
     };
-    Ok((user, chain))
+    rekey(state, &user, request, now)
 }
 
-/// Issues a certificate for another key, which replaces the user's.
+/// Issues a certificate for another key, which replaces the user's. A user of an issuer only gets the
+/// current roots.
 pub fn rekey(
     state: &State,
     user: &User,
     request: &[u8],
     now: SystemTime,
 ) -> Result<Certified, UserError> {
+    if user.rule.is_some() {
+        return Ok((User { issuer: Some(issuer(state)?), ..user.clone() }, None));
+    }
     let chain = issue(state, &user.name, request, now, user.certificate_ttl)?;
     let user = User {
         key: key_of(&chain)?,
@@ -63,7 +68,7 @@ pub fn rekey(
         issuer: Some(issuer(state)?),
         ..user.clone()
     };
-    Ok((user, chain))
+    Ok((user, Some(chain)))
 }
 
 /// Issues another certificate for the user's existing key.
@@ -83,10 +88,10 @@ pub fn reissue(
 /// Builds the response: certificate, root CAs, and manager addresses.
 pub fn response(
     state: &State,
-    chain: &CertificateChain,
+    chain: Option<&CertificateChain>,
 ) -> Result<wire::UserCertificate, UserError> {
     let authority = authority(cluster(state)?)?;
-    let chain_der = chain.certificates().iter();
+    let chain_der = chain.into_iter().flat_map(CertificateChain::certificates);
     // Both roots during a rotation, so that the bundle is valid before and after it.
     let roots = authority.trust().roots();
     let managers = client_addrs(state);
@@ -94,11 +99,11 @@ pub fn response(
         chain_der: chain_der.map(|der| der.as_ref().to_vec()).collect(),
         root_der: roots.map(|root| root.der().to_vec()).collect(),
         manager_addrs: managers.iter().map(ToString::to_string).collect(),
-        expires_ms: expires(chain).as_millis(),
+        expires_ms: chain.map_or(0, |chain| expires(chain).as_millis()),
     })
 }
 
-fn issue(
+pub(super) fn issue(
     state: &State,
     name: &Name,
     request: &[u8],
@@ -125,7 +130,7 @@ fn issuer(state: &State) -> Result<Fingerprint, UserError> {
     Ok(authority.trust().first().digest().into())
 }
 
-fn key_of(chain: &CertificateChain) -> Result<KeyDigest, UserError> {
+pub(super) fn key_of(chain: &CertificateChain) -> Result<KeyDigest, UserError> {
     let leaf = chain.certificates().first().ok_or(weft_pki::IdentityError::NotACertificate)?;
     Ok(key_digest(leaf)?)
 }

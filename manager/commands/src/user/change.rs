@@ -2,6 +2,7 @@
 
 use crate::user::certificate::{DEFAULT_TTL, TTLS};
 use crate::user::error::UserError;
+use crate::user::oidc::issuers;
 use crate::user::{Certified, MAX_USERS, sign_in};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +11,8 @@ use weft_core::compat;
 use weft_core::compat::Unsupported;
 use weft_core::store::{Claim, State};
 use weft_core::transaction::Decision;
-use weft_pki::CertificateChain;
+use weft_proto::time::Timestamp;
+
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
 use weft_proto::name::PlainName;
@@ -29,6 +31,7 @@ pub struct NewUser {
     pub(super) stack: Option<Name>,
     pub(super) ttl: Duration,
     pub(super) allow: BTreeSet<Allowance>,
+    pub(super) rule: Option<wire::ClaimRule>,
 }
 
 impl NewUser {
@@ -46,6 +49,7 @@ impl NewUser {
                 millis => read_ttl(millis)?,
             },
             allow: read_allowances(&request.allow)?,
+            rule: request.rule.clone(),
         })
     }
 }
@@ -62,6 +66,7 @@ pub struct UserUpdate {
     password: Option<Option<KeyDigest>>,
     /// IDs of the sessions to end; none means all.
     sign_out: Option<Vec<String>>,
+    rule: Option<wire::ClaimRule>,
 }
 
 impl UserUpdate {
@@ -75,6 +80,7 @@ impl UserUpdate {
             allow: request.allow.as_ref().map(|list| read_allowances(&list.words)).transpose()?,
             password: request.password.as_ref().map(sign_in::read_password).transpose()?,
             sign_out: request.sign_out.as_ref().map(|list| list.words.clone()),
+            rule: request.rule.clone(),
         })
     }
 }
@@ -212,7 +218,7 @@ pub fn update(
     target: &str,
     change: &UserUpdate,
     rekeyed: impl Fn(&User) -> Result<Option<Certified>, UserError>,
-) -> Result<Decision<(User, Option<CertificateChain>)>, UserError> {
+) -> Result<Decision<Certified>, UserError> {
     let old = find(state, target)?;
     let mut new = User::clone(&old);
     new.role = change.role.unwrap_or(new.role);
@@ -228,16 +234,26 @@ pub fn update(
     if let Some(ids) = &change.sign_out {
         sign_in::end_sessions(&mut new, ids)?;
     }
+    if let Some(rule) = &change.rule {
+        new.rule = Some(issuers::read_rule(state, rule, old.rule.as_ref())?);
+        (new.key, new.expires, new.password) = (KeyDigest::NONE, Timestamp::default(), None);
+    }
+    if new.rule.is_some() {
+        if change.ttl.is_some() || change.password.flatten().is_some() {
+            return Err(UserError::SignsIn(new.name));
+        }
+        // The writes of such a user are guarded by their session.
+        if (&new.rule, new.role, &new.stack) != (&old.rule, old.role, &old.stack) {
+            new.sessions.clear();
+        }
+    }
     if let Some(password) = change.password {
         sign_in::set_password(state, &mut new, password)?;
     }
     check_limit(new.role, new.stack.as_ref())?;
     check_allowances(state, &new)?;
     check_stack_is_known(state, new.stack.as_ref())?;
-    let (new, chain) = match rekeyed(&new)? {
-        Some((user, chain)) => (user, Some(chain)),
-        None => (new, None),
-    };
+    let (new, chain) = rekeyed(&new)?.unwrap_or((new, None));
     let mut changes = if new == *old { Vec::new() } else { vec![Change::update(new.clone())] };
     if leaves {
         changes.extend(remember_stack(state, &old));
@@ -261,5 +277,8 @@ pub fn renew(
     now: std::time::SystemTime,
 ) -> Result<Decision<Certified>, UserError> {
     let (user, chain) = super::certificate::reissue(state, &find(state, name)?, csr_der, now)?;
+    if user.rule.is_some() {
+        return Err(UserError::SignsIn(user.name));
+    }
     Ok(Decision { changes: vec![Change::update(user.clone())], outcome: (user, chain) })
 }

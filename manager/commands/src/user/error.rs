@@ -2,6 +2,7 @@
 
 use crate::error_kind::{Classify, ErrorKind};
 use crate::user::MAX_USERS;
+use crate::user::oidc::issuers::IssuerError;
 use weft_core::compat::TooNew;
 use weft_pki::IssueError;
 use weft_proto::Name;
@@ -41,6 +42,15 @@ pub enum UserError {
     OtherKey(Name),
     #[error("wrong username or password")]
     WrongPassword,
+    #[error("passwords are turned off in this cluster: sign in with its identity provider")]
+    PasswordsOff,
+    #[error(
+        "user {0} signs in at an identity provider, and has no password and no certificate to \
+         extend: \"weft login\" starts a new session"
+    )]
+    SignsIn(Name),
+    #[error(transparent)]
+    Issuer(#[from] IssuerError),
     #[error("user {user} has no session {id:?}: \"weft user sessions\" shows all")]
     NoSession { user: Name, id: String },
     #[error("an earlier attempt of this request created the user, who was removed since")]
@@ -68,7 +78,11 @@ impl Classify for UserError {
             }
             UserError::WrongPassword => ErrorKind::Unauthenticated,
             UserError::TooMany => ErrorKind::ResourceExhausted,
-            UserError::NoCluster | UserError::TooNew(_) => ErrorKind::FailedPrecondition,
+            UserError::Issuer(error) => error.kind(),
+            UserError::NoCluster
+            | UserError::TooNew(_)
+            | UserError::PasswordsOff
+            | UserError::SignsIn(_) => ErrorKind::FailedPrecondition,
             UserError::Issue(
                 IssueError::RequestTooLong { .. }
                 | IssueError::BadRequest(_)

@@ -8,6 +8,7 @@
 pub mod certificate;
 pub mod change;
 pub mod error;
+pub mod oidc;
 pub mod sign_in;
 
 use weft_pki::CertificateChain;
@@ -19,5 +20,5 @@ pub use sign_in::find_session;
 /// list.
 pub const MAX_USERS: usize = 1000;
 
-/// A user and their certificate chain.
-pub type Certified = (User, CertificateChain);
+/// A user and their certificate chain, unless they sign in at an issuer.
+pub type Certified = (User, Option<CertificateChain>);

@@ -16,14 +16,14 @@ use weft_proto::console_caller::SessionToken;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{Feature, KeyDigest, User, UserSession};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{Name, wire};
 
 /// Letters and digits of a generated password.
 const MIN_PASSWORD: usize = 20;
-/// Sessions of one user. Another one ends the oldest.
-const MAX_SESSIONS: usize = 20;
+/// Sessions of one person. Another one ends the oldest.
+pub(super) const MAX_SESSIONS: usize = 20;
 
-fn sha256(text: &str) -> KeyDigest {
+pub(super) fn sha256(text: &str) -> KeyDigest {
     let mut bytes = [0; 32];
     bytes.copy_from_slice(digest(&SHA256, text.as_bytes()).as_ref());
     KeyDigest::from_bytes(bytes)
@@ -54,6 +54,9 @@ pub(super) fn set_password(
     password: Option<KeyDigest>,
 ) -> Result<(), UserError> {
     compat::check_part(state, Feature::Passwords, || password.and(Some(Unsupported::Password)))?;
+    if password.is_some() && !state.accepts_passwords() {
+        return Err(UserError::PasswordsOff);
+    }
     user.password = password;
     user.sessions.clear();
     Ok(())
@@ -75,6 +78,9 @@ pub fn authenticate(
     token: &SessionToken,
     password: &str,
 ) -> Result<Arc<User>, UserError> {
+    if !state.accepts_passwords() {
+        return Err(UserError::PasswordsOff);
+    }
     let given = Some(sha256(&normalize(password)));
     let user = find_by_name(state, token.user());
     user.filter(|user| user.password == given).ok_or(UserError::WrongPassword)
@@ -86,6 +92,7 @@ pub fn new_session(token: &SessionToken, now: Timestamp) -> UserSession {
         secret: sha256(token.secret()),
         started: now,
         expires: now.after(UserSession::TTL),
+        holder: None,
     }
 }
 
@@ -104,13 +111,24 @@ pub fn sign_in(
 }
 
 /// Ends a session, unless it has ended already.
-pub fn sign_out(state: &State, token: &SessionToken, now: Timestamp) -> Decision<()> {
-    let change = find_session(state, token, now).map(|(user, ended)| {
+pub fn sign_out(state: &State, user: &Name, secret: KeyDigest) -> Decision<()> {
+    let user =
+        find_by_name(state, user).filter(|user| user.sessions.iter().any(|it| it.secret == secret));
+    let change = user.map(|user| {
         let mut user = User::clone(&user);
-        user.sessions.retain(|session| *session != ended);
+        user.sessions.retain(|session| session.secret != secret);
         Change::update(user)
     });
     Decision { changes: Vec::from_iter(change), outcome: () }
+}
+
+/// Ends all sessions that began with a password.
+pub(crate) fn end_password_sessions(state: &State) -> Vec<Change> {
+    state
+        .users()
+        .filter(|user| user.rule.is_none() && !user.sessions.is_empty())
+        .map(|user| Change::update(User { sessions: Vec::new(), ..User::clone(user) }))
+        .collect()
 }
 
 /// Finds the unexpired session of a token, and its user.
@@ -119,9 +137,10 @@ pub fn find_session(
     token: &SessionToken,
     now: Timestamp,
 ) -> Option<(Arc<User>, UserSession)> {
-    let user = find_by_name(state, token.user())?;
+    let user = find_by_name(state, token.user())
+        .filter(|user| user.rule.is_some() || state.accepts_passwords())?;
     let secret = sha256(token.secret());
-    let session = *user.sessions.iter().find(|it| it.secret == secret && it.expires > now)?;
+    let session = user.sessions.iter().find(|it| it.secret == secret && it.expires > now)?.clone();
     Some((user, session))
 }
 
@@ -179,7 +198,10 @@ mod tests {
         assert_eq!(left(&both), [true, true, false]);
         assert!(!has_session(&both, 1, NOW.after(UserSession::TTL)));
         let stored = state(vec![both.clone().into()]);
-        assert_eq!(left(&changed(sign_out(&stored, &token(&both, 1), NOW))), [false, true, false]);
+        assert_eq!(
+            left(&changed(sign_out(&stored, &both.name, both.sessions[0].secret))),
+            [false, true, false]
+        );
 
         let mut user = both.clone();
         assert!(end_sessions(&mut user, &["typo".to_owned()]).is_err());

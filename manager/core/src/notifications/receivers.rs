@@ -39,6 +39,7 @@ pub fn new_secret(
         spec: SecretOrConfigSpec { name, labels: Labels::new(), template: false },
         versions: only_version(1, &Data::new(lines.join("\n").into_bytes())),
         acme: None,
+        issuer: None,
         receiver: Some(Box::new(receiver)),
     })
 }

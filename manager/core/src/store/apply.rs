@@ -198,6 +198,16 @@ fn stamped(mut object: Object, now: Timestamp) -> Object {
 fn check(state: &State, key: ObjectKey, expect: Precondition) -> Result<(), Conflict> {
     match (expect, state.version(key)) {
         (Precondition::Any, _) | (Precondition::Absent, None) => Ok(()),
+        (Precondition::Session(number), _) => {
+            let user = if let ObjectKey::User(id) = key { state.user(id) } else { None };
+            if user.is_some_and(|user| user.sessions.iter().any(|it| it.number() == number)) {
+                return Ok(());
+            }
+            Err(Conflict {
+                kind: ConflictKind::Invalid,
+                message: "your session has ended: sign in again".to_owned(),
+            })
+        }
         (Precondition::Absent, Some(_)) => {
             Err(Conflict { kind: ConflictKind::Exists, message: format!("{key} exists already") })
         }

@@ -85,6 +85,12 @@ where
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
         let FlowControl { mut inner, shared } = self.clone();
         Box::pin(async move {
+            // Their callers have no identity yet, and would share one queue. They are limited by address.
+            if ["/weft.v1.Control/BeginLogin", "/weft.v1.Control/FinishLogin"]
+                .contains(&request.uri().path())
+            {
+                return inner.call(request).await;
+            }
             let (caller, rpc) =
                 (request_context::identity().unwrap_or_default(), request.uri().path());
             let flow = shared.flows.lock().get(caller, rpc, Instant::now());

@@ -143,8 +143,13 @@ async fn an_attempt_is_requested_for_the_callers_own_names_only() {
     assert_eq!(harness.request_attempt("").await.unwrap(), ["a.test", "shop.test"]);
 
     let stack = Some("shop".parse().unwrap());
-    let grant =
-        Grant { user: UserId::from_entropy(1), version: 1, role: UserRole::Operator, stack };
+    let grant = Grant {
+        user: UserId::from_entropy(1),
+        guard: weft_proto::command::Precondition::Version(1),
+        holder: None,
+        role: UserRole::Operator,
+        stack,
+    };
     let context = RequestContext::new("user/ada".to_owned(), Origin::Socket, "").granted(grant);
     request_context::serve(Some(context), async {
         refused(harness.request_attempt("a.test").await, Code::NotFound, &["a.test"]);

@@ -128,7 +128,8 @@ async fn stack_user_learns_nothing_about_other_stacks() {
     let harness = harness(vec![node(1).into(), theirs.into(), secret(1, 1).into(), user.into()]);
     let grant = Grant {
         user: UserId::from_entropy(1),
-        version: 1,
+        guard: weft_proto::command::Precondition::Version(1),
+        holder: None,
         role: UserRole::Operator,
         stack: Some("shop".parse().unwrap()),
     };

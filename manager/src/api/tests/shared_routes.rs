@@ -104,7 +104,13 @@ async fn only_admins_read_the_secrets_in_middlewares() {
     create(&harness, 2, &[RULE, PORT, (USES, "staff@file,auth"), (STACK_LABEL, "shop")]).await;
     let seen = async |role, stack: Option<&str>| {
         let stack = stack.map(|name| name.parse().unwrap());
-        let grant = Grant { user: UserId::from_entropy(1), version: 1, role, stack };
+        let grant = Grant {
+            user: UserId::from_entropy(1),
+            guard: weft_proto::command::Precondition::Version(1),
+            holder: None,
+            role,
+            stack,
+        };
         let context = RequestContext::new("user/ada".to_owned(), Origin::Socket, "/x");
         let read = async {
             let cluster = harness.control.get_cluster(rpc(Default::default())).await;

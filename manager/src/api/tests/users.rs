@@ -84,7 +84,7 @@ async fn user_gets_a_certificate_for_their_key_and_renews_it_with_the_same_key()
     let renew =
         |csr: &[u8]| change::renew(&fake.view(), "alice", csr, users.clock.now()).map_err(status);
     let (_, again) = renew(&wanted.csr_der).unwrap().outcome;
-    assert_eq!(key_digest(&again.certificates()[0]).unwrap(), first_key);
+    assert_eq!(key_digest(&again.unwrap().certificates()[0]).unwrap(), first_key);
     let others = certificate_request(&key()).unwrap();
     refused(renew(&others), Code::InvalidArgument, &["another key", "alice"]);
     // An admin replaces the user's key, which invalidates the old one.

@@ -182,7 +182,8 @@ mod tests {
     fn filter(role: UserRole, stack: Option<&str>) -> WatchFilter {
         WatchFilter::new(Scope::User(Grant {
             user: UserId::from_entropy(1),
-            version: 1,
+            guard: weft_proto::command::Precondition::Version(1),
+            holder: None,
             role,
             stack: stack.map(|stack| stack.parse().unwrap()),
         }))

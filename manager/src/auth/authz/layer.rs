@@ -236,13 +236,20 @@ impl AdmittedUser {
         if let Some(stack) = &grant.stack {
             authorize_stack(path, stack)?;
         }
-        let (path, grant_changed) = (path.to_owned(), grant_changed(grant.clone()));
+        let grant_changed = match path {
+            // The end of the session must not cut the response that confirms it.
+            "/weft.v1.Control/SignOut" | "/weft.v1.Control/RemoveIssuer" => {
+                Box::pin(std::future::pending())
+            }
+            _ => grant_changed(grant.clone()),
+        };
+        let path = path.to_owned();
         let until = Box::pin(async move {
             grant_changed.await;
             tracing::info!(user = %name, %path, "open call closed: the user's permissions changed");
             Status::permission_denied(format!(
-                "the permissions of user {name} were changed, or the user was removed: open \
-                 streams are closed"
+                "the permissions of user {name} were changed, or the user was removed or signed \
+                 out: open streams are closed"
             ))
         });
         Ok(AdmittedUser { grant, until })
@@ -260,7 +267,11 @@ fn admit(
     };
     let name = user.identity.name.clone();
     let Some(grant) = directory.grant(&user) else {
-        return Err(Denied::UnknownUser { name });
+        return Err(if directory.signs_in(&name) {
+            Denied::SessionEnded
+        } else {
+            Denied::UnknownUser { name }
+        });
     };
     AdmittedUser::new(name, grant, path, |grant| directory.grant_changed(user, grant)).map(Some)
 }
@@ -276,11 +287,7 @@ fn admit_browser(
     };
     let grant = sessions.grant(session).ok_or(Denied::SignedOut)?;
     authorize_session(path)?;
-    let changed = |grant| match path {
-        // The end of the session must not cut the response that confirms it.
-        "/weft.v1.Control/SignOut" => Box::pin(std::future::pending()),
-        _ => sessions.grant_changed(session.clone(), grant),
-    };
+    let changed = |grant| sessions.grant_changed(session.clone(), grant);
     AdmittedUser::new(session.user().clone(), grant, path, changed).map(Some)
 }
 
@@ -355,6 +362,7 @@ impl From<Denied> for Status {
             Denied::Forbidden { .. }
             | Denied::OtherThanStack { .. }
             | Denied::NotInConsole { .. }
+            | Denied::SessionEnded
             | Denied::UnknownUser { .. } => Status::permission_denied(text),
             Denied::Unknown { .. } => Status::unimplemented(text),
         }

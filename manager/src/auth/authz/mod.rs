@@ -31,6 +31,11 @@ pub trait Directory: Send + Sync {
     /// or the key is another one.
     fn grant(&self, user: &UserProof) -> Option<Grant>;
 
+    /// Checks whether a user signs in at an issuer.
+    fn signs_in(&self, _user: &Name) -> bool {
+        false
+    }
+
     /// Resolves as soon as the user's permissions differ from `grant`.
     fn grant_changed(&self, user: Arc<UserProof>, grant: Grant) -> BoxFuture<'static, ()>;
 }
@@ -86,6 +91,9 @@ pub enum Denied {
     /// The call needs a session of the console, and the caller has none.
     #[error("you are not signed in")]
     SignedOut,
+    /// The certificate is not that of a session of its user.
+    #[error("your session has ended: run \"weft login\" with the same context")]
+    SessionEnded,
     /// The call is not available to sessions of the console.
     #[error("{path} is not permitted in the console: use the command line")]
     NotInConsole {

@@ -18,6 +18,8 @@ const VIEWERS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN, OPERAT
 const USERS: &[Caller] = &[ADMIN, OPERATOR, VIEWER];
 /// Browsers that have not signed in: the password in the request is the credential.
 const BROWSERS: &[Caller] = &[Caller::Browser];
+/// Browsers and clients that have not signed in: a token of an issuer is the credential.
+const SIGNED_OUT: &[Caller] = &[Caller::Browser, Caller::Anonymous];
 /// Managers among themselves.
 const MANAGERS: &[Caller] = &[Caller::Manager];
 /// All nodes of the cluster.
@@ -135,6 +137,12 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/RemoveUser", ROOT).does("removing users"),
     rpc("/weft.v1.Control/RenewUser", USERS).in_stack().does("renewing users"),
     rpc("/weft.v1.Control/SignIn", BROWSERS),
+    rpc("/weft.v1.Control/GetLoginMethods", BROWSERS).does("signing in"),
+    rpc("/weft.v1.Control/BeginLogin", SIGNED_OUT).does("signing in"),
+    rpc("/weft.v1.Control/FinishLogin", SIGNED_OUT).does("signing in"),
+    rpc("/weft.v1.Control/AddIssuer", ROOT).does("adding issuers"),
+    rpc("/weft.v1.Control/ListIssuers", VIEWERS).does("listing issuers"),
+    rpc("/weft.v1.Control/RemoveIssuer", ROOT).does("removing issuers"),
     rpc("/weft.v1.Control/CheckSession", USERS).in_stack(),
     rpc("/weft.v1.Control/SignOut", USERS).in_stack(),
     rpc("/weft.v1.Control/CreateJoinToken", ADMINS).does("creating join tokens"),
@@ -152,7 +160,9 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/UpdateSecret", OPERATORS).in_stack().does("updating secrets"),
     rpc("/weft.v1.Control/ListSecrets", OPERATORS).in_stack().does("listing secrets"),
     rpc("/weft.v1.Control/RemoveSecret", OPERATORS).in_stack().does("removing secrets"),
-    rpc("/weft.v1.Control/LoginRegistry", OPERATORS).does("logging in to registries"),
+    rpc("/weft.v1.Control/LoginRegistry", OPERATORS)
+        .does("signing in")
+        .does("logging in to registries"),
     rpc("/weft.v1.Control/CreateConfig", OPERATORS).in_stack().does("creating configs"),
     rpc("/weft.v1.Control/UpdateConfig", OPERATORS).in_stack().does("updating configs"),
     rpc("/weft.v1.Control/ListConfigs", OPERATORS).in_stack().does("listing configs"),

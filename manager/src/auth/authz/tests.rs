@@ -54,6 +54,12 @@ const CONTROL: &[(&str, For)] = &[
     ("RemoveBackupTarget", For::Root),
     ("ListBackupTargets", For::Viewers),
     ("SignIn", For::Browsers),
+    ("GetLoginMethods", For::Browsers),
+    ("BeginLogin", For::SignedOut),
+    ("FinishLogin", For::SignedOut),
+    ("AddIssuer", For::Root),
+    ("ListIssuers", For::Viewers),
+    ("RemoveIssuer", For::Root),
     ("CheckSession", For::Users),
     ("SignOut", For::Users),
     ("AddReceiver", For::Root),
@@ -153,6 +159,8 @@ enum For {
     Users,
     /// The shared console, before a user has signed in.
     Browsers,
+    /// Anybody who signs in at an issuer.
+    SignedOut,
     /// The local socket alone.
     Socket,
 }
@@ -167,6 +175,7 @@ impl For {
             For::Root => &[LocalSocket, ADMIN],
             For::Socket => &[LocalSocket],
             For::Browsers => &[Caller::Browser],
+            For::SignedOut => &[Caller::Anonymous, Caller::Browser],
             For::Users => &[ADMIN, OPERATOR, VIEWER],
         }
     }
@@ -319,7 +328,8 @@ impl Directory for AllBut {
         };
         (*user.key.as_bytes() != [0; 32]).then(|| Grant {
             user: UserId::from_entropy(1),
-            version: 1,
+            guard: weft_proto::command::Precondition::Version(1),
+            holder: None,
             role: UserRole::Operator,
             stack,
         })

@@ -29,6 +29,9 @@ const READS: &[&str] = &[
     "Control/ListReceivers",
     "Control/ListDnsNames",
     "Control/CheckSession",
+    "Control/ListIssuers",
+    "Control/GetLoginMethods",
+    "Control/BeginLogin",
     "Control/TestReceiver",
     "Control/ListImages",
     // Nothing can use a layer before `PutImage`.
@@ -453,6 +456,10 @@ async fn change_receivers(socket: &mut Socket) {
     socket.remove_receiver(remove).await.unwrap();
 }
 
+/// `tests/browser/sign_in.py` checks their records.
+const NEED_A_PROVIDER: &[&str] =
+    &["Control/AddIssuer", "Control/RemoveIssuer", "Control/FinishLogin"];
+
 async fn change_people(world: &World, socket: &mut Socket) {
     let (channel, key) = world.user("alice", wire::UserRole::Operator, "").await;
     let target = "alice".to_owned();
@@ -477,6 +484,7 @@ async fn every_call_that_changes_something_leaves_a_record() {
     let received: BTreeSet<String> = READS
         .iter()
         .chain(NEED_AN_AGENT)
+        .chain(NEED_A_PROVIDER)
         .copied()
         .chain(CHANGES.iter().map(|(call, _)| *call))
         .map(str::to_owned)

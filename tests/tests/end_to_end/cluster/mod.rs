@@ -12,6 +12,7 @@ pub(crate) mod large_cluster;
 pub(crate) mod membership;
 pub(crate) mod recovery;
 pub(crate) mod sick_machines;
+mod sign_in;
 mod tokens;
 pub(crate) mod users;
 pub(crate) mod worker_isolation;

@@ -7,7 +7,11 @@ use std::time::Duration;
 use weft_tests::{Cluster, Docker, weft_binary};
 
 /// Runs a script on the first manager. Each of its steps has a much shorter timeout.
-fn run(cluster: Cluster, script: &str) -> anyhow::Result<()> {
+pub(crate) fn run(
+    cluster: Cluster,
+    script: &str,
+    variables: &[(&str, &str)],
+) -> anyhow::Result<()> {
     let (cluster, limit) = (cluster.with_short_releases()?, Duration::from_secs(30 * 60));
     let mut engines = Vec::new();
     for node in cluster.nodes() {
@@ -22,6 +26,7 @@ fn run(cluster: Cluster, script: &str) -> anyhow::Result<()> {
     // Debian's packages are for Debian's interpreter.
     let mut command = Command::new("/usr/bin/python3");
     command
+        .envs(variables.iter().copied())
         .arg("-B")
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("browser").join(script))
         .arg(weft_binary()?)
@@ -37,11 +42,11 @@ fn run(cluster: Cluster, script: &str) -> anyhow::Result<()> {
 
 #[test]
 fn a_link_on_a_phone_leads_to_the_cause_and_to_a_rollback() -> anyhow::Result<()> {
-    run(Cluster::start("walk", 1, 0)?, "walk.py")
+    run(Cluster::start("walk", 1, 0)?, "walk.py", &[])
 }
 
 #[test]
 #[ignore = "takes minutes: run make console"]
 fn every_page_and_every_change_works_in_a_browser() -> anyhow::Result<()> {
-    run(Cluster::start("browser", 3, 0)?, "everything.py")
+    run(Cluster::start("browser", 3, 0)?, "everything.py", &[])
 }

@@ -85,7 +85,7 @@ async fn check_users(client: &Client, now: Timestamp) -> anyhow::Result<()> {
     bail!(
         "these users have not renewed their certificates since the last rotation, and would lose \
          access: {}. Have each of them run \"weft user renew\" first, or rotate with --force and \
-         issue new bundles with \"weft user renew USER\"",
+         issue new bundles with \"weft user renew USER\", as users of an issuer always need",
         names.join(", ")
     )
 }
@@ -95,7 +95,7 @@ async fn check_users(client: &Client, now: Timestamp) -> anyhow::Result<()> {
 fn locked_out_users<'a>(users: &'a [wire::User], root: &[u8], now: Timestamp) -> Vec<&'a str> {
     let of_root = |user: &&wire::User| {
         let of_it = user.issuer_sha256 == root || user.issuer_sha256.is_empty();
-        !root.is_empty() && of_it && user.expires_ms > now.as_millis()
+        !root.is_empty() && of_it && (user.expires_ms > now.as_millis() || user.rule.is_some())
     };
     users.iter().filter(of_root).map(|user| user.name.as_str()).collect()
 }

@@ -98,6 +98,9 @@ pub(crate) struct UpdateArgs {
     /// deployments that are likely mistakes (on in a new cluster)
     #[arg(long, value_name = "true|false")]
     safe_deploys: Option<bool>,
+    /// Accept passwords in the shared console; turning this off ends their sessions (on by default)
+    #[arg(long, value_name = "true|false")]
+    passwords: Option<bool>,
     /// Generation of the defaults for new services and networks; with 2, host names, IPv6 and
     /// service_healthy are as in Docker Compose (2 in a new cluster)
     #[arg(long, value_name = "GENERATION")]
@@ -212,6 +215,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         || args.cert_grace_period.is_some()
         || args.reschedule_delay.is_some()
         || args.safe_deploys.is_some()
+        || args.passwords.is_some()
         || args.defaults.is_some()
         || args.release_history.is_some()
         || args.release_monitor.is_some()
@@ -236,6 +240,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         certificate_grace_ms: args.cert_grace_period,
         reschedule_delay_ms: args.reschedule_delay,
         safe_deploys: args.safe_deploys,
+        passwords: args.passwords,
         defaults: args.defaults,
         release_history: args.release_history,
         release_monitor_ms: args.release_monitor,
@@ -363,6 +368,9 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         }
         if args.defaults > Some(1) {
             confirm(&client, "--defaults", |it| it.defaults > 1).await?;
+        }
+        if args.passwords == Some(false) {
+            confirm(&client, "--passwords", |it| it.passwords_off).await?;
         }
         if args.safe_deploys == Some(true) {
             confirm(&client, "--safe-deploys", |it| it.safe_deploys).await?;

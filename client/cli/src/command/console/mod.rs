@@ -48,7 +48,7 @@ pub(crate) struct ConsoleArgs {
 /// Subcommands of `weft console`, for the console that a team shares.
 #[derive(Debug, Subcommand)]
 enum ConsoleCommand {
-    /// Serve the console over HTTPS at a host name, for users with a password
+    /// Serve the console over HTTPS at a host name, for users who sign in
     Enable(shared::EnableArgs),
     /// Stop serving the console at its host name
     Disable,
@@ -100,7 +100,7 @@ fn connect_as_user(context: &CliContext) -> anyhow::Result<Cluster> {
     let name = match context.context_in_use()? {
         Some((name, Remote::Ssh(_))) => format!("root over SSH, {name}"),
         Some((name, Remote::Bundle(bundle))) => {
-            format!("{}, {name}", bundle.credentials.identity().name)
+            format!("{}, {name}", bundle.identity.name)
         }
         None => "local socket".to_owned(),
     };

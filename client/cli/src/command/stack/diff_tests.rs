@@ -29,6 +29,7 @@ fn secret(newest: u64) -> SecretOrConfig {
         versions: BTreeMap::from([(newest, version)]),
         acme: None,
         receiver: None,
+        issuer: None,
     }
 }
 

@@ -15,9 +15,9 @@ use clap::{Args, Subcommand};
 use std::path::{Path, PathBuf};
 use weft_client::contexts::{Bundle, Remote};
 use weft_client::{Control, RequestError, contexts};
-use weft_pki::{CertificateChain, PrivateKey, RootCert, certificate_request};
+use weft_pki::{PrivateKey, certificate_request};
 use weft_proto::name::PlainName;
-use weft_proto::object::{Allowance, UserRole};
+use weft_proto::object::{Allowance, RequiredClaim, UserRole};
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, wire};
 
@@ -39,9 +39,9 @@ pub(crate) enum UserCommand {
     Renew(RenewArgs),
     /// Generate a user's password for the shared console, and end their sessions
     Password(sign_in::PasswordArgs),
-    /// List who is signed in to the shared console
+    /// List who is signed in, to the shared console or with single sign-on
     Sessions(sign_in::SessionsArgs),
-    /// End a user's sessions of the shared console
+    /// End a user's sessions, with their open shells and logs
     SignOut(sign_in::SignOutArgs),
 }
 
@@ -67,8 +67,14 @@ pub(crate) struct CreateArgs {
     /// Validity period of the user's certificates [default: 30d]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis, default_value_t = 0, hide_default_value = true)]
     ttl: u64,
-    /// Output path for the bundle: a new file, or a directory to write NAME.weft to. Anyone who has
-    /// the bundle can act as this user
+    /// Have the user sign in at this issuer, instead of holding a key
+    #[arg(long, value_name = "ISSUER", requires = "claim", conflicts_with = "ttl")]
+    issuer: Option<String>,
+    /// Claim that the token must have, such as groups=dev; if repeated, all must match
+    #[arg(long, value_name = "NAME=VALUE", requires = "issuer")]
+    claim: Vec<RequiredClaim>,
+    /// Output path for the bundle: a new file, or a directory to write NAME.weft to. Without --issuer,
+    /// anyone who has the bundle can act as this user
     #[arg(long, value_name = "PATH", default_value = ".")]
     out: PathBuf,
 }
@@ -115,6 +121,12 @@ pub(crate) struct UpdateArgs {
     /// Validity period of the user's future certificates
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     ttl: Option<u64>,
+    /// Have the user sign in at this issuer; their key and password stop working
+    #[arg(long, value_name = "ISSUER", requires = "claim")]
+    issuer: Option<String>,
+    /// Replace the claims that the token must have, which ends the user's sessions
+    #[arg(long, value_name = "NAME=VALUE")]
+    claim: Vec<RequiredClaim>,
 }
 
 /// Options of `weft user rm`.
@@ -174,14 +186,29 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
         stack: args.stack.map(|stack| stack.to_string()).unwrap_or_default(),
         allow: args.allow.iter().map(ToString::to_string).collect(),
         ttl_ms: args.ttl,
+        rule: rule(context, args.issuer, &args.claim).await?,
         csr_der: certificate_request(&key)?,
         request_id: context.request_id(),
     };
     let client = context.connect().await?;
     let created = client.send(&request, Control::create_user).await?;
-    let bundle = bundle(key, created.certificate.unwrap_or_default())?;
+    let bundle = Bundle::issued(&args.name, key, created.certificate.unwrap_or_default())?;
     write_bundle(context, &args.name, &path, &bundle)?;
     confirm_allowances(&request.allow, &created.user.unwrap_or_default())
+}
+
+async fn rule(
+    context: &CliContext,
+    issuer: Option<String>,
+    claims: &[RequiredClaim],
+) -> anyhow::Result<Option<wire::ClaimRule>> {
+    if claims.is_empty() {
+        return Ok(None);
+    }
+    // An older manager would ignore the rule, and issue a certificate.
+    context.connect().await?.send(&wire::ListIssuersRequest {}, Control::list_issuers).await?;
+    let claims = claims.iter().map(ToString::to_string).collect();
+    Ok(Some(wire::ClaimRule { issuer: issuer.unwrap_or_default(), claims, ..Default::default() }))
 }
 
 /// An older manager ignores allowances, and reports success.
@@ -211,7 +238,7 @@ async fn replace_bundle(context: &CliContext, name: &Name, out: &Path) -> anyhow
              user and create it again"
         );
     };
-    write_bundle(context, name, &path, &bundle(key, certificate)?)
+    write_bundle(context, name, &path, &Bundle::issued(name, key, certificate)?)
 }
 
 /// Writes a bundle that an admin created for a user.
@@ -229,7 +256,11 @@ fn write_bundle(
         )
     })?;
     output::text(&path.display().to_string())?;
-    if context.context_in_use()?.is_none() {
+    if bundle.signs_in {
+        eprintln!(
+            "weft: this bundle has no key, so it is no secret: its users sign in at their issuer"
+        );
+    } else if context.context_in_use()?.is_none() {
         // Use standard error: scripts parse the path.
         eprintln!(
             "weft: give the bundle to the user and delete this copy: tasks on this node may be \
@@ -251,18 +282,6 @@ fn bundle_path(out: &Path, name: &Name) -> anyhow::Result<PathBuf> {
     Ok(path)
 }
 
-fn bundle(key: PrivateKey, certificate: wire::UserCertificate) -> anyhow::Result<Bundle> {
-    let roots = certificate.root_der.into_iter().map(|der| RootCert::from_der(der.into()));
-    let managers = certificate.manager_addrs.iter().map(|addr| addr.parse());
-    Bundle::new(
-        key,
-        CertificateChain::from_der(certificate.chain_der)?,
-        roots.collect::<Result<_, _>>()?,
-        managers.collect::<Result<_, _>>()?,
-    )
-    .context("unexpected response from the manager")
-}
-
 async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let mut users = Vec::new();
@@ -279,8 +298,13 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
 }
 
 async fn update(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
-    if args.role.is_none() && args.stack.is_none() && args.ttl.is_none() && args.allow.is_none() {
-        bail!("nothing to update: specify --role, --stack or --ttl, or --allow");
+    if args.role.is_none()
+        && args.stack.is_none()
+        && args.ttl.is_none()
+        && args.allow.is_none()
+        && args.claim.is_empty()
+    {
+        bail!("nothing to update: specify --role, --stack or --ttl, or --allow or --claim");
     }
     let allow: Vec<String> =
         args.allow.iter().flatten().filter(|one| !one.is_empty()).cloned().collect();
@@ -290,6 +314,7 @@ async fn update(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
         stack: args.stack,
         allow: args.allow.map(|_| wire::Words { words: allow.clone() }),
         ttl_ms: args.ttl,
+        rule: rule(context, args.issuer, &args.claim).await?,
         ..wire::UpdateUserRequest::default()
     };
     let user = send_update(context, request).await?.user.unwrap_or_default();
@@ -334,18 +359,21 @@ pub(super) async fn renew_context(
     let Some((name, Remote::Bundle(old))) = context.context_in_use()? else {
         return Ok(None);
     };
+    let Some(credentials) = old.credentials.filter(|_| !old.signs_in) else {
+        bail!("a session cannot be extended: \"weft login\" starts a new one");
+    };
     if context.bundle_from_variable()?.is_some() {
         bail!(
             "a bundle in a variable cannot be renewed in place: have an admin run \"weft user renew \
              {name} --out FILE\", and put that file into the variable"
         );
     }
-    let key = old.credentials.key().clone();
+    let key = credentials.key().clone();
     let request = wire::RenewUserRequest { csr_der: certificate_request(&key)? };
     let client = context.connect().await?;
     let certificate =
         client.send(&request, Control::renew_user).await?.certificate.unwrap_or_default();
-    let new = bundle(key, certificate)?;
+    let new = Bundle::issued(&old.identity.name, key, certificate)?;
     context.contexts()?.store(&name, &new)?;
-    Ok(Some((name, new.credentials.not_after().into())))
+    Ok(new.credentials.map(|it| (name, it.not_after().into())))
 }

@@ -119,6 +119,7 @@ pub fn internal_secret(
         versions: BTreeMap::new(),
         acme: Some(acme),
         receiver: None,
+        issuer: None,
     })
 }
 

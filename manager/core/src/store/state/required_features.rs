@@ -23,6 +23,11 @@ impl State {
             && self.manager_without(Feature::Releases).is_none()
     }
 
+    /// Checks whether users may sign in to the console with a password.
+    pub fn accepts_passwords(&self) -> bool {
+        self.cluster().is_none_or(|cluster| !cluster.settings.passwords_off)
+    }
+
     /// Returns the defaults of new objects: the cluster's, if all managers know them.
     pub fn defaults(&self) -> Generation {
         let cluster =
@@ -232,6 +237,11 @@ impl State {
             Feature::PreferNear => services().any(|spec| !spec.prefer.is_none()),
             // An older manager would treat their URLs as secrets of users.
             Feature::Notifications => self.secret_records().any(|it| it.receiver.is_some()),
+            Feature::Issuers => {
+                self.secret_records().any(|it| it.issuer.is_some())
+                    || self.users().any(|user| user.rule.is_some())
+                    || !self.accepts_passwords()
+            }
             Feature::Passwords => self.users().any(|user| user.password.is_some()),
             Feature::Attachments => self.tasks().any(|task| task.standalone.is_some()),
             // A manager that drops this would start them.

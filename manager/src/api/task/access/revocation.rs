@@ -55,7 +55,8 @@ impl CallerPermissions {
         };
         let same = state
             .user(grant.user)
-            .is_some_and(|known| known.key == *key && Grant::of(known).same_permissions(grant));
+            .and_then(|known| Grant::of_key(known, *key))
+            .is_some_and(|now| now.same_permissions(grant));
         // A service may be moved to another stack, and access may become strict.
         let scope = Scope::User(grant.clone());
         let permitted = |task: &Task| {
@@ -71,7 +72,7 @@ impl CallerPermissions {
         let mut views = store.subscribe();
         tokio::select! {
             _ = views.wait_for(|view| !self.hold(view)) => Status::permission_denied(
-                "your permissions have changed: you may no longer access this task",
+                "your permissions have changed, or your session has ended: you may no longer access this task",
             ),
             () = stop.cancelled() => Status::unavailable("this manager is stopping: try again"),
         }

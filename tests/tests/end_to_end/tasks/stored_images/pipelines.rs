@@ -116,6 +116,8 @@ impl Runner<'_> {
 
     fn follow_the_guide(&self) -> anyhow::Result<()> {
         let (page, mut scripts) = (fs::read_to_string(PAGE)?, Vec::new());
+        // `tests/browser/job_tokens.py` runs what comes before.
+        let (_, page) = page.split_once("## Two environments").context("no such heading")?;
         for (_, block) in page.split("```").skip(1).step_by(2).filter_map(|it| it.split_once('\n'))
         {
             match block.strip_prefix("# ").and_then(|file| file.split_once('\n')) {

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 /// Holds the parameters of a rate limit.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Rate {
+pub(crate) struct Rate {
     /// Sustained interval between requests of one caller.
     interval: Duration,
     /// The same for all callers together; zero for no such limit.
@@ -22,7 +22,7 @@ pub(super) struct Rate {
 /// rack of machines, which may be behind one address, joins within seconds, and most of the log's
 /// capacity is left for others. Half of that per source, so that none can starve all others. Delays
 /// stay below the clients' deadlines.
-pub(super) const JOINS: Rate = Rate {
+pub(crate) const JOINS: Rate = Rate {
     interval: Duration::from_millis(100),
     total_interval: Duration::from_millis(50),
     burst: 20,
@@ -32,11 +32,21 @@ pub(super) const JOINS: Rate = Rate {
 /// Certificate renewals per node, so that a misbehaving one cannot keep a manager busy with
 /// signatures. A node renews a few times a day, and once more when its role, the root CA or the
 /// certificate lifetime changes; the burst is for retries after lost responses.
-pub(super) const RENEWALS: Rate = Rate {
+pub(crate) const RENEWALS: Rate = Rate {
     interval: Duration::from_secs(1),
     total_interval: Duration::ZERO,
     burst: 10,
     max_wait: Duration::ZERO,
+};
+
+/// Calls before a sign-in, per source address. An office or a pool of runners may be behind one. The
+/// total is high, so that a few strangers cannot use it up: a refusal costs one signature check or a few
+/// requests to the provider.
+pub(crate) const LOGINS: Rate = Rate {
+    interval: Duration::from_millis(100),
+    total_interval: Duration::from_millis(10),
+    burst: 20,
+    max_wait: Duration::from_secs(2),
 };
 
 impl Rate {
@@ -54,7 +64,7 @@ impl Rate {
 /// Remembers a caller, in about 100 bytes, until its next request would conform anyway. So the
 /// total rate bounds the memory; without one, callers must be limited in number.
 #[derive(Debug)]
-pub(super) struct RateLimiter<K> {
+pub(crate) struct RateLimiter<K> {
     rate: Rate,
     due: Mutex<Due<K>>,
 }
@@ -69,14 +79,14 @@ struct Due<K> {
 
 impl<K: Ord> RateLimiter<K> {
     /// Creates a limiter for this rate.
-    pub(super) fn new(rate: Rate) -> Self {
+    pub(crate) fn new(rate: Rate) -> Self {
         let due = Due { total: None, callers: BTreeMap::new() };
         RateLimiter { rate, due: Mutex::new(due) }
     }
 
     /// Admits a request at the returned time, or rejects it with the time until it could be
     /// retried. Rejected requests consume nothing.
-    pub(super) fn acquire(&self, caller: K, now: Instant) -> Result<Instant, Duration> {
+    pub(crate) fn acquire(&self, caller: K, now: Instant) -> Result<Instant, Duration> {
         let rate = &self.rate;
         let mut due = self.due.lock();
         let own = due.callers.get(&caller).map_or(now, |due| now.max(*due));

@@ -1,0 +1,21 @@
+//! Signing in with OpenID Connect. The steps are in `tests/browser`.
+
+use crate::monitoring::console_browser::run;
+use anyhow::ensure;
+use std::process::Command;
+use weft_tests::Cluster;
+
+#[test]
+fn people_sign_in_at_two_real_providers() -> anyhow::Result<()> {
+    let fetched =
+        Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/fetch-oidc-provider.sh"))
+            .output()?;
+    ensure!(fetched.status.success(), "{}", String::from_utf8_lossy(&fetched.stderr));
+    let dir = String::from_utf8(fetched.stdout)?;
+    run(Cluster::start("oidc", 3, 0)?, "sign_in.py", &[("OIDC_PROVIDER", dir.trim())])
+}
+
+#[test]
+fn pipelines_deploy_with_their_job_tokens() -> anyhow::Result<()> {
+    run(Cluster::start("jobs", 3, 0)?, "job_tokens.py", &[])
+}
