@@ -11,6 +11,7 @@ use weft_core::network::nat;
 use weft_core::notifications::parse_console_url;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
+use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{Cluster, ClusterSettings, Feature, IngressNodes};
 use weft_proto::{Generation, defaults, wire};
@@ -107,10 +108,7 @@ pub fn update(
             read_period(state, "cert_grace_period", millis, defaults::CERTIFICATE_GRACE_MAX)?;
     }
     update_releases(state, &mut cluster.settings, request)?;
-    if let Some(on) = request.passwords {
-        feature_gate::check(state, Feature::Issuers)?;
-        cluster.settings.passwords_off = !on;
-    }
+    let sessions = update_passwords(state, &mut cluster.settings, request.passwords)?;
     if let Some(number) = request.defaults {
         cluster.settings.defaults = read_defaults(state, number)?;
     }
@@ -124,10 +122,20 @@ pub fn update(
     let dns = dns.transpose()?.flatten();
     let mut decision = cluster::replace(&old, cluster);
     decision.changes.extend(dns);
-    if request.passwords == Some(false) {
-        decision.changes.extend(end_password_sessions(state));
-    }
+    decision.changes.extend(sessions);
     Ok(decision)
+}
+
+/// Returns the changes that end sessions.
+fn update_passwords(
+    state: &State,
+    settings: &mut ClusterSettings,
+    on: Option<bool>,
+) -> Result<Vec<Change>, ApiError> {
+    let Some(on) = on else { return Ok(Vec::new()) };
+    feature_gate::check(state, Feature::Issuers)?;
+    settings.passwords_off = !on;
+    Ok(if on { Vec::new() } else { end_password_sessions(state) })
 }
 
 fn read_defaults(state: &State, number: u32) -> Result<Generation, ApiError> {

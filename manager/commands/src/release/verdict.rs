@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use weft_core::caller::Scope;
 use weft_core::orchestrator;
+use weft_core::orchestrator::failure_reason;
 use weft_core::store::State;
 use weft_deploy::plan::{ended_in_failure, is_paused, is_repeated};
 use weft_deploy::progress;
@@ -105,7 +106,7 @@ pub(super) fn judge(
     let failure = paused
         .map(|update| update.message.clone())
         .or_else(|| progress.failure.clone())
-        .or_else(|| early_exit(step, service, &failures, progress.total))
+        .or_else(|| early_exit(step, service, &tasks, &failures, progress.total))
         .or_else(|| {
             unplaced(step, &tasks, seen.now).or(closed.filter(is_late)).map(progress::reason)
         });
@@ -216,11 +217,12 @@ fn awaits_exit(step: &ReleaseStep, service: &Service) -> bool {
             || service.defaults.is_first())
 }
 
-/// Reports new tasks that have ended after the rolling update stopped monitoring them. A new service
-/// gets several attempts instead, since it may have started before its database.
+/// Reports new tasks that have ended, also after the rolling update stopped monitoring them. A new
+/// service gets several attempts instead, since it may have started before its database.
 fn early_exit(
     step: &ReleaseStep,
     service: &Service,
+    tasks: &[&Task],
     failures: &[&Task],
     total: usize,
 ) -> Option<String> {
@@ -236,7 +238,10 @@ fn early_exit(
     let slots: BTreeSet<u32> = failed.iter().map(|task| task.slot).collect();
     let first =
         failed.first().filter(|_| config.max_failure_ratio.is_exceeded_by(slots.len(), total))?;
-    Some(format!("{} of {total} tasks failed: {}", slots.len(), progress::reason(first)))
+    let is_beside =
+        |old: &&Task| old.slot == first.slot && old.spec != first.spec && old.is_running();
+    let reason = failure_reason(first, config.automatic_order && tasks.iter().any(is_beside));
+    Some(format!("{} of {total} tasks failed: {reason}", slots.len()))
 }
 
 fn unplaced<'a>(step: &ReleaseStep, tasks: &[&'a Task], now: Timestamp) -> Option<&'a Task> {

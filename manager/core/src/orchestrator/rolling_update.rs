@@ -239,18 +239,10 @@ impl UpdateMonitor<'_> {
                     return Some(format!("{} {missed}: {}", task.name(), task.status.message));
                 }
             } else if self.has_failed(builder, slot, task) {
-                let overlapped = self.config.automatic_order
-                    && may_have_run(task)
-                    && task.status.state != TaskState::Rejected
-                    && !tasks.outdated.is_empty();
-                let hint = if overlapped {
-                    OVERLAP_HINT
-                } else if state == TaskState::Complete {
-                    EXIT_HINT
-                } else {
-                    ""
-                };
-                return Some(progress::reason(task) + hint);
+                return Some(failure_reason(
+                    task,
+                    self.config.automatic_order && !tasks.outdated.is_empty(),
+                ));
             }
         }
         None
@@ -376,4 +368,17 @@ impl UpdateMonitor<'_> {
             delay.max(monitor)
         }
     }
+}
+
+/// Says why a new task has ended, and what may help. `started_first`: beside the old one, by default.
+pub fn failure_reason(task: &Task, started_first: bool) -> String {
+    let state = task.status.state;
+    let hint = if started_first && may_have_run(task) && state != TaskState::Rejected {
+        OVERLAP_HINT
+    } else if state == TaskState::Complete {
+        EXIT_HINT
+    } else {
+        ""
+    };
+    progress::reason(task) + hint
 }
