@@ -151,6 +151,14 @@ impl Fake {
         };
         self.cluster.set_response("AddDnsName", &changes);
         self.cluster.set_response("ResumeDnsName", &changes);
+        let issuers = vec![wire::Issuer {
+            name: text(),
+            url: text(),
+            scopes: vec![text()],
+            ..Default::default()
+        }];
+        self.cluster
+            .set_response("ListIssuers", &wire::ListIssuersResponse { issuers, audience: text() });
     }
 
     fn fill_receivers(&self) {
