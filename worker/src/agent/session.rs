@@ -193,7 +193,7 @@ impl<'a> Session<'a> {
         let period = heartbeat_period(&welcome);
         info!(manager = %addr, ?period, "session with manager established");
         let _open = self.agent.sessions.open();
-        let mut synced = None;
+        let (mut synced, mut sent_away_at) = (None, None);
         // The manager sends pending volume removals only if there are any, and those of an earlier
         // manager may be outdated.
         let removals = &self.agent.volumes.removals;
@@ -226,43 +226,43 @@ impl<'a> Session<'a> {
             };
             // Every arm is cancel-safe, and its body runs to completion.
             tokio::select! {
-                message = down.message() => {
-                    heard = Instant::now();
-                    let message = message?.ok_or(SessionEnd::Closed)?;
-                    if let Some(Down::Access(request)) = message.kind {
-                        self.control.access.begin(addr, request);
-                        continue;
-                    }
-                    if let Some(Down::Move(_)) = message.kind {
-                        synced = None;
-                    }
-                    let has_assignments = matches!(message.kind, Some(Down::Assignments(_)));
-                    self.handle(message, &mut logs, &mut traces)?;
-                    if has_assignments && self.synced {
-                        synced.get_or_insert_with(|| agent.synced_sessions.open());
-                    }
-                    self.report_keys_held(&up).await?;
-                }
-                _ = beat.tick() => send(&up, heartbeat(agent)).await?,
-                Ok(()) = applied.changed() => {
-                    applied.mark_unchanged();
-                    send(&up, heartbeat(agent)).await?;
-                }
-                Ok(()) = outbox.changed() => {
-                    outbox.mark_unchanged();
-                    self.report(&outbox, &up).await?;
-                }
-                () = description.changed() => send(&up, Up::Hello(description.hello())).await?,
-                Ok(()) = image_questions.changed() => send_image_query(&up, &mut image_questions).await?,
-                Ok(()) = node_certificate.changed() => send(&up, certificate(&mut node_certificate)).await?,
-                _ = resend.tick() => {
-                    self.sent.clear();
-                    self.report(&outbox, &up).await?;
-                }
-                () = silence => return Err(SessionEnd::Silent(silence_timeout)),
-                () = sleep_until(late_at), if self.successor.is_some() => return Err(SessionEnd::Late),
-                () = self.control.leave.cancelled() => break,
-            }
+                            message = down.message() => {
+                                heard = Instant::now();
+                                let message = message?.ok_or(SessionEnd::Closed)?;
+                                if let Some(Down::Access(request)) = message.kind {
+                                    self.control.access.begin(addr, request);
+                                    continue;
+                                }
+                                let revision = || agent.desired.borrow().revision;
+            if let Some(Down::Move(_)) = message.kind { (synced, sent_away_at) = (None, self.synced.then(revision)); }
+                                let has_assignments = matches!(message.kind, Some(Down::Assignments(_)));
+                                self.handle(message, &mut logs, &mut traces)?;
+                                // A manager without a leader still answers heartbeats, with its last revision.
+            if has_assignments && self.synced && Some(revision()) > sent_away_at {
+                                    synced.get_or_insert_with(|| agent.synced_sessions.open());
+                                }
+                                self.report_keys_held(&up).await?;
+                            }
+                            _ = beat.tick() => send(&up, heartbeat(agent)).await?,
+                            Ok(()) = applied.changed() => {
+                                applied.mark_unchanged();
+                                send(&up, heartbeat(agent)).await?;
+                            }
+                            Ok(()) = outbox.changed() => {
+                                outbox.mark_unchanged();
+                                self.report(&outbox, &up).await?;
+                            }
+                            () = description.changed() => send(&up, Up::Hello(description.hello())).await?,
+                            Ok(()) = image_questions.changed() => send_image_query(&up, &mut image_questions).await?,
+                            Ok(()) = node_certificate.changed() => send(&up, certificate(&mut node_certificate)).await?,
+                            _ = resend.tick() => {
+                                self.sent.clear();
+                                self.report(&outbox, &up).await?;
+                            }
+                            () = silence => return Err(SessionEnd::Silent(silence_timeout)),
+                            () = sleep_until(late_at), if self.successor.is_some() => return Err(SessionEnd::Late),
+                            () = self.control.leave.cancelled() => break,
+                        }
         }
         // A graceful close shows the manager that the node has not failed.
         drop((up, logs, traces));

@@ -65,6 +65,11 @@ fn a_manager_that_is_cut_off_is_not_ready_although_its_own_agent_reaches_it() ->
         let chain = format!("type filter hook output priority 0; {others} {traffic} drop;");
         n3.sh_ok(&["nft", &format!("table inet cut {{ chain out {{ {chain} }}; }}")])?;
         wait_for(&cluster, n3, reason)?;
+        // For longer than a heartbeat, which its own manager answers.
+        let url = format!("http://{}:{HEALTH_PORT}/readyz?[1-12]", n3.addr());
+        let answers =
+            cluster.client.sh_ok(&["curl", "-s", "--rate", "4/s", "-w%{http_code}", &url])?;
+        assert_eq!(answers.matches("503").count(), 12, "{answers}");
         assert_eq!(readyz(&cluster, n2), "ready\n200");
         n3.sh_ok(&["nft", "delete table inet cut"])?;
         cluster.wait_for_nodes(3)?;
