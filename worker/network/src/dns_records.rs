@@ -1,6 +1,7 @@
 //! Collects the names of a network: its services and tasks, their aliases and host names. Pure.
 
 use crate::dns::{DnsTable, DnsTableBuilder, InvalidName, NetworkNames};
+use crate::dns_changes::Affected;
 use crate::service_view;
 use crate::service_view::{
     Members, MembersOfServices, endpoints_of, services_of, virtual_addresses,
@@ -9,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use weft_desired::Desired;
-use weft_proto::assignment::{NetworkRecord, ServiceRecord};
+use weft_proto::assignment::{EndpointRecord, NetworkRecord, ServiceRecord};
 use weft_proto::{NetworkId, ServiceId};
 
 /// The names of a network.
@@ -23,13 +24,15 @@ pub(crate) struct Names {
 
 /// Returns the names of a network. Service and task names take precedence: an alias or host name
 /// that collides with one is ignored. Services may share an alias and tasks a host name, which then
-/// resolves to all of them. `local` are the services with tasks on this node.
+/// resolves to all of them. `local` are the services with tasks on this node. `earlier` are its names
+/// before a change of nothing but endpoints.
 pub(crate) fn network_names(
     desired: &Desired,
     network: &NetworkRecord,
     networks: &BTreeMap<NetworkId, NetworkRecord>,
     members: &MembersOfServices,
     local: &BTreeSet<ServiceId>,
+    mut earlier: Option<(&Arc<NetworkNames>, Affected)>,
 ) -> Names {
     let mut names = DnsTable::builder();
     for subnet in network.subnets().all() {
@@ -54,7 +57,23 @@ pub(crate) fn network_names(
     }
     aliases.otherwise(unready_aliases);
     let mut hostnames = DnsTable::builder();
-    let tasks = task_names(desired, network);
+    let slots: Option<BTreeSet<_>> = earlier.as_mut().map(|(_, affected)| {
+        for (service, ..) in &services {
+            for name in
+                service.aliases.iter().map(|alias| alias.as_str()).chain([service.name.as_str()])
+            {
+                affected.add(name);
+                affected.add(&format!("tasks.{name}"));
+            }
+        }
+        endpoints_of(desired, network.id)
+            .filter(|one| affected.involves(one))
+            .map(|one| &one.name)
+            .collect()
+    });
+    let endpoints = endpoints_of(desired, network.id)
+        .filter(|one| slots.as_ref().is_none_or(|slots| slots.contains(&one.name)));
+    let tasks = task_names(desired, network, endpoints);
     // Most tasks have a host name too.
     names.reserve(2 * tasks.len());
     hostnames.reserve(tasks.len());
@@ -73,7 +92,11 @@ pub(crate) fn network_names(
         })
         .collect();
     names.otherwise(aliases).otherwise(hostnames);
-    Names { common: Arc::new(names.of_network(network.name.as_str())), of_members }
+    let common = match earlier {
+        Some((earlier, affected)) => names.patch(earlier, &affected.names, &affected.addresses),
+        None => Arc::new(names.of_network(network.name.as_str())),
+    };
+    Names { common, of_members }
 }
 
 /// Returns the names of a service for its own tasks, which include the starting ones.
@@ -136,12 +159,13 @@ fn add_service(
 /// differs. While a task replaces another in its slot, the name goes to the one that is ready, or
 /// else to the one that is starting.
 fn task_names<'a>(
-    desired: &'a Desired,
+    desired: &Desired,
     network: &NetworkRecord,
+    endpoints: impl Iterator<Item = &'a EndpointRecord>,
 ) -> BTreeMap<&'a str, (Option<&'a str>, Vec<IpAddr>)> {
     let mut ranks = BTreeMap::new();
     let mut names: BTreeMap<&str, (Option<&str>, Vec<IpAddr>)> = BTreeMap::new();
-    for endpoint in endpoints_of(desired, network.id) {
+    for endpoint in endpoints {
         let (hostname, addresses) = names.entry(&endpoint.name).or_default();
         let rank = (endpoint.ready, endpoint.starting);
         let best = ranks.entry(&endpoint.name).or_insert(rank);

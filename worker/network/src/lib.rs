@@ -28,6 +28,7 @@
 pub mod dataplane;
 pub mod diff;
 pub mod dns;
+mod dns_changes;
 mod dns_records;
 pub mod dns_standby;
 pub mod drift;

@@ -9,6 +9,7 @@ use super::dns_records::Names;
 use super::node_networks::{ServiceView, TaskLink};
 use super::task::vip::{TaskVips, Vip, Vips};
 use crate::dns::DnsTable;
+use crate::dns_changes::Affected;
 use crate::node_networks::{LocalNode, Overlay};
 use crate::task::vip::Callers;
 use std::collections::{BTreeMap, BTreeSet};
@@ -209,7 +210,15 @@ impl<'a> ServiceViews<'a> {
         if let Some(earlier) = self.earlier.views.get(&ids) {
             reuse(&mut callers, &earlier.vips.callers);
             reuse(&mut shared, &earlier.vips.shared);
-            reuse(&mut names, &earlier.names);
+            // Names that have not changed are the same objects.
+            if names.networks().iter().map(Arc::as_ptr).eq(earlier
+                .names
+                .networks()
+                .iter()
+                .map(Arc::as_ptr))
+            {
+                names = Arc::clone(&earlier.names);
+            }
         }
         let view = ServiceView {
             vips: TaskVips { shared, own: Vips::new(), subsets: Vips::new(), callers },
@@ -230,26 +239,38 @@ impl<'a> ServiceViews<'a> {
         let services: Vec<_> = services_of(desired, id)
             .map(|one| (one.clone(), self.local.contains(&one.service)))
             .collect();
-        let is_same = |old: &Source| {
+        let earlier = self.earlier.networks.remove(&id);
+        let only_endpoints = earlier.as_ref().map(|it| &it.source).is_some_and(|old| {
             old.network == *network
                 && old.services == services
-                && old.endpoints.iter().eq(endpoints_of(desired, id))
                 && old.endpoints.iter().all(|one| !self.changed_nodes.contains(&one.node))
-        };
-        let view = match self.earlier.networks.remove(&id) {
-            Some(earlier) if is_same(&earlier.source) => earlier,
+        });
+        let view = match earlier {
+            Some(earlier)
+                if only_endpoints
+                    && earlier.source.endpoints.iter().eq(endpoints_of(desired, id)) =>
+            {
+                earlier
+            }
             earlier => {
                 let endpoints = endpoints_of(desired, id).cloned().collect();
                 self.network_view(
                     Source { network: network.clone(), services, endpoints },
-                    earlier.as_ref(),
+                    earlier,
+                    only_endpoints,
                 )
             }
         };
         self.known.networks.insert(id, view);
     }
 
-    fn network_view(&self, source: Source, earlier: Option<&NetworkView>) -> NetworkView {
+    /// `only_endpoints`: nothing else has changed since the `earlier` view.
+    fn network_view(
+        &self,
+        source: Source,
+        earlier: Option<NetworkView>,
+        only_endpoints: bool,
+    ) -> NetworkView {
         let (desired, network) = (self.desired, &source.network);
         let mut members = MembersOfServices::new();
         for endpoint in endpoints_of(desired, network.id).filter(|one| one.ready || one.starting) {
@@ -266,10 +287,21 @@ impl<'a> ServiceViews<'a> {
             virtual_addresses(self.networks, service).map(move |addr| (addr, vip.clone()))
         });
         let vips = Arc::new(vips.collect());
-        let mut names =
-            dns_records::network_names(desired, network, self.networks, &members, &self.local);
-        if let Some(earlier) = earlier {
-            reuse(&mut names.common, &earlier.names.common);
+        let patched = earlier.as_ref().filter(|_| only_endpoints).map(|it| {
+            (&it.names.common, Affected::between(network, &it.source.endpoints, &source.endpoints))
+        });
+        let mut names = dns_records::network_names(
+            desired,
+            network,
+            self.networks,
+            &members,
+            &self.local,
+            patched,
+        );
+        if let Some(earlier) = &earlier {
+            if !only_endpoints {
+                reuse(&mut names.common, &earlier.names.common);
+            }
             for (service, own) in &mut names.of_members {
                 if let Some(earlier) = earlier.names.of_members.get(service) {
                     reuse(own, earlier);
@@ -291,7 +323,15 @@ impl<'a> ServiceViews<'a> {
             })
             .flatten()
             .collect();
-        NetworkView { source, vips, names, replicated, callers, overlay: None }
+        // Packets reach a task whether it is ready or not.
+        let place = |one: &EndpointRecord| (one.addr, one.node, one.node_data_addr);
+        let overlay = earlier
+            .filter(|it| {
+                only_endpoints
+                    && it.source.endpoints.iter().map(place).eq(source.endpoints.iter().map(place))
+            })
+            .and_then(|it| it.overlay);
+        NetworkView { source, vips, names, replicated, callers, overlay }
     }
 }
 

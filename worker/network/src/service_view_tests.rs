@@ -8,11 +8,13 @@ use crate::service_view::ViewCache;
 use hickory_proto::op::Query;
 use hickory_proto::rr::{Name, RecordType};
 use proptest::prelude::*;
+use proptest::sample::select;
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use weft_proto::assignment::Preference;
+use weft_proto::TaskId;
+use weft_proto::assignment::{EndpointRecord, Preference};
 use weft_proto::spec::HealthCheck;
 
 const VIP: &str = "10.5.1.100";
@@ -195,6 +197,47 @@ proptest! {
             }
             for task in ["ask.1", "both.1", "web.1"] {
                 prop_assert_eq!(cached_view(&cluster, task, &mut cache), view(&cluster, task));
+            }
+        }
+    }
+}
+
+/// Spellings of the names of tasks, of a service and of its alias, and one that is invalid.
+const COLLIDING: &[&str] =
+    &["web.1", "Web.1", "web.9", "web", "DB", "tasks.db", "host", "host.", "a..b"];
+
+proptest! {
+    #[test]
+    fn records_follow_endpoints_whose_names_and_addresses_collide(
+        has_vip: bool,
+        steps in prop::collection::vec(
+            (0..5_u128, select(COLLIDING), prop::option::of(select(COLLIDING)), 10..16_u8, 0..8_u8),
+            1..16,
+        ),
+    ) {
+        let (mut cluster, mut cache) = (cluster(has_vip.then_some(VIP), &[]), ViewCache::default());
+        cluster.with_ipv6(&[1, 2]);
+        cluster.desired.networks.get_mut(&network(1)).unwrap().subnet6 = "fd05:1::/64".parse().ok();
+        let model = cluster.endpoint("web.3").clone();
+        for (number, name, hostname, host, kind) in steps {
+            let task = TaskId::from_entropy(1_000 + number);
+            let new = EndpointRecord {
+                task,
+                name: name.to_owned(),
+                hostname: hostname.map(str::to_owned),
+                addr: [10, 5, 1, host].into(),
+                node: if kind % 2 == 0 { node(2) } else { node(3) },
+                ..model.clone()
+            };
+            let old = cluster.desired.endpoints.remove(&(network(1), task));
+            if kind < 7 {
+                let kept = old.filter(|_| kind < 3).unwrap_or(new);
+                let next = EndpointRecord { ready: kind % 3 == 0, starting: kind % 3 == 1, ..kept };
+                cluster.desired.endpoints.insert((network(1), task), next);
+            }
+            // It compares the view with one that is computed anew. A round may see several changes.
+            if host != 10 {
+                cached_view(&cluster, "ask.1", &mut cache);
             }
         }
     }

@@ -1,5 +1,7 @@
 //! Builds the names of a network, or a whole [`DnsTable`], from plain data.
 
+use std::collections::{BTreeSet, HashMap};
+use std::hash::Hash;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -161,6 +163,30 @@ impl DnsTableBuilder {
         NetworkNames { network: parse(network).ok(), ..self.table }
     }
 
+    /// Returns `earlier` with this builder's records for some names and addresses. If they are the same,
+    /// so is the object.
+    pub(crate) fn patch(
+        mut self,
+        earlier: &Arc<NetworkNames>,
+        names: &BTreeSet<String>,
+        addresses: &BTreeSet<IpAddr>,
+    ) -> Arc<NetworkNames> {
+        let mut table = Arc::clone(earlier);
+        for name in names.iter().flat_map(|name| parse(name)).map(LowerName::from) {
+            let new = self.table.names.remove(&name);
+            if new.as_ref() != earlier.names.get(&name) {
+                set(&mut Arc::make_mut(&mut table).names, name, new);
+            }
+        }
+        for address in addresses {
+            let new = self.table.reverse.remove(address);
+            if new.as_ref() != earlier.reverse.get(address) {
+                set(&mut Arc::make_mut(&mut table).reverse, *address, new);
+            }
+        }
+        table
+    }
+
     /// Returns a table of these names alone.
     pub fn build(&self) -> DnsTable {
         DnsTable::in_order(vec![Arc::new(self.table.clone())])
@@ -199,6 +225,13 @@ pub(super) fn parse(name: &str) -> Result<Name, InvalidName> {
     }
     parsed.set_fqdn(true);
     Ok(parsed)
+}
+
+fn set<K: Eq + Hash, V>(map: &mut HashMap<K, V>, key: K, value: Option<V>) {
+    match value {
+        Some(value) => map.insert(key, value),
+        None => map.remove(&key),
+    };
 }
 
 fn push_new<T: PartialEq>(items: &mut Vec<T>, item: T) {

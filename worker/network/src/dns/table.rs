@@ -100,7 +100,7 @@ impl DnsTable {
     }
 
     /// Returns the networks whose names it has.
-    pub(super) fn networks(&self) -> &[Arc<NetworkNames>] {
+    pub(crate) fn networks(&self) -> &[Arc<NetworkNames>] {
         &self.networks
     }
 
