@@ -1,19 +1,21 @@
 //! Sends an agent what follows from the state: a snapshot, then deltas, and its role, certificate
 //! policy and requests about its data when they change.
 
-use crate::agents::dispatcher::certificates;
 use crate::agents::dispatcher::data_requests::SentDataRequests;
 use crate::agents::dispatcher::encoded::Update;
 use crate::agents::dispatcher::log_retention::SentLogRetention;
 use crate::agents::dispatcher::node_role::SentRole;
+use crate::agents::dispatcher::pacer::Pacer;
 use crate::agents::dispatcher::response_body::Outbound;
 use crate::agents::dispatcher::server::{OUTBOX, Shared};
 use crate::agents::dispatcher::session::{gone, removed};
 use crate::agents::dispatcher::sync_state::AgentSyncState;
 use crate::agents::dispatcher::volume_removals::SentRemovals;
+use crate::agents::dispatcher::{PROGRESS_MIN, certificates};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
@@ -50,7 +52,8 @@ impl Feed<'_> {
         let mut data_requests = SentDataRequests::default();
         let mut log_retention = SentLogRetention::default();
         let mut policy = certificates::Policy::default();
-        let mut owes_answer = false;
+        let (mut owes_answer, mut hurries) = (false, false);
+        let mut early_reports = Pacer::new(PROGRESS_MIN, said);
         loop {
             // Backpressure: a slow agent gets fewer and larger deltas.
             let permit = self.outbound.reserve().await.map_err(|_| gone())?;
@@ -67,10 +70,10 @@ impl Feed<'_> {
                 permit.send(Ok(news.into()));
                 continue;
             }
-            let progress_at =
-                said + self.shared.timings.progress_among(self.shared.sessions.count());
+            let delay = self.shared.timings.progress_among(self.shared.sessions.count());
+            let progress_at = said + delay;
             let (looked_at, answers) = (view.revision(), std::mem::take(&mut owes_answer));
-            let progress = answers || Instant::now() >= progress_at;
+            let progress = std::mem::take(&mut hurries) || answers || Instant::now() >= progress_at;
             let delta;
             (sync_state, delta) = self.next_delta(sync_state, view, progress, answers).await?;
             match delta {
@@ -83,6 +86,16 @@ impl Feed<'_> {
             }
             // The news above must be of the same state: heartbeats wake it only for a later one.
             if sync_state.seen() > looked_at {
+                continue;
+            }
+            // Holding a revision back saves work only with many agents, or many changes.
+            let now = Instant::now();
+            if sync_state.sent() < sync_state.seen()
+                && delay == PROGRESS_MIN
+                && early_reports.next() <= now
+            {
+                early_reports.record(now, Duration::ZERO);
+                hurries = true;
                 continue;
             }
             self.idle.store(true, Ordering::Relaxed);
