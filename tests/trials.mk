@@ -221,7 +221,7 @@ bench: ## benchmark against etcd, Nomad, Swarm mode and hand-built networks: ONL
 		$(if $(call selects,p13),WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh)) $(RELEASE)/weft-bench $(benchmarks) \
 		$(call option,rounds,ROUNDS) $(if $(FROM),--builds "$$old") $(ARGS)
 
-cost: ## count the instructions of one write, one placement and one endpoint change, against their budgets
+cost: ## count the instructions of three changes, and the wake-ups at rest, against their budgets
 	@deploy/install-deps.sh bench
 	$(BUILD_OPTIMIZED) --bin weft-bench --bin weft-rig-init
 	@$(TARGET_DIR)/release/weft-bench --cost

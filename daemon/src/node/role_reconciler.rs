@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use weft_pki::{Expect, LiveCredentials, channel};
 use weft_proto::wire::membership_client::MembershipClient;
@@ -20,6 +20,9 @@ use weft_worker::agent::{Membership, NodeAssignment};
 /// Polling interval on managers. They poll because a demoted manager's own replica is the last to
 /// learn of the demotion.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How long another manager's answer lasts while nothing suggests a change: each costs a TLS handshake.
+const CONFIRMED_FOR: Duration = Duration::from_secs(10);
+
 /// Delay before the next step.
 const STEP_DELAY: Duration = Duration::from_millis(200);
 /// Timeout of a call to a manager.
@@ -77,12 +80,12 @@ struct Caller {
 /// Reconciles this node's role until `stop`.
 pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
     let mut assigned_role = node.assigned_role.subscribe();
-    let mut turn = 0_usize;
+    let (mut turn, mut confirmed) = (0_usize, None);
     let work = async {
         loop {
             assigned_role.mark_unchanged();
             turn = turn.wrapping_add(1);
-            let again = match node.step(turn).await {
+            let again = match node.step(turn, &mut confirmed).await {
                 Ok(again) => again,
                 Err(why) => {
                     tracing::warn!(why = format!("{why:#}"), "cannot change this node's role yet");
@@ -101,15 +104,16 @@ pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
 
 impl NodeHandle {
     /// Takes one step; returns whether to continue soon.
-    async fn step(&self, turn: usize) -> anyhow::Result<bool> {
+    async fn step(&self, turn: usize, confirmed: &mut Option<Instant>) -> anyhow::Result<bool> {
         let Some(caller) = self.caller().await else {
             return Ok(false);
         };
         if let Err(why) = self.renew_own_certificate().await {
             tracing::warn!(why = format!("{why:#}"), "cannot renew this manager's certificate");
         }
-        if caller.manages {
-            self.fetch_desired_role(&caller, turn).await;
+        let stays = matches!(&*self.assigned_role.borrow(), Membership::Member(it) if it.role == Role::Manager);
+        if caller.manages && !(stays && confirmed.is_some_and(|at| at.elapsed() < CONFIRMED_FOR)) {
+            *confirmed = self.fetch_desired_role(&caller, turn).await;
         }
         // A manager announces a new address to the members in its log. One that the leader has never
         // reached has none.
@@ -197,14 +201,9 @@ impl NodeHandle {
         listed.is_some_and(|addr| addr != caller.advertise)
     }
 
-    /// Asks another manager for this node's desired role.
-    async fn fetch_desired_role(&self, caller: &Caller, turn: usize) {
-        let Some(count) = std::num::NonZeroUsize::new(caller.managers.len()) else {
-            return;
-        };
-        let Some(addr) = caller.managers.get(turn % count) else {
-            return;
-        };
+    /// Asks another manager for this node's desired role. Returns the time of its answer.
+    async fn fetch_desired_role(&self, caller: &Caller, turn: usize) -> Option<Instant> {
+        let addr = caller.managers.get(turn.checked_rem(caller.managers.len())?)?;
         let mut client = client(caller, *addr);
         let response =
             timeout(CALL_TIMEOUT, client.get_standing(wire::GetStandingRequest {})).await;
@@ -215,8 +214,9 @@ impl NodeHandle {
                 self.assigned_role.send_replace(Membership::Removed(why));
             }
             // It may be down, or have no quorum itself.
-            Ok(Err(_)) | Err(_) => {}
+            Ok(Err(_)) | Err(_) => return None,
         }
+        Some(Instant::now())
     }
 
     async fn announce(&self, caller: &Caller) -> anyhow::Result<()> {

@@ -164,7 +164,8 @@ impl RaftConfig {
         let max = millis(self.timing.election_max);
         let config = openraft::Config {
             cluster_name: self.cluster.to_string(),
-            // The heartbeats in between are triggered by `heartbeat_timer`.
+            // `heartbeat_timer` triggers them, so the interval is only the timeout of a reply.
+            enable_heartbeat: false,
             heartbeat_interval: millis(self.timing.reply_timeout()),
             election_timeout_min: millis(self.timing.election_min),
             election_timeout_max: max,

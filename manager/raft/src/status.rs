@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 /// Interval between two reports that only contain progress: a small part of a heartbeat interval, a
 /// delay that every reader of the progress tolerates anyway.
@@ -233,9 +233,14 @@ impl Reporter {
         loop {
             let now = metrics.borrow_and_update().clone();
             self.refresh(&now);
+            let next = Instant::now() + progress();
             let progress = async {
-                sleep(progress()).await;
-                metrics.changed().await
+                let changed = metrics.changed().await;
+                // Only in a burst: at rest, a timer would double the wake-ups of each heartbeat.
+                if Instant::now() <= next {
+                    sleep_until(next).await;
+                }
+                changed
             };
             let changed = tokio::select! {
                 changed = server.changed() => changed.is_ok(),

@@ -116,7 +116,13 @@ impl ControlLoops {
             if now.holds_lease(Instant::now()) {
                 return now.term;
             }
-            drop(timeout(LEADERSHIP_CHECK, status.changed()).await);
+            if now.is_leader {
+                // A confirmation of its lease is not announced.
+                drop(timeout(LEADERSHIP_CHECK, status.changed()).await);
+            } else {
+                // `raft` owns the sender.
+                _ = status.changed().await;
+            }
         }
     }
 

@@ -11,7 +11,7 @@ use weft_proto::wire;
 use weft_proto::wire::membership_client::MembershipClient;
 use weft_raft::{Dialer, Member, RaftNode};
 
-/// Interval between comparisons with the state.
+/// Shortest interval between comparisons with the state.
 const PERIOD: Duration = Duration::from_secs(1);
 /// Timeout of one call to another manager.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,6 +26,7 @@ pub(super) async fn keep(
     addr: SocketAddr,
     stop: CancellationToken,
 ) {
+    let mut views = store.subscribe();
     let work = async {
         loop {
             sleep(PERIOD).await;
@@ -34,8 +35,9 @@ pub(super) async fn keep(
                 let status = status.borrow();
                 (status.me, status.is_leader)
             };
-            let known = store.view().node(me.node_id).and_then(|node| node.manager);
+            let known = views.borrow_and_update().node(me.node_id).and_then(|node| node.manager);
             if known.is_none_or(|known| known.addr == addr || known.raft_id != me.raft_id.0) {
+                _ = views.changed().await;
                 continue;
             }
             tracing::info!(%addr, was = ?known, "this manager is reached at a new address");

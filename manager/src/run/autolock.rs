@@ -18,9 +18,12 @@ use weft_pki::UnlockKey;
 use weft_proto::{NodeId, wire};
 use weft_raft::{Member, RaftNode};
 
-/// Polling interval: after a rotation, the old unlock key stops working on running managers within
+/// Shortest interval of checks: after a rotation, the old unlock key stops working on running managers within
 /// this time.
 const PERIOD: Duration = Duration::from_millis(500);
+
+/// Interval of checks while the state does not change: the node may have been given a key directly.
+const RESYNC: Duration = Duration::from_secs(30);
 
 /// How long to wait for the other managers: a few periods. One that is down catches up when it is
 /// back.
@@ -87,12 +90,15 @@ pub(super) async fn follow(
     locked_at: watch::Sender<u64>,
     stop: CancellationToken,
 ) {
+    let mut views = store.subscribe();
     let work = async {
         loop {
             sleep(PERIOD).await;
-            let here = store.view();
+            let here = views.borrow_and_update().clone();
             if !differs(&here, &vault) {
                 locked_at.send_replace(here.revision());
+                drop(here);
+                drop(timeout(RESYNC, views.changed()).await);
                 continue;
             }
             // A manager that is catching up replays old unlock keys: only the current one counts.

@@ -17,7 +17,7 @@ use weft_proto::wire;
 use weft_raft::{Member, RaftNode};
 
 /// Report interval: a quarter of the agents' heartbeat interval, so that the leader's view is
-/// hardly older than theirs.
+/// hardly older than theirs. Twice that while the log stands still.
 const PERIOD: Duration = Duration::from_millis(250);
 /// The same for each connected agent, up to twice that.
 const PERIOD_EACH: Duration = Duration::from_micros(500);
@@ -94,10 +94,14 @@ impl PresenceReporter {
         record: impl Fn(wire::PresenceResponse),
         isolation: &Mutex<Isolation>,
     ) {
+        // The index of the log at the last report that the leader got.
+        let mut reported = None;
+        let mut is_at_rest = false;
         loop {
             let started = Instant::now();
             let agents = u32::try_from(self.presence.count()).unwrap_or(u32::MAX);
-            let period = (PERIOD_EACH * agents).clamp(PERIOD, PERIOD * 2);
+            let shortest = if std::mem::take(&mut is_at_rest) { PERIOD * 2 } else { PERIOD };
+            let period = (PERIOD_EACH * agents).clamp(shortest, PERIOD * 2);
             tokio::select! {
                 () = sleep(period) => {}
                 () = self.progress_counts() => {}
@@ -167,6 +171,7 @@ impl PresenceReporter {
             };
             self.presence.ask_to_move(own, &response.move_to, SPREAD);
             record(response);
+            is_at_rest = reported.replace(status.last_log) == Some(status.last_log) && !overloaded;
         }
     }
 

@@ -33,7 +33,7 @@ fn main() -> ExitCode {
     let options = options::Options::parse().for_smoke_test();
     let done = match (options.cost, options.inside) {
         (true, true) => cost::make_changes(),
-        (true, false) => cost::check(),
+        (true, false) => cost::check(&options),
         (false, _) => match &options.figures {
             Some(commit) => figures::make(&options, commit),
             None => run::run(&options),

@@ -10,7 +10,8 @@ use nix::sys::socket::{
     AddressFamily, ControlMessage, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrIn,
     recvfrom, sendmsg, sendto, socket,
 };
-use std::io::IoSlice;
+use socket2::{SockFilter, SockRef};
+use std::io::{self, IoSlice};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 
@@ -68,6 +69,30 @@ impl EchoSocket {
         };
         let socket = netns.run_in(open).map_err(EchoError::Namespace)?.map_err(EchoError::Open)?;
         Ok(Self { socket, identifier })
+    }
+
+    /// Has the kernel drop all but the replies to this socket, and requests if they are wanted. A raw
+    /// socket otherwise wakes its reader for every ICMP message of the namespace.
+    ///
+    /// # Errors
+    /// Fails if the kernel has no memory for the filter. The previous one then stays.
+    pub fn filter(&self, requests: bool) -> io::Result<()> {
+        // Opcodes of classic BPF, from linux/bpf_common.h.
+        const SKIP_IP_HEADER: u16 = 0xb1;
+        const LOAD_BYTE: u16 = 0x50;
+        const LOAD_HALF: u16 = 0x48;
+        const JUMP_IF_EQUAL: u16 = 0x15;
+        const KEEP_BYTES: u16 = 0x06;
+        SockRef::from(&self.socket).attach_filter(&[
+            SockFilter::new(SKIP_IP_HEADER, 0, 0, 0),
+            SockFilter::new(LOAD_BYTE, 0, 0, 0),
+            SockFilter::new(JUMP_IF_EQUAL, 0, 1, REQUEST.into()),
+            SockFilter::new(KEEP_BYTES, 0, 0, if requests { u32::MAX } else { 0 }),
+            SockFilter::new(LOAD_HALF, 0, 0, 4),
+            SockFilter::new(JUMP_IF_EQUAL, 0, 1, self.identifier.into()),
+            SockFilter::new(KEEP_BYTES, 0, 0, u32::MAX),
+            SockFilter::new(KEEP_BYTES, 0, 0, 0),
+        ])
     }
 
     /// Sends an echo request with a sequence number and a payload.
@@ -214,6 +239,17 @@ mod tests {
         assert_eq!(hear(&socket, 2), [question.clone(), response]);
         assert_eq!(hear(&other, 1), [question]);
         assert_eq!(other.receive(), Ok(None), "an answer to somebody else");
+
+        socket.filter(true).unwrap();
+        other.filter(false).unwrap();
+        socket.send_request(Ipv4Addr::LOCALHOST, 8, b"").unwrap();
+        assert_eq!(hear(&socket, 2)[1].1, Echo::Reply(8));
+        assert_eq!(
+            poll(&mut [PollFd::new(other.as_fd(), PollFlags::POLLIN)], PollTimeout::ZERO),
+            Ok(0)
+        );
+        other.send_request(Ipv4Addr::LOCALHOST, 9, b"").unwrap();
+        assert_eq!(hear(&other, 1)[0].1, Echo::Reply(9));
         drop((socket, other));
         Netns::delete(&path).unwrap();
     }

@@ -3,7 +3,7 @@
 //! openraft expects the reply to a heartbeat before the next one is due, which is a tenth of a
 //! second here. On busy machines replies arrive later than that, and a healthy leader would believe
 //! it had lost its quorum. So openraft is configured with a longer interval, within which replies
-//! count, and this task triggers the heartbeats in between.
+//! count, and this task triggers all heartbeats.
 
 use crate::node::Inner;
 use crate::status::RaftStatus;
@@ -23,13 +23,8 @@ pub(crate) async fn run(
     // One heartbeat is enough after a pause.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        if leads_alone(&status.borrow()) {
-            // There is nobody to send to, so the engine needs no timer.
-            set_engine_timer(&inner, false);
-            if status.wait_for(|status| !leads_alone(status)).await.is_err() {
-                return;
-            }
-            set_engine_timer(&inner, true);
+        if status.wait_for(|status| !leads_alone(status)).await.is_err() {
+            return;
         }
         ticks.tick().await;
         let Some(inner) = inner.upgrade() else {
@@ -45,10 +40,4 @@ pub(crate) async fn run(
 
 fn leads_alone(status: &RaftStatus) -> bool {
     status.is_leader && status.members.len() == 1
-}
-
-fn set_engine_timer(inner: &Weak<Inner>, on: bool) {
-    if let Some(inner) = inner.upgrade() {
-        inner.raft.runtime_config().tick(on);
-    }
 }

@@ -4,7 +4,9 @@
 mod agent;
 mod cluster;
 mod replicas;
+mod rest;
 
+use crate::options::Options;
 use anyhow::{Context, ensure};
 use cluster::Cluster;
 use std::fs;
@@ -30,8 +32,8 @@ enum Change {
 
 const BUDGETS: [Budget; 3] = [
     Budget { change: Change::Write, what: "one write", instructions: 902_000 },
-    Budget { change: Change::Placement, what: "one placement", instructions: 19_340_000 },
-    Budget { change: Change::Endpoint, what: "one endpoint change", instructions: 21_050_000 },
+    Budget { change: Change::Placement, what: "one placement", instructions: 13_110_000 },
+    Budget { change: Change::Endpoint, what: "one endpoint change", instructions: 11_500_000 },
 ];
 
 /// Callgrind writes its counters to a new file whenever this function of the C library is called.
@@ -42,8 +44,13 @@ fn mark() {
     std::hint::black_box(std::os::unix::process::parent_id());
 }
 
-/// Runs [`make_changes`] under callgrind, and fails if a budget is exceeded.
-pub(crate) fn check() -> anyhow::Result<()> {
+/// Fails if a change or an idle cluster exceeds its budget.
+pub(crate) fn check(options: &Options) -> anyhow::Result<()> {
+    check_changes().and(rest::check(options))
+}
+
+/// Runs [`make_changes`] under callgrind.
+fn check_changes() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let out = dir.path().join("counts");
     let status = Command::new("valgrind")

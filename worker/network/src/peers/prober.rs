@@ -26,6 +26,9 @@ use weft_proto::NodeId;
 /// Prefix of the payload of our probes, to distinguish them from users' pings.
 const PAYLOAD_MAGIC: &[u8] = b"weft";
 
+/// Packets of one tick that may wait in the socket, which holds about 250.
+const QUEUED_MAX: usize = 32;
+
 /// A peer node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
@@ -251,6 +254,7 @@ fn run(
     let mut next = Instant::now();
     let (mut heard, mut notices_at) = (Heard::default(), next);
     let mut known = BTreeSet::new();
+    let (mut received, mut is_busy) = (0, false);
     loop {
         let update = if watch.is_idle() && known.is_empty() {
             publish_news(news, News::default());
@@ -272,13 +276,19 @@ fn run(
         }
         watch.check_traffic(Instant::now());
         let detector = &mut watch.detector;
-        wait(socket, next)?;
-        receive(socket, detector, &watch.targets.backends, &mut heard)?;
+        if is_busy || watch.targets.groups.is_some() {
+            wait(socket, next)?;
+        } else {
+            // Nothing is decided before the tick, so packets need not wake this thread.
+            thread::sleep(next.saturating_duration_since(Instant::now()));
+        }
+        received += receive(socket, detector, &watch.targets.backends, &mut heard)?;
         let now = Instant::now();
         if now < next {
             continue;
         }
         next = now + TICK;
+        is_busy = std::mem::take(&mut received) > QUEUED_MAX;
         if now >= notices_at {
             notices_at = now + REPEAT_INTERVAL;
             send_notices(socket, &watch.targets.notices);
@@ -334,8 +344,10 @@ fn receive(
     detector: &mut FailureDetector,
     backends: &Peers,
     heard: &mut Heard,
-) -> Result<(), Errno> {
+) -> Result<usize, Errno> {
+    let mut count = 0;
     while let Some((from, echo)) = socket.receive()? {
+        count += 1;
         let now = Instant::now();
         match echo {
             Echo::Reply(number) => detector.record_reply(from, number, now),
@@ -345,7 +357,7 @@ fn receive(
             }
         }
     }
-    Ok(())
+    Ok(count)
 }
 
 /// Encodes suspected peers as the payload of a probe.

@@ -29,8 +29,8 @@ const SERVICE: &str = "web";
 /// How Weft and Swarm mode update the service. Nomad's job says the same.
 const UPDATE: [&str; 6] =
     ["--update-parallelism", "10", "--update-monitor", "1ms", "--update-order", "stop-first"];
-/// Default duration of the measurement at rest.
-const REST: Duration = Duration::from_secs(30);
+/// Default duration of the measurement at rest: idle Go programs collect garbage every two minutes.
+const REST: Duration = Duration::from_secs(120);
 /// Pause between two looks at the events. They carry their times, so it costs no precision.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Timeout of a write during an election, before it is repeated.

@@ -118,6 +118,11 @@ impl Finder {
         }
     }
 
+    /// Requests only matter from a peer that does not answer.
+    pub(super) fn awaits_requests(&self) -> bool {
+        !self.peers.values().all(Peer::is_answering)
+    }
+
     pub(super) fn has_nat(&self) -> bool {
         self.across_nat().next().is_some()
     }

@@ -124,6 +124,7 @@ async fn run(
     let now = || Instant::now().into_std();
     let mut finder = Finder::new(now());
     let (mut last_tick, mut read_at) = (Instant::now(), Instant::now());
+    let mut hears_requests = None;
     orders.mark_changed();
     loop {
         let due = finder.due().map(|due| Instant::from_std(due).max(last_tick + TICK_MIN));
@@ -136,7 +137,7 @@ async fn run(
             }
             ready = socket.readable() => {
                 ready?.clear_ready();
-                // Most packets belong to the failure detector.
+                // Most requests belong to the failure detector.
                 if !receive(socket.get_ref(), &mut finder)? {
                     continue;
                 }
@@ -160,6 +161,10 @@ async fn run(
         if finder.needs_endpoints() || Instant::now() >= read_at && finder.has_nat() {
             read_at = Instant::now() + READ_ENDPOINTS_EVERY;
             read_endpoints(run_dir, &mut finder).await;
+        }
+        let wanted = finder.awaits_requests();
+        if hears_requests != Some(wanted) && socket.get_ref().filter(wanted).is_ok() {
+            hears_requests = Some(wanted);
         }
         let paths = finder.paths();
         log_changes(&reports.paths.borrow(), &paths);
