@@ -95,7 +95,14 @@ pub(crate) fn session_table(rows: &[SessionRow]) -> String {
             row.holder.clone().unwrap_or_default(),
         ]
     };
-    table::table(["USER", "SESSION", "SIGNED IN", "EXPIRES", "WHO"], rows.iter().map(line))
+    let (header, lines) =
+        (["USER", "SESSION", "SIGNED IN", "EXPIRES", "WHO"], rows.iter().map(line));
+    if rows.iter().any(|row| row.holder.is_some()) {
+        return table::table(header, lines);
+    }
+    // Without single sign-on, scripts see the columns of earlier releases.
+    let [header @ .., _] = header;
+    table::table(header, lines.map(|[cells @ .., _]| cells))
 }
 
 fn stack(stack: Option<&Name>) -> String {
@@ -222,5 +229,20 @@ mod tests {
              prod *   alice     192.0.2.1:2377   1970-01-01T00:00:00.000Z\n\
              test     damaged   192.0.2.1:2377   1970-01-01T00:00:00.000Z"
         );
+    }
+
+    #[test]
+    fn only_single_sign_on_adds_a_column_to_the_sessions() {
+        for (holder, last) in [(None, "EXPIRES"), (Some("bob@example.com".to_owned()), "WHO")] {
+            let (started, expires) = Default::default();
+            let row = SessionRow {
+                id: "1".to_owned(),
+                user: "devs".parse().unwrap(),
+                started,
+                expires,
+                holder,
+            };
+            assert!(session_table(&[row]).lines().next().unwrap().trim_end().ends_with(last));
+        }
     }
 }
