@@ -204,7 +204,7 @@ metrics = $(subst P,p,$(subst $(comma), ,$(ONLY)))
 figures: ## measure what docs/reference/performance.md lacks for this build, then write it and the README's figures [ONLY=p1,p32: these, anew] [PGO=1]
 	@deploy/install-deps.sh bench
 	$(BUILD_BENCH)
-	@commit=$$(git describe --always --dirty) && $(WITH_ETCD) $(WITH_NOMAD) \
+	@commit=$$(git describe --always --dirty) && $(WITH_ETCD) $(WITH_NOMAD) WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh) \
 		$(RELEASE)/weft-bench $(ONLY) --figures "$$commit$(if $(PGO), with PGO)" --out $(TARGET_DIR)/figures
 
 bench.http-soak = p26 --requests $(or $(REQUESTS),1000000) --rate $(or $(RATE),1500)
@@ -218,7 +218,7 @@ bench: ## benchmark against etcd, Nomad, Swarm mode and hand-built networks: ONL
 	$(BUILD_BENCH)
 	@old=$(if $(FROM),$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)" release)) && \
 		$(if $(call selects,p1 p2 p3 p4 p6 p18 p19),$(WITH_ETCD)) $(if $(call selects,p32),$(WITH_NOMAD)) \
-		$(if $(call selects,p13),WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh)) $(RELEASE)/weft-bench $(benchmarks) \
+		$(if $(call selects,p13 p33),WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh)) $(RELEASE)/weft-bench $(benchmarks) \
 		$(call option,rounds,ROUNDS) $(if $(FROM),--builds "$$old") $(ARGS)
 
 cost: ## count the instructions of three changes, and the wake-ups at rest, against their budgets

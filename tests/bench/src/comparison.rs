@@ -5,6 +5,7 @@ use crate::hardware_baseline::HardwareBaseline;
 use crate::load::{LoadResult, Operation, closed, paced};
 use crate::options::Options;
 use crate::peers::{Etcd, Group, Swarm, Weft, cpu, object_size};
+use crate::report::{Measurement, Report};
 use crate::stats::interleaved;
 use anyhow::{Context, ensure};
 use std::path::PathBuf;
@@ -72,6 +73,8 @@ pub(crate) struct RoundResults {
     pub(crate) weft: Vec<LoadResult>,
     /// Results of etcd; empty without peers.
     pub(crate) etcd: Vec<LoadResult>,
+    /// Names and results of other builds of Weft.
+    builds: Vec<(String, Vec<LoadResult>)>,
     /// Hardware baselines, measured before each round.
     pub(crate) baselines: Vec<HardwareBaseline>,
 }
@@ -82,6 +85,18 @@ impl RoundResults {
         let all = |turns: &[LoadResult]| turns.iter().map(&of).collect();
         (all(&self.weft), all(&self.etcd))
     }
+
+    /// Reports a measurement beside each of the other builds.
+    pub(crate) fn add_builds(
+        &self,
+        report: &mut Report,
+        ours: &Measurement,
+        of: impl Fn(&LoadResult) -> f64,
+    ) {
+        for (name, turns) in &self.builds {
+            report.add(ours.clone().compared_with(name, turns.iter().map(&of).collect()));
+        }
+    }
 }
 
 /// Clusters of three members for Weft and its peer.
@@ -90,6 +105,8 @@ pub(crate) struct Comparison {
     pub(crate) weft: Weft,
     /// etcd.
     pub(crate) etcd: Option<Etcd>,
+    /// Other builds of Weft, by name.
+    builds: Vec<(String, Weft, Rig)>,
     disk: PathBuf,
     warm: Duration,
     time: Duration,
@@ -99,6 +116,13 @@ pub(crate) struct Comparison {
 impl Comparison {
     /// Starts both clusters, and waits until they are stable.
     pub(crate) async fn start(options: &Options) -> anyhow::Result<Comparison> {
+        let mut builds = Vec::new();
+        for (name, options) in options.other_builds() {
+            let rig = block_in_place(|| rig(&options))?;
+            let weft =
+                block_in_place(|| Weft::start(&rig, 3)).with_context(|| format!("start {name}"))?;
+            builds.push((name, weft, rig));
+        }
         let rig = block_in_place(|| rig(options))?;
         let weft = block_in_place(|| Weft::start(&rig, 3)).context("start Weft")?;
         let etcd = if options.no_peers {
@@ -107,7 +131,7 @@ impl Comparison {
             Some(Etcd::start(&rig, 3, object_size()).await.context("start etcd")?)
         };
         let time = options.time();
-        Ok(Comparison { weft, etcd, disk: rig.layout().state, warm: time / 5, time, rig })
+        Ok(Comparison { weft, etcd, builds, disk: rig.layout().state, warm: time / 5, time, rig })
     }
 
     /// Starts a swarm next to the other clusters.
@@ -151,6 +175,14 @@ impl Comparison {
             None => Vec::new(),
         };
         let mut turns = RoundResults::default();
+        let mut builds = Vec::new();
+        for (name, weft, _) in &self.builds {
+            builds.push((
+                weft,
+                weft.clients(clients).await.with_context(|| format!("clients of {name}"))?,
+            ));
+            turns.builds.push((name.clone(), Vec::new()));
+        }
         for (index, our_turn) in interleaved(rounds).enumerate() {
             if index % 2 == 0 {
                 let found = block_in_place(|| hardware_baseline::measure(&self.disk))?;
@@ -159,7 +191,12 @@ impl Comparison {
             if our_turn {
                 let seen = self.turn(&self.weft.pids()?, &mut ours, how).await?;
                 turns.weft.push(seen.checked("Weft")?);
-            } else if let Some(etcd) = &self.etcd {
+                continue;
+            }
+            for ((weft, clients), (name, results)) in builds.iter_mut().zip(&mut turns.builds) {
+                results.push(self.turn(&weft.pids()?, clients, how).await?.checked(name)?);
+            }
+            if let Some(etcd) = &self.etcd {
                 let seen = self.turn(&etcd.pids()?, &mut theirs, how).await?;
                 turns.etcd.push(seen.checked("etcd")?);
             }

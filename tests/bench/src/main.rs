@@ -10,6 +10,7 @@ mod cost;
 mod data_plane;
 mod figures;
 mod fleet;
+mod guest;
 mod hardware_baseline;
 mod http;
 mod load;

@@ -67,6 +67,8 @@ pub(crate) enum Metric {
     P31,
     /// Containers beside Nomad and Swarm mode: start, update, failures, and cost at rest.
     P32,
+    /// P9, P10 and P27 with IPVS beside nftables, in a virtual machine with WireGuard.
+    P33,
 }
 
 /// Benchmarks Weft against etcd, Nomad and Swarm mode, and its networks against manually configured ones.
@@ -107,7 +109,7 @@ pub(crate) struct Options {
     // Some benchmarks run Weft's code in this process, so `weft` must be of the same build.
     #[arg(long, value_name = "COMMIT", conflicts_with_all = ["weft", "cost", "quick", "no_peers"])]
     pub(crate) figures: Option<String>,
-    /// Set inside the virtual machine of P13, and inside callgrind.
+    /// Set inside the virtual machine of P13 and P33, and inside callgrind.
     #[arg(long, hide = true)]
     pub(crate) inside: bool,
     /// Path of `weft` [default: next to this binary]
@@ -122,16 +124,16 @@ pub(crate) struct Options {
     /// P5: numbers of tasks, one run for each.
     #[arg(long, value_delimiter = ',', default_values_t = [100, 1_000, 10_000, 100_000])]
     pub(crate) tasks: Vec<usize>,
-    /// P9, P10: numbers of services.
+    /// P9, P10, P33: numbers of services.
     #[arg(long, value_delimiter = ',', default_values_t = [10, 100, 1_000, 10_000])]
     pub(crate) services: Vec<u32>,
-    /// P27: numbers of tasks on the node, in ascending order.
+    /// P27, P33: numbers of tasks on the node, in ascending order.
     #[arg(long, value_delimiter = ',', default_values_t = [20, 200])]
     pub(crate) tasks_on_node: Vec<usize>,
     /// P32: number of containers.
     #[arg(long, default_value_t = 100)]
     pub(crate) containers: usize,
-    /// P27, P32: seconds at rest with all tasks; 0 leaves that out [default: 120 in P27, 30 in P32]
+    /// P27, P32, P33: seconds at rest with all tasks; 0 leaves that out [default: 120]
     #[arg(long)]
     pub(crate) rest: Option<u64>,
     /// P26: requests per second.
@@ -143,7 +145,7 @@ pub(crate) struct Options {
     /// P22: number of HTTP routes whose memory is measured.
     #[arg(long, default_value_t = 5_000)]
     pub(crate) routes_in_memory: usize,
-    /// P8, P22, P27: other builds of `weft` to compare with [default in P22: the same, to show the noise]
+    /// P2, P4, P8, P22, P27, P32: other builds of `weft` to compare with [default in P22: the same, to show the noise]
     #[arg(long, value_delimiter = ',')]
     pub(crate) builds: Vec<PathBuf>,
     /// P23: number of HTTP routes besides the one that changes.

@@ -8,7 +8,7 @@ use crate::metrics::{
     p10_vip_updates, p11_vxlan, p12_wireguard_userspace, p13_wireguard_kernel, p14_dns,
     p17_rolling_update, p18_p19_state_size, p20_join, p21_service_create, p22_http_requests,
     p23_http_routes, p24_scrape, p25_container_start, p26_route_soak, p27_many_tasks, p28_scale,
-    p29_image_push, p30_volumes, p31_overload, p32_orchestrators,
+    p29_image_push, p30_volumes, p31_overload, p32_orchestrators, p33_ipvs,
 };
 use crate::options::{Metric, Options};
 use crate::report::{Environment, Report};
@@ -90,6 +90,10 @@ async fn data_plane(options: &Options, report: &mut Report) -> anyhow::Result<()
     }
     if options.wants(Metric::P13) {
         p13_wireguard_kernel::run(options, report).context("P13")?;
+        report.surroundings.load.push(load());
+    }
+    if options.wants(Metric::P33) {
+        p33_ipvs::run(options, report).await.context("P33")?;
         report.surroundings.load.push(load());
     }
     whole_clusters(options, report).await?;

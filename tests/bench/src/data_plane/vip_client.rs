@@ -31,9 +31,10 @@ impl VipClient {
         server: &TempNetns,
         number: u8,
         services: u32,
+        backend: VipBackend,
     ) -> anyhow::Result<VipClient> {
         let space = TempNetns::new(dir.join(format!("caller{number}")))?;
-        let balancer = Balancer::new(space.netns().clone(), VipBackend::Nftables);
+        let balancer = Balancer::new(space.netns().clone(), backend);
         let mut caller = VipClient {
             space,
             net: TaskNet {

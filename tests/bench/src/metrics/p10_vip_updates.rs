@@ -9,6 +9,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
 use tokio::time::sleep;
+use weft_proto::object::VipBackend;
 
 /// Number of updates per reload, since they are short.
 const UPDATES: usize = 10;
@@ -25,7 +26,8 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     let server = TempNetns::new(dir.path().join("server"))?;
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for (number, services) in (1..).zip(&options.services) {
-        let mut caller = VipClient::new(dir.path(), &server, number, *services).await?;
+        let mut caller =
+            VipClient::new(dir.path(), &server, number, *services, VipBackend::Nftables).await?;
         // The same rules in another namespace, as printed by `nft`.
         let other = TempNetns::new(dir.path().join("other"))?;
         let path = dir.path().join("rules");
@@ -39,14 +41,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         };
         let (mut all, mut each, mut reloads) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..options.rounds {
-            let mut latencies = Vec::new();
-            for update in 0..UPDATES {
-                caller.see(update % 2 == 0);
-                sleep(PAUSE).await;
-                let start = Instant::now();
-                caller.program().await?;
-                latencies.push(start.elapsed().as_secs_f64() * 1e3);
-            }
+            let latencies = updates(&mut caller).await?;
             each.push(median(&latencies));
             all.extend(latencies);
             if !options.no_peers {
@@ -75,4 +70,17 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         }
     }
     Ok(())
+}
+
+/// Drains a task and brings it back, several times. Returns the milliseconds of each update.
+pub(super) async fn updates(caller: &mut VipClient) -> anyhow::Result<Vec<f64>> {
+    let mut latencies = Vec::new();
+    for update in 0..UPDATES {
+        caller.see(update % 2 == 0);
+        sleep(PAUSE).await;
+        let start = Instant::now();
+        caller.program().await?;
+        latencies.push(start.elapsed().as_secs_f64() * 1e3);
+    }
+    Ok(latencies)
 }

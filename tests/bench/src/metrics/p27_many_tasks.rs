@@ -33,7 +33,7 @@ const TICK: Duration = Duration::from_millis(10);
 const IDLE_WORKER_GOAL: (f64, f64) = (1.0, 0.3);
 
 /// The node of one build.
-struct Side {
+pub(super) struct Side {
     name: String,
     cluster: TestCluster,
     node: Host,
@@ -77,9 +77,9 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
 
 /// Starts a cluster for each build. Its last node runs the tasks, and is measured.
 fn start_sides(options: &Options, workers: usize) -> anyhow::Result<Vec<Side>> {
-    let mut sides = vec![Side::start(String::new(), options, workers)?];
+    let mut sides = vec![Side::start(String::new(), options, workers, &[])?];
     for (name, options) in options.other_builds() {
-        sides.push(Side::start(name, &options, workers)?);
+        sides.push(Side::start(name, &options, workers, &[])?);
     }
     Ok(sides)
 }
@@ -155,9 +155,20 @@ fn add(
 }
 
 impl Side {
-    fn start(name: String, options: &Options, workers: usize) -> anyhow::Result<Side> {
+    /// `flags` are those of the measured daemon.
+    pub(super) fn start(
+        name: String,
+        options: &Options,
+        workers: usize,
+        flags: &[&str],
+    ) -> anyhow::Result<Side> {
         let cluster = TestCluster::start(options, 1, workers)?;
         let node = cluster.inner.nodes().last().context("the cluster has no node")?.clone();
+        if !flags.is_empty() {
+            node.stop_daemon()?;
+            node.start_daemon_with(flags)?;
+            node.wait_ready(cluster.inner.timeout())?;
+        }
         let DaemonState::Running(daemon) = node.daemon() else {
             bail!("the daemon does not run");
         };
@@ -180,12 +191,12 @@ impl Side {
         self.weft(&line.split(' ').collect::<Vec<_>>())
     }
 
-    fn scale(&self, tasks: usize) -> anyhow::Result<()> {
+    pub(super) fn scale(&self, tasks: usize) -> anyhow::Result<()> {
         self.weft(&["service", "scale", &format!("{MANY}={tasks}")])?;
         self.settle(tasks)
     }
 
-    fn create_and_remove(&self, others: usize) -> anyhow::Result<()> {
+    pub(super) fn create_and_remove(&self, others: usize) -> anyhow::Result<()> {
         self.create(SMALL, 1)?;
         self.settle(others + 1)?;
         self.weft(&["service", "rm", SMALL])?;

@@ -281,9 +281,14 @@ impl Trial<'_> {
         let all = writes.errors + writes.latencies.len();
         let failure = format!("{} nodes: {slow} of {all} writes were slow or failed", self.nodes);
         self.verdict.require_if_quiet(slow * 100 <= all, failure);
-        let (first, start) = (self.weft.manager(0)?, Instant::now());
-        block_in_place(|| first.weft_ok(&["node", "ls"]))?;
-        self.figure("`weft node ls`", duration(start.elapsed().as_secs_f64()));
+        for command in [&["node", "ls"][..], &["top"]] {
+            let (first, start) = (self.weft.manager(0)?, Instant::now());
+            block_in_place(|| first.weft_ok(command))?;
+            self.figure(
+                &format!("`weft {}`", command.join(" ")),
+                duration(start.elapsed().as_secs_f64()),
+            );
+        }
         sleep(self.settle).await;
         Ok(())
     }

@@ -20,15 +20,15 @@ pub(crate) async fn run(
         Measurement::new("P2", "one client, commit p50", "ms", Better::Less, ours.clone());
     report.add(measurement.compared_with("raw fdatasync p50", syncs.clone()).goal(2.0, 1.3));
     let measurement = Measurement::new("P2", "one client, commit p50", "ms", Better::Less, ours);
+    turns.add_builds(report, &measurement, |seen| seen.latency(0.5));
     report.add(measurement.compared_with(ETCD.label(), theirs));
     let (ours, theirs) = turns.each(|seen| seen.latency(0.99));
     let measurement = Measurement::new("P2", "one client, commit p99", "ms", Better::Less, ours);
     report.add(measurement.compared_with(ETCD.label(), theirs));
     let (cost, etcd_cost) = turns.each(LoadResult::cost);
     let what = "one client, CPU time of all members per write";
-    report.add(
-        Measurement::new("P2", what, "us", Better::Less, cost)
-            .compared_with(ETCD.label(), etcd_cost),
-    );
+    let measurement = Measurement::new("P2", what, "us", Better::Less, cost);
+    turns.add_builds(report, &measurement, LoadResult::cost);
+    report.add(measurement.compared_with(ETCD.label(), etcd_cost));
     Ok(())
 }

@@ -21,6 +21,7 @@ pub(crate) async fn run(
     let (ours, theirs) = turns.each(LoadResult::rate);
     let what = format!("linearizable reads/s, 3 members, {clients} clients");
     let measurement = Measurement::new("P4", what, "/s", Better::More, ours);
+    turns.add_builds(report, &measurement, LoadResult::rate);
     report.add(measurement.compared_with(ETCD.label(), theirs).goal(3.0, 10.0));
     let (ours, theirs) = turns.each(|seen| seen.latency(0.99));
     let what = format!("read latency p99, {clients} clients");
@@ -29,9 +30,8 @@ pub(crate) async fn run(
     );
     let (cost, etcd_cost) = turns.each(LoadResult::cost);
     let what = format!("CPU time of all members per read, {clients} clients");
-    report.add(
-        Measurement::new("P4", what, "us", Better::Less, cost)
-            .compared_with(ETCD.label(), etcd_cost),
-    );
+    let measurement = Measurement::new("P4", what, "us", Better::Less, cost);
+    turns.add_builds(report, &measurement, LoadResult::cost);
+    report.add(measurement.compared_with(ETCD.label(), etcd_cost));
     Ok(())
 }

@@ -11,6 +11,7 @@ use crate::stats::{growth, median};
 use anyhow::Context;
 use std::net::SocketAddr;
 use tokio::task::block_in_place;
+use weft_proto::object::VipBackend;
 
 const PORT: u16 = 8000;
 
@@ -31,7 +32,8 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     let _server = Server::closing(space.netns(), PORT)?;
     let (mut callers, mut series) = (Vec::new(), Vec::new());
     for (number, services) in (1..).zip([1].iter().chain(&options.services)) {
-        let caller = VipClient::new(dir.path(), &space, number, *services).await?;
+        let caller =
+            VipClient::new(dir.path(), &space, number, *services, VipBackend::Nftables).await?;
         series.push(Series {
             what: format!("{services} services"),
             services: Some(*services),

@@ -62,6 +62,7 @@ type Start = fn(&Rig) -> anyhow::Result<Box<dyn System>>;
 /// One system, and the rows of each of its turns.
 struct Side {
     name: String,
+    options: Options,
     start: Start,
     turns: Vec<Vec<Row>>,
 }
@@ -78,8 +79,16 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
         options.containers >= NODES,
         "--containers must be at least {NODES}, one for each node"
     );
-    let side = |name: String, start: Start| Side { name, start, turns: Vec::new() };
+    let side = |name: String, start: Start| Side {
+        name,
+        options: options.clone(),
+        start,
+        turns: Vec::new(),
+    };
     let mut sides = vec![side("Weft".to_owned(), weft::start)];
+    sides.extend(
+        options.other_builds().map(|(name, options)| Side { options, ..side(name, weft::start) }),
+    );
     if !options.no_peers {
         let name = NOMAD.installed().context("nomad is not in PATH: make bench fetches it")?;
         sides.extend([side(name, nomad::start), side(SWARM.label(), swarm::start)]);
@@ -87,7 +96,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     let count = sides.len();
     for index in (0..options.rounds).flat_map(|round| round..round + count) {
         let side = &mut sides[index % count];
-        let rows = block_in_place(|| turn(options, side)).with_context(|| side.name.clone())?;
+        let rows = block_in_place(|| turn(side)).with_context(|| side.name.clone())?;
         side.turns.push(rows);
         // Lets a signal end the run.
         yield_now().await;
@@ -106,7 +115,8 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     Ok(())
 }
 
-fn turn(options: &Options, side: &Side) -> anyhow::Result<Vec<Row>> {
+fn turn(side: &Side) -> anyhow::Result<Vec<Row>> {
+    let options = &side.options;
     let mut rows = Vec::new();
     let mut add = |what: &str, unit: &'static str, value: f64| {
         eprintln!("P32: {}: {what}: {value:.2} {unit}", side.name);
