@@ -121,13 +121,13 @@ async fn a_replica_gets_all_tasks_of_its_service_once_it_calls_it_and_keeps_them
         world.tasks.push(placed(format!("ask.{n}").leak(), 2, &[(1, address)]));
     }
     let netns = world.netns("ask.1");
-    let (program, args, has_all_at_once): (_, &[&str], _) = match vip_backend() {
-        VipBackend::Nftables => ("nft", &["list ruleset"], false),
-        VipBackend::Ipvs => ("ipvsadm", &["-Ln"], true),
+    let (program, args): (_, &[&str]) = match vip_backend() {
+        VipBackend::Nftables => ("nft", &["list ruleset"]),
+        VipBackend::Ipvs => ("ipvsadm", &["-Ln"]),
     };
     let has = |backend: &str| run_tool(&netns, program, args).contains(backend);
     world.reconcile_on(1).await;
-    assert_eq!([has("10.5.1.21"), has("10.5.1.22")], [true, has_all_at_once]);
+    assert_eq!([has("10.5.1.21"), has("10.5.1.22")], [true, false]);
     bind(&world, "ask.1", 0).send_to(b"?", "10.5.1.100:7000").unwrap();
     world.reconcile_on(1).await;
     assert!(has("10.5.1.22"));
@@ -136,4 +136,16 @@ async fn a_replica_gets_all_tasks_of_its_service_once_it_calls_it_and_keeps_them
     world.check_every(CHECK_EVERY).await;
     world.reconcile_on(1).await;
     assert!(has("10.5.1.22"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_task_has_a_kernel_thread_for_statistics() {
+    let _world = world().await;
+    let processes = std::fs::read_dir("/proc").unwrap().flatten();
+    let mut names =
+        processes.flat_map(|process| std::fs::read_to_string(process.path().join("comm")));
+    // Only a guest has no other users of IPVS.
+    if vip_backend() == VipBackend::Ipvs {
+        assert_eq!(names.find(|name| name.starts_with("ipvs-e:")), None);
+    }
 }

@@ -128,7 +128,7 @@ proptest! {
             let changes = diff.changes(&before, &now);
             commit(&mut slots, &nftables::transaction(&changes, CALLER, &mut reassigned));
             prop_assert_eq!(shares(&slots), shares(&nftables::contents(&now.all(), CALLER)));
-            commit(&mut marks, &ipvs::transaction(&changes, diff.marks().unwrap()));
+            commit(&mut marks, &ipvs::transaction(&changes, diff.marks(None).unwrap()));
             prop_assert_eq!(&marks, &ipvs::contents(&now.all()));
             before = now;
         }
@@ -146,7 +146,7 @@ proptest! {
                 backends.iter_mut().for_each(|it| it.connections = connections * u32::from(streams));
             }
             let diff = SharedDiffs::default().between(&before, &now);
-            let [was, is] = diff.marks().unwrap();
+            let [was, is] = diff.marks(None).unwrap();
             let read = draining.iter().map(|key| (*key, services[key].1.clone())).collect();
             let changes = diff.changes(&before, &now);
             let step = plan::plan_changes([(&before, was), (&now, is)], &changes, read);
@@ -224,7 +224,7 @@ fn marks_that_move_are_not_applied_as_changes() {
     let collides = IpAddr::from([138, 5, 0, 100]);
     let before = shared([(collides, vip(&[1]))]);
     let now = shared([(ip(100), vip(&[1])), (collides, vip(&[1]))]);
-    assert!(SharedDiffs::default().between(&before, &now).marks().is_none());
+    assert!(SharedDiffs::default().between(&before, &now).marks(None).is_none());
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::rules::{Contents, Elements, Ruleset};
 use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use weft_kernel::ipvs::IpvsError;
 use weft_kernel::netlink::{
     BadName, Device, IfName, Netlink, NetlinkError, Route, RouteFilter, RouteKind, TABLE_LOCAL,
@@ -122,7 +123,7 @@ fn elements<'a>(vips: impl Iterator<Item = (IpAddr, &'a Vip)>, marks: &Marks) ->
 }
 
 /// Returns the transaction that applies `changes` to the sets and maps.
-pub(super) fn transaction(changes: &[VipChange<'_>], [before, now]: &[Marks; 2]) -> Batch {
+pub(super) fn transaction(changes: &[VipChange<'_>], [before, now]: &[Arc<Marks>; 2]) -> Batch {
     let found = elements(changes.iter().filter_map(|one| Some((one.addr, one.before?))), before);
     let mut wanted = Ruleset::new(table());
     wanted.fill(found.keys().map(|set| (set.clone(), Elements::new())).collect());

@@ -27,11 +27,33 @@ pub(super) struct IpvsServices {
 }
 
 impl IpvsServices {
-    /// Reads all services, and changes those that differ from `vips`.
-    pub(super) fn sync(netns: &Netns, vips: &Vips) -> Result<Self, IpvsFault> {
-        let mut ipvs = Ipvs::open(netns)?;
+    /// Prepares the namespace. A [`sync`](Self::sync) must follow.
+    pub(super) fn open(netns: &Netns) -> Result<Self, IpvsFault> {
+        let services = Self { ipvs: Ipvs::open(netns)?, draining: BTreeSet::new() };
         // A UDP flow to a removed backend goes to another one with its next packet.
         sysctl::set(netns, "net/ipv4/vs/expire_nodest_conn", "1")?;
+        // Since Linux 6.2, the first service starts a thread that wakes 25 times a second for
+        // statistics. Kernels before 5.16 lack the setting.
+        if let Err(error) = sysctl::set(netns, "net/ipv4/vs/run_estimation", "0") {
+            tracing::debug!(%error, "IPVS keeps estimating rates");
+        }
+        Ok(services)
+    }
+
+    /// Checks whether an address with a subset has more backends in the kernel. Conntrack does not
+    /// show whether they have flows.
+    pub(super) fn exceeds_subsets(&mut self, vips: &TaskVips) -> bool {
+        let marks = Marks::of(vips.shared.keys());
+        vips.subsets.iter().any(|(addr, subset)| {
+            marks.keys(*addr).flat_map(|key| self.ipvs.backends(key)).any(|found| {
+                found.iter().filter(|it| it.weight > 0).count() > subset.backends.len()
+            })
+        })
+    }
+
+    /// Reads all services, and changes those that differ from `vips`.
+    pub(super) fn sync(&mut self, vips: &Vips) -> Result<(), IpvsFault> {
+        let ipvs = &mut self.ipvs;
         if ipvs.timeouts()? != TIMEOUTS {
             ipvs.apply(&Change::SetTimeouts(TIMEOUTS))?;
         }
@@ -40,9 +62,7 @@ impl IpvsServices {
             let backends = ipvs.backends(service.key)?;
             found.insert(service.key, (service.scheduler, backends));
         }
-        let mut services = Self { ipvs, draining: BTreeSet::new() };
-        services.apply(plan::plan(&plan::wanted_services(vips), &found))?;
-        Ok(services)
+        self.apply(plan::plan(&plan::wanted_services(vips), &found))
     }
 
     /// Applies the `changes` between two states, and deletes the backends that have drained.

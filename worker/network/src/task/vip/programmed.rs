@@ -6,6 +6,7 @@
 
 use super::flows::Called;
 use super::ipvs_services::IpvsServices;
+use super::marks::Marks;
 use super::nftables::Reassigned;
 use super::task_vips::SharedDiffs;
 use super::{Caller, IpvsFault, TaskVips, Vips, callers, flows, ipvs, nftables, rules};
@@ -13,6 +14,7 @@ use crate::error::NetworkError;
 use crate::rules::{TableChange, sync_table};
 use std::net::IpAddr;
 use std::os::fd::AsFd;
+use std::sync::Arc;
 use weft_kernel::conntrack::ConntrackError;
 use weft_kernel::netns::Netns;
 use weft_kernel::nft::{Nft, NftError};
@@ -31,10 +33,11 @@ pub(super) struct Programmed {
     reassigned: Reassigned,
     /// `None` if nftables balances the load.
     services: Option<IpvsServices>,
+    /// Their marks, if an update has computed them.
+    marks: Option<Arc<Marks>>,
     /// Destinations of flows that may be older than the table, and so missing from its record.
     called_earlier: Called,
-    /// True if it gets all backends in place of subsets: with IPVS, and once the task has called
-    /// its own service.
+    /// True if it gets all backends in place of subsets: once the task has called its own service.
     needs_all: bool,
     /// True if the next update begins with a [`check`](Self::check).
     pub(super) check_due: bool,
@@ -73,16 +76,21 @@ impl Programmed {
             flows::drop_stale(&netns, vips, backend)
                 .map_err(|cause| NetworkError::Flows { of: of(), cause })
         };
-        let mut needs_all =
-            backend == VipBackend::Ipvs || known.as_ref().is_some_and(|known| known.needs_all);
+        let mut needs_all = known.as_ref().is_some_and(|known| known.needs_all);
         let (mut nft, before, mut reassigned) = match known {
             Some(known) => (known.nft, Some((known.vips, known.generation)), known.reassigned),
             None => (Nft::open_in(netns.as_fd()).map_err(failed)?, None, Reassigned::default()),
         };
+        let balancer = |cause| NetworkError::Balancer { of: of(), cause: Box::new(cause) };
+        let mut services = (backend == VipBackend::Ipvs)
+            .then(|| IpvsServices::open(&netns))
+            .transpose()
+            .map_err(balancer)?;
         let partial = vips.partial();
         if !needs_all && !partial.is_empty() {
             // The record may be missing, or younger than a flow, which must keep its backend.
             needs_all = Called::read(&mut nft).is_ok_and(|called| called.has_any(&partial))
+                || services.as_mut().is_some_and(|it| it.exceeds_subsets(&vips))
                 || drop_stale(&TaskVips { subsets: Vips::new(), ..vips.clone() })?
                     .has_any(&partial);
         }
@@ -90,10 +98,9 @@ impl Programmed {
             vips.subsets.clear();
         }
         // Services first, so that the first marked packet already reaches a backend.
-        let services = (backend == VipBackend::Ipvs)
-            .then(|| IpvsServices::sync(&netns, &vips.all()))
-            .transpose()
-            .map_err(|cause| NetworkError::Balancer { of: of(), cause: Box::new(cause) })?;
+        if let Some(services) = &mut services {
+            services.sync(&vips.all()).map_err(balancer)?;
+        }
         let intact_at = before
             .filter(|(before, _)| before.is_same(&vips) && before.subsets == vips.subsets)
             .map(|(_, generation)| generation);
@@ -116,6 +123,7 @@ impl Programmed {
             generation,
             reassigned,
             services,
+            marks: None,
             called_earlier,
             needs_all,
             check_due: false,
@@ -128,7 +136,7 @@ impl Programmed {
             return Err(UpdateError::Generation);
         }
         if let Some(services) = &mut self.services {
-            *services = IpvsServices::sync(&self.netns, &self.vips.all())?;
+            services.sync(&self.vips.all())?;
         }
         Ok(())
     }
@@ -178,7 +186,8 @@ impl Programmed {
                 )
             }
             Some(services) => {
-                let marks = diff.marks().ok_or(UpdateError::Marks)?;
+                let marks = diff.marks(self.marks.take()).ok_or(UpdateError::Marks)?;
+                self.marks = Some(Arc::clone(&marks[1]));
                 services.update([(&before, &marks[0]), (&self.vips, &marks[1])], &changes)?;
                 (VipBackend::Ipvs, ipvs::transaction(&changes, marks))
             }

@@ -66,7 +66,7 @@ pub(super) struct SharedDiff {
     /// Both sets. Holding them also keeps their pointers from being used for others.
     sets: [Arc<Vips>; 2],
     changed: Vec<IpAddr>,
-    marks: OnceCell<Option<[Marks; 2]>>,
+    marks: OnceCell<Option<[Arc<Marks>; 2]>>,
 }
 
 /// The differences that were computed so far, by the pointers of their sets.
@@ -105,10 +105,15 @@ impl SharedDiff {
     }
 
     /// Returns the firewall marks before and now; `None` if an address that stays gets another one,
-    /// because it collides with an address that comes or goes.
-    pub(super) fn marks(&self) -> Option<&[Marks; 2]> {
+    /// because it collides with an address that comes or goes. `known` are those before.
+    pub(super) fn marks(&self, known: Option<Arc<Marks>>) -> Option<&[Arc<Marks>; 2]> {
         let marks = self.marks.get_or_init(|| {
-            let [before, now] = self.sets.each_ref().map(|vips| Marks::of(vips.keys()));
+            let before = known.unwrap_or_else(|| Arc::new(Marks::of(self.sets[0].keys())));
+            if self.changed.iter().all(|addr| self.sets.iter().all(|vips| vips.contains_key(addr)))
+            {
+                return Some([Arc::clone(&before), before]);
+            }
+            let now = Arc::new(Marks::of(self.sets[1].keys()));
             before.agrees_with(&now).then_some([before, now])
         });
         marks.as_ref()
