@@ -128,7 +128,12 @@ pub(super) fn judge(
     let must_complete = awaits_exit(step, service)
         && step.before.as_ref().is_some_and(|old| old.task.command == step.spec.task.command);
     let is_unfinished = closed.is_some() || must_complete && !running.is_empty();
-    if !(holds || progress.is_complete()) || is_unfinished {
+    // Its dependents need not wait while the rolling update only monitors its last task.
+    let is_replaced = goal.update == Some(UpdateState::Updating)
+        && Progress { update_status: None, ..progress.clone() }.is_complete()
+        && service.defaults.follows_compose()
+        && is_reversible(state, release);
+    if !(holds || is_replaced || progress.is_complete()) || is_unfinished {
         return (unconverged(step, service, &tasks, seen.now), progress);
     }
     if step.has_acted() && !progress.is_job {
@@ -139,14 +144,35 @@ pub(super) fn judge(
         };
         progress.unprogrammed = behind.behind_hostnames;
     }
+    let first = running.iter().map(|it| it.status.at).filter(|at| *at >= step.since).min();
+    // The first new task proves the version, and the rolling update monitors each of the others.
+    let first = first.filter(|_| step.replaces_tasks() && service.defaults.follows_compose());
     let verdict = if !progress.unprogrammed.is_empty() {
         unconverged(step, service, &tasks, seen.now)
-    } else if running.iter().any(|task| seen.now < proven_at(step, task, &tasks, min_run)) {
+    } else if is_replaced
+        || running.iter().any(|task| seen.now < proven_at(step, task, first, &tasks, min_run))
+    {
         Verdict::Monitored
     } else {
         Verdict::Works
     };
     (verdict, progress)
+}
+
+/// Checks whether a failure would undo all that the release does, however far it has come.
+fn is_reversible(state: &State, release: &StackRelease) -> bool {
+    let keeps_no_data = |step: &ReleaseStep| {
+        state.service(step.id).is_some_and(|it| {
+            it.spec.task.mounts == step.spec.task.mounts
+                && orchestrator::exclusive_data_of_service(state, it).is_none()
+        })
+    };
+    !release.goes_back()
+        && release.steps().iter().filter(|it| it.has_acted() || members::changes_spec(it)).all(
+            |step| {
+                step.rolls_back && !step.runs_once() && !step.unproven_before && keeps_no_data(step)
+            },
+        )
 }
 
 fn goal(state: &State, release: &StackRelease, step: &ReleaseStep, service: &Service) -> Goal {
@@ -288,10 +314,16 @@ fn is_placeable(task: &Task) -> bool {
     task.status.state != TaskState::Pending || task.status.reason == Some(TaskReason::Queued)
 }
 
-/// Returns when a running task has shown that it works: a new one must pass the monitoring time, and
-/// one that may be in a crash loop, or a failing one-shot command, must outlive its predecessor by
-/// that much.
-fn proven_at(step: &ReleaseStep, task: &Task, tasks: &[&Task], min_run: Duration) -> Timestamp {
+/// Returns when a running task has shown that it works: a new one must pass the monitoring time,
+/// counted from the `first` if there is one. One that may be in a crash loop, or a failing one-shot
+/// command, must outlive its predecessor by that much.
+fn proven_at(
+    step: &ReleaseStep,
+    task: &Task,
+    first: Option<Timestamp>,
+    tasks: &[&Task],
+    min_run: Duration,
+) -> Timestamp {
     let earlier =
         tasks.iter().filter(|it| it.slot == task.slot && it.meta.created_at < task.meta.created_at);
     let crashed_after = earlier
@@ -302,8 +334,12 @@ fn proven_at(step: &ReleaseStep, task: &Task, tasks: &[&Task], min_run: Duration
         })
         .map(|it| replica::lifetime(it))
         .filter(|life| *life < SHORT_LIFE);
-    let new = (step.has_acted() || task.meta.created_at >= step.since).then_some(Duration::ZERO);
-    let proven = crashed_after.or(new).map(|life| task.status.at.after(life).after(step.monitor));
+    let new = (step.has_acted() || task.meta.created_at >= step.since)
+        .then(|| first.unwrap_or(task.status.at).min(task.status.at));
+    let proven = crashed_after
+        .map(|life| task.status.at.after(life))
+        .or(new)
+        .map(|from| from.after(step.monitor));
     let changed = step.has_acted().then(|| step.since.after(step.monitor));
     proven.max(changed).unwrap_or_default()
 }

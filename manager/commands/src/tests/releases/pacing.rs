@@ -62,3 +62,43 @@ fn a_dependent_starts_no_sooner_than_under_compose() {
     assert_eq!(world.outcome(number), "succeeded");
     assert_eq!(world.running(), "db:v1 web:v1");
 }
+
+/// Three services, each of which depends on the one before.
+fn chain(commands: [&str; 3]) -> Vec<wire::SubmittedService> {
+    let mut after = Vec::new();
+    let link = |(name, command): (&str, _)| {
+        let own =
+            vec![wire::StepDependency { service: name.to_owned(), waits: true, required: true }];
+        wire::SubmittedService { after: std::mem::replace(&mut after, own), ..plain(name, command) }
+    };
+    ["api", "web", "proxy"].into_iter().zip(commands).map(link).collect()
+}
+
+fn seconds_of(old: Vec<wire::SubmittedService>, new: Vec<wire::SubmittedService>) -> u64 {
+    let mut world = World::with(old);
+    let start = world.now();
+    assert_eq!(world.deploy(new), "succeeded");
+    world.now().since(start).as_secs()
+}
+
+#[test]
+fn further_replicas_and_dependents_add_no_monitoring_period() {
+    let replicas = |command, replicas| {
+        vec![service("web", command, |spec| spec.mode = fixture::service(1, replicas).spec.mode)]
+    };
+    let one = seconds_of(replicas("v1", 1), replicas("v2", 1));
+    assert!(one >= 15, "{one}");
+    assert_eq!(seconds_of(replicas("v1", 3), replicas("v2", 3)), one);
+    // A task takes up to two seconds to replace another here.
+    let three = seconds_of(chain(["v1"; 3]), chain(["v2"; 3]));
+    assert!(three <= one + 4, "{three}, and {one} for one service");
+}
+
+#[test]
+fn a_dependency_that_crashes_after_its_dependents_were_updated_takes_them_back() {
+    for command in ["v2 4 1", "v2 14 1"] {
+        let mut world = World::with(chain(["v1"; 3]));
+        assert_eq!(world.deploy(chain([command, "v2", "v2"])), "rolled-back");
+        assert_eq!(world.running(), "api:v1 proxy:v1 web:v1");
+    }
+}

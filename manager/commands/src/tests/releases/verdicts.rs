@@ -163,8 +163,14 @@ fn clients_wait_for_a_dependency_that_restarts_and_it_must_listen_again() {
     let stack = |db, client| vec![plain("db", db), after("db", plain("client", client))];
     let mut world = World::with(stack("v1 listens", "v1"));
     world.submit(request(stack("v2 listens", "v2"))).unwrap();
+    // However long the dependency takes to start.
+    for _ in 0..10 {
+        world.sleep(1);
+        while world.plan() {}
+        world.run_agents(|task| task.service_name.as_str() == "client");
+    }
+    assert_eq!(world.running(), "client:v1 db:v1");
     world.pass(4);
-    assert_eq!(world.running(), "client:v1 db:v2");
     assert!(
         world.view().tasks().flat_map(|it| &it.ports).any(|it| it.required && it.target == 8000)
     );
