@@ -29,7 +29,7 @@ pub struct Desired {
     /// Networks of these tasks.
     pub networks: BTreeMap<NetworkId, NetworkRecord>,
     /// All tasks on these networks, on any node.
-    pub endpoints: Shared<BTreeMap<(NetworkId, TaskId), EndpointRecord>>,
+    pub endpoints: Shared<BTreeMap<(NetworkId, TaskId), Shared<EndpointRecord>>>,
     /// Services on these networks.
     pub services: Shared<BTreeMap<(NetworkId, ServiceId), ServiceRecord>>,
     /// Published ports of the routing mesh.
@@ -182,7 +182,7 @@ impl Desired {
         compare(&mut delta, &earlier.attachments, &self.attachments, task);
         let network = Assignment::Network;
         compare(&mut delta, &earlier.networks, &self.networks, network);
-        let endpoint = Assignment::Endpoint;
+        let endpoint = |one: Shared<_>| Assignment::Endpoint(EndpointRecord::clone(&one));
         compare(&mut delta, &earlier.endpoints, &self.endpoints, endpoint);
         let service = Assignment::Service;
         compare(&mut delta, &earlier.services, &self.services, service);
@@ -273,7 +273,7 @@ impl Desired {
             Assignment::Task(task) => _ = self.tasks.insert(task.id, *task),
             Assignment::Network(network) => _ = self.networks.insert(network.id, network),
             Assignment::Endpoint(endpoint) => {
-                self.endpoints.insert((endpoint.network, endpoint.task), endpoint);
+                self.endpoints.insert((endpoint.network, endpoint.task), endpoint.into());
             }
             Assignment::Service(service) => {
                 self.services.insert((service.network, service.service), service);

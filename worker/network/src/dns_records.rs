@@ -1,17 +1,15 @@
 //! Collects the names of a network: its services and tasks, their aliases and host names. Pure.
 
 use crate::dns::{DnsTable, DnsTableBuilder, InvalidName, NetworkNames};
-use crate::dns_changes::Affected;
+use crate::endpoint_changes::Affected;
 use crate::service_view;
-use crate::service_view::{
-    Members, MembersOfServices, endpoints_of, services_of, virtual_addresses,
-};
+use crate::service_view::{Members, MembersOfServices, services_of, virtual_addresses};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use weft_desired::Desired;
 use weft_proto::assignment::{EndpointRecord, NetworkRecord, ServiceRecord};
-use weft_proto::{NetworkId, ServiceId};
+use weft_proto::{NetworkId, ServiceId, Shared};
 
 /// The names of a network.
 #[derive(Debug)]
@@ -30,6 +28,7 @@ pub(crate) fn network_names(
     desired: &Desired,
     network: &NetworkRecord,
     networks: &BTreeMap<NetworkId, NetworkRecord>,
+    endpoints: &[Shared<EndpointRecord>],
     members: &MembersOfServices,
     local: &BTreeSet<ServiceId>,
     mut earlier: Option<(&Arc<NetworkNames>, Affected)>,
@@ -41,7 +40,19 @@ pub(crate) fn network_names(
     // A shared alias leads to services without a ready task only if none has one.
     let (mut aliases, mut unready_aliases) = (DnsTable::builder(), DnsTable::builder());
     let none = Members::default();
+    let has_own_view = |id: &ServiceId| {
+        local.contains(id) && members.get(id).is_some_and(|it| !it.starting.is_empty())
+    };
+    if let Some((_, affected)) = &mut earlier {
+        for one in services_of(desired, network.id) {
+            if affected.services.contains(&one.service) || has_own_view(&one.service) {
+                affected.add_service(one);
+            }
+        }
+    }
+    let affected = earlier.as_ref().map(|(_, affected)| affected);
     let services: Vec<_> = services_of(desired, network.id)
+        .filter(|one| affected.is_none_or(|it| it.involves_service(one)))
         .map(|service| {
             let vips: Vec<_> = virtual_addresses(networks, service).collect();
             (service, vips, members.get(&service.service).unwrap_or(&none))
@@ -49,29 +60,20 @@ pub(crate) fn network_names(
         .collect();
     for (service, vips, members) in &services {
         let backends = members.backends();
-        kept(add_service(&mut names, service.name.as_str(), vips, &backends));
+        kept(add_service(&mut names, service.name.as_str(), vips, backends));
         let aliases = if members.ready.is_empty() { &mut unready_aliases } else { &mut aliases };
-        for (alias, addresses) in alias_records(service, vips, &backends) {
+        for (alias, addresses) in alias_records(service, vips, backends) {
             kept(aliases.name(&alias, addresses));
         }
     }
     aliases.otherwise(unready_aliases);
     let mut hostnames = DnsTable::builder();
-    let slots: Option<BTreeSet<_>> = earlier.as_mut().map(|(_, affected)| {
-        for (service, ..) in &services {
-            for name in
-                service.aliases.iter().map(|alias| alias.as_str()).chain([service.name.as_str()])
-            {
-                affected.add(name);
-                affected.add(&format!("tasks.{name}"));
-            }
-        }
-        endpoints_of(desired, network.id)
-            .filter(|one| affected.involves(one))
-            .map(|one| &one.name)
-            .collect()
+    let slots: Option<BTreeSet<_>> = affected.map(|affected| {
+        endpoints.iter().filter(|one| affected.involves(one)).map(|one| &one.name).collect()
     });
-    let endpoints = endpoints_of(desired, network.id)
+    let endpoints = endpoints
+        .iter()
+        .map(|one| &**one)
         .filter(|one| slots.as_ref().is_none_or(|slots| slots.contains(&one.name)));
     let tasks = task_names(desired, network, endpoints);
     // Most tasks have a host name too.
@@ -85,7 +87,7 @@ pub(crate) fn network_names(
     }
     let of_members = services
         .iter()
-        .filter(|(one, _, members)| !members.starting.is_empty() && local.contains(&one.service))
+        .filter(|(one, ..)| has_own_view(&one.service))
         .map(|(service, vips, members)| {
             let own = member_names(service, vips, members, [&names, &aliases]);
             (service.service, Arc::new(own.of_network(network.name.as_str())))
@@ -107,7 +109,9 @@ fn member_names(
     [names, aliases]: [&DnsTableBuilder; 2],
 ) -> DnsTableBuilder {
     let mut own = DnsTable::builder();
-    let all: Vec<_> = members.ready.union(&members.starting).copied().collect();
+    let mut all = [&members.ready[..], &members.starting].concat();
+    all.sort();
+    all.dedup();
     kept(own.tasks_of(service.name.as_str(), &all));
     if vips.is_empty() {
         kept(own.round_robin(service.name.as_str(), &all));

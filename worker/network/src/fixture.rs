@@ -73,7 +73,7 @@ impl Cluster {
                 ready: true,
                 starting: false,
             };
-            self.desired.endpoints.insert((id, task.id), endpoint);
+            self.desired.endpoints.insert((id, task.id), endpoint.into());
         }
         if on == 1 {
             self.desired.tasks.insert(task.id, task);

@@ -28,11 +28,11 @@
 pub mod dataplane;
 pub mod diff;
 pub mod dns;
-mod dns_changes;
 mod dns_records;
 pub mod dns_standby;
 pub mod drift;
 pub mod encryption;
+mod endpoint_changes;
 mod error;
 mod etc_files;
 pub mod firewall;

@@ -16,7 +16,7 @@ use weft_proto::addr::Vni;
 use weft_proto::assignment::NetworkRecord;
 use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::object::Task;
-use weft_proto::{NetworkId, NodeId, TaskId};
+use weft_proto::{NetworkId, NodeId, Shared, TaskId};
 
 /// Largest number of other nodes that get a copy of a broadcast. The sender's node encrypts each.
 const FLOODED_NODES_MAX: usize = 64;
@@ -92,11 +92,21 @@ pub struct Overlay {
     /// Endpoints of local tasks.
     pub ports: BTreeMap<TaskId, Port>,
     /// Endpoints on other nodes, by each of their addresses.
-    pub remotes: BTreeMap<IpAddr, Remote>,
+    pub remotes: Shared<BTreeMap<IpAddr, Remote>>,
     /// Nodes that have these endpoints.
     pub nodes: BTreeSet<NodeId>,
     /// Addresses of the nodes that get the broadcast and multicast of local tasks.
     pub flooded: BTreeSet<IpAddr>,
+}
+
+/// An overlay of an earlier round.
+#[derive(Debug)]
+pub(crate) struct CachedOverlay {
+    overlay: Overlay,
+    /// Whether a local task broadcast.
+    floods: bool,
+    /// The addresses that have come, gone or moved since.
+    pub(crate) moved: BTreeSet<IpAddr>,
 }
 
 /// A link of a task.
@@ -216,11 +226,13 @@ pub fn node_networks(
         let floods = ports
             .keys()
             .any(|task| matches!(wanted.tasks.get(task), Some(Ok(net)) if net.broadcasts));
-        cached.take_if(|(old, flooded)| old.ports != ports || *flooded != floods);
-        let (overlay, _) = cached.get_or_insert_with(|| {
-            (overlay(here, tunnel, network, desired, ports, floods), floods)
-        });
+        let overlay =
+            match cached.take().filter(|old| old.overlay.ports == ports && old.floods == floods) {
+                Some(old) if old.moved.is_empty() => old.overlay,
+                old => overlay(here, tunnel, network, desired, ports, floods, old),
+            };
         wanted.overlays.insert(id, overlay.clone());
+        *cached = Some(CachedOverlay { overlay, floods, moved: BTreeSet::new() });
     }
     *cache = views.into_cache();
     wanted
@@ -245,23 +257,30 @@ fn overlay(
     desired: &Desired,
     ports: BTreeMap<TaskId, Port>,
     floods: bool,
+    old: Option<CachedOverlay>,
 ) -> Overlay {
     let elsewhere = service_view::endpoints_of(desired, network.id)
         .filter(|endpoint| endpoint.node != here.node);
-    let (mut remotes, mut nodes) = (BTreeMap::new(), BTreeSet::new());
+    let (mut remotes, moved) =
+        old.map(|old| (old.overlay.remotes, Some(old.moved))).unwrap_or_default();
+    moved.iter().flatten().for_each(|ip| _ = remotes.remove(ip));
+    let local: BTreeSet<_> = ports.values().map(|port| port.mac).collect();
+    let mut nodes = BTreeSet::new();
     for endpoint in elsewhere {
+        nodes.insert(endpoint.node);
+        if moved.as_ref().is_some_and(|moved| !moved.contains(&endpoint.addr)) {
+            continue;
+        }
         let to = match tunnel {
             None => Some(endpoint.node_data_addr),
             // A node without an address in the tunnel is not reached at all.
             Some(tunnel) => tunnel.nodes.get(&endpoint.node).copied(),
         };
         let mac = mac_of(endpoint.addr);
-        let ips = service_view::addresses(desired, network, endpoint);
+        let ips =
+            service_view::addresses(desired, network, endpoint).filter(|_| !local.contains(&mac));
         remotes.extend(ips.filter_map(|ip| Some((ip, Remote { mac, node: to? }))));
-        nodes.insert(endpoint.node);
     }
-    let local: BTreeSet<_> = ports.values().map(|port| port.mac).collect();
-    remotes.retain(|_, remote| !local.contains(&remote.mac));
     let flooded = remotes
         .values()
         .filter(|_| floods && nodes.len() <= FLOODED_NODES_MAX)
@@ -389,7 +408,7 @@ mod tests {
         assert_eq!(ids, [network(1), network(2)]);
         let overlay = &wanted.overlays[&network(1)];
         assert_eq!(overlay.ports.len(), 2);
-        assert_eq!(overlay.remotes, BTreeMap::from([(ip("10.5.1.4"), elsewhere)]));
+        assert_eq!(*overlay.remotes, BTreeMap::from([(ip("10.5.1.4"), elsewhere)]));
     }
 
     #[test]

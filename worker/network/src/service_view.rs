@@ -9,30 +9,60 @@ use super::dns_records::Names;
 use super::node_networks::{ServiceView, TaskLink};
 use super::task::vip::{TaskVips, Vip, Vips};
 use crate::dns::DnsTable;
-use crate::dns_changes::Affected;
-use crate::node_networks::{LocalNode, Overlay};
+use crate::endpoint_changes::Affected;
+use crate::node_networks::{CachedOverlay, LocalNode};
 use crate::task::vip::Callers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use weft_desired::Desired;
-use weft_proto::assignment::{EndpointRecord, NetworkRecord, ServiceRecord};
+use weft_proto::assignment::{EndpointRecord, NetworkRecord, PeerRecord, ServiceRecord};
 use weft_proto::object::Task;
-use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
+use weft_proto::{NetworkId, NodeId, ServiceId, Shared, TaskId};
 
-/// Addresses of a service's tasks on a network, without those that are stopping.
+/// The tasks of a service on a network.
 #[derive(Debug, Default)]
 pub(crate) struct Members {
-    pub(crate) ready: BTreeSet<IpAddr>,
-    pub(crate) starting: BTreeSet<IpAddr>,
+    /// Sorted addresses.
+    pub(crate) ready: Vec<IpAddr>,
+    pub(crate) starting: Vec<IpAddr>,
+    /// Its tasks, also those that are stopping, unless they are in more than one slot.
+    of_only_slot: Option<Vec<Shared<EndpointRecord>>>,
 }
 
 impl Members {
+    fn of(
+        desired: &Desired,
+        network: &NetworkRecord,
+        mut tasks: Vec<&Shared<EndpointRecord>>,
+    ) -> Self {
+        let is_single = tasks.is_sorted_by(|a, b| a.name == b.name);
+        let of_only_slot = is_single.then(|| tasks.iter().copied().cloned().collect());
+        tasks.sort_unstable_by_key(|one| one.addr);
+        let list = |is_listed: fn(&EndpointRecord) -> bool| {
+            let listed = || tasks.iter().filter(|one| is_listed(one));
+            let mut all: Vec<_> = listed().map(|one| one.addr).collect();
+            all.extend(
+                listed()
+                    .filter_map(|one| derived_ipv6(desired, network, one.node, one.addr))
+                    .map(IpAddr::V6),
+            );
+            // Only added subnets bring them out of order.
+            all.sort();
+            all.dedup();
+            all
+        };
+        Members {
+            ready: list(|one| one.ready),
+            starting: list(|one| one.starting && !one.ready),
+            of_only_slot,
+        }
+    }
+
     /// Returns the addresses that get new connections, sorted. The members of a database cluster
     /// become ready only by talking to each other, so the starting ones are better than none.
-    pub(crate) fn backends(&self) -> Vec<IpAddr> {
-        let backends = if self.ready.is_empty() { &self.starting } else { &self.ready };
-        backends.iter().copied().collect()
+    pub(crate) fn backends(&self) -> &[IpAddr] {
+        if self.ready.is_empty() { &self.starting } else { &self.ready }
     }
 }
 
@@ -45,7 +75,7 @@ pub(crate) type MembersOfServices = BTreeMap<ServiceId, Members>;
 pub struct ViewCache {
     networks: BTreeMap<NetworkId, NetworkView>,
     views: BTreeMap<Vec<NetworkId>, ServiceView>,
-    ipv6_nodes: BTreeSet<NodeId>,
+    peers: Shared<BTreeMap<NodeId, PeerRecord>>,
     /// What the overlays were computed for.
     here: Option<LocalNode>,
 }
@@ -56,12 +86,10 @@ struct NetworkView {
     source: Source,
     vips: Arc<Vips>,
     names: Names,
-    /// The services whose tasks are in more than one slot.
-    replicated: BTreeSet<ServiceId>,
-    /// The tasks of the other services.
+    members: MembersOfServices,
+    /// The tasks of the services with one slot.
     callers: Callers,
-    /// Its overlay on this node, and whether a local task broadcasts.
-    overlay: Option<(Overlay, bool)>,
+    overlay: Option<CachedOverlay>,
 }
 
 /// Everything that the view of a network depends on, apart from which nodes have IPv6.
@@ -70,7 +98,7 @@ struct Source {
     network: NetworkRecord,
     /// Each service, and true if this node has one of its tasks.
     services: Vec<(ServiceRecord, bool)>,
-    endpoints: Vec<EndpointRecord>,
+    endpoints: Vec<Shared<EndpointRecord>>,
 }
 
 /// Computes and caches service views.
@@ -98,9 +126,13 @@ impl<'a> ServiceViews<'a> {
 
     /// Takes what has not changed from an earlier round.
     pub(crate) fn reusing(mut self, mut earlier: ViewCache, here: &LocalNode) -> Self {
-        self.known.ipv6_nodes =
-            self.desired.peers.iter().filter(|(_, peer)| peer.ipv6).map(|(id, _)| *id).collect();
-        self.changed_nodes = &self.known.ipv6_nodes ^ &earlier.ipv6_nodes;
+        self.known.peers = self.desired.peers.clone();
+        if !earlier.peers.is_same(&self.known.peers) {
+            let [before, now] = [&earlier.peers, &self.known.peers].map(|peers| {
+                BTreeSet::from_iter(peers.iter().filter(|(_, peer)| peer.ipv6).map(|(id, _)| *id))
+            });
+            self.changed_nodes = &before ^ &now;
+        }
         if earlier.here.as_ref() != Some(here) {
             earlier.networks.values_mut().for_each(|view| view.overlay = None);
             earlier.here = Some(here.clone());
@@ -109,8 +141,8 @@ impl<'a> ServiceViews<'a> {
         Self { earlier, ..self }
     }
 
-    /// Returns the place for a network's overlay, which is empty if the network has changed.
-    pub(crate) fn overlay_of(&mut self, id: NetworkId) -> Option<&mut Option<(Overlay, bool)>> {
+    /// Returns the place for a network's overlay, which is empty if more than its endpoints have changed.
+    pub(crate) fn overlay_of(&mut self, id: NetworkId) -> Option<&mut Option<CachedOverlay>> {
         Some(&mut self.known.networks.get_mut(&id)?.overlay)
     }
 
@@ -178,7 +210,7 @@ impl<'a> ServiceViews<'a> {
         let (mut names, mut pairs) = (Vec::new(), Vec::new());
         for link in links.iter().filter(|_| task.defaults.follows_compose()) {
             if let Some(view) = self.known.networks.get(&link.network)
-                && !view.replicated.contains(&task.service)
+                && view.members.get(&task.service).is_none_or(|it| it.of_only_slot.is_some())
                 && let Some(service) = self
                     .desired
                     .services
@@ -268,32 +300,45 @@ impl<'a> ServiceViews<'a> {
     fn network_view(
         &self,
         source: Source,
-        earlier: Option<NetworkView>,
+        mut earlier: Option<NetworkView>,
         only_endpoints: bool,
     ) -> NetworkView {
         let (desired, network) = (self.desired, &source.network);
-        let mut members = MembersOfServices::new();
-        for endpoint in endpoints_of(desired, network.id).filter(|one| one.ready || one.starting) {
-            let members = members.entry(endpoint.service).or_default();
-            let set = if endpoint.ready { &mut members.ready } else { &mut members.starting };
-            set.extend(addresses(desired, network, endpoint));
+        let (mut members, mut overlay, mut affected) = (MembersOfServices::new(), None, None);
+        if let Some(earlier) = earlier.as_mut().filter(|_| only_endpoints) {
+            let changes = affected.insert(Affected::between(
+                network,
+                &earlier.source.endpoints,
+                &source.endpoints,
+            ));
+            (members, overlay) = (std::mem::take(&mut earlier.members), earlier.overlay.take());
+            members.retain(|id, _| !changes.services.contains(id));
+            overlay.iter_mut().for_each(|it| it.moved.append(&mut changes.moved));
         }
+        let mut changed: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for one in &source.endpoints {
+            if affected.as_ref().is_none_or(|it| it.services.contains(&one.service)) {
+                changed.entry(one.service).or_default().push(one);
+            }
+        }
+        members.extend(
+            changed.into_iter().map(|(id, tasks)| (id, Members::of(desired, network, tasks))),
+        );
         let vips = services_of(desired, network.id).flat_map(|service| {
             let mut backends =
-                members.get(&service.service).map(Members::backends).unwrap_or_default();
+                members.get(&service.service).map(Members::backends).unwrap_or_default().to_vec();
             let far = far_addresses(desired, network, service);
             backends.retain(|addr| !far.contains(addr));
             let vip = Vip { scheduler: service.scheduler, backends };
             virtual_addresses(self.networks, service).map(move |addr| (addr, vip.clone()))
         });
         let vips = Arc::new(vips.collect());
-        let patched = earlier.as_ref().filter(|_| only_endpoints).map(|it| {
-            (&it.names.common, Affected::between(network, &it.source.endpoints, &source.endpoints))
-        });
+        let patched = earlier.as_ref().map(|it| &it.names.common).zip(affected);
         let mut names = dns_records::network_names(
             desired,
             network,
             self.networks,
+            &source.endpoints,
             &members,
             &self.local,
             patched,
@@ -308,13 +353,9 @@ impl<'a> ServiceViews<'a> {
                 }
             }
         }
-        let mut slots = BTreeMap::new();
-        let replicated: BTreeSet<_> = endpoints_of(desired, network.id)
-            .filter(|one| *slots.entry(one.service).or_insert(&one.name) != &one.name)
-            .map(|one| one.service)
-            .collect();
-        let callers = endpoints_of(desired, network.id)
-            .filter(|one| !replicated.contains(&one.service))
+        let callers = members
+            .values()
+            .flat_map(|it| it.of_only_slot.iter().flatten())
             .filter_map(|one| {
                 let service = desired.services.get(&(network.id, one.service))?;
                 Some(
@@ -323,15 +364,7 @@ impl<'a> ServiceViews<'a> {
             })
             .flatten()
             .collect();
-        // Packets reach a task whether it is ready or not.
-        let place = |one: &EndpointRecord| (one.addr, one.node, one.node_data_addr);
-        let overlay = earlier
-            .filter(|it| {
-                only_endpoints
-                    && it.source.endpoints.iter().map(place).eq(source.endpoints.iter().map(place))
-            })
-            .and_then(|it| it.overlay);
-        NetworkView { source, vips, names, replicated, callers, overlay }
+        NetworkView { source, vips, names, members, callers, overlay }
     }
 }
 
@@ -392,18 +425,21 @@ pub(crate) fn services_of(
     desired: &Desired,
     network: NetworkId,
 ) -> impl Iterator<Item = &ServiceRecord> {
-    let all = desired.services.range((network, ServiceId::FIRST)..);
-    all.take_while(move |((of, _), _)| *of == network).map(|(_, service)| service)
+    desired
+        .services
+        .range((network, ServiceId::FIRST)..=(network, ServiceId::LAST))
+        .map(|(_, service)| service)
 }
 
 /// Returns the endpoints of one network.
 pub(crate) fn endpoints_of(
     desired: &Desired,
     network: NetworkId,
-) -> impl Iterator<Item = &EndpointRecord> {
-    let first = (network, TaskId::FIRST);
-    let all = desired.endpoints.range(first..);
-    all.take_while(move |((of, _), _)| *of == network).map(|(_, endpoint)| endpoint)
+) -> impl Iterator<Item = &Shared<EndpointRecord>> {
+    desired
+        .endpoints
+        .range((network, TaskId::FIRST)..=(network, TaskId::LAST))
+        .map(|(_, endpoint)| endpoint)
 }
 
 #[cfg(test)]

@@ -204,7 +204,7 @@ proptest! {
 
 /// Spellings of the names of tasks, of a service and of its alias, and one that is invalid.
 const COLLIDING: &[&str] =
-    &["web.1", "Web.1", "web.9", "web", "DB", "tasks.db", "host", "host.", "a..b"];
+    &["web.1", "Web.1", "web.9", "web", "DB", "tasks.db", "tasks.ask", "host", "host.", "a..b"];
 
 proptest! {
     #[test]
@@ -218,7 +218,10 @@ proptest! {
         let (mut cluster, mut cache) = (cluster(has_vip.then_some(VIP), &[]), ViewCache::default());
         cluster.with_ipv6(&[1, 2]);
         cluster.desired.networks.get_mut(&network(1)).unwrap().subnet6 = "fd05:1::/64".parse().ok();
-        let model = cluster.endpoint("web.3").clone();
+        cluster.serve("ask", 1, Some("10.5.1.15"));
+cluster.alias("ask", 1, "db");
+cluster.alias("ask", 1, "host");
+let models = ["web.3", "ask.1"].map(|name| cluster.endpoint(name).clone());
         for (number, name, hostname, host, kind) in steps {
             let task = TaskId::from_entropy(1_000 + number);
             let new = EndpointRecord {
@@ -227,13 +230,13 @@ proptest! {
                 hostname: hostname.map(str::to_owned),
                 addr: [10, 5, 1, host].into(),
                 node: if kind % 2 == 0 { node(2) } else { node(3) },
-                ..model.clone()
+                ..models[usize::from(number > 2)].clone()
             };
             let old = cluster.desired.endpoints.remove(&(network(1), task));
             if kind < 7 {
-                let kept = old.filter(|_| kind < 3).unwrap_or(new);
+                let kept = old.as_deref().filter(|_| kind < 3).cloned().unwrap_or(new);
                 let next = EndpointRecord { ready: kind % 3 == 0, starting: kind % 3 == 1, ..kept };
-                cluster.desired.endpoints.insert((network(1), task), next);
+                cluster.desired.endpoints.insert((network(1), task), next.into());
             }
             // It compares the view with one that is computed anew. A round may see several changes.
             if host != 10 {

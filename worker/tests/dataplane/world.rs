@@ -372,7 +372,7 @@ impl World {
                 for (_, address) in task.at.iter().filter(|(at, _)| *at == n) {
                     let mut endpoint = endpoint(task, id, ip(address));
                     endpoint.node_data_addr = self.data_addr(task.node);
-                    desired.endpoints.insert((id, task.id()), endpoint);
+                    desired.endpoints.insert((id, task.id()), endpoint.into());
                 }
             }
         }

@@ -32,8 +32,8 @@ enum Change {
 
 const BUDGETS: [Budget; 3] = [
     Budget { change: Change::Write, what: "one write", instructions: 902_000 },
-    Budget { change: Change::Placement, what: "one placement", instructions: 13_110_000 },
-    Budget { change: Change::Endpoint, what: "one endpoint change", instructions: 11_500_000 },
+    Budget { change: Change::Placement, what: "one placement", instructions: 5_870_000 },
+    Budget { change: Change::Endpoint, what: "one endpoint change", instructions: 4_740_000 },
 ];
 
 /// Callgrind writes its counters to a new file whenever this function of the C library is called.

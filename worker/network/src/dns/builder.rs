@@ -101,8 +101,13 @@ impl DnsTableBuilder {
 
     fn add_addresses(&mut self, name: &Name, addresses: &[IpAddr]) -> &mut Self {
         let entry = self.entry(name);
+        // Looking for each of a large service's addresses would cost the square of their number.
+        let are_new =
+            entry.v4.is_empty() && entry.v6.is_empty() && addresses.is_sorted_by(|a, b| a < b);
         for address in addresses {
             match address {
+                IpAddr::V4(v4) if are_new => entry.v4.push(*v4),
+                IpAddr::V6(v6) if are_new => entry.v6.push(*v6),
                 IpAddr::V4(v4) => push_new(&mut entry.v4, *v4),
                 IpAddr::V6(v6) => push_new(&mut entry.v6, *v6),
             }
@@ -175,7 +180,7 @@ impl DnsTableBuilder {
         for name in names.iter().flat_map(|name| parse(name)).map(LowerName::from) {
             let new = self.table.names.remove(&name);
             if new.as_ref() != earlier.names.get(&name) {
-                set(&mut Arc::make_mut(&mut table).names, name, new);
+                set(&mut Arc::make_mut(&mut table).names, name.into(), new);
             }
         }
         for address in addresses {
@@ -195,7 +200,7 @@ impl DnsTableBuilder {
     fn entry(&mut self, name: &Name) -> &mut Entry {
         let key = LowerName::new(name);
         let ttl = self.table.ttl;
-        let entry = self.table.names.entry(key).or_default();
+        let entry = &mut **self.table.names.entry(key.into()).or_default();
         entry.ttl = ttl;
         entry
     }

@@ -17,7 +17,7 @@ impl DnsTable {
         let mut own = NetworkNames::default();
         own.names.extend(links.filter_map(|(alias, name)| {
             let entry = key(name).and_then(|name| Some(self.find(&name)?.1.clone()));
-            Some((key(alias)?, entry.unwrap_or_default()))
+            Some((key(alias)?.into(), entry.unwrap_or_default().into()))
         }));
         self.overridden_by(own)
     }
@@ -43,7 +43,7 @@ impl DnsTable {
                     }
                 }
             }
-            Some((name, entry))
+            Some((name.into(), entry.into()))
         }));
         self.overridden_by(own)
     }

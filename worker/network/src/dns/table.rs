@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
+use weft_proto::Shared;
 
 use hickory_proto::op::Query;
 use hickory_proto::rr::rdata::{A, AAAA, PTR, SRV};
@@ -27,8 +28,9 @@ pub(super) struct Entry {
 pub struct NetworkNames {
     /// Name of the network, an optional suffix of each of its names; `None` if it has none.
     pub(super) network: Option<Name>,
-    pub(super) names: HashMap<LowerName, Entry>,
-    pub(super) reverse: HashMap<IpAddr, Vec<Name>>,
+    /// A change copies the maps, but not their records.
+    pub(super) names: HashMap<Shared<LowerName>, Shared<Entry>>,
+    pub(super) reverse: HashMap<IpAddr, Shared<Vec<Name>>>,
     pub(super) own_subnets: Vec<IpNet>,
     pub(super) ttl: u32,
 }
@@ -43,7 +45,7 @@ impl NetworkNames {
         }
         let mut short = Name::from_labels(name.iter().take(labels.into())).ok()?;
         short.set_fqdn(true);
-        self.names.get(&LowerName::new(&short))
+        Some(self.names.get(&LowerName::new(&short))?)
     }
 }
 
@@ -119,7 +121,7 @@ impl DnsTable {
     pub(super) fn find(&self, name: &LowerName) -> Option<(&NetworkNames, &Entry)> {
         let networks = || self.networks.iter().map(|of| &**of);
         networks()
-            .find_map(|of| Some((of, of.names.get(name)?)))
+            .find_map(|of| Some((of, &**of.names.get(name)?)))
             .or_else(|| networks().find_map(|of| Some((of, of.qualified(name)?))))
     }
 

@@ -37,7 +37,9 @@ pub fn eject<'a>(desired: &'a Desired, unresponsive: &BTreeSet<NodeId>) -> Cow<'
         .collect();
     for endpoint in next.endpoints.values_mut() {
         let spare = served.contains(&(endpoint.network, endpoint.service));
-        endpoint.ready &= !(spare && unresponsive.contains(&endpoint.node));
+        if spare && unresponsive.contains(&endpoint.node) {
+            endpoint.ready = false;
+        }
     }
     let slices = slices(desired);
     let answers = |addr| {
@@ -166,7 +168,7 @@ mod tests {
                     ready: true,
                     starting: false,
                 };
-                desired.endpoints.insert((network, task), endpoint);
+                desired.endpoints.insert((network, task), endpoint.into());
                 backends.push(Backend { task, addr: [10, 255, *n, 10 + service].into(), port: 80 });
             }
             let routed = backends.iter().map(|to| HttpBackend {

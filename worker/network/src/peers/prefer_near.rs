@@ -211,7 +211,7 @@ mod tests {
             .endpoints
             .values()
             .filter(|one| one.ready && is_near(service.prefer.as_ref(), one.task))
-            .map(slot)
+            .map(|one| slot(one))
             .collect();
         let port = desired.published.values().next().unwrap();
         assert_eq!(port.backends.iter().map(|to| to.addr.octets()[2]).collect::<Vec<_>>(), by_vip);
