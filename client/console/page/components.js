@@ -19,7 +19,8 @@ export const refresh = () => redraw();
 const RANK = { bad: 0, warning: 1, working: 2, good: 3, past: 4 };
 const collator = new Intl.Collator('en', { numeric: true });
 export const rank = (row) => RANK[row.health];
-export const byHealth = (a, b) => rank(a) - rank(b) || collator.compare(a.name, b.name);
+export const byName = (a, b) => collator.compare(a.name, b.name);
+export const byHealth = (a, b) => rank(a) - rank(b) || byName(a, b);
 
 // A state as text. Its color is only a redundant cue.
 export const state = (health, text) => h(`span.state.${health}`, {}, text);
@@ -104,10 +105,10 @@ export function masked(text, hidden = withoutPasswords(text)) {
 }
 
 // How many rows of a list are shown, and the button for more.
-export function paged(label, total, first = PAGE) {
+export function paged(label, total, first = PAGE, noun = '') {
   const count = shown.get(label) ?? first;
   return [count, total > count && h('button.more', { type: 'button', onclick: () => { shown.set(label, count + PAGE); redraw(); } },
-    `Show ${number(Math.min(PAGE, total - count))} more of ${number(total)}`)];
+    `Show ${number(Math.min(PAGE, total - count))} more of ${number(total)}${noun}`)];
 }
 
 // Progress of a rolling update.

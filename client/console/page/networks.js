@@ -2,21 +2,25 @@
 
 import { h } from './dom.js';
 import { find, request, mayChange, store } from './store.js';
-import { facts, missing, refresh, serviceLink, stackLink, state, table } from './components.js';
+import { byName, facts, missing, paged, refresh, serviceLink, stackLink, state, table } from './components.js';
 import { remote } from './remote.js';
 import { routeTable } from './routes.js';
 import { USAGE } from './stats.js';
 import { taskTable } from './tasks.js';
 
+// Columns of the picture at first, and the most names that a field suggests.
+const NODES = 50;
+const SUGGESTIONS = 1_000;
 const RANK = { bad: 0, working: 1, good: 2 };
 const worst = (tasks) => tasks.map((task) => task.health).sort((a, b) => RANK[a] - RANK[b])[0];
 
-// Tasks of each network, by node and service.
-function members() {
+// Tasks of these networks, by node and service.
+function members(ids) {
   const found = new Map();
   for (const task of store.tasks.values()) {
     if (task.health === 'past' || !task.node) continue;
     for (const { network } of task.addresses) {
+      if (!ids.has(network)) continue;
       const nodes = found.get(network) ?? found.set(network, new Map()).get(network);
       const services = nodes.get(task.node) ?? nodes.set(task.node, new Map()).get(task.node);
       const tasks = services.get(task.service) ?? services.set(task.service, []).get(task.service);
@@ -50,15 +54,18 @@ function row(network, nodes, on) {
       h('span.quiet', {}, network.encrypted ? 'encrypted' : 'clear text', network.internal && ', internal')), cells);
 }
 
-function picture(networks) {
-  const on = members();
+function picture(all, label) {
+  const [rows, moreRows] = paged(`Networks of ${label}`, all.length);
+  const networks = all.slice(0, rows);
+  const on = members(new Set(networks.map(({ id }) => id)));
   const used = new Set([...on.values()].flatMap((nodes) => [...nodes.keys()]));
-  const nodes = [...store.nodes.values()].filter((node) => used.has(node.id)).sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
-  return h('div.picture', { tabindex: 0, role: 'region', 'aria-label': 'Networks and nodes' },
+  const [columns, moreColumns] = paged(`Nodes of ${label}`, used.size, NODES, ' nodes');
+  const nodes = [...store.nodes.values()].filter((node) => used.has(node.id)).sort(byName).slice(0, columns);
+  return [h('div.picture', { tabindex: 0, role: 'region', 'aria-label': 'Networks and nodes' },
     h('table', { role: 'table', 'aria-label': 'Tasks on each network, by node' },
       h('thead', { role: 'rowgroup' }, h('tr', { role: 'row' }, h('th', { role: 'columnheader', scope: 'col' }, 'Network'),
         nodes.map((node) => h('th', { role: 'columnheader', scope: 'col' }, h('a', { href: `#/nodes/${node.id}` }, node.name), node.state !== 'ready' && state(node.health, node.state))))),
-      h('tbody', { role: 'rowgroup' }, networks.map((network) => row(network, nodes, on.get(network.id) ?? new Map())))));
+      h('tbody', { role: 'rowgroup' }, networks.map((network) => row(network, nodes, on.get(network.id) ?? new Map()))))), moreRows, moreColumns];
 }
 
 const outside = () => [...store.services.values()]
@@ -118,7 +125,7 @@ function explained() {
 
 function connectionForm() {
   const running = [...store.tasks.values()].filter((task) => task.state === 'running' && task.wanted);
-  const names = running.map((task) => task.name).sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+  const names = running.slice(0, SUGGESTIONS).sort(byName).map((task) => task.name);
   return h('section', { 'aria-label': 'Check a connection' },
     h('h2', {}, 'Check a connection'),
     h('p.quiet', {}, 'Finds what blocks connections from a task, on its node and on the destination nodes.'),
@@ -128,17 +135,17 @@ function connectionForm() {
       h('label', {}, 'port', h('input', { name: 'port', type: 'number', min: 1, max: 65535, placeholder: 'any' })),
       h('button', { type: 'submit' }, 'Check')),
     h('datalist', { id: 'tasks' }, names.map((name) => h('option', { value: name }))),
-    h('datalist', { id: 'names' }, [...store.services.values()].map((service) => h('option', { value: service.name }))),
+    h('datalist', { id: 'names' }, [...store.services.values()].slice(0, SUGGESTIONS).map((service) => h('option', { value: service.name }))),
     h('div', { role: 'status' }, explained()));
 }
 
 export function networks() {
-  const list = [...store.networks.values()].sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+  const list = [...store.networks.values()].sort(byName);
   const listed = remote('/api/routes').data;
   return {
     title: 'Networks',
     content: [
-      list.length ? picture(list) : h('p.quiet', {}, 'There are no networks.'),
+      list.length ? picture(list, 'all') : h('p.quiet', {}, 'There are no networks.'),
       list.length > 0 && h('p.legend', {}, h('span.encrypted', {}, 'encrypted between nodes'), h('span.clear', {}, 'clear text between nodes')),
       mayChange() && connectionForm(),
       h('h2', {}, 'Reachable from outside'),
@@ -158,9 +165,9 @@ export function network(target) {
     aside: state(found.encrypted ? 'good' : 'working', found.encrypted ? 'encrypted between nodes' : 'clear text between nodes'),
     content: [
       facts([['Subnets', found.subnets.join(', ')], ['Stack', stackLink(found.stack)], ['Outside', found.internal ? 'not reachable: it is internal' : 'reachable'], ['ID', h('code', {}, found.id)]]),
-      picture([found]),
+      picture([found], id),
       h('h2', {}, 'Tasks'),
-      taskTable(`Tasks on ${found.name}`, tasks.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })), 'No task is on it.', { without: USAGE }),
+      taskTable(`Tasks on ${found.name}`, tasks.sort(byName), 'No task is on it.', { without: USAGE }),
     ],
   };
 }

@@ -28,6 +28,7 @@ mod shell;
 mod single_sign_on;
 mod state;
 mod stream;
+mod task_list;
 #[cfg(test)]
 mod tests;
 mod views;

@@ -1,5 +1,6 @@
 //! Reads from one manager the lists that the whole page is derived from.
 
+use crate::task_list::TaskList;
 use tonic::{Code, Status};
 use weft_client::{Control, stale_read};
 use weft_proto::wire;
@@ -10,7 +11,7 @@ pub struct Lists {
     /// `None` for users who are restricted to a stack, since they may not list nodes.
     pub(crate) nodes: Option<wire::ListNodesResponse>,
     pub(crate) services: wire::ListServicesResponse,
-    pub(crate) tasks: wire::ListTasksResponse,
+    pub(crate) tasks: TaskList,
     pub(crate) networks: wire::ListNetworksResponse,
     /// The other lists are useful without it.
     pub(crate) problems: Result<wire::ListProblemsResponse, Status>,
@@ -18,33 +19,30 @@ pub struct Lists {
 
 impl Lists {
     /// Reads the lists as soon as the manager has `revision`. These are stale reads, which need no
-    /// quorum.
+    /// quorum. Tasks that have not changed are taken from the `earlier` lists.
     ///
     /// # Errors
     /// The manager rejected a request, or the connection broke.
-    pub async fn read(mut control: Control, revision: u64) -> Result<Self, Status> {
+    pub async fn read(
+        mut control: Control,
+        revision: u64,
+        earlier: Option<Self>,
+    ) -> Result<Self, Status> {
         let read = stale_read(revision);
         let request = wire::ListServicesRequest { read, ..wire::ListServicesRequest::default() };
         // Read first, because the response has the caller's role and stack.
         let services = control.list_services(request).await?.into_inner();
         let is_limited = !services.stack.is_empty();
-        let (mut for_tasks, mut for_networks) = (control.clone(), control.clone());
+        let (for_tasks, mut for_networks) = (control.clone(), control.clone());
         let problems = problems(control.clone()).await;
         let nodes = async { if is_limited { Ok(None) } else { nodes(control, revision).await } };
-        let tasks = for_tasks
-            .list_tasks(wire::ListTasksRequest { read, ..wire::ListTasksRequest::default() });
+        let tasks = earlier.map(|it| it.tasks).unwrap_or_default().updated(for_tasks, revision);
         let networks = for_networks.list_networks(wire::ListNetworksRequest {
             read,
             ..wire::ListNetworksRequest::default()
         });
         let (nodes, tasks, networks) = futures::try_join!(nodes, tasks, networks)?;
-        Ok(Lists {
-            nodes,
-            services,
-            tasks: tasks.into_inner(),
-            networks: networks.into_inner(),
-            problems,
-        })
+        Ok(Lists { nodes, services, tasks, networks: networks.into_inner(), problems })
     }
 
     /// Refreshes the managers' reachability and the problems, which are not part of the replicated state.

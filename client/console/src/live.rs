@@ -169,7 +169,7 @@ impl Feed {
     /// Streams from one connection until it breaks.
     async fn follow(&mut self) -> Result<Infallible, Interrupted> {
         let control = self.cluster.control().await?;
-        let mut lists = within(READ_TIMEOUT, Lists::read(control.clone(), 0)).await?;
+        let mut lists = within(READ_TIMEOUT, Lists::read(control.clone(), 0, None)).await?;
         // Start over with a full snapshot.
         self.shown = None;
         self.show(&lists).await?;
@@ -180,24 +180,24 @@ impl Feed {
         loop {
             let is_behind = self.tracker.revision() > lists.revision();
             tokio::select! {
-                event = changes.message() => {
-                    let ended = || Status::unavailable("the manager closed the stream");
-                    self.tracker.follow(event?.ok_or_else(ended)?);
-                }
-                () = sleep_until(next), if is_behind || self.tracker.has_events() => {
-                    let started = Instant::now();
-                    if is_behind {
-                        let read = Lists::read(control.clone(), self.tracker.revision());
-                        lists = within(READ_TIMEOUT, read).await?;
-                    }
-                    self.show(&lists).await?;
-                    next = Instant::now() + MIN_INTERVAL.max(started.elapsed() * 4);
-                }
-                _ = poll.tick() => {
-                    within(POLL_TIMEOUT, lists.refresh(control.clone())).await?;
-                    self.show(&lists).await?;
-                }
-            }
+                            event = changes.message() => {
+                                let ended = || Status::unavailable("the manager closed the stream");
+                                self.tracker.follow(event?.ok_or_else(ended)?);
+                            }
+                            () = sleep_until(next), if is_behind || self.tracker.has_events() => {
+                                let started = Instant::now();
+                                if is_behind {
+                                    let read = Lists::read(control.clone(), self.tracker.revision(), Some(lists)); lists = within(READ_TIMEOUT, read).await?;
+                                }
+                                self.show(&lists).await?;
+                                next = Instant::now() + MIN_INTERVAL.max(started.elapsed() * 4);
+                            }
+                            _ = poll.tick() => {
+                                within(POLL_TIMEOUT, lists.refresh(control.clone())).await?; self.show(&lists).await?;
+            // In a large cluster, that may have taken the whole interval.
+            poll.reset();
+                            }
+                        }
         }
     }
 

@@ -4,8 +4,9 @@ use crate::lists::Lists;
 use crate::problem;
 use crate::problem::Problem;
 use crate::row::{Health, NetworkRow, NodeRow, ServiceRow, TaskContext, TaskRow};
+use crate::task_list::ListedTask;
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use weft_proto::quorum::Margin;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
@@ -145,18 +146,20 @@ fn tasks(lists: &Lists, nodes: &[NodeRow], now: Timestamp) -> Vec<TaskRow> {
             Some((service.id.as_str(), service.spec.as_ref()?.task.as_ref()?))
         })
         .collect();
-    let place = |task: &wire::Task| (task.service_id.clone(), task.slot);
+    fn place(task: &ListedTask) -> (&str, u32) {
+        (&task.service_id, task.slot)
+    }
     let tasks = &lists.tasks.tasks;
-    let is_wanted = |task: &&wire::Task| {
+    let is_wanted = |task: &&ListedTask| {
         let status = task.status.as_ref().map_or(0, |status| status.state);
         task.desired_state == DesiredState::Running.number()
             && status < TaskState::Complete.number()
     };
-    let taken: BTreeSet<_> = tasks.iter().filter(is_wanted).map(place).collect();
-    let mut seen = BTreeSet::new();
+    let taken: HashSet<_> = tasks.iter().filter(is_wanted).map(place).collect();
+    let mut last = None;
     let rows = tasks.iter().map(|task| {
         // The newest of a slot comes first.
-        let is_newest = seen.insert(place(task));
+        let is_newest = last.replace(place(task)) != Some(place(task));
         let context = TaskContext {
             spec: specs.get(task.service_id.as_str()).copied(),
             is_lost: down.contains(task.node_id.as_str()),

@@ -1,12 +1,14 @@
 //! Lists tasks, with what each of them waits for.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use weft_core::caller::Scope;
 use weft_core::orchestrator;
 use weft_core::store::State;
-use weft_proto::object::{DataReport, Node, Task};
+use weft_proto::object::{DataReport, Node, NodeState, Task};
+use weft_proto::spec::Availability;
 use weft_proto::task_state::DesiredState;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, ServiceId, TaskId, wire};
@@ -39,6 +41,53 @@ pub fn list_with_waits(
     tasks.sort_by(|a, b| order(a).cmp(&order(b)));
     let waits = set_messages(state, &mut tasks);
     (tasks, waits)
+}
+
+/// Lists the tasks of several services, each once.
+pub fn page(state: &State, services: &BTreeSet<ServiceId>) -> (Vec<Arc<Task>>, Waits) {
+    let mut tasks: Vec<_> =
+        services.iter().flat_map(|id| state.tasks_of_service(*id)).cloned().collect();
+    tasks.sort_by(|a, b| order(a).cmp(&order(b)));
+    let waits = set_messages(state, &mut tasks);
+    (tasks, waits)
+}
+
+/// Summarizes the tasks in the scope by service, unless there are at most `max`.
+pub fn index(state: &State, scope: &Scope, max: u32) -> Option<Vec<wire::TaskIndexEntry>> {
+    if max == 0 || state.count_tasks() <= max as usize {
+        return None;
+    }
+    // The messages of tasks depend on more than the tasks.
+    let unusual_nodes: BTreeMap<_, _> = state
+        .nodes()
+        .filter(|node| {
+            node.status.state != NodeState::Ready
+                || node.is_away()
+                || node.spec.availability != Availability::Active
+        })
+        .map(|node| (node.id, node.meta.version))
+        .collect();
+    let mut found: HashMap<ServiceId, (u32, DefaultHasher)> = HashMap::new();
+    for task in state.tasks() {
+        let (count, digest) = found.entry(task.service).or_default();
+        *count += 1;
+        (task.id, task.meta.version, task.node.and_then(|id| unusual_nodes.get(&id))).hash(digest);
+    }
+    let mut services: Vec<_> = state.services().filter(|it| scope.has(&it.spec.labels)).collect();
+    services.sort_by_key(|service| &service.spec.name);
+    let index: Vec<_> = services
+        .into_iter()
+        .filter_map(|service| {
+            let (count, mut digest) = found.remove(&service.id)?;
+            service.meta.version.hash(&mut digest);
+            Some(wire::TaskIndexEntry {
+                service_id: service.id.to_string(),
+                count,
+                digest: digest.finish(),
+            })
+        })
+        .collect();
+    (index.iter().map(|entry| entry.count).sum::<u32>() > max).then_some(index)
 }
 
 /// Maps waiting tasks to the end of their wait, as far as it is known.

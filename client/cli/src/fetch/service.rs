@@ -141,8 +141,9 @@ type Listed = (Vec<Task>, Vec<Node>, Vec<wire::TaskWait>);
 pub(crate) async fn tasks_and_nodes(client: &Client, target: &str) -> anyhow::Result<Listed> {
     let request = wire::ListTasksRequest {
         service: target.to_owned(),
-        node: String::new(),
+
         read: client.read_options(),
+        ..Default::default()
     };
     let response =
         client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
@@ -159,9 +160,9 @@ pub(crate) async fn tasks_of_node(
     node: NodeId,
 ) -> anyhow::Result<(Vec<Task>, Option<Node>)> {
     let request = wire::ListTasksRequest {
-        service: String::new(),
         node: node.to_string(),
         read: client.read_options(),
+        ..Default::default()
     };
     let response = match client.control().list_tasks(request).await.map_err(RequestError::from) {
         Ok(response) => response.into_inner(),

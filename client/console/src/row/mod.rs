@@ -11,8 +11,8 @@ pub use network::NetworkRow;
 pub use node::NodeRow;
 pub(crate) use service::count;
 pub use service::{ServiceRow, UpdateRow};
-pub(crate) use task::TaskContext;
 pub use task::TaskRow;
+pub(crate) use task::{Address, TaskContext};
 
 use serde::Serialize;
 use std::time::Duration;

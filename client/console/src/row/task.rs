@@ -1,6 +1,7 @@
 //! Task rows, with the reason why a task is not running.
 
 use crate::row::{Health, START_TIMEOUT};
+use crate::task_list::ListedTask;
 use serde::Serialize;
 use weft_proto::reason::TaskReason;
 use weft_proto::task_state::{DesiredState, TASK_STATES, TaskState};
@@ -56,7 +57,7 @@ pub(crate) struct TaskContext<'a> {
 
 impl TaskRow {
     /// Builds the row of a task.
-    pub(crate) fn new(task: &wire::Task, context: TaskContext<'_>, now: Timestamp) -> Self {
+    pub(crate) fn new(task: &ListedTask, context: TaskContext<'_>, now: Timestamp) -> Self {
         let status = task.status.clone().unwrap_or_default();
         let state = state(status.state);
         let is_over = context.is_replaced && state.is_terminal();
@@ -74,10 +75,7 @@ impl TaskRow {
             (false, true) if age > START_TIMEOUT && !says.is_empty() => Health::Bad,
             (false, true) => Health::Working,
         };
-        let addresses = task.addresses.iter().map(|address| Address {
-            network: address.network_id.clone(),
-            addr: address.addr.clone(),
-        });
+
         TaskRow {
             id: task.id.clone(),
             name: format!("{}.{}", task.service_name, task.slot),
@@ -88,8 +86,8 @@ impl TaskRow {
             since: status.at_ms,
             says,
             wanted,
-            outdated: context.spec.is_some() && task.spec.as_ref() != context.spec,
-            addresses: addresses.collect(),
+            outdated: context.spec.is_some() && task.spec.as_deref() != context.spec,
+            addresses: task.addresses.clone(),
         }
     }
 

@@ -29,7 +29,7 @@ fn lists() -> Lists {
             ..wire::ListNodesResponse::default()
         }),
         services: fixture::services(2, 2),
-        tasks: fixture::tasks(vec![fixture::task(1), fixture::task(2)]),
+        tasks: fixture::tasks(vec![fixture::task(1), fixture::task(2)]).into(),
         networks: fixture::networks(),
         problems: Ok(wire::ListProblemsResponse::default()),
     }
@@ -95,7 +95,7 @@ fn a_service_that_is_part_of_the_problem_of_a_node_or_release_is_red() {
         [("node", Health::Bad), ("stack", Health::Bad), ("volume", Health::Working)]
     {
         let mut lists = Lists { services: fixture::services(1, 2), ..lists() };
-        lists.tasks.tasks[0] = fixture::failed(1);
+        lists.tasks.tasks[0] = fixture::failed(1).into();
         let object = Some(wire::ObjectRef { kind: kind.to_owned(), ..Default::default() });
         lists
             .problems
@@ -136,7 +136,7 @@ fn a_slot_that_keeps_failing_gives_its_reason_once() {
         desired_state: DesiredState::Shutdown.number(),
         ..fixture::failed(slot)
     };
-    lists.tasks.tasks = [1, 1, 1, 2].map(old).into();
+    lists.tasks.tasks = [1, 1, 1, 2].map(old).map(Into::into).into();
     assert_eq!(Overview::new(&lists, NOW).services[0].says, "web.1 and 1 more: exit code 7");
 }
 
@@ -146,7 +146,7 @@ fn a_stopped_service_is_neither_healthy_nor_a_problem() {
         let mut lists = lists();
         lists.services = fixture::services(running, 0);
         lists.services.services[0].service.as_mut().unwrap().stopped = true;
-        lists.tasks.tasks = vec![fixture::failed(1)];
+        lists.tasks.tasks = vec![fixture::failed(1).into()];
         let overview = Overview::new(&lists, NOW);
         assert!(overview.services[0].stopped);
         assert_eq!(overview.services[0].health, health);
@@ -176,7 +176,7 @@ fn an_update_is_reported_with_its_progress_and_why_it_paused() {
     use wire::update_status::State;
     let mut lists = lists();
     // The other one runs an older image.
-    lists.tasks.tasks[1].spec = Some(wire::TaskSpec::default());
+    lists.tasks.tasks[1].spec = Some(wire::TaskSpec::default().into());
     let update = |lists: &mut Lists, state: State, message: &str| {
         let service = lists.services.services[0].service.as_mut().unwrap();
         service.update = Some(wire::UpdateStatus {

@@ -48,7 +48,7 @@ pub(super) async fn spec(user: User, Path(target): Path<String>) -> Result<Json<
         .ok_or_else(|| ApiError::not_found("service", &target))?;
     let request = wire::ListNetworksRequest { target: String::new(), read: STALE };
     let networks = control.list_networks(request).await?.into_inner().networks;
-    let request = wire::ListTasksRequest { service: target, node: String::new(), read: STALE };
+    let request = wire::ListTasksRequest { service: target, read: STALE, ..Default::default() };
     let tasks = control.list_tasks(request).await?.into_inner().tasks;
     let names: NetworkNames =
         networks.into_iter().map(|it| (it.id, it.spec.unwrap_or_default().name)).collect();

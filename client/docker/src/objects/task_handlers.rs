@@ -80,7 +80,7 @@ async fn fetch(cluster: &Cluster, services: &[String]) -> Result<Found> {
     };
     for target in targets {
         let request =
-            wire::ListTasksRequest { service: target.clone(), node: String::new(), read: STALE };
+            wire::ListTasksRequest { service: target.clone(), read: STALE, ..Default::default() };
         let mut control = cluster.control();
         let tasks = async { Ok::<_, ApiError>(control.list_tasks(request).await?) };
         let (tasks, (services, networks)) =

@@ -35,16 +35,37 @@ pub(super) async fn list(
     };
     let shown = api.shown(&view);
     let response = block_in_place_if_large(&view, || {
-        let (mut tasks, mut waits) = task::list_with_waits(&view, service, node);
+        let is_page = !request.service_ids.is_empty();
+        if !is_page
+            && service.is_none()
+            && node.is_none()
+            && let Some(index) = task::index(&view, scope, request.max_tasks)
+        {
+            // Other users may list the nodes.
+            let own = scope
+                .only()
+                .into_iter()
+                .flat_map(|_| view.tasks())
+                .filter(|it| task::in_scope(&view, scope, it));
+            let nodes = task::nodes_of(&view, &Vec::from_iter(own.cloned()));
+            let nodes = nodes.iter().map(|node| task::shown_node(scope, node)).collect();
+            return wire::ListTasksResponse { index, nodes, shown, ..Default::default() };
+        }
+        let (mut tasks, mut waits) = if is_page {
+            task::page(&view, &request.service_ids.iter().flat_map(|id| id.parse()).collect())
+        } else {
+            task::list_with_waits(&view, service, node)
+        };
         tasks.retain(|task| task::in_scope(&view, scope, task));
         let listed: BTreeSet<TaskId> = tasks.iter().map(|task| task.id).collect();
         waits.retain(|id, _| listed.contains(id));
-        let nodes = task::nodes_of(&view, &tasks);
+        let nodes = if is_page { Vec::new() } else { task::nodes_of(&view, &tasks) };
         wire::ListTasksResponse {
             tasks: tasks.iter().map(|task| (&**task).into()).collect(),
             waits: waits.into_iter().map(|(task, until)| task_wait(task, until)).collect(),
             nodes: nodes.iter().map(|node| task::shown_node(scope, node)).collect(),
             shown,
+            index: Vec::new(),
         }
     });
     Ok(response)

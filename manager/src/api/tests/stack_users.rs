@@ -135,3 +135,18 @@ async fn the_nodes_of_its_tasks_tell_a_stack_no_names_of_other_stacks() {
         assert_eq!((nodes.len(), format!("{nodes:?}").contains("blog_db")), (1, sees));
     }
 }
+
+#[tokio::test]
+async fn the_index_and_the_pages_of_tasks_have_nothing_of_other_stacks() {
+    let (own, other) = (of_shop(1, "nginx"), weft_core::fixture::service(2, 1));
+    let service_ids = vec![own.id.to_string(), other.id.to_string()];
+    let tasks = [task(1, &own), task(2, &own).slot(2), task(3, &other)];
+    let harness =
+        cluster([own.into(), other.into()].into_iter().chain(tasks.map(Into::into)).collect());
+    for (service_ids, expected) in [(Vec::new(), (1, 0)), (service_ids, (0, 2))] {
+        let request = wire::ListTasksRequest { max_tasks: 1, service_ids, ..Default::default() };
+        let list = async { harness.control.list_tasks(rpc(request)).await };
+        let listed = as_user(&harness, 1, list).await.unwrap().into_inner();
+        assert_eq!((listed.index.len(), listed.tasks.len()), expected);
+    }
+}

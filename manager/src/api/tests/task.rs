@@ -1,9 +1,10 @@
 use crate::api::tests::{Harness, harness, refused, rpc};
+use crate::consensus::propose::Proposer;
 use std::time::Duration;
 use tonic::{Code, Status};
 use weft_core::fixture::{TaskFixture, node, service, task, task_id, update_status};
 use weft_proto::command::Change;
-use weft_proto::object::{Object, UpdateState};
+use weft_proto::object::{Node, NodeState, Object, Task, UpdateState};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -104,4 +105,37 @@ async fn waiting_tasks_report_their_deadline() {
     let turn = ("waiting for its turn in the update".to_owned(), 90_000);
     assert_eq!(received(3), Some(turn));
     assert_eq!(received(4), None);
+}
+
+async fn index(harness: &Harness, max_tasks: u32) -> Vec<wire::TaskIndexEntry> {
+    let request = wire::ListTasksRequest { max_tasks, ..Default::default() };
+    let listed = harness.control.list_tasks(rpc(request)).await.unwrap().into_inner();
+    assert_ne!(listed.tasks.is_empty(), listed.index.is_empty());
+    listed.index
+}
+
+#[tokio::test]
+async fn many_tasks_come_as_an_index_that_changes_with_them_and_then_in_pages() {
+    let harness = some_tasks();
+    assert_eq!(index(&harness, 3).await, []);
+    let first = index(&harness, 2).await.remove(0);
+    assert_eq!(first.count, 3);
+    let request = wire::ListTasksRequest {
+        service_ids: vec![first.service_id.clone(); 2],
+        ..Default::default()
+    };
+    let page = harness.control.list_tasks(rpc(request)).await.unwrap().into_inner();
+    assert_eq!(Vec::from_iter(page.tasks.into_iter().map(|task| task.id)), ids(&[3, 1, 2]));
+
+    harness.fake.write(vec![Change::create(node(3))]);
+    assert_eq!(index(&harness, 2).await[0], first);
+    let view = harness.fake.local_view();
+    let mut down = Node::clone(view.node(node(2).id).unwrap());
+    down.status.state = NodeState::Down;
+    let failed = Task::clone(view.task(task_id(2)).unwrap()).state(TaskState::Failed);
+    for change in [Change::update(down), Change::update(failed)] {
+        let before = index(&harness, 2).await;
+        harness.fake.write(vec![change]);
+        assert_ne!(index(&harness, 2).await, before);
+    }
 }

@@ -269,8 +269,7 @@ fn quorum(managers: &Managers, nodes: &[Node]) -> Blocker {
 
 /// Fetches the tasks on a node that have not stopped.
 async fn tasks(client: &Client, node: &Node) -> anyhow::Result<Vec<Task>> {
-    let request =
-        wire::ListTasksRequest { service: String::new(), node: node.id.to_string(), read: None };
+    let request = wire::ListTasksRequest { node: node.id.to_string(), ..Default::default() };
     let response =
         client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
     let tasks: Result<Vec<Task>, _> = response.tasks.into_iter().map(Task::try_from).collect();

@@ -240,9 +240,9 @@ async fn ps(context: &CliContext, client: &Client, args: PsArgs) -> anyhow::Resu
     let mut tasks = Vec::new();
     let missing = each(&args.targets, async |target| {
         let request = wire::ListTasksRequest {
-            service: String::new(),
             node: fetch::find_node(&nodes.all, &nodes.own, target)?.id.to_string(),
             read: client.read_options(),
+            ..Default::default()
         };
         let response =
             client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();

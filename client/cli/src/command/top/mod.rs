@@ -47,7 +47,8 @@ impl Content {
 /// Shows the cluster until the user quits, or prints it once if there is no terminal.
 pub(super) async fn run(context: &CliContext) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    let overview = read(context, &client).await?;
+    let mut lists = None;
+    let overview = read(context, &client, &mut lists).await?;
     if !io::stdout().is_terminal() || !io::stdin().is_terminal() {
         return output::text(&render::text(&overview, context.now()));
     }
@@ -62,7 +63,7 @@ pub(super) async fn run(context: &CliContext) -> anyhow::Result<()> {
     // Side by side, so that keys work while a manager is slow.
     tokio::select! {
         result = interact(shown) => result,
-        never = follow(context, client, &content) => match never {},
+        never = follow(context, client, lists, &content) => match never {},
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
         _ = hangup.recv() => Ok(()),
@@ -99,18 +100,19 @@ async fn interact(mut content: watch::Receiver<Content>) -> anyhow::Result<()> {
 async fn follow(
     context: &CliContext,
     mut client: Client,
+    mut lists: Option<Lists>,
     content: &watch::Sender<Content>,
 ) -> Infallible {
     let mut stats = wire::GetStatsResponse::default();
     loop {
-        let mut result = refresh(context, &client, &mut stats, content).await;
+        let mut result = refresh(context, &client, &mut lists, &mut stats, content).await;
         while let Err(error) = result {
             content.send_modify(|content| content.status = format!("{error:#}; trying again"));
             sleep(INTERVAL).await;
             result = match context.connect().await {
                 Ok(new) => {
                     client = new;
-                    refresh(context, &client, &mut stats, content).await
+                    refresh(context, &client, &mut lists, &mut stats, content).await
                 }
                 Err(unreachable) => Err(unreachable),
             };
@@ -122,10 +124,11 @@ async fn follow(
 async fn refresh(
     context: &CliContext,
     client: &Client,
+    lists: &mut Option<Lists>,
     stats: &mut wire::GetStatsResponse,
     content: &watch::Sender<Content>,
 ) -> anyhow::Result<()> {
-    let overview = read(context, client).await?;
+    let overview = read(context, client, lists).await?;
     // A silent node delays the measurements, and that is when the rest matters most.
     content.send_replace(Content::new(&overview, stats, context.now()));
     let request = wire::GetStatsRequest { read: STALE, ..wire::GetStatsRequest::default() };
@@ -136,9 +139,13 @@ async fn refresh(
     Ok(())
 }
 
-async fn read(context: &CliContext, client: &Client) -> anyhow::Result<Overview> {
-    let lists = Lists::read(client.control(), 0).await.map_err(RequestError::from)?;
-    Ok(Overview::new(&lists, context.now()))
+async fn read(
+    context: &CliContext,
+    client: &Client,
+    lists: &mut Option<Lists>,
+) -> anyhow::Result<Overview> {
+    let new = Lists::read(client.control(), 0, lists.take()).await.map_err(RequestError::from)?;
+    Ok(Overview::new(lists.insert(new), context.now()))
 }
 
 /// Draws over the previous frame without clearing it first, to avoid flicker.

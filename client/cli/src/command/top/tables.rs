@@ -185,7 +185,7 @@ mod tests {
             .returns("ListServices", &wire::ListServicesResponse::default())
             .returns("ListTasks", &wire::ListTasksResponse::default())
             .returns("ListNetworks", &wire::ListNetworksResponse::default());
-        let lists = Lists::read(Client::new(fake.channel()).control(), 0).await.unwrap();
+        let lists = Lists::read(Client::new(fake.channel()).control(), 0, None).await.unwrap();
         let usage = Some(wire::ResourceUsage { memory_bytes: Some(1 << 30), ..Default::default() });
         let stats = wire::GetStatsResponse {
             nodes: vec![wire::UsageStats { id: one.id.to_string(), usage, ..Default::default() }],
