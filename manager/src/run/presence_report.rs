@@ -29,8 +29,10 @@ const COALESCE: Duration = Duration::from_millis(10);
 /// The same per connected agent, when no task is draining: commands wait until every node knows a
 /// new task, and with thousands of agents a report is large.
 const COALESCE_EACH: Duration = Duration::from_micros(500);
-/// The same per node of the cluster, when someone waits: the response may list every node, and must
-/// not keep the leader busy.
+/// The delay when someone waits.
+const COALESCE_AWAITED: Duration = Duration::from_millis(3);
+/// The same per node of the cluster: the response may list every node, and must not
+/// keep the leader busy.
 const COALESCE_AWAITED_EACH: Duration = Duration::from_micros(25);
 /// Timeout of a report.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -184,12 +186,12 @@ impl PresenceReporter {
             () = self.liveness.progress_wanted() => true,
         };
         let view = self.store.view();
-        let (each, count) = if wanted || view.leaving().next().is_some() {
-            (COALESCE_AWAITED_EACH, view.count_nodes())
+        let (least, each, count) = if wanted || view.leaving().next().is_some() {
+            (COALESCE_AWAITED, COALESCE_AWAITED_EACH, view.count_nodes())
         } else {
-            (COALESCE_EACH, self.presence.count())
+            (COALESCE, COALESCE_EACH, self.presence.count())
         };
-        sleep(COALESCE.max(each.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX)))).await;
+        sleep(least.max(each.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX)))).await;
     }
 
     /// Probes which members are up, since no leader reports it. Returns `None` if a leader is

@@ -10,7 +10,7 @@ use weft_proto::TaskId;
 /// Period after which the planner scans all objects, not only changed ones.
 const FULL_RESYNC: Duration = Duration::from_secs(60);
 /// Poll period while tasks drain: short compared to the time a node takes to program its kernel.
-const POLL: Duration = Duration::from_millis(20);
+const POLL: Duration = Duration::from_millis(5);
 /// The same for each node of a large cluster.
 const POLL_PER_NODE: Duration = Duration::from_micros(25);
 
@@ -64,7 +64,7 @@ impl Controller for Drains {
     fn round(&mut self, state: &State, seen: &dyn Observations) -> Round {
         if state.leaving().next().is_none() {
             // Waking for every entry would slow down a series of writes.
-            return Round::on_change(POLL, RESYNC);
+            return Round::on_change(POLL * 4, RESYNC);
         }
         let changes = drain::plan(state, &seen.applied()).changes;
         Round { changes, ..Round::after(scaled(state, POLL, POLL_PER_NODE)) }

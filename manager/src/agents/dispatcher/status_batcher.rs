@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
+use weft_core::store::State;
 use weft_proto::object::TaskStatus;
 use weft_proto::task_state::TaskState;
 use weft_proto::{NodeId, TaskId};
@@ -64,6 +65,7 @@ impl Reporter {
 
     /// Queues the reports of one message.
     pub(super) fn report(&self, node: NodeId, session: u64, reports: Vec<(TaskId, TaskStatus)>) {
+        let view = self.store.view();
         let mut waiting = self.waiting.lock();
         let mut awaited = false;
         let mut of_node = waiting.range((node, TaskId::FIRST)..=(node, TaskId::LAST)).count();
@@ -76,7 +78,7 @@ impl Reporter {
                 }
                 of_node += 1;
             }
-            awaited |= is_awaited(status.state);
+            awaited |= is_awaited(&view, task, status.state);
             keep_newer(&mut waiting, key, Report { session, status });
         }
         self.some.notify_one();
@@ -208,10 +210,11 @@ impl Reporter {
     }
 }
 
-/// Returns true if users, updates or load balancing wait for this state. Earlier states only show
-/// progress.
-fn is_awaited(state: TaskState) -> bool {
+/// Returns true if users, updates or load balancing wait for this state. An old task stops once its
+/// replacement is prepared; otherwise, earlier states only show progress.
+fn is_awaited(view: &State, task: TaskId, state: TaskState) -> bool {
     state >= TaskState::Running
+        || state == TaskState::Starting && view.task(task).is_some_and(|it| it.replaces.is_some())
 }
 
 fn halves(mut batch: Reports) -> (Reports, Reports) {

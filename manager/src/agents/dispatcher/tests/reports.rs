@@ -4,8 +4,8 @@ use crate::agents::dispatcher::SessionTimings;
 use crate::agents::dispatcher::status_batcher::{Reporter, in_turn};
 use crate::agents::dispatcher::task_status::{Report, plan, read};
 use crate::agents::sessions::SessionRegistry;
-use crate::consensus::propose::ProposeError;
 use crate::consensus::propose::fake::FakeProposer;
+use crate::consensus::propose::{ProposeError, Proposer};
 use std::sync::Arc;
 use weft_core::fixture::*;
 use weft_proto::command::Change;
@@ -302,4 +302,16 @@ async fn without_a_leader_reports_of_a_closed_session_are_dropped() {
     tokio::select! { () = reporter.run() => {}, () = second => {} }
     let view = fake.store.view();
     assert_eq!(view.task(task_id(1)).unwrap().status.state, TaskState::Assigned);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_prepared_replacement_is_not_held_back() {
+    let (fake, sessions, reporter) = world(2);
+    let mut new = weft_proto::object::Task::clone(fake.local_view().task(task_id(2)).unwrap());
+    new.replaces = Some(task_id(1));
+    fake.write(vec![Change::update(new)]);
+    let handle = sessions.register(node_id(1), 0);
+    reporter.report(node_id(1), handle.session, vec![(task_id(2), status(TaskState::Starting))]);
+    drop(tokio::time::timeout(SessionTimings::default().overtaken / 2, reporter.run()).await);
+    assert_eq!(fake.local_view().task(task_id(2)).unwrap().status.state, TaskState::Starting);
 }
