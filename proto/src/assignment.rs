@@ -259,6 +259,8 @@ pub struct PeerRecord {
     pub encrypts: bool,
     /// Ports that it serves to outside clients, apart from those that every node does.
     pub public_ports: BTreeSet<(Protocol, u16)>,
+    /// The published ports that all ingress nodes serve. Only one of them lists these.
+    pub mesh_ports: BTreeSet<(Protocol, u16)>,
     /// The managers do not hear from it.
     pub down: bool,
     /// Only other nodes serve published ports and routes.
@@ -290,6 +292,7 @@ impl PeerRecord {
             relays: false,
             encrypts: false,
             public_ports: BTreeSet::new(),
+            mesh_ports: BTreeSet::new(),
             down: false,
             no_ingress: false,
             lost_tasks: BTreeMap::new(),

@@ -352,6 +352,7 @@ fn peer_record() -> impl Strategy<Value = PeerRecord> {
         |(node, (hostname, addrs), number, data_addr, settings)| PeerRecord {
             ipv6: addrs.0.len() == 1,
             public_ports: [(crate::spec::Protocol::Udp, 53)].into(),
+            mesh_ports: [(crate::spec::Protocol::Udp, 53)].into(),
             down: addrs.0.is_empty(),
             no_ingress: addrs.1.is_empty(),
             lost_tasks: [(crate::TaskId::FIRST, addrs.1.first().copied())].into(),

@@ -201,6 +201,7 @@ impl From<&PeerRecord> for wire::PeerRecord {
             encrypted: record.encrypted,
             data_ports: Some(record.data_ports.into()),
             ipv6: record.ipv6,
+            mesh_ports: record.mesh_ports.iter().copied().map(pack_port).collect(),
             public_ports: record.public_ports.iter().copied().map(write_socket).collect(),
             ipv6_addrs: field::texts(&record.ipv6_addrs),
             ipv4_addrs: field::texts(&record.ipv4_addrs),
@@ -244,6 +245,7 @@ pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertErr
         encrypted: wire.encrypted,
         data_ports: DataPorts::try_from(wire.data_ports.unwrap_or_default())?,
         ipv6: wire.ipv6,
+        mesh_ports: wire.mesh_ports.into_iter().map(unpack_port).collect::<Result<_, _>>()?,
         public_ports: wire
             .public_ports
             .into_iter()
@@ -304,4 +306,14 @@ pub(super) fn read_node_addresses(
 
 pub(super) fn read_block(number: u32) -> Result<u16, ConvertError> {
     u16::try_from(number).map_err(|_| ConvertError::at("block", "is too large"))
+}
+
+fn pack_port((protocol, number): (Protocol, u16)) -> u32 {
+    i32::from(wire::Protocol::from(protocol)).cast_unsigned() << 16 | u32::from(number)
+}
+
+fn unpack_port(packed: u32) -> Result<(Protocol, u16), ConvertError> {
+    let protocol =
+        field::enumeration::<wire::Protocol, Protocol>("mesh_ports", (packed >> 16).cast_signed())?;
+    Ok((protocol, field::port("mesh_ports", packed & 0xffff)?))
 }

@@ -7,7 +7,7 @@ use weft_proto::NodeId;
 use weft_proto::spec::Protocol;
 use weft_proto::task_state::TaskState;
 
-/// Returns the host ports of a node's running tasks, and what it serves as one of the ingress nodes.
+/// Returns the host ports of a node's running tasks, and its HTTP ports as one of the ingress nodes.
 /// A port that is published at some addresses only may be another program's at the rest.
 pub fn of_node(view: &State, node: NodeId) -> BTreeSet<(Protocol, u16)> {
     let mut ports: BTreeSet<_> = view
@@ -23,11 +23,6 @@ pub fn of_node(view: &State, node: NodeId) -> BTreeSet<(Protocol, u16)> {
         .map(|port| (port.protocol, port.published))
         .collect();
     if view.has_ingress_nodes() && view.is_ingress_node(node) {
-        let mesh = view.services().filter(|it| it.takes_its_ports()).flat_map(|it| &it.ports);
-        ports.extend(
-            mesh.filter(|port| port.address.is_none())
-                .filter_map(|port| Some((port.protocol, port.published?))),
-        );
         let routes =
             cluster_of_router(view, node).is_some() && view.routed_services().next().is_some();
         if let Some(cluster) = view.cluster().filter(|_| routes) {
@@ -36,4 +31,23 @@ pub fn of_node(view: &State, node: NodeId) -> BTreeSet<(Protocol, u16)> {
         }
     }
     ports
+}
+
+/// Returns the node whose record lists the ports of all ingress nodes. Every node gets that record
+/// again with each new port.
+pub fn listing_node(view: &State) -> Option<NodeId> {
+    view.ingress_nodes().next().filter(|_| view.has_ingress_nodes())
+}
+
+/// Returns the ports of the routing mesh, if this is the [`listing_node`].
+pub fn of_mesh(view: &State, node: NodeId) -> BTreeSet<(Protocol, u16)> {
+    if listing_node(view) != Some(node) {
+        return BTreeSet::new();
+    }
+    view.services()
+        .filter(|it| !it.ports.is_empty() && it.takes_its_ports())
+        .flat_map(|it| &it.ports)
+        .filter(|port| port.address.is_none())
+        .filter_map(|port| Some((port.protocol, port.published?)))
+        .collect()
 }

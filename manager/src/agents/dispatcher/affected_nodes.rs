@@ -9,6 +9,7 @@ use crate::agents::dispatcher::delta::AssignmentDelta;
 use std::collections::BTreeSet;
 use weft_core::http_routing::clusters_of;
 use weft_core::network::keys::SMALL_CLUSTER;
+use weft_core::network::public_ports;
 use weft_core::store::State;
 use weft_core::volume_jobs;
 use weft_proto::object::{ObjectKey, Task};
@@ -36,7 +37,14 @@ impl Audience {
                 && new.node(id).is_some()
                 && old.node(id).is_none_or(|node| node.tunnel_key.is_none())
         };
-        if !delta.peers.iter().copied().all(can_wait)
+        // Nor does a new port hurry those that do not serve it.
+        let only_lists_ports = |id: NodeId| {
+            new.count_nodes() > SMALL_CLUSTER
+                && public_ports::listing_node(new) == Some(id)
+                && !changed.contains(&ObjectKey::Node(id))
+                && !delta.nodes.contains_key(&id)
+        };
+        if !delta.peers.iter().all(|id| can_wait(*id) || only_lists_ports(*id))
             || (!delta.addresses.is_empty() && delta.peers.is_empty())
             || !delta.rescoped.is_empty()
             || !delta.tunnels.changes_only(can_wait)

@@ -349,6 +349,7 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
         data_ports: settings.data_ports,
         ipv6: node.description.ipv6,
         public_ports: public_ports::of_node(view, id),
+        mesh_ports: public_ports::of_mesh(view, id),
         down: node.status.state == NodeState::Down,
         no_ingress: !view.is_ingress_node(id),
         lost_tasks: view

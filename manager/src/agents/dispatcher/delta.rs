@@ -46,6 +46,8 @@ pub(super) struct AssignmentDelta {
     pub(super) nodes: BTreeMap<NodeId, Vec<AssignmentChange>>,
     /// Nodes whose tasks may have other networks, secrets or configs than before.
     pub(super) reattached: BTreeSet<NodeId>,
+    /// Those of them where secrets or configs are concerned.
+    pub(super) remounted: BTreeSet<NodeId>,
     /// For nodes with tunnels.
     pub(super) tunnels: TunnelDelta,
     /// For nodes that route HTTP requests, by the service cluster whose routes they serve.
@@ -114,7 +116,9 @@ impl AssignmentDelta {
         for id in zones::rezoned(old, new, changed) {
             builder.service(id);
         }
-        if new.has_ingress_nodes() && !builder.services.is_empty() {
+        if new.has_ingress_nodes()
+            && !(builder.services.is_empty() && builder.delta.rescoped.is_empty())
+        {
             // Their records list the published ports.
             for id in new.ingress_nodes() {
                 builder.peer(id);
@@ -173,8 +177,12 @@ impl DeltaBuilder<'_> {
             let piece = assignment::task(self.new, task);
             self.node_piece(node, (key, Some(piece)));
         }
-        if attached(self.old, old) != attached(self.new, new) {
+        let [before, now] = [attached(self.old, old), attached(self.new, new)];
+        if before != now {
             self.delta.reattached.extend(was.into_iter().chain(is));
+            let with_files =
+                before.iter().chain(&now).filter(|(.., versions)| !versions.is_empty());
+            self.delta.remounted.extend(with_files.map(|(node, ..)| node));
         }
         let is_of_peer = |state, task: Option<&Arc<Task>>| {
             task.is_some_and(|task| {
@@ -212,8 +220,8 @@ impl DeltaBuilder<'_> {
         }
         let name = known.spec.name.as_str();
         if name.starts_with(LOGIN_PREFIX) {
-            let nodes = self.new.nodes().map(|node| node.id);
-            self.delta.reattached.extend(nodes);
+            self.delta.remounted.extend(self.new.nodes().map(|node| node.id));
+            self.delta.reattached.extend(&self.delta.remounted);
         }
         if known.kind == SecretOrConfigKind::Secret {
             self.services.extend(users_of_secret(self.new, name));

@@ -5,13 +5,13 @@ use crate::agents::dispatcher::assignment::peer;
 use crate::agents::dispatcher::delta::AssignmentDelta;
 use crate::agents::dispatcher::encoded::{Changes, encode};
 use crate::agents::dispatcher::pacer::Pacer;
-use crate::agents::dispatcher::snapshot::SnapshotParts;
+use crate::agents::dispatcher::snapshot::{PeerRecords, SnapshotParts};
 use crate::agents::sessions::SessionRegistry;
 use crate::store::Store;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -54,7 +54,8 @@ pub(super) struct DeltaEntry {
     pub(super) delta: Option<AssignmentDelta>,
     /// Those of its changes that many nodes get, encoded.
     pub(super) networks: BTreeMap<NetworkId, Changes>,
-    peers: Mutex<BTreeMap<NodeId, Bytes>>,
+    /// Those of the new state.
+    peers: OnceLock<PeerRecords>,
     audience: Audience,
     /// Number of changed objects, whose old versions it keeps in memory, and assignments.
     size: usize,
@@ -71,7 +72,7 @@ impl DeltaEntry {
         let networks = delta.iter().flat_map(|delta| &delta.networks);
         DeltaEntry {
             networks: networks.map(|(id, changes)| (*id, Changes::of(changes))).collect(),
-            peers: Mutex::default(),
+            peers: OnceLock::new(),
             size: changed.map_or(0, BTreeSet::len) + delta.as_ref().map_or(0, AssignmentDelta::len),
             audience,
             old,
@@ -82,8 +83,9 @@ impl DeltaEntry {
 
     /// Returns the upsert or removal that gives a node's record of the new state.
     pub(super) fn peer(&self, id: NodeId) -> (AssignmentKey, Bytes) {
-        let (key, mut peers) = (AssignmentKey::Peer(id), self.peers.lock());
-        (key, peers.entry(id).or_insert_with(|| encode(&(key, peer(&self.new, id))).1).clone())
+        let key = AssignmentKey::Peer(id);
+        let shared = self.peers.get().and_then(|peers| peers.upsert(&self.new, id));
+        shared.map_or_else(|| encode(&(key, peer(&self.new, id))), |record| (key, record))
     }
 
     /// Returns true if the session of this node must be woken.
@@ -99,10 +101,12 @@ impl DeltaEntry {
     /// Returns the shared parts of the new state's snapshots, given those of the old one.
     pub(super) fn advance(&self, parts: &SnapshotParts) -> SnapshotParts {
         let new = Arc::clone(&self.new);
-        match &self.delta {
+        let parts = match &self.delta {
             Some(delta) => parts.after(delta, new),
             None => SnapshotParts::of(new),
-        }
+        };
+        self.peers.get_or_init(|| parts.peer_records());
+        parts
     }
 }
 

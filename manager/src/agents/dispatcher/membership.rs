@@ -5,18 +5,37 @@ use crate::agents::dispatcher::assignment::{networks_of, of_network};
 use crate::agents::dispatcher::encoded::Changes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
-use weft_core::store::State;
+use weft_core::store::{PeerScope, State};
 use weft_proto::{NetworkId, NodeId};
 
 /// The change of the nodes on one network.
 #[derive(Debug, Default)]
 pub(super) struct MembershipDelta {
     /// Nodes that have joined or left.
-    pub(super) moved: Vec<NodeId>,
+    pub(super) moved: Vec<Neighbor>,
     /// Nodes that are on it afterwards.
-    pub(super) members: BTreeSet<NodeId>,
+    pub(super) members: Vec<Neighbor>,
     upserts: OnceLock<Changes>,
     removals: OnceLock<Changes>,
+}
+
+/// A node that others may begin or cease to know. It is looked up once for all of them.
+#[derive(Debug)]
+pub(super) struct Neighbor {
+    pub(super) id: NodeId,
+    before: PeerScope,
+    now: PeerScope,
+}
+
+impl Neighbor {
+    pub(super) fn of(old: &State, new: &State, id: NodeId) -> Self {
+        Neighbor { id, before: old.peer_scope(id), now: new.peer_scope(id) }
+    }
+
+    /// Returns whether the two knew each other, and whether they do now.
+    pub(super) fn knows(&self, other: &Neighbor) -> (bool, bool) {
+        (self.before.knows(&other.before), self.now.knows(&other.now))
+    }
 }
 
 impl MembershipDelta {
@@ -29,11 +48,15 @@ impl MembershipDelta {
         let mut all: BTreeMap<NetworkId, MembershipDelta> = BTreeMap::new();
         for node in nodes {
             for id in networks_of(old, *node).symmetric_difference(&networks_of(new, *node)) {
-                all.entry(*id).or_default().moved.push(*node);
+                all.entry(*id).or_default().moved.push(Neighbor::of(old, new, *node));
             }
         }
         for (id, delta) in &mut all {
-            delta.members = new.nodes_of_network(*id);
+            delta.members = new
+                .nodes_of_network(*id)
+                .into_iter()
+                .map(|node| Neighbor::of(old, new, node))
+                .collect();
         }
         all
     }

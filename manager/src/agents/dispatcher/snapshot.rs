@@ -66,6 +66,17 @@ impl Peer {
     }
 }
 
+/// The encoded records of all nodes in one state.
+#[derive(Debug)]
+pub(super) struct PeerRecords(RedBlackTreeMapSync<NodeId, Cell<Arc<Peer>>>);
+
+impl PeerRecords {
+    /// Returns `None` if there is no such node.
+    pub(super) fn upsert(&self, view: &State, id: NodeId) -> Option<Bytes> {
+        Some(self.0.get(&id)?.get_or_init(|| Arc::new(Peer::of(view, id))).record.bytes.clone())
+    }
+}
+
 impl Bucket {
     fn of(parts: &SnapshotParts, number: usize) -> Bucket {
         let view = &parts.view;
@@ -136,6 +147,10 @@ impl SnapshotParts {
             }
         }
         next
+    }
+
+    pub(super) fn peer_records(&self) -> PeerRecords {
+        PeerRecords(self.peers.clone())
     }
 
     /// Returns the assignments of the nodes that route HTTP requests.

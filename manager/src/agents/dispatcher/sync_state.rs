@@ -8,6 +8,7 @@ use crate::agents::dispatcher::backends::{Among, BackendFormat};
 use crate::agents::dispatcher::delta::AssignmentDelta;
 use crate::agents::dispatcher::delta_log::DeltaEntry;
 use crate::agents::dispatcher::encoded::{Changes, Update};
+use crate::agents::dispatcher::membership::Neighbor;
 use crate::agents::dispatcher::route_sync::RouteSync;
 use crate::agents::dispatcher::snapshot::{Snapshot, SnapshotParts};
 use std::collections::BTreeSet;
@@ -143,10 +144,10 @@ impl AgentSyncState {
         let Some(delta) = step.delta.as_ref().filter(|it| !it.rescoped.contains(&self.node)) else {
             return self.compare(&step.new, pending);
         };
-        let reattached = delta.reattached.contains(&self.node);
+
         let neighbors = self.take_networks(step, delta, pending);
         let rerouted = self.routes.take(self.node, step, delta, self.format, pending);
-        if reattached || rerouted {
+        if rerouted || delta.remounted.contains(&self.node) {
             self.take_secrets_and_configs(&step.new, pending);
         }
         pending.extend(delta.nodes.get(&self.node).into_iter().flatten().cloned());
@@ -167,13 +168,13 @@ impl AgentSyncState {
 
     /// Adds the changes of the node's networks. Returns the nodes that it may begin or cease to
     /// share one with.
-    fn take_networks(
+    fn take_networks<'a>(
         &mut self,
         step: &DeltaEntry,
-        delta: &AssignmentDelta,
+        delta: &'a AssignmentDelta,
         pending: &mut Changes,
-    ) -> Vec<NodeId> {
-        let mut neighbors: Vec<NodeId> = Vec::new();
+    ) -> Vec<&'a Neighbor> {
+        let mut neighbors = Vec::new();
         if step.networks.is_empty() && delta.membership.is_empty() {
             return neighbors;
         }
@@ -207,20 +208,24 @@ impl AgentSyncState {
         &self,
         step: &DeltaEntry,
         delta: &AssignmentDelta,
-        neighbors: &[NodeId],
+        neighbors: &[&Neighbor],
         pending: &mut Changes,
     ) {
         if delta.peers.is_empty() && delta.rescoped.is_empty() && neighbors.is_empty() {
             return;
         }
-        let (knew, knows) = (step.old.known_to(self.node), step.new.known_to(self.node));
+        let knows = step.new.known_to(self.node);
         delta.peers.iter().filter(|id| knows(**id)).for_each(|id| pending.put(step.peer(*id)));
         if step.new.knows_all_nodes(self.node) {
             return;
         }
         let tunnels = Tunnels::of(&step.new, self.node);
-        for id in neighbors.iter().chain(&delta.rescoped).copied() {
-            match (knew(id), knows(id)) {
+        let look_up = |id| Neighbor::of(&step.old, &step.new, id);
+        let (own, rescoped) =
+            (look_up(self.node), Vec::from_iter(delta.rescoped.iter().copied().map(look_up)));
+        for other in neighbors.iter().copied().chain(&rescoped) {
+            let id = other.id;
+            match own.knows(other) {
                 (false, true) => {
                     pending.put(step.peer(id));
                     let tunnel =

@@ -52,6 +52,17 @@ fn only_ingress_nodes_serve_ports_and_tasks_stay_connected_and_isolated() -> any
         cluster.in_task_ok("client.1", &["curl", "-fsS", "-m", "2", "http://web:8000/"]).ok()
     })?;
 
+    // One ingress node lists the ports of all.
+    for (change, serves) in [("add weft.ingress=true", true), ("rm weft.ingress", false)] {
+        weft_ok(&format!("node update --label-{change} n3"))?;
+        for (node, open) in [(n3, serves), (edge, true)] {
+            cluster.wait("a task's access to the port", || {
+                (connects(&cluster, "alone.1", &format!("{}:8080", node.addr())).ok()? == open)
+                    .then_some(())
+            })?;
+        }
+    }
+
     weft_ok("service update --force --update-order start-first web")?;
     weft_ok("cluster update --ingress-nodes all")?;
     cluster.wait_for_responses([n1, n3].into_iter(), 8080)?;

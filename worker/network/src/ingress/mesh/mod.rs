@@ -311,8 +311,10 @@ impl Mesh {
 
 fn public_ports(desired: &Desired) -> BTreeSet<(IpAddr, (Protocol, u16))> {
     let mut all = BTreeSet::new();
+    let of_mesh: Vec<_> = desired.peers.values().flat_map(|peer| &peer.mesh_ports).collect();
     for peer in desired.peers.values() {
-        for port in &peer.public_ports {
+        let of_mesh = if peer.no_ingress { &[] } else { &of_mesh[..] };
+        for port in peer.public_ports.iter().chain(of_mesh.iter().copied()) {
             let ipv4 = peer.ipv4_addrs.iter().copied().map(IpAddr::V4);
             let ipv6 = peer.ipv6_addrs.iter().copied().map(IpAddr::V6);
             all.extend(ipv4.chain(ipv6).chain([peer.data_addr]).map(|addr| (addr, *port)));
