@@ -11,10 +11,14 @@ use tokio::time::Instant;
 /// and a second one may leave meanwhile. That must be as large, since a small one costs as much.
 const PIPELINE_AFTER: Duration = Duration::from_millis(20);
 
+/// A batch that lingers for each caller is so short that one who just missed it stands for several.
+const LATE_WEIGHT: usize = 8;
+
 /// The batches in flight, and what the last one has shown.
 #[derive(Debug)]
 pub(super) struct BatchTiming {
     max_linger: Duration,
+    linger_per_caller: Duration,
     in_flight: Vec<Sent>,
     expected: usize,
     linger_until: Instant,
@@ -28,8 +32,14 @@ pub(super) struct Sent {
 }
 
 impl BatchTiming {
-    pub(super) fn new(max_linger: Duration, now: Instant) -> Self {
-        BatchTiming { max_linger, in_flight: Vec::new(), expected: 0, linger_until: now }
+    pub(super) fn new(max_linger: Duration, linger_per_caller: Duration, now: Instant) -> Self {
+        BatchTiming {
+            max_linger,
+            linger_per_caller,
+            in_flight: Vec::new(),
+            expected: 0,
+            linger_until: now,
+        }
     }
 
     /// Returns when the `waiting` requests should leave, unless more arrive or a batch finishes.
@@ -53,9 +63,11 @@ impl BatchTiming {
         if let Some(at) = self.in_flight.iter().position(|sent| *sent == batch) {
             self.in_flight.remove(at);
         }
-        self.expected = batch.requests + waiting;
-        // Waiting for longer than a batch takes would cost more than sending another.
-        self.linger_until = now + (now - batch.at).min(self.max_linger);
+        let weight = if self.linger_per_caller.is_zero() { 1 } else { LATE_WEIGHT };
+        self.expected = batch.requests + waiting * weight;
+        let for_callers = self.linger_per_caller * u32::try_from(self.expected).unwrap_or(u32::MAX);
+        // Otherwise, waiting for longer than a batch takes would cost more than sending another.
+        self.linger_until = now + (now - batch.at).max(for_callers).min(self.max_linger);
     }
 }
 
@@ -67,7 +79,7 @@ mod tests {
 
     fn after_batch(requests: usize, took: Duration) -> (BatchTiming, Instant) {
         let batch = Sent { at: Instant::now(), requests };
-        let mut timing = BatchTiming::new(MS * 5, batch.at);
+        let mut timing = BatchTiming::new(MS * 5, MS / 10, batch.at);
         timing.sent(batch);
         timing.finished(batch, 0, batch.at + took);
         (timing, batch.at + took)
@@ -75,7 +87,7 @@ mod tests {
 
     #[test]
     fn callers_are_awaited_for_as_long_as_a_batch_takes_up_to_the_limit() {
-        for (took, linger) in [(MS * 2, MS * 2), (MS * 900, MS * 5)] {
+        for (took, linger) in [(MS / 2, MS), (MS * 2, MS * 2), (MS * 900, MS * 5)] {
             let (timing, now) = after_batch(10, took);
             assert_eq!(timing.due(9, false, now + MS), Some(now + linger));
             assert_eq!(timing.due(10, false, now), Some(now));

@@ -20,6 +20,10 @@ const MAX_BYTES: usize = 256 << 10;
 /// Maximum number of requests in the queue. When it is full, callers have to wait (backpressure).
 const QUEUE: usize = 4096;
 
+/// A round needs no disk, so it is over before more than a few of its callers can return. It waits this
+/// long for each of them instead.
+const ROUND_LINGER_PER_CALLER: Duration = Duration::from_micros(500);
+
 struct Pending<T> {
     /// Empty for a read.
     command: Vec<u8>,
@@ -36,12 +40,16 @@ pub(super) struct Batcher<T> {
 pub(super) struct BatchSender<T> {
     queue: mpsc::Receiver<Pending<T>>,
     max_linger: Duration,
+    linger_per_caller: Duration,
 }
 
 /// Creates a batcher and its sender. A batch waits up to `max_linger` for the callers of the last one.
 pub(super) fn batcher<T>(max_linger: Duration) -> (Batcher<T>, BatchSender<T>) {
     let (sender, receiver) = mpsc::channel(QUEUE);
-    (Batcher { queue: sender }, BatchSender { queue: receiver, max_linger })
+    (
+        Batcher { queue: sender },
+        BatchSender { queue: receiver, max_linger, linger_per_caller: Duration::ZERO },
+    )
 }
 
 impl<T> Batcher<T> {
@@ -87,7 +95,7 @@ impl<T: Clone> BatchSender<T> {
             let result = round();
             async move { vec![result.await; callers.len()] }
         };
-        self.run(send).await;
+        BatchSender { linger_per_caller: ROUND_LINGER_PER_CALLER, ..self }.run(send).await;
     }
 
     /// Sends batches until the queue is closed. `send` returns one outcome per command, in order.
@@ -96,7 +104,7 @@ impl<T: Clone> BatchSender<T> {
         F: Future<Output = Vec<Attempt<T>>>,
     {
         let mut in_flight = FuturesUnordered::new();
-        let mut timing = BatchTiming::new(self.max_linger, Instant::now());
+        let mut timing = BatchTiming::new(self.max_linger, self.linger_per_caller, Instant::now());
         let mut waiting: Vec<Pending<T>> = Vec::new();
         loop {
             let (now, free) = (Instant::now(), MAX_REQUESTS - waiting.len());
