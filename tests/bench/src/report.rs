@@ -96,6 +96,14 @@ impl Measurement {
         Spread::of(&ratios(&self.values, &self.peer.as_ref()?.values))
     }
 
+    /// The same, turned so that more than 1 favors Weft.
+    pub(crate) fn advantage(&self) -> Option<Spread> {
+        match self.better {
+            Better::More => self.ratio(),
+            Better::Less => Spread::of(&ratios(&self.peer.as_ref()?.values, &self.values)),
+        }
+    }
+
     /// Result in relation to the goal.
     pub(crate) fn verdict(&self) -> &'static str {
         let reached = match self.peer {

@@ -1,6 +1,6 @@
 //! Draws ratios as bars on a logarithmic scale: to the right where Weft is better. Pure.
 
-use crate::report::{Better, Measurement, number};
+use crate::report::{Measurement, number};
 use crate::stats::{Spread, to_f64};
 
 /// Middle tones that read on white and on black: an image cannot know the theme of its page.
@@ -16,7 +16,7 @@ const REACH: f64 = 140.0;
 /// Returns the image, with a row for each measurement that has a ratio.
 pub(super) fn svg(compared: &[Measurement]) -> String {
     let rows: Vec<(&Measurement, Spread)> =
-        compared.iter().filter_map(|found| Some((found, found.ratio()?))).collect();
+        compared.iter().filter_map(|found| Some((found, found.advantage()?))).collect();
     let ends = rows.iter().flat_map(|(_, ratio)| [ratio.q1, ratio.q3]);
     let scale = REACH / ends.map(|end| end.ln().abs()).fold(1.0, f64::max);
     let height = ROW * to_f64(rows.len() + 2);
@@ -26,7 +26,7 @@ pub(super) fn svg(compared: &[Measurement]) -> String {
              viewBox='0 0 820 {height}' font-family='sans-serif' font-size='13' fill='{GRAY}'>"
         ),
         format!(
-            "<text x='{AXIS}' y='16' text-anchor='middle'>Weft against its peer: logarithmic, \
+            "<text x='{AXIS}' y='16' text-anchor='middle'>Weft is ahead above 1×: logarithmic, \
              with quartiles</text>"
         ),
         format!("<path d='M{AXIS} {ROW}V{height}' stroke='{GRAY}'/>"),
@@ -39,15 +39,10 @@ pub(super) fn svg(compared: &[Measurement]) -> String {
 }
 
 fn bar(found: &Measurement, ratio: &Spread, scale: f64, y: f64) -> String {
-    let gain = |ratio: f64| match found.better {
-        Better::More => ratio,
-        Better::Less => ratio.recip(),
-    };
-    let [q1, end, q3] = [ratio.q1, ratio.median, ratio.q3].map(|at| AXIS + scale * gain(at).ln());
-    let (color, verdict) = match gain(ratio.median) {
-        _ if ratio.is_tie() => (GRAY, "tie".to_owned()),
-        gain if gain > 1.0 => (BLUE, format!("{}× better", number(gain))),
-        gain => (ORANGE, format!("{}× worse", number(gain.recip()))),
+    let [q1, end, q3] = [ratio.q1, ratio.median, ratio.q3].map(|at| AXIS + scale * at.ln());
+    let (color, verdict) = match ratio.median {
+        _ if ratio.is_tie() => (GRAY, "level".to_owned()),
+        gain => (if gain > 1.0 { BLUE } else { ORANGE }, format!("{}×", number(gain))),
     };
     let peer = found.peer.as_ref().map_or("", |peer| peer.name.as_str());
     let label = format!("{}: {peer}", found.what).replace('&', "&amp;").replace('<', "&lt;");

@@ -6,7 +6,8 @@
 //! | `{{machine}}`, `{{peers}}`, `{{commit}}` | What all results have in common |
 //! | `{{head}}` | The head of a table of rows |
 //! | `{{rows SELECTOR}}` | A row for each measurement that matches |
-//! | `{{value SELECTOR}}`, `{{ratio SELECTOR}}` | Weft's figure, or the peer's with the ratio |
+//! | `{{value SELECTOR}}`, `{{ratio SELECTOR}}` | Weft's figure, or "2.00× as fast as" the peer's |
+//! | `{{verdict SELECTOR}}` | "ahead of", "level with" or "behind" the peer |
 //! | `{{tables}}`, `{{notes P5}}` | What benchmarks have formatted themselves |
 //!
 //! A selector is `METRIC; PART OF THE DESCRIPTION; START OF THE PEER'S NAME`, of which the last two
@@ -76,7 +77,25 @@ impl Results {
             "ratio" => {
                 let found = self.one(argument)?;
                 compared.push(found.clone());
-                format!("{}, ratio: {}", baseline(found)?, ratio(found)?)
+                let ratio = advantage(found)?;
+                let quality =
+                    if ["s", "ms", "/s"].contains(&&*found.unit) { "fast" } else { "efficient" };
+                let words = if ratio.is_tie() {
+                    "level with".to_owned()
+                } else {
+                    format!("{}× as {quality} as", number(ratio.median))
+                };
+                format!("{words} {}", baseline(found)?)
+            }
+            "verdict" => {
+                let found = self.one(argument)?;
+                let words = match advantage(found)? {
+                    ratio if ratio.is_tie() => "level with",
+                    ratio if ratio.median > 1.0 => "ahead of",
+                    _ => "**behind**",
+                };
+                let name = found.peer.as_ref().map_or("", |peer| peer.name.as_str());
+                format!("{words} {}", name.trim_end_matches(|c: char| !c.is_alphabetic()))
             }
             "tables" => self.report.tables.join("\n\n"),
             "notes" => {
@@ -141,8 +160,12 @@ fn baseline(found: &Measurement) -> anyhow::Result<String> {
     Ok(format!("{}: {}", peer.name, median(&peer.values, &found.unit)?))
 }
 
+fn advantage(found: &Measurement) -> anyhow::Result<Spread> {
+    found.advantage().context("it has no ratio")
+}
+
 fn ratio(found: &Measurement) -> anyhow::Result<String> {
-    let ratio = found.ratio().context("it has no ratio")?;
+    let ratio = advantage(found)?;
     Ok(if ratio.count == 1 {
         format!("{} (one round)", number(ratio.median))
     } else if ratio.is_tie() {

@@ -55,8 +55,7 @@ fn the_plot_shows_wins_losses_and_ties() {
     let rate = writes(2, &[400.0]);
     let time = Measurement { better: Better::Less, what: "a < b".to_owned(), ..rate.clone() };
     let svg = plot::svg(&[rate, time, writes(3, &[80.0, 110.0, 120.0])]);
-    for part in ["M570 48H710", "4.00× better", "M570 72H430", "4.00× worse", ">tie<", "a &lt; b"]
-    {
+    for part in ["M570 48H710", "4.00×", "M570 72H430", "0.25×", ">level<", "a &lt; b"] {
         assert!(svg.contains(part), "{part} in {svg}");
     }
 }
@@ -97,5 +96,22 @@ fn the_page_runs_each_metric_that_it_shows_once_and_with_valid_options() {
     for rest in page.split("{{rows ").skip(1) {
         let shown = metrics_of(rest.split([';', '}']).next().unwrap()).unwrap()[0];
         assert_eq!(run.iter().filter(|metric| **metric == shown).count(), 1, "{shown:?}");
+    }
+}
+
+#[test]
+fn more_than_one_favors_weft_in_rates_times_and_sizes() {
+    let less = |unit: &'static str, ours| Measurement {
+        better: Better::Less,
+        unit: unit.into(),
+        ..writes(2, &[ours])
+    };
+    for (found, words) in [
+        (writes(2, &[400.0]), "ahead of etcd, 4.00× as fast as etcd 9.9: 100/s"),
+        (less("s", 25.0), "ahead of etcd, 4.00× as fast as etcd 9.9: 100 s"),
+        (less("MB", 200.0), "**behind** etcd, 0.50× as efficient as etcd 9.9: 100 MB"),
+        (writes(2, &[80.0, 110.0, 120.0]), "level with etcd, level with etcd 9.9: 100/s"),
+    ] {
+        assert_eq!(render("{{verdict P1}}, {{ratio P1}}", &[found]).unwrap(), words);
     }
 }
