@@ -2,7 +2,9 @@
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
+use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::time::Instant;
 
 /// Milliseconds since the Unix epoch, by the clock of the node that proposed the change. For
 /// display and delays; safety never depends on it, since clocks may be skewed.
@@ -76,4 +78,18 @@ impl Clock for SystemClock {
     fn now(&self) -> SystemTime {
         SystemTime::now()
     }
+}
+
+/// Waits for the next round of something that has to be polled. Rounds fall on multiples of their period,
+/// so all polls of the process share their wake-ups. It waits for at least half a period.
+pub async fn next_poll(period: Duration) {
+    tokio::time::sleep_until(next_poll_at(period)).await;
+}
+
+/// Returns when [`next_poll`] would end.
+pub fn next_poll_at(period: Duration) -> Instant {
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+    let (origin, latest) = (*ORIGIN, Instant::now() + period * 3 / 2);
+    let beyond = (latest - origin).as_nanos().checked_rem(period.as_nanos()).unwrap_or(0);
+    latest - Duration::from_nanos(beyond.try_into().unwrap_or(0))
 }

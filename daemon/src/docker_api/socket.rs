@@ -11,13 +11,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::{JoinHandle, spawn_blocking};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tower::service_fn;
 use weft_docker::{Cluster, Engine, TaskContainers};
 use weft_proto::defaults::CALLER_PREFIX;
-use weft_proto::time::Clock;
+use weft_proto::time::{Clock, next_poll};
 use weft_runtime::engine::EngineChoice;
 use weft_runtime::socket_remount;
 use weft_worker::attachments::Attachments;
@@ -105,7 +105,7 @@ async fn follow_access(path: &Path, choice: &EngineChoice, group: SocketGroup) {
         {
             admit(path, access);
         }
-        sleep(ACCESS_INTERVAL).await;
+        next_poll(ACCESS_INTERVAL).await;
     }
 }
 

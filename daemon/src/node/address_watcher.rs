@@ -9,8 +9,8 @@ use crate::node::node_file::NodeFile;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+use weft_proto::time::next_poll;
 use weft_proto::wire;
 
 /// Interval between checks.
@@ -74,7 +74,7 @@ pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
                 seen = 0;
             }
             last = found;
-            sleep(CHECK_INTERVAL).await;
+            next_poll(CHECK_INTERVAL).await;
         }
     };
     tokio::select! {

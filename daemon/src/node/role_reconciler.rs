@@ -10,9 +10,10 @@ use anyhow::{Context, anyhow};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use weft_pki::{Expect, LiveCredentials, channel};
+use weft_proto::time::next_poll_at;
 use weft_proto::wire::membership_client::MembershipClient;
 use weft_proto::{Role, wire};
 use weft_worker::agent::{Membership, NodeAssignment};
@@ -92,8 +93,9 @@ pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
                     false
                 }
             };
-            let pause = if again { STEP_DELAY } else { POLL_INTERVAL };
-            drop(timeout(pause, assigned_role.changed()).await);
+            let next =
+                if again { Instant::now() + STEP_DELAY } else { next_poll_at(POLL_INTERVAL) };
+            drop(timeout_at(next, assigned_role.changed()).await);
         }
     };
     tokio::select! {

@@ -6,12 +6,13 @@ use futures::{StreamExt, TryStreamExt, future};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tracing::{debug, warn};
 use weft_core::images::lookup_and_expiry::fingerprint;
 use weft_proto::object::{Blob, ImageOrigin};
+use weft_proto::time::next_poll;
 use weft_proto::wire::blobs_client::BlobsClient;
 use weft_proto::{ImageId, NodeId, wire};
 
@@ -41,7 +42,7 @@ impl Blobs {
                     (synced, due) = (records, Instant::now() + pause);
                 }
                 tokio::select! {
-                    () = sleep(CHECK_INTERVAL) => {}
+                    () = next_poll(CHECK_INTERVAL) => {}
                     () = self.damaged.notified() => synced = None,
                 }
             }

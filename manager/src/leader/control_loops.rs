@@ -128,8 +128,11 @@ impl ControlLoops {
 
     /// Returns when leadership is lost. Polls, since an isolated leader gets no notification.
     async fn wait_until_deposed(&self, term: u64) {
-        let mut confirmed = Instant::now();
+        let (mut status, mut confirmed) = (self.raft.status(), Instant::now());
         loop {
+            if status.borrow().holds_lease(Instant::now()) {
+                drop(timeout(UNCONFIRMED / 4, status.changed()).await);
+            }
             sleep(LEADERSHIP_CHECK).await;
             if is_deposed(&self.raft.status().borrow(), term, &mut confirmed) {
                 return;

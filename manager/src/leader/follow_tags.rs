@@ -38,9 +38,15 @@ impl LeaderTerm {
             entropy: &*self.loops.entropy,
         };
         let mut checked = BTreeMap::new();
+        let mut views = self.loops.store.subscribe();
         loop {
             sleep(TICK).await;
+            views.mark_unchanged();
             let checks = checker.due(&self.loops.store.view(), &mut checked);
+            if checked.is_empty() {
+                // No service follows a tag. The store owns the sender.
+                _ = views.changed().await;
+            }
             stream::iter(checks)
                 .for_each_concurrent(CONCURRENT_CHECKS, |(source, followers)| async {
                     let (followers, found) = checker.check(source, followers).await;

@@ -17,16 +17,18 @@ use crate::judge::Judge;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use weft_core::entropy::Entropy;
 use weft_core::notifications::{Destination, Failure, Message, receivers};
+use weft_core::store::View;
 use weft_proto::object::Receiver;
 use weft_proto::time::Clock;
 use weft_proto::{CommandId, NodeId, SecretOrConfigId};
 
-/// Interval at which the list of receivers is read.
+/// Shortest interval at which the list of receivers is read.
 const TICK: Duration = Duration::from_secs(1);
 /// How often conditions are checked within a receiver's delay: every five seconds.
 const CHECKS_PER_DELAY: u32 = 12;
@@ -47,16 +49,17 @@ pub(crate) struct Notifier {
 
 impl Notifier {
     /// Runs until `stop`.
-    pub(crate) async fn run(self, stop: CancellationToken) {
-        stop.run_until_cancelled(Arc::new(self).follow_receivers()).await;
+    pub(crate) async fn run(self, views: watch::Receiver<View>, stop: CancellationToken) {
+        stop.run_until_cancelled(Arc::new(self).follow_receivers(views)).await;
     }
 
     /// Keeps one task for each receiver, so that one that is away delays no other.
-    async fn follow_receivers(self: &Arc<Self>) {
+    async fn follow_receivers(self: &Arc<Self>, mut views: watch::Receiver<View>) {
         let mut tasks: BTreeMap<SecretOrConfigId, AbortOnDropHandle<()>> = BTreeMap::new();
-        loop {
+        views.mark_changed();
+        while views.changed().await.is_ok() {
             sleep(TICK).await;
-            let view = self.proposer.local_view();
+            let view = views.borrow_and_update().clone();
             tasks.retain(|id, _| view.secret_or_config(*id).is_some());
             for (secret, receiver) in receivers(&view) {
                 if let Some(destination) = Destination::of(secret) {

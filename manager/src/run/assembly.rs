@@ -282,7 +282,7 @@ impl Assembly {
         tasks.spawn_on(reporter.run(record, stop.clone()), for_reports);
         tasks.spawn(loops.clone().run(stop.clone()));
         // These two must also work without a leader.
-        tasks.spawn(notifier.run(stop.clone()));
+        tasks.spawn(notifier.run(store.subscribe(), stop.clone()));
         tasks.spawn(async move { _ = stop.run_until_cancelled(judge.run()).await });
         Assembly { proposer, control, services, tasks, loops, blobs, membership, sessions, load }
     }

@@ -7,10 +7,10 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 use tokio::sync::watch;
-use tokio::time::sleep;
 use tracing::{info, warn};
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
+use weft_proto::time::next_poll;
 
 /// Where the kernel shows its settings.
 pub const SYSCTLS: &str = "/proc/sys";
@@ -217,7 +217,7 @@ pub async fn keep(
         }
         forwarding_off.send_replace(failed.iter().any(|low| low.setting.need != Need::Machine));
         logged = failed;
-        sleep(CHECK_EVERY).await;
+        next_poll(CHECK_EVERY).await;
     }
 }
 
@@ -225,6 +225,7 @@ pub async fn keep(
 mod tests {
     use super::*;
     use tempfile::TempDir;
+    use tokio::time::sleep;
 
     const FORWARDING: &str = "net/ipv4/ip_forward";
     const CONNTRACK: &str = "net/netfilter/nf_conntrack_max";

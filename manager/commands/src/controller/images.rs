@@ -7,7 +7,7 @@ use weft_core::store::State;
 use weft_proto::command::Change;
 use weft_proto::object::StoredImage;
 
-/// Interval at which the records are checked for changes.
+/// Shortest interval at which the records are checked for changes.
 const TICK: Duration = Duration::from_secs(1);
 /// Interval at which unchanged records are checked for their expiry, which looks at all services.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -26,7 +26,7 @@ impl Controller for Images {
     }
 
     fn round(&mut self, state: &State, seen: &dyn Observations) -> Round {
-        let mut round = Round::after(TICK);
+        let mut round = Round::on_change(TICK, super::RESYNC);
         let records = fingerprint(state);
         if records == self.checked && seen.elapsed() < self.next_check {
             return round;

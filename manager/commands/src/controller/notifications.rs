@@ -21,6 +21,9 @@ impl Controller for Outboxes {
     }
 
     fn round(&mut self, state: &State, seen: &dyn Observations) -> Round {
+        if receivers(state).next().is_none() {
+            return Round::on_change(TICK, super::RESYNC);
+        }
         let mut round = Round::after(TICK);
         let timeline = seen.problems();
         if self.judged_at.replace(timeline.judged_at()) == Some(timeline.judged_at()) {

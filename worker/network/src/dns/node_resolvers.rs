@@ -3,10 +3,10 @@
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
+use weft_proto::time::next_poll;
 
 use nix::net::if_::if_nametoindex;
 use tokio::sync::watch;
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
@@ -48,7 +48,7 @@ impl NodeResolvers {
         let follow = async {
             let mut empty_for = 0;
             loop {
-                sleep(POLL_INTERVAL).await;
+                next_poll(POLL_INTERVAL).await;
                 let conf = parse(tokio::fs::read_to_string(&self.path).await);
                 empty_for = if conf.nameservers.is_empty() { empty_for + 1 } else { 0 };
                 if (1..EMPTY_POLLS).contains(&empty_for) {

@@ -196,6 +196,7 @@ impl FailureDetector {
         self.last_tick = now;
         self.awake += TICK.saturating_sub(late);
         self.update_unresponsive(now);
+        self.align_probes(now);
         let awake = self.awake;
         let (suspects, urgent_max, total_max) = if self.others.is_some() {
             (self.spread_suspicions(now), URGENT_PER_TICK, URGENT_PER_TICK + PROBES_PER_TICK)
@@ -220,6 +221,23 @@ impl FailureDetector {
             }
         };
         chosen.map(probe).collect()
+    }
+
+    /// Returns until when there is nothing to send or to judge, if every probe was answered.
+    pub(super) fn quiet_until(&self) -> Option<Instant> {
+        let is_quiet =
+            self.others.is_none() && self.peers.values().all(|peer| peer.unanswered.is_empty());
+        self.peers.values().map(|peer| peer.due).min().filter(|_| is_quiet)
+    }
+
+    /// Sends the probes to a few peers together, so that the ticks between them can be left out.
+    fn align_probes(&mut self, now: Instant) {
+        if self.peers.len() <= PROBES_PER_TICK
+            && self.quiet_until().is_some_and(|due| due <= now)
+            && self.peers.values().all(|peer| !peer.urgent)
+        {
+            self.peers.values_mut().for_each(|peer| peer.due = now);
+        }
     }
 
     /// In a large cluster: forgets old suspicions, hurries the probes that check the others and

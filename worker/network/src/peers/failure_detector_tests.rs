@@ -224,3 +224,23 @@ proptest! {
         prop_assert!(took <= ms(3000), "{:?}", took);
     }
 }
+
+#[test]
+fn a_few_peers_need_half_of_the_ticks_and_a_failure_is_found_as_soon() {
+    let mut world = World::of(1);
+    for peers in 2..=4 {
+        world.run(TICK * 5, all);
+        world.detector.set_peers(&(1..=peers).map(peer).collect(), world.now);
+    }
+    let (end, before) = (world.now + ms(10_000), world.asked.len());
+    while world.now < end {
+        let rest = world
+            .detector
+            .quiet_until()
+            .map(|until| until.saturating_duration_since(world.now + TICK));
+        world.tick(rest.unwrap_or_default(), all);
+    }
+    assert!(world.asked.len() - before <= 102, "{:?}", world.asked);
+    assert!(world.until_unresponsive(&[peer(3)], all_but(peer(3))) <= ms(600));
+    assert_eq!(world.detector.quiet_until(), None);
+}

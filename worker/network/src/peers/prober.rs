@@ -13,7 +13,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
-use std::sync::mpsc::TryRecvError;
+use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -256,12 +256,19 @@ fn run(
     let mut known = BTreeSet::new();
     let (mut received, mut is_busy) = (0, false);
     loop {
-        let update = if watch.is_idle() && known.is_empty() {
-            publish_news(news, News::default());
-            updates.recv().map_err(|_| TryRecvError::Disconnected)
-        } else {
-            updates.try_recv()
-        };
+        let update =
+            if watch.is_idle() && known.is_empty() {
+                publish_news(news, News::default());
+                updates.recv().map_err(RecvTimeoutError::from)
+            } else {
+                let quiet = watch
+                    .detector
+                    .quiet_until()
+                    .filter(|_| !is_busy && watch.targets.notices.0.is_empty());
+                updates.recv_timeout(quiet.map_or(Duration::ZERO, |until| {
+                    until.saturating_duration_since(Instant::now())
+                }))
+            };
         match update {
             Ok(targets) => {
                 let targets = updates.try_iter().last().unwrap_or(targets);
@@ -271,8 +278,8 @@ fn run(
                 watch.targets = targets;
                 watch.choose_peers(Instant::now());
             }
-            Err(TryRecvError::Empty) => {}
-            Err(TryRecvError::Disconnected) => return Ok(()),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return Ok(()),
         }
         watch.check_traffic(Instant::now());
         let detector = &mut watch.detector;

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::warn;
 use weft_proto::spec::{ALL_GPUS, Gpu};
+use weft_proto::time::next_poll;
 
 /// The standard directories. A device in the second overrides one of the same name in the first.
 const DIRS: [&str; 2] = ["/etc/cdi", "/var/run/cdi"];
@@ -65,7 +66,7 @@ pub(super) async fn follow(shared: Arc<Shared>) {
             known.gpus = gpus;
             changed
         });
-        tokio::time::sleep(SCAN_INTERVAL).await;
+        next_poll(SCAN_INTERVAL).await;
     }
 }
 

@@ -13,6 +13,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, timeout_at};
 use weft_proto::TaskId;
 use weft_proto::object::NodeCondition;
+use weft_proto::time::next_poll_at;
 
 /// Length of a round. The limits below count rounds, not time, so that a pause
 /// of the whole machine counts as one.
@@ -103,7 +104,7 @@ pub(super) async fn follow(shared: Arc<Shared>) {
     let mut changes = shared.tasks.changes();
     let mut disk = DiskProbe::default();
     for round in (0..PING_EVERY).cycle() {
-        let end = Instant::now() + ROUND;
+        let end = next_poll_at(ROUND);
         update_watched(&shared, &mut watched);
         watched.values_mut().for_each(Watched::next_round);
         let is_awaited = watched.values().any(|it| matches!(it, Watched::Exited { .. }))
