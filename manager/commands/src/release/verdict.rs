@@ -163,7 +163,7 @@ pub(super) fn judge(
 fn is_reversible(state: &State, release: &StackRelease) -> bool {
     let keeps_no_data = |step: &ReleaseStep| {
         state.service(step.id).is_some_and(|it| {
-            it.spec.task.mounts == step.spec.task.mounts
+            step.before.as_ref().is_some_and(|old| old.task.mounts == step.spec.task.mounts)
                 && orchestrator::exclusive_data_of_service(state, it).is_none()
         })
     };

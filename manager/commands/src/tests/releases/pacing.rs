@@ -102,3 +102,18 @@ fn a_dependency_that_crashes_after_its_dependents_were_updated_takes_them_back()
         assert_eq!(world.running(), "api:v1 proxy:v1 web:v1");
     }
 }
+
+#[test]
+fn dependents_wait_for_the_monitoring_of_a_dependency_whose_mounts_change() {
+    let mut old = chain(["v1"; 3]);
+    old[0] = service("api", "v1", |spec| {
+        spec.task.mounts = vec![fixture::volume_mount("files", "/data")]
+    });
+    let mut world = World::with(old);
+    let new = request(chain(["v2 4 1", "v2", "v2"]));
+    world.submit(wire::SubmitReleaseRequest { force: true, ..new }).unwrap();
+    for _ in 0..20 {
+        world.pass(1);
+        assert!(!world.running().contains("web:v2"), "{}", world.running());
+    }
+}
