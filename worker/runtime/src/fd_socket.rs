@@ -1,5 +1,9 @@
 //! Sends messages with file descriptors between the daemon and the processes that it starts.
+//!
+//! The kernel never restarts a call on a socket with a timeout after a signal, such as the SIGCHLD of
+//! any other process, so these calls retry by themselves.
 
+use rustix::io::retry_on_intr;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
     SendAncillaryMessage, SendFlags,
@@ -31,7 +35,9 @@ pub(crate) fn send(
         return Err(io::Error::other("too many file descriptors"));
     }
     // These few bytes are never split by a short write.
-    rustix::net::sendmsg(socket, &[IoSlice::new(length)], &mut control, SendFlags::NOSIGNAL)?;
+    retry_on_intr(|| {
+        rustix::net::sendmsg(socket, &[IoSlice::new(length)], &mut control, SendFlags::NOSIGNAL)
+    })?;
     let mut socket = socket;
     socket.write_all(body)
 }
@@ -41,12 +47,14 @@ pub(crate) fn receive<T: DeserializeOwned>(socket: &UnixStream) -> io::Result<(T
     let mut length = [0; 4];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(MAX_FDS))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
-    let received = rustix::net::recvmsg(
-        socket,
-        &mut [IoSliceMut::new(&mut length)],
-        &mut control,
-        RecvFlags::CMSG_CLOEXEC | RecvFlags::WAITALL,
-    )?;
+    let received = retry_on_intr(|| {
+        rustix::net::recvmsg(
+            socket,
+            &mut [IoSliceMut::new(&mut length)],
+            &mut control,
+            RecvFlags::CMSG_CLOEXEC | RecvFlags::WAITALL,
+        )
+    })?;
     let mut fds = Vec::new();
     for message in control.drain() {
         if let RecvAncillaryMessage::ScmRights(some) = message {
@@ -85,8 +93,49 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use nix::sys::signal::{Signal, kill};
     use std::fs::File;
     use std::os::fd::AsFd;
+    use std::thread;
+    use std::time::Duration;
+    use tokio::signal::unix::{SignalKind, signal};
+
+    const TIMEOUT: Option<Duration> = Some(Duration::from_secs(60));
+
+    /// Runs `blocked` while its thread receives signals, and `unblock` after the last of them.
+    fn under_signals<T>(blocked: impl FnOnce() -> T, unblock: impl FnOnce() + Send) -> T {
+        let _handler = signal(SignalKind::child()).unwrap();
+        let waiter = nix::unistd::gettid();
+        thread::scope(|scope| {
+            scope.spawn(move || {
+                for _ in 0..20 {
+                    thread::sleep(Duration::from_millis(5));
+                    kill(waiter, Signal::SIGCHLD).unwrap();
+                }
+                unblock();
+            });
+            blocked()
+        })
+    }
+
+    #[tokio::test]
+    async fn a_signal_does_not_end_the_wait_for_a_message() {
+        let (here, there) = UnixStream::pair().unwrap();
+        here.set_read_timeout(TIMEOUT).unwrap();
+        let received = under_signals(|| receive::<u8>(&here), || send(&there, &7, &[]).unwrap());
+        assert_eq!(received.unwrap().0, 7);
+    }
+
+    #[tokio::test]
+    async fn a_signal_does_not_end_the_wait_for_room_to_send() {
+        let (here, there) = UnixStream::pair().unwrap();
+        here.set_write_timeout(TIMEOUT).unwrap();
+        let fill = || rustix::net::send(&here, &[0; 4096], SendFlags::DONTWAIT).ok();
+        let mut queued = vec![0; std::iter::from_fn(fill).sum()];
+        under_signals(|| send(&here, &7, &[]), || (&there).read_exact(&mut queued).unwrap())
+            .unwrap();
+        assert_eq!(receive::<u8>(&there).unwrap().0, 7);
+    }
 
     #[test]
     fn a_message_arrives_with_its_descriptors() {
