@@ -512,10 +512,12 @@ impl<N: Network> Reconciler<N> {
                     return reports;
                 }
                 TaskStep::Report(mut status) => {
-                    info!(
-                        task = %task.id, name = %task.name(), from = %record.reported,
-                        to = %status.state, error = %status.error, "task state changed"
-                    );
+                    if status.state != record.reported || !status.error.is_empty() {
+                        info!(
+                            task = %task.id, name = %task.name(), from = %record.reported,
+                            to = %status.state, error = %status.error, "task state changed"
+                        );
+                    }
                     record.reported = status.state;
                     status.listening = self.port_readiness.report(task.id);
                     status.dependents_delay = self.health_checker.dependents_delay(task);
