@@ -96,6 +96,19 @@ mod tests {
     }
 
     #[test]
+    fn a_late_caller_stands_for_several_only_where_batches_linger_for_each() {
+        for (per_caller, expected) in [(Duration::ZERO, 3), (MS / 10, 2 + LATE_WEIGHT)] {
+            let batch = Sent { at: Instant::now(), requests: 2 };
+            let mut timing = BatchTiming::new(MS * 5, per_caller, batch.at);
+            let now = batch.at + MS * 2;
+            timing.sent(batch);
+            timing.finished(batch, 1, now);
+            assert_eq!(timing.due(expected - 1, false, now), Some(now + MS * 2));
+            assert_eq!(timing.due(expected, false, now), Some(now));
+        }
+    }
+
+    #[test]
     fn second_batch_leaves_if_it_is_full_or_as_large_as_a_slow_one_and_no_third() {
         let (mut timing, now) = after_batch(1, MS);
         let batch = Sent { at: now, requests: 3 };
