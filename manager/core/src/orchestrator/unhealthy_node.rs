@@ -7,9 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::object::{Impact, Node, NodeCondition, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::time::Timestamp;
 
 /// Time between two such moves of a slot: longer than the pull of a large image.
 const MOVES_AGAIN_AFTER: Duration = Duration::from_secs(30 * 60);
+/// How long after a change was proposed tasks may still be created by a plan that has not seen it.
+const COMMITTED_WITHIN: Duration = Duration::from_secs(30);
 
 /// Returns the condition for which a task leaves its node: it does not work there, and would
 /// elsewhere.
@@ -19,14 +22,25 @@ pub(super) fn reason_to_leave(state: &State, node: &Node, task: &Task) -> Option
     let suffers = task.status.state < TaskState::Running && !has_just_moved(state, task)
         || condition.impact(&task.spec) == Impact::Unreachable
             && serves_other_nodes(state, node, task);
-    // The scheduler knew the condition and the other node when it placed a later task here, and would
-    // do so again.
     let is_better = |other: &Arc<Node>| {
-        task.meta.created_at < since.max(other.status.since)
-            && other.impact(&task.spec) < Impact::CannotStart
+        other.impact(&task.spec) < Impact::CannotStart
             && node_eligibility(other, &task.spec) == NodeEligibility::Run
+            && !was_placed_knowing(state, task, since.max(other.status.since))
     };
     (suffers && can_move(state, task) && state.nodes().any(is_better)).then_some(condition)
+}
+
+/// Checks whether the scheduler chose a task's node despite a change of the nodes that was proposed at
+/// `changed`, so that it would choose it again. Just after that time, only a second choice shows this.
+fn was_placed_knowing(state: &State, task: &Task, changed: Timestamp) -> bool {
+    let created = task.meta.created_at;
+    let is_first_choice = |other: &Arc<Task>| {
+        (other.service, other.slot) == (task.service, task.slot)
+            && other.id != task.id
+            && (changed..=created).contains(&other.meta.created_at)
+    };
+    created.since(changed) >= COMMITTED_WITHIN
+        || task.node.is_some_and(|node| state.tasks_of_node(node).any(is_first_choice))
 }
 
 /// Checks whether a task replaces one that was given up before it started. It may be the cause itself,

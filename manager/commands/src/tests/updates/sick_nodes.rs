@@ -3,7 +3,7 @@
 use super::{cluster_of, force, volume};
 use crate::tests::world::tasks::MISSING;
 use crate::tests::world::{World, tasks};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_core::fixture::*;
 use weft_proto::command::Change;
 use weft_proto::object::*;
@@ -156,6 +156,40 @@ fn a_start_that_hangs_is_replaced_without_waiting_for_its_node_to_stop_it() {
     while world.plan() {}
     let replaces = |task: &Task| task.slot == 2 && task.is_wanted() && task.node != hung.node;
     assert!(world.live().iter().any(replaces), "{:#?}", world.live());
+}
+
+#[test]
+fn a_task_that_was_placed_before_the_condition_was_committed_leaves() {
+    let mut world = cluster_of(2, service(1, 0));
+    let proposed = world.now();
+    world.sleep(1);
+    world.update(|spec| spec.mode = Mode::Replicated { replicas: 1 });
+    while world.plan() {}
+    let sick = world.live()[0].node.unwrap();
+    world.change_node(sick, |node| {
+        node.status.conditions.insert(NodeCondition::DiskStalled, proposed);
+    });
+    while world.plan() {}
+    let is_elsewhere = |task: &Task| task.is_wanted() && task.node.is_some_and(|it| it != sick);
+    assert!(world.live().iter().any(is_elsewhere), "{:#?}", world.live());
+}
+
+#[test]
+fn a_task_that_only_the_unhealthy_node_suits_is_not_placed_over_and_over() {
+    let (mut world, sick) = (on_network(service(1, 0)), node_id(2));
+    let mut encrypted = Network::clone(world.view().network(network(1).id).unwrap());
+    encrypted.spec.encrypted = true;
+    world.write(vec![Change::update(encrypted)]);
+    world.change_node(sick, |node| node.description.encrypts = true);
+    sicken(&mut world, sick, NodeCondition::DiskFull);
+    world.update(|spec| spec.mode = Mode::Replicated { replicas: 1 });
+    let mut tried = BTreeSet::new();
+    while world.plan() || world.run_agents(|task| !task.is_wanted()) {
+        tried.extend(world.live().iter().filter(|it| it.node == Some(sick)).map(|it| it.id));
+        assert!(tried.len() <= 2);
+    }
+    let stays = |task: &Task| task.is_wanted() && task.node == Some(sick);
+    assert!(world.live().iter().any(stays), "{:#?}", world.live());
 }
 
 #[test]
