@@ -16,29 +16,34 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
 use super::protocol;
-use super::protocol::{Exec, Job, JobResult, SignalRequest, suffix};
+use super::protocol::{BootConfig, Exec, Hardware, Job, JobResult, SignalRequest, suffix};
 use crate::{nsenter, task};
 use weft_proto::error_chain::error_chain;
-
-/// Polling interval of the shared directory, which does not support inotify. Short compared to
-/// starting a program, long compared to reading a directory.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// `PATH` of programs; the kernel's default lacks `sbin`.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+/// Polling interval of the shared directory, which does not support inotify. Short compared to
+/// starting a program, and long compared to reading a directory, or that would fill the guest's CPU.
+fn poll_interval(hardware: &Hardware) -> Duration {
+    match hardware {
+        Hardware::UserMode => Duration::from_millis(10),
+        Hardware::Virtio { .. } => Duration::from_millis(500),
+    }
+}
+
 /// Serves jobs until the guest is powered off.
-pub(super) fn serve(host_dir: &Path, state: &Path) -> io::Result<Infallible> {
+pub(super) fn serve(host_dir: &Path, boot: &BootConfig) -> io::Result<Infallible> {
     let mut server = GuestAgent {
         protocol_dir: protocol::dir(host_dir),
-        state: state.to_owned(),
+        state: boot.state.clone(),
         running: BTreeMap::new(),
     };
     protocol::write_atomic(&server.protocol_dir.join(protocol::READY), &())?;
     loop {
         server.take()?;
         server.reap()?;
-        thread::sleep(POLL_INTERVAL);
+        thread::sleep(poll_interval(&boot.hardware));
     }
 }
 

@@ -10,7 +10,7 @@ pub fn run_in_system(host_dir: &Path) -> std::io::Error {
     let serve = || {
         let boot: BootConfig = protocol::read(&protocol::boot_file(host_dir))?;
         setup::network(&boot)?;
-        agent::serve(host_dir, &boot.state)
+        agent::serve(host_dir, &boot)
     };
     match serve() {
         Ok(never) => match never {},
@@ -31,5 +31,5 @@ fn setup_and_serve(host_dir: &Path) -> std::io::Result<std::convert::Infallible>
     // Before another mount hides the directory.
     let boot: BootConfig = protocol::read(&protocol::boot_file(host_dir))?;
     setup::machine(host_dir, &boot)?;
-    agent::serve(host_dir, &boot.state)
+    agent::serve(host_dir, &boot)
 }

@@ -22,6 +22,8 @@ fn a_virtual_ip_is_balanced_by_ipvs_on_debians_kernel() -> anyhow::Result<()> {
     cluster.wait("the guest to join", || guest.weft_ok(&join).ok())?;
     cluster.workers.push(guest);
     for line in [
+        // The guest misses heartbeats while it starts a task, and would do so for each replacement.
+        "cluster update --reschedule-delay 1h",
         "network create demo",
         "service create --name web --network demo --constraint node.hostname==n1 --replicas 2 \
          -- weft whoami",
