@@ -93,3 +93,23 @@ pub fn next_poll_at(period: Duration) -> Instant {
     let beyond = (latest - origin).as_nanos().checked_rem(period.as_nanos()).unwrap_or(0);
     latest - Duration::from_nanos(beyond.try_into().unwrap_or(0))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn polls_wake_together_whenever_they_begin() {
+        let second = Duration::from_secs(1);
+        let first = next_poll_at(second);
+        for _ in 0..50 {
+            tokio::time::advance(Duration::from_millis(137)).await;
+            for period in [second, 2 * second, 5 * second] {
+                let end = next_poll_at(period);
+                assert_eq!((end - first).subsec_nanos(), 0);
+                let wait = end - Instant::now();
+                assert!((period / 2..=period * 3 / 2).contains(&wait), "{wait:?} of {period:?}");
+            }
+        }
+    }
+}
