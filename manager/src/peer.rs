@@ -12,6 +12,7 @@ use crate::leader::{AgentBalancer, Liveness, RebalancePlan, answering};
 use futures::{Stream, StreamExt};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
@@ -20,6 +21,9 @@ use weft_proto::wire::access_frame::Kind as AccessKind;
 use weft_proto::wire::peer_server::Peer;
 use weft_proto::{NodeId, wire};
 use weft_raft::RaftNode;
+
+/// Time within which a member must answer a probe.
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Implements the gRPC service `weft.v1.Peer`.
 #[derive(Clone)]
@@ -155,6 +159,14 @@ impl Peer for PeerService {
         let node = request.get_ref().node_id.parse();
         let here = node.is_ok_and(|node| self.access.holds(node));
         Ok(Response::new(wire::FindSessionResponse { here }))
+    }
+
+    async fn probe_members(
+        &self,
+        _: Request<wire::ProbeMembersRequest>,
+    ) -> Result<Response<wire::ProbeMembersResponse>, Status> {
+        let answering = self.proposer.answering(PROBE_TIMEOUT).await;
+        Ok(Response::new(wire::ProbeMembersResponse { answering }))
     }
 
     async fn copy_problems(

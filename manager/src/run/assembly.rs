@@ -23,6 +23,7 @@ use crate::run::autolock::LockFollowers;
 use crate::run::bulk_channels::BulkChannels;
 use crate::run::load::LoadMonitor;
 use crate::run::manager_peers::ManagerPeers;
+use crate::run::partial_partition;
 use crate::run::presence_report::PresenceReporter;
 use crate::run::threads::Threads;
 use crate::store::Store;
@@ -281,6 +282,9 @@ impl Assembly {
         let record = move |response| peers.record_report(response, Instant::now());
         tasks.spawn_on(reporter.run(record, stop.clone()), for_reports);
         tasks.spawn(loops.clone().run(stop.clone()));
+        let transfers = partial_partition::run(loops.raft.clone(), proposer.clone());
+        let transfers = stop.clone().run_until_cancelled_owned(transfers);
+        tasks.spawn(async move { _ = transfers.await });
         // These two must also work without a leader.
         tasks.spawn(notifier.run(store.subscribe(), stop.clone()));
         tasks.spawn(async move { _ = stop.run_until_cancelled(judge.run()).await });

@@ -13,6 +13,7 @@ mod host_names;
 mod isolation;
 mod load;
 mod manager_peers;
+mod partial_partition;
 mod presence_report;
 mod previous_root;
 mod rekey;

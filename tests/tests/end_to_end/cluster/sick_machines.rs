@@ -90,6 +90,27 @@ fn a_worker_leaves_a_manager_that_is_cut_off_from_the_other_managers() -> anyhow
 }
 
 #[test]
+fn all_managers_take_commands_while_a_link_to_the_leader_is_down() -> anyhow::Result<()> {
+    let cluster = Cluster::start("link", 3, 0)?;
+    cluster.wait_for_voters(3)?;
+    let leader = cluster.leader()?;
+    let follower = cluster.nodes().find(|it| it.name() != leader.name()).context("no follower")?;
+    drop_incoming(follower, &format!("ip saddr {}", leader.addr()))?;
+
+    for manager in [follower, leader] {
+        let label = format!("from-{}", manager.name());
+        let update = ["node", "update", "--label-add", &format!("{label}=1"), "n1"];
+        cluster
+            .wait(&format!("a write on {}", manager.name()), || manager.weft_ok(&update).ok())?;
+        for reader in cluster.nodes() {
+            assert!(reader.weft_ok(&["node", "inspect", "n1"])?.contains(&label));
+        }
+    }
+    follower.sh_ok(&["nft", "delete table ip sick"])?;
+    cluster.down()
+}
+
+#[test]
 fn a_worker_that_was_silent_keeps_the_tasks_that_nothing_has_replaced() -> anyhow::Result<()> {
     let cluster = Cluster::start("silent", 1, 1)?;
     let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
