@@ -18,18 +18,25 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(4);
 
 /// Runs on every manager, and sends nothing while all voters respond to the leader.
 pub(super) async fn run(raft: RaftNode, proposer: Arc<ClusterProposer>) {
+    loop {
+        let successor = confirmed(|| find_successor(&raft, &proposer)).await;
+        tracing::warn!(%successor, "another manager reaches more voters: transferring leadership");
+        if let Err(error) = raft.transfer_leader(successor).await {
+            tracing::warn!(%error, "failed to transfer leadership");
+        }
+    }
+}
+
+/// Waits until two checks in a row find the same successor, since a manager that is starting
+/// answers some of the others first.
+async fn confirmed<F: Future<Output = Option<RaftId>>>(mut find: impl FnMut() -> F) -> RaftId {
     let mut previous = None;
     loop {
         sleep(CHECK_INTERVAL).await;
-        let found = find_successor(&raft, &proposer).await;
-        // Twice in a row, since a manager that is starting answers some of the others first.
-        if let Some(successor) = found.filter(|_| found == previous) {
-            tracing::warn!(%successor, "another manager reaches more voters: transferring leadership");
-            if let Err(error) = raft.transfer_leader(successor).await {
-                tracing::warn!(%error, "failed to transfer leadership");
-            }
+        match find().await {
+            Some(found) if previous == Some(found) => return found,
+            found => previous = found,
         }
-        previous = found;
     }
 }
 
@@ -80,6 +87,13 @@ mod tests {
         let by_leader = reached(RaftId(1));
         let reports = by_leader.iter().skip(1).map(|id| (*id, reached(*id)));
         best_connected(&by_leader, reports).map(|id| id.0)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_successor_must_be_found_twice_in_a_row() {
+        let mut checks = [Some(2), None, Some(2), Some(3), Some(4), Some(4)].into_iter();
+        let find = || std::future::ready(checks.next().unwrap().map(RaftId));
+        assert_eq!(confirmed(find).await, RaftId(4));
     }
 
     #[test]
