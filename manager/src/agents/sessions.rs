@@ -180,7 +180,10 @@ impl SessionRegistry {
 
     /// Asks all agents to move to any of `to`, since this manager has lost touch with the leader. To
     /// be called repeatedly, until [`Self::end_isolation`].
-    pub fn send_away(&self, to: &[SocketAddr], within: Duration) {
+    ///
+    /// The first request names only those that are `reachable` from here, if any: a node that shares
+    /// this manager's network fault is marked down before an attempt at another one times out.
+    pub fn send_away(&self, to: &[SocketAddr], reachable: &[SocketAddr], within: Duration) {
         let mut sessions = self.sessions.lock();
         if !std::mem::replace(&mut sessions.is_isolated, true) {
             tracing::warn!("lost touch with the leader: asking agents to move to other managers");
@@ -189,6 +192,7 @@ impl SessionRegistry {
             let Some(times) = entry.sent_away else { continue };
             let last = entry.asked.zip(times.checked_sub(1));
             if last.is_none_or(|(at, retries)| at.elapsed() >= SEND_AWAY.delay(retries)) {
+                let to = if times == 0 && !reachable.is_empty() { reachable } else { to };
                 entry.request_move(to.iter().map(ToString::to_string).collect(), within);
                 entry.sent_away = Some(times.saturating_add(1));
             }

@@ -2,6 +2,7 @@
 //! although they send heartbeats, or get no new assignments.
 
 use std::time::Duration;
+use weft_raft::RaftId;
 
 /// Interval between two calls of [`Isolation::tick`]. Counting them leaves out the time in which
 /// this manager was paused.
@@ -18,6 +19,8 @@ pub(super) struct Isolation {
     unheard: u32,
     /// A revision that the cluster had, and the ticks since then.
     awaited: Option<(u64, u32)>,
+    /// The members that have answered its last probe, since a leader last heard it.
+    reachable: Vec<RaftId>,
 }
 
 impl Isolation {
@@ -25,6 +28,17 @@ impl Isolation {
     pub(super) fn reported(&mut self, revision: u64) {
         self.unheard = 0;
         self.awaited.get_or_insert((revision, 0));
+        self.reachable.clear();
+    }
+
+    /// Records the members that have answered a probe, after a report has failed.
+    pub(super) fn probed(&mut self, answering: impl Iterator<Item = RaftId>) {
+        self.reachable = answering.collect();
+    }
+
+    /// Returns true if this member was among them.
+    pub(super) fn reaches(&self, member: RaftId) -> bool {
+        self.reachable.contains(&member)
     }
 
     /// Returns true if a manager whose state is at `revision` is isolated.

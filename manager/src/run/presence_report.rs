@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use weft_proto::wire;
-use weft_raft::{Member, RaftNode};
+use weft_raft::{Member, RaftId, RaftNode};
 
 /// Report interval: a quarter of the agents' heartbeat interval, so that the leader's view is
 /// hardly older than theirs. Twice that while the log stands still.
@@ -80,11 +80,17 @@ impl PresenceReporter {
                 let status = status.borrow();
                 let others =
                     status.members.values().filter(|member| member.raft_id != status.me.raft_id);
-                others.map(|member| member.addr).collect::<Vec<_>>()
+                others.copied().collect::<Vec<_>>()
             };
-            if isolation.lock().tick(self.store.view().revision()) && !others.is_empty() {
+            let mut isolation = isolation.lock();
+            if isolation.tick(self.store.view().revision()) && !others.is_empty() {
                 let agents = u32::try_from(self.presence.count()).unwrap_or(u32::MAX);
-                self.presence.send_away(&others, SPREAD.min(SEND_AWAY_EACH.saturating_mul(agents)));
+                let reachable = others.iter().filter(|member| isolation.reaches(member.raft_id));
+                self.presence.send_away(
+                    &Vec::from_iter(others.iter().map(|member| member.addr)),
+                    &Vec::from_iter(reachable.map(|member| member.addr)),
+                    SPREAD.min(SEND_AWAY_EACH.saturating_mul(agents)),
+                );
             } else {
                 self.presence.end_isolation();
             }
@@ -150,6 +156,7 @@ impl PresenceReporter {
                 };
                 let Some(response) = response else {
                     if let Some(answering) = self.answering_without(leader).await {
+                        isolation.lock().probed(answering.iter().copied().map(RaftId));
                         record(wire::PresenceResponse {
                             answering,
                             ..wire::PresenceResponse::default()

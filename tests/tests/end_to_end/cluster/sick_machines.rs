@@ -90,11 +90,14 @@ fn a_worker_leaves_a_manager_that_is_cut_off_from_the_other_managers() -> anyhow
 }
 
 #[test]
-fn all_managers_take_commands_while_a_link_to_the_leader_is_down() -> anyhow::Result<()> {
+fn a_failed_link_to_the_leader_stops_neither_commands_nor_tasks() -> anyhow::Result<()> {
     let cluster = Cluster::start("link", 3, 0)?;
     cluster.wait_for_voters(3)?;
     let leader = cluster.leader()?;
     let follower = cluster.nodes().find(|it| it.name() != leader.name()).context("no follower")?;
+    create_on(&cluster, follower, "--name web -- weft whoami")?;
+    let web = [("web.1".to_owned(), follower.name().to_owned())];
+    let before = cluster.processes(&web)?;
     drop_incoming(follower, &format!("ip saddr {}", leader.addr()))?;
 
     for manager in [follower, leader] {
@@ -107,6 +110,7 @@ fn all_managers_take_commands_while_a_link_to_the_leader_is_down() -> anyhow::Re
         }
     }
     follower.sh_ok(&["nft", "delete table ip sick"])?;
+    assert_eq!(cluster.processes(&web)?, before, "the task was replaced");
     cluster.down()
 }
 

@@ -1,8 +1,10 @@
 //! Tests sessions over a real connection.
 
 use super::support::{TestBed, eventually, hello};
+use crate::agents::sessions::SessionRegistry;
 use prost::Message;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 use tonic::Code;
 use weft_core::fixture::*;
@@ -403,7 +405,7 @@ fn hello_of(node: &Node, instance: u64) -> FromAgent {
 async fn an_isolated_manager_sends_agents_away_and_takes_only_those_without_a_session() {
     let bed = TestBed::new(world()).await;
     let to = ["192.0.2.9:2377".parse().unwrap()];
-    let send_away = || bed.sessions.send_away(&to, Duration::ZERO);
+    let send_away = || bed.sessions.send_away(&to, &[], Duration::ZERO);
     let connect = async |is_handover| {
         let FromAgent::Hello(hello) = hello(&node(2)) else { panic!("no hello") };
         let agent = bed.dial(Some(&node(2))).await.unwrap();
@@ -419,6 +421,22 @@ async fn an_isolated_manager_sends_agents_away_and_takes_only_those_without_a_se
     while !matches!(agent.hear().await, ToAgent::Move(_)) {}
     let mut reopened = connect(Some(true)).await;
     assert!(matches!(reopened.hear().await, ToAgent::Welcome(_)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_isolated_manager_first_names_the_managers_that_it_reaches_and_then_all() {
+    let names = ["192.0.2.8:2377", "192.0.2.9:2377"];
+    let all = names.map(|addr| addr.parse().unwrap());
+    for (reachable, first) in [(&all[1..], &names[1..]), (&[], &names)] {
+        let sessions = Arc::new(SessionRegistry::default());
+        let mut session = sessions.register(node(2).id, 1);
+        for expected in [first, &names] {
+            sessions.send_away(&all, reachable, Duration::ZERO);
+            let Ok(ToAgent::Move(order)) = session.messages.try_recv() else { panic!("no move") };
+            assert_eq!(order.manager_addrs, expected);
+            tokio::time::advance(Duration::from_secs(2)).await;
+        }
+    }
 }
 
 #[tokio::test]
