@@ -94,8 +94,8 @@ npm           npm
 
 [ "${1:-all}" != patroni ] || needs="$needs
 etcd          etcd-server
-/usr/lib/python3/dist-packages/etcd python3-etcd
-patroni       patroni
+/usr/lib/python3/dist-packages/psycopg2 python3-psycopg2
+pip3          python3-pip
 "
 
 # These only fetch packages for images.
@@ -170,7 +170,6 @@ Run it as root, or: apt-get install $missing"
             haproxy) systemctl disable -q haproxy ;;
             redis-server) systemctl disable -q redis-server ;;
             etcd-server) systemctl disable -q etcd ;;
-            patroni) systemctl disable -q patroni ;;
             openssh-server) systemctl disable -q ssh ;;
             knot) systemctl disable -q knot ;;
             keepalived) systemctl disable -q keepalived ;;

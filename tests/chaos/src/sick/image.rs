@@ -1,5 +1,6 @@
-//! Builds the images of the services from Debian's packages on this machine.
+//! Builds the images of the services from Debian's packages on this machine, and Patroni's from PyPI.
 
+use anyhow::ensure;
 use std::fs;
 use std::process::Command;
 use weft_tests::{DebianImage, Docker, postgres_dirs};
@@ -13,19 +14,8 @@ pub(super) const DATABASES: &str = "patroni:3";
 const ENTRYPOINT: &str = "#!/bin/sh\nbusybox mkdir -p /tmp /data /dev/shm\nbusybox chown postgres /tmp /data\n\
     exec setpriv --reuid postgres --regid 70 --clear-groups \"$@\"\n";
 
-/// The Python packages that Patroni imports.
-const PYTHON_PACKAGES: [&str; 10] = [
-    "patroni",
-    "etcd",
-    "dns",
-    "urllib3",
-    "yaml",
-    "psycopg2",
-    "psutil",
-    "dateutil",
-    "six.py",
-    "pkg_resources",
-];
+/// The only Python package that comes from Debian.
+const PSYCOPG: &str = "/usr/lib/python3/dist-packages/psycopg2";
 
 /// The other programs of the image.
 const PROGRAMS: &str = "/bin/sh /bin/busybox /usr/bin/setpriv /usr/bin/python3 /usr/bin/etcd \
@@ -35,14 +25,23 @@ pub(super) fn import_busybox(engine: &Docker) -> anyhow::Result<()> {
     engine.import(BUSYBOX, &[], &["ENV PATH=/bin"])
 }
 
+/// Returns the directory of the Python packages that the example requires.
+fn fetch_patroni() -> anyhow::Result<String> {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/fetch-patroni.sh");
+    let fetched = Command::new(script).output()?;
+    ensure!(fetched.status.success(), "{}", String::from_utf8_lossy(&fetched.stderr));
+    Ok(String::from_utf8(fetched.stdout)?.trim().to_owned())
+}
+
 pub(super) fn import_databases(engine: &Docker) -> anyhow::Result<()> {
     let (postgres, shared) = postgres_dirs()?;
     let postgres = [postgres, shared].map(|dir| dir.display().to_string());
     let python =
         fs::canonicalize("/usr/bin/python3")?.display().to_string().replace("/bin/", "/lib/");
-    let packages = PYTHON_PACKAGES.map(|name| format!("/usr/lib/python3/dist-packages/{name}"));
-    let dirs =
-        Vec::from_iter(postgres.iter().chain([&python]).chain(&packages).map(String::as_str));
+    let patroni = fetch_patroni()?;
+    let dirs = Vec::from_iter(
+        postgres.iter().chain([&python, &patroni]).map(String::as_str).chain([PSYCOPG]),
+    );
     // Their shared libraries are needed too.
     let binaries =
         ["(", "-name", "*.so", "-o", "-path", "*/bin/*", ")", "-not", "-name", "llvmjit*"];
@@ -52,11 +51,13 @@ pub(super) fn import_databases(engine: &Docker) -> anyhow::Result<()> {
         programs: &Vec::from_iter(PROGRAMS.split(' ').chain(binaries.lines())),
         dirs: &[&dirs[..], &["/usr/share/zoneinfo"]].concat(),
         files: &[
-            ("usr/bin/patroni", "#!/bin/sh\nexec python3 -m patroni \"$@\"\n"),
             ("start", ENTRYPOINT),
             ("etc/passwd", "root:x:0:0::/:/bin/sh\npostgres:x:70:70::/tmp:/bin/sh\n"),
         ],
-        changes: &["ENV PATH=/usr/sbin:/usr/bin:/bin", r#"ENTRYPOINT ["/start"]"#],
+        changes: &[
+            &format!("ENV PYTHONPATH={patroni} PATH={patroni}/bin:/usr/sbin:/usr/bin:/bin"),
+            r#"ENTRYPOINT ["/start"]"#,
+        ],
     };
     engine.import_debian(DATABASES, &image)
 }
