@@ -3,6 +3,7 @@
 //!
 //! A controller may keep indexes and timers, but nothing that a new leader would miss.
 
+mod future_times;
 mod images;
 mod notifications;
 mod releases;

@@ -1,6 +1,8 @@
 //! Advances the open releases, and maintains the histories of stacks.
 
-use super::{Audit, Controller, MANY_OBJECTS, Observations, Round, Transaction, scaled};
+use super::{
+    Audit, Controller, MANY_OBJECTS, Observations, Round, Transaction, future_times, scaled,
+};
 use crate::release::advance::advance;
 use crate::release::history;
 use crate::release::probes::{self, Queries};
@@ -50,6 +52,10 @@ impl Controller for Releases {
         let observed =
             Observed { traffic: seen.traffic(), ..Observed::at(seen.now(), Some(seen.applied())) };
         for release in running() {
+            if let Some(change) = future_times::of_release(release, observed.now) {
+                round.transactions.push(vec![change].into());
+                continue;
+            }
             let decision = advance(state, &release.stack, &observed, &|| seen.bits());
             if !decision.changes.is_empty() {
                 let audit = decision.outcome.then(|| Audit {

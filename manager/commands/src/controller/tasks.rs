@@ -1,11 +1,13 @@
 //! Plans tasks, and releases those that drain once no node sends traffic to them.
 
-use super::{Controller, MANY_OBJECTS, Observations, RESYNC, Round, TASKS, scaled};
+use super::{Controller, MANY_OBJECTS, Observations, RESYNC, Round, TASKS, future_times, scaled};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_core::network::drain;
 use weft_core::planner::Planner;
 use weft_core::store::State;
 use weft_proto::TaskId;
+use weft_proto::command::Change;
 
 /// Period after which the planner scans all objects, not only changed ones.
 const FULL_RESYNC: Duration = Duration::from_secs(60);
@@ -37,7 +39,16 @@ impl Controller for Tasks {
         }
         let now = seen.now();
         let mut new_id = || TaskId::from_entropy(seen.bits());
-        let plan = self.planner.round(state, changed.as_deref(), now, &mut new_id);
+        let mut plan = self.planner.round(state, changed.as_deref(), now, &mut new_id);
+        if changed.is_none() {
+            let key = |change: &Change| match change {
+                Change::Put { object, .. } => object.key(),
+                Change::Delete { key, .. } | Change::Guard { key, .. } => *key,
+            };
+            let planned: BTreeSet<_> = plan.changes.iter().map(key).collect();
+            let restarted = future_times::of_services(state, now).into_iter();
+            plan.changes.extend(restarted.filter(|change| !planned.contains(&key(change))));
+        }
         let deadline =
             plan.wake_at.map_or(RESYNC, |at| at.since(now).clamp(Duration::from_millis(1), RESYNC));
         Round { changes: plan.changes, deadline, ..Round::default() }

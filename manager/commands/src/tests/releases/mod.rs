@@ -1,5 +1,6 @@
 //! Tests releases, from the request to the tasks that run.
 
+mod clocks;
 mod data;
 mod history;
 mod outcomes;
