@@ -156,17 +156,28 @@ async fn complete_list(cluster: &Cluster, list: &mut [Value]) {
             continue;
         };
         if !images.contains_key(&image) {
-            let exposed = exposed_ports(cluster, &image).await;
+            let exposed = exposed_ports(cluster, &image, summary).await;
             images.insert(image.clone(), exposed.unwrap_or_default());
         }
         found.complete_summary(summary, &images[&image]);
     }
 }
 
-/// Asks the engine for the `ExposedPorts` of an image, which may have been removed.
-async fn exposed_ports(cluster: &Cluster, image: &str) -> Option<Value> {
+/// Asks the engine for the `ExposedPorts` of a container's image.
+async fn exposed_ports(
+    cluster: &Cluster,
+    image: &str,
+    container: &serde_json::Map<String, Value>,
+) -> Option<Value> {
     let engine = EngineApi(cluster.engine().socket()?);
-    let details = engine.get(&format!("/images/{image}/json")).await.ok()?;
+    let details = match engine.get(&format!("/images/{image}/json")).await {
+        Ok(details) if details["Os"] != "" => details,
+        // The image was removed, or Docker inspects it as empty because it has skipped a layer.
+        _ => engine
+            .get(&format!("/containers/{}/json", container.get("Id")?.as_str()?))
+            .await
+            .ok()?,
+    };
     details.pointer("/Config/ExposedPorts").cloned()
 }
 

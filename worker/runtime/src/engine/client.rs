@@ -122,8 +122,8 @@ pub enum EngineError {
     /// It cannot be used yet.
     #[error("{0}")]
     NotReady(String),
-    /// It is not responding, and may be restarting.
-    #[error("the container engine at {} is not responding", socket.display())]
+    /// It gave no usable response, so the outcome of the call is unknown. It may be restarting.
+    #[error("the container engine at {} {}", socket.display(), symptom(source))]
     Unresponsive {
         /// Its socket.
         socket: PathBuf,
@@ -140,6 +140,13 @@ pub enum EngineError {
     /// Its disk has no space for an image or a container.
     #[error("the disk of its node is full: {0}")]
     DiskFull(String),
+}
+
+fn symptom(error: &Error) -> String {
+    if let Error::JsonDataError { message, .. } = error {
+        return format!("sent a response that Weft cannot parse: {message}");
+    }
+    "is not responding".to_owned()
 }
 
 /// The binaries of the engines.

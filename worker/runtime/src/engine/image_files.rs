@@ -20,6 +20,33 @@ use tracing::warn;
 /// Maximum size in bytes of a file that is read. /etc/passwd has about 60 bytes per user.
 const MAX_BYTES: usize = 4 << 20;
 
+/// Configures a container that is never started. `volumes` are those of the image, if known.
+pub(super) fn temporary_container(
+    node: &str,
+    image: &str,
+    volumes: &[String],
+) -> ContainerCreateBody {
+    // Keeps the engine from creating and populating the volumes that the image declares.
+    let mounts = volumes.iter().map(|target| Mount {
+        typ: Some(MountType::TMPFS),
+        target: Some(target.clone()),
+        ..Mount::default()
+    });
+    // A leftover is recognized as a container of this node that belongs to no task.
+    let labels = [(NODE_LABEL, node), (TASK_LABEL, "")];
+    ContainerCreateBody {
+        image: Some(image.to_owned()),
+        entrypoint: Some(vec!["/never-started".to_owned()]),
+        labels: Some(labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into()),
+        host_config: Some(HostConfig {
+            network_mode: Some("none".to_owned()),
+            mounts: Some(mounts.collect()),
+            ..HostConfig::default()
+        }),
+        ..ContainerCreateBody::default()
+    }
+}
+
 /// The files of an image. Its container is created on first use, and removed by `close`.
 pub(super) struct ImageFiles<'a> {
     engine: &'a Engine,
@@ -36,25 +63,7 @@ impl<'a> ImageFiles<'a> {
         name: &str,
         image: &ImageDetails,
     ) -> Self {
-        // Keeps the engine from creating and populating the volumes that the image declares.
-        let mounts = image.volumes.iter().map(|target| Mount {
-            typ: Some(MountType::TMPFS),
-            target: Some(target.clone()),
-            ..Mount::default()
-        });
-        // A leftover is recognized as a container of this node that belongs to no task.
-        let labels = [(NODE_LABEL, shared.config.node.as_str()), (TASK_LABEL, "")];
-        let body = ContainerCreateBody {
-            image: Some(image.id.clone()),
-            entrypoint: Some(vec!["/never-started".to_owned()]),
-            labels: Some(labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into()),
-            host_config: Some(HostConfig {
-                network_mode: Some("none".to_owned()),
-                mounts: Some(mounts.collect()),
-                ..HostConfig::default()
-            }),
-            ..ContainerCreateBody::default()
-        };
+        let body = temporary_container(&shared.config.node, &image.id, &image.volumes);
         Self { engine, name: format!("{name}.files"), body, container: None }
     }
 

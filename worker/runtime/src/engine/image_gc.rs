@@ -5,6 +5,7 @@
 //! and if it was not pulled for a task.
 
 use crate::engine::client::{Engine, status};
+use crate::engine::image_inspect::inspect_image;
 use crate::engine::pulled_images::Images;
 use crate::engine::{Shared, client};
 use bollard::errors::Error;
@@ -124,7 +125,7 @@ impl Shared {
             }
             let age = now.duration_since(image.used_at).unwrap_or_default();
             let unused_hours = age.as_secs() / 3600;
-            match remove(engine, &name, &image.id).await {
+            match remove(self, engine, &name, &image.id).await {
                 Ok(()) => {
                     let disk = self.used_disk(engine);
                     info!(image = name, unused_hours, disk_percent = disk, "old image removed");
@@ -151,8 +152,8 @@ impl Shared {
 }
 
 /// Removes a tag, and the image itself if that was its last one.
-async fn remove(engine: &Engine, name: &str, id: &str) -> Result<(), Error> {
-    let found = engine.docker.inspect_image(name).await?;
+async fn remove(shared: &Shared, engine: &Engine, name: &str, id: &str) -> Result<(), Error> {
+    let found = inspect_image(shared, engine, name).await?;
     if found.id.as_deref() != Some(id) {
         return Err(Error::DockerResponseServerError {
             status_code: NOT_FOUND,
@@ -161,6 +162,7 @@ async fn remove(engine: &Engine, name: &str, id: &str) -> Result<(), Error> {
     }
     let options = None::<RemoveImageOptions>;
     engine.docker.remove_image(name, options, None).await?;
+    shared.incomplete_images.lock().remove(id);
     Ok(())
 }
 

@@ -1,6 +1,7 @@
 //! Finds or pulls the image of a task.
 
 use crate::engine::client::{Engine, EngineError, status};
+use crate::engine::image_inspect::inspect_image;
 use crate::engine::registry::pull_backoff::Turn;
 use crate::engine::registry::{
     ARCHITECTURE_ADVICE, Failure, FailureKind, WRONG_ARCHITECTURE, with_logins,
@@ -64,7 +65,7 @@ pub(super) async fn ensure(
 ) -> Result<ImageDetails, EngineError> {
     let image = &container.image;
     let name = image.pinned_name();
-    let here = inspect(engine, &name).await?;
+    let here = inspect(shared, engine, &name).await?;
     if image.stored.is_some() {
         return match here {
             Some(found) => facts(name, found, false),
@@ -116,9 +117,7 @@ pub(super) async fn ensure(
         return facts(name, found.clone(), false);
     }
     pulled?;
-    let found = engine
-        .docker
-        .inspect_image(&name)
+    let found = inspect_image(shared, engine, &name)
         .await
         .map_err(|error| EngineError::of(error, &engine.socket))?;
     let pulled = known != found.id;
@@ -130,8 +129,12 @@ pub(super) async fn ensure(
     facts
 }
 
-async fn inspect(engine: &Engine, name: &str) -> Result<Option<ImageInspect>, EngineError> {
-    match engine.docker.inspect_image(name).await {
+async fn inspect(
+    shared: &Shared,
+    engine: &Engine,
+    name: &str,
+) -> Result<Option<ImageInspect>, EngineError> {
+    match inspect_image(shared, engine, name).await {
         Ok(found) => Ok(Some(found)),
         Err(error) if status(&error) == Some(NOT_FOUND) => Ok(None),
         Err(error) => Err(EngineError::of(error, &engine.socket)),
@@ -150,7 +153,7 @@ async fn from_cache(
     let Some((managers, name)) = managers.zip(image.cluster_name()) else {
         return Ok(None);
     };
-    if let Some(found) = inspect(engine, &name).await? {
+    if let Some(found) = inspect(shared, engine, &name).await? {
         return facts(name, found, false).map(Some);
     }
     let waiting = || progress(format!("waiting for the managers to pull {}", image.reference));
@@ -172,7 +175,7 @@ async fn pull_from_managers(
     let reference = &image.reference;
     progress(format!("pulling {reference} from the managers"));
     let _turn = shared.pull_turns.take(&name).await;
-    if let Some(found) = inspect(engine, &name).await? {
+    if let Some(found) = inspect(shared, engine, &name).await? {
         return facts(name, found, false);
     }
     let managers = shared.images.cluster.borrow().clone().ok_or_else(|| {
@@ -181,7 +184,7 @@ async fn pull_from_managers(
     let downloading =
         |percent| progress(format!("pulling {reference} from the managers: {percent} %"));
     cluster_images::pull(engine, managers, image, &name, &downloading).await?;
-    let found = engine.docker.inspect_image(&name).await;
+    let found = inspect_image(shared, engine, &name).await;
     facts(name, found.map_err(|error| EngineError::of(error, &engine.socket))?, true)
 }
 

@@ -32,6 +32,7 @@ mod file_trees;
 mod health_check;
 mod image_files;
 mod image_gc;
+mod image_inspect;
 mod image_pull;
 #[cfg(test)]
 mod image_pull_tests;
@@ -159,6 +160,7 @@ struct Shared {
     pauses: Mutex<Pauses>,
     images: ImageLink,
     pull_turns: cluster_images::PullTurns,
+    incomplete_images: image_inspect::IncompleteImages,
     /// Held during image garbage collection, so that only one query to the managers is pending.
     collecting: tokio::sync::Mutex<()>,
     state: channel::Sender<EngineState>,
@@ -194,6 +196,7 @@ impl EngineRuntime {
             pauses: Mutex::default(),
             images: ImageLink::default(),
             pull_turns: cluster_images::PullTurns::default(),
+            incomplete_images: Mutex::default(),
             collecting: tokio::sync::Mutex::default(),
             state: channel::Sender::default(),
             // A node whose engine is only restarting still counts as able to run images.
@@ -493,8 +496,7 @@ impl Runtime for EngineRuntime {
     }
 
     async fn image_volumes(&self, task: TaskId) -> Option<Vec<String>> {
-        let state = self.shared.state.borrow().clone();
-        volume::declared(&state, &self.shared.tasks.get(task).ok()?.container).await
+        volume::declared(&self.shared, &self.shared.tasks.get(task).ok()?.container).await
     }
 
     fn image_port(&self, task: TaskId) -> Option<u16> {

@@ -1,8 +1,10 @@
 //! Lists, creates and removes the volumes of the container engine.
 
 use crate::VolumeStorage;
+use crate::engine::Shared;
 use crate::engine::client::{Engine, EngineError, EngineState, status};
 use crate::engine::container::inspect;
+use crate::engine::image_inspect::inspect_image;
 use bollard::models::{Volume, VolumeCreateRequest};
 use bollard::query_parameters::{ListVolumesOptions, RemoveVolumeOptions};
 use std::collections::BTreeMap;
@@ -32,10 +34,11 @@ pub(super) async fn list(
 }
 
 /// Returns the `VOLUME`s of a container's image.
-pub(super) async fn declared(state: &EngineState, container: &str) -> Option<Vec<String>> {
-    let EngineState::Ready(engine, _) = state else { return None };
+pub(super) async fn declared(shared: &Shared, container: &str) -> Option<Vec<String>> {
+    let state = shared.state.borrow().clone();
+    let EngineState::Ready(engine, _) = &state else { return None };
     let image = inspect(engine, container).await.ok()??.image?;
-    let config = engine.docker.inspect_image(&image).await.ok()?.config;
+    let config = inspect_image(shared, engine, &image).await.ok()?.config;
     Some(config.and_then(|config| config.volumes).unwrap_or_default())
 }
 

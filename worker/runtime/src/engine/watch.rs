@@ -9,6 +9,7 @@ use crate::engine::container::{NOT_FOUND, inspect, is_response, kill, observe, r
 use crate::engine::container_config::{NODE_LABEL, TASK_LABEL};
 use crate::engine::container_files::RunningRecord;
 use crate::engine::docker_setup::Setup;
+use crate::engine::image_inspect::inspect_image;
 use crate::engine::state::{RESTARTED, health_check, is_second_run};
 use crate::engine::task_entry::Entry;
 use crate::engine::{Shared, dead_socket_stop, docker_setup};
@@ -252,7 +253,7 @@ async fn update(
         let entry = Entry {
             container: id,
             launch,
-            health: Some(image_health(engine, found.image.as_deref()).await?),
+            health: Some(image_health(shared, engine, found.image.as_deref()).await?),
             image_port: None,
             observation,
             outcome: None,
@@ -270,7 +271,7 @@ async fn update(
     }
     shared.record_running(task, &seen);
     if entry.health.is_none() {
-        let health = image_health(engine, found.image.as_deref()).await?;
+        let health = image_health(shared, engine, found.image.as_deref()).await?;
         shared.tasks.set_health(task, health);
     }
     match (&entry.observation, seen) {
@@ -311,11 +312,15 @@ fn task_of(found: &ContainerInspectResponse) -> Option<(TaskId, String)> {
 }
 
 /// Returns the health check of a container's image, since the container's own is disabled.
-async fn image_health(engine: &Engine, image: Option<&str>) -> Result<Option<HealthCheck>, Error> {
+async fn image_health(
+    shared: &Shared,
+    engine: &Engine,
+    image: Option<&str>,
+) -> Result<Option<HealthCheck>, Error> {
     let Some(image) = image else {
         return Ok(None);
     };
-    match engine.docker.inspect_image(image).await {
+    match inspect_image(shared, engine, image).await {
         Ok(found) => Ok(found.config.and_then(|config| health_check(&config.healthcheck?))),
         Err(error) if status(&error) == Some(NOT_FOUND) => Ok(None),
         Err(error) => Err(error),
