@@ -153,6 +153,11 @@ impl Docker {
 
     /// Starts the daemon again.
     pub fn start_again(&mut self, rig: &Rig) -> anyhow::Result<()> {
+        // Docker does not start if another process has got the PID of a killed daemon.
+        let pid_file = self.dir.join("pid");
+        if pid_file.exists() {
+            fs::remove_file(pid_file)?;
+        }
         self.daemon = spawn(self.kind, &self.host, &self.dir, &self.cgroup)?;
         self.wait(rig)
     }
@@ -161,7 +166,6 @@ impl Docker {
     pub fn boot(&mut self, rig: &Rig) -> anyhow::Result<()> {
         self.daemon.wait()?;
         fs::remove_dir_all(self.dir.join(RUN_DIR))?;
-        fs::remove_file(self.dir.join("pid"))?;
         self.host.sh(&["sysctl", "-qw", "net.ipv4.ip_forward=0"])?;
         self.start_again(rig)
     }
