@@ -1,6 +1,6 @@
 # Upgrades a cluster that is in use, one machine at a time. Tasks keep running. The leader is the last
 # manager, so that leadership moves once. With -e weft_reboot=true each machine is also drained and rebooted:
-#   ansible-playbook -i inventory.yml upgrade.yml -e weft_package=weft_0.5.0_amd64.deb
+#   ansible-playbook -i inventory.yml upgrade.yml -e weft_package=weft_0.6.0_amd64.deb
 - name: Find the leader
   hosts: weft_managers
   gather_facts: false

@@ -18,11 +18,13 @@ pub enum Release {
     V0_4 = 4,
     /// 0.5.0.
     V0_5 = 5,
+    /// 0.6.0.
+    V0_6 = 6,
 }
 
 impl Release {
     /// The release of this program.
-    pub const CURRENT: Self = Self::V0_5;
+    pub const CURRENT: Self = Self::V0_6;
 }
 
 impl fmt::Display for Release {
@@ -255,6 +257,10 @@ features! {
         harmless: "only the requests of visitors count there";
     /// Issuers, their users and sessions, and the setting that turns passwords off.
     Issuers = "issuers", V0_5, Managers, "single sign-on, and turning passwords off";
+    /// The third [generation](crate::Generation) of defaults.
+    ThirdGeneration = "third-generation", V0_6, Managers,
+        "generation 3 of the defaults",
+        harmless: "generation 2 applies until it is upgraded again";
 }
 
 impl Feature {

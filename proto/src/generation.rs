@@ -1,6 +1,7 @@
 //! Numbers the sets of defaults. An object keeps the set that it was created with, because defaults
 //! become part of users' data: RabbitMQ names its files after the host.
 
+use crate::feature::Feature;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -12,8 +13,10 @@ pub struct Generation(u32);
 impl Generation {
     /// That of releases up to 0.4.0.
     pub const FIRST: Self = Self(1);
+    /// That of 0.5.0.
+    pub const SECOND: Self = Self(2);
     /// That of new clusters.
-    pub const LATEST: Self = Self(2);
+    pub const LATEST: Self = Self(3);
 
     /// Returns the generation with this number, if this release has it.
     pub fn known(number: u32) -> Option<Self> {
@@ -28,6 +31,16 @@ impl Generation {
     /// Leaves the field unset for the first, so that older managers store the same bytes.
     pub fn to_wire(self) -> u32 {
         if self.is_first() { 0 } else { self.0 }
+    }
+
+    /// Returns what all managers must support before this generation applies.
+    pub fn feature(self) -> Feature {
+        if self > Self::SECOND { Feature::ThirdGeneration } else { Feature::ComposeDefaults }
+    }
+
+    /// Returns this generation and the earlier ones, newest first.
+    pub fn and_earlier(self) -> impl Iterator<Item = Self> {
+        (Self::FIRST.0..=self.0).rev().map(Self)
     }
 
     /// Checks whether it is [`Generation::FIRST`].

@@ -139,9 +139,11 @@ fn update_passwords(
 }
 
 fn read_defaults(state: &State, number: u32) -> Result<Generation, ApiError> {
-    feature_gate::check(state, Feature::ComposeDefaults)?;
     let problem = format!("is {number}: expected a generation from 1 to {}", Generation::LATEST);
-    Ok(Generation::known(number).ok_or_else(|| ConvertError::at("defaults", problem))?)
+    let generation =
+        Generation::known(number).ok_or_else(|| ConvertError::at("defaults", problem))?;
+    feature_gate::check(state, generation.feature())?;
+    Ok(generation)
 }
 
 fn update_releases(

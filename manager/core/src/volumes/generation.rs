@@ -36,7 +36,8 @@ pub fn inherited_warning(state: &State, service: &Service) -> Option<String> {
         && state.tasks_of_service(service.id).all(|task| task.is_starting())
         && !service.spec.labels.contains_key(RUN_LABEL);
     let inherited = of_new_service(state, service.id, &service.spec);
-    (is_new && inherited == service.defaults && inherited < state.defaults()).then(|| {
+    let has_older_hostname = inherited.is_first() && state.defaults().follows_compose();
+    (is_new && inherited == service.defaults && has_older_hostname).then(|| {
         format!(
             "service {} keeps generation {inherited} of the defaults, under which its volumes were \
              written: its default host name is {}",
@@ -60,7 +61,8 @@ pub fn restore_warnings(
         let name = &volume.spec.name;
         let others = state
             .services()
-            .filter(|it| it.defaults != volume.defaults && it.spec.task.hostname.is_none());
+            .filter(|it| it.defaults.follows_compose() != volume.defaults.follows_compose())
+            .filter(|it| it.spec.task.hostname.is_none());
         for service in others.filter(|it| visible(it)) {
             let [now, then] = [service.defaults, volume.defaults].map(|it| first_task(service, it));
             if mounts_volume(state, &now, name) {

@@ -28,11 +28,13 @@ impl State {
         self.cluster().is_none_or(|cluster| !cluster.settings.passwords_off)
     }
 
-    /// Returns the defaults of new objects: the cluster's, if all managers know them.
+    /// Returns the defaults of new objects: the cluster's, or the newest that all managers know.
     pub fn defaults(&self) -> Generation {
-        let cluster =
-            self.cluster().filter(|_| self.manager_without(Feature::ComposeDefaults).is_none());
-        cluster.map(|cluster| cluster.settings.defaults).unwrap_or_default()
+        let chosen = self.cluster().map(|cluster| cluster.settings.defaults).unwrap_or_default();
+        chosen
+            .and_earlier()
+            .find(|generation| self.manager_without(generation.feature()).is_none())
+            .unwrap_or_default()
     }
 
     /// Returns a feature that is in use, is required for this role, and is not among the `known`
@@ -176,6 +178,7 @@ impl State {
             | Feature::StartInterval
             | Feature::ProblemEffects
             | Feature::Probes
+            | Feature::ThirdGeneration
             | Feature::NodeHealth
             | Feature::SpecVersions
             | Feature::Problems
