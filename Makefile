@@ -6,7 +6,7 @@ TARGET_DIR := $(or $(shell PATH="$$PATH:$$HOME/.cargo/bin" $(CARGO) metadata --n
 	sed -n 's/.*"target_directory":"\([^"]*\)".*/\1/p'),target)
 # jemalloc's configure script and the guests' kernel command line reject paths with spaces.
 ifneq ($(word 2,$(TARGET_DIR)),)
-TARGET_DIR := $(or $(XDG_CACHE_HOME),/var/cache)/weft/target-$(shell pwd | cksum | cut -d' ' -f1)
+TARGET_DIR := $(or $(XDG_CACHE_HOME),$(if $(filter 0,$(shell id -u)),/var/cache,$(HOME)/.cache))/weft/target-$(shell pwd | cksum | cut -d' ' -f1)
 endif
 export CARGO_TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(TARGET_DIR))
 TARGET_DIR := $(patsubst $(CURDIR)/%,%,$(CARGO_TARGET_DIR))
@@ -27,7 +27,7 @@ export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/sbin:/sbin
 LIST := sh -c 'sed -n -e "s/^\#\# \(.*\)/\n\1:/p" -e "s/^\([a-z0-9-]*\):.*\#\# /\1\t/p" "$$0" | expand -t 20'
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-status demo-down up down package dist check test test-all test-matrix test-slice verify fix reference book deps trials
+.PHONY: help demo demo-status demo-down install up down package dist check test test-all test-matrix test-slice verify fix reference book deps trials
 
 demo: ## install, build, and start a five-node cluster on this machine
 	@deploy/install-deps.sh demo
@@ -42,22 +42,31 @@ demo-down: ## remove every trace of the demo
 	@[ -x $(WEFT) ] || $(BUILD_DEMO)
 	@$(WEFT) demo down
 
-up: ## start a cluster of virtual machines with Vagrant [MANAGERS=3] [WORKERS=2] [MEMORY=1024] [BOX=debian/bookworm64] [PACKAGE=an existing .deb]
-	@deploy/vagrant/cluster.sh check
-	$(if $(PACKAGE),,@$(MAKE) --no-print-directory package)
+install: ## build and install the program, with which `weft node add` sets up servers with this processor
+	@CARGO="$(CARGO)" deploy/release/install-client.sh
+
+up: ## start a cluster of virtual machines with Vagrant [MANAGERS=3] [WORKERS=2] [MEMORY=1024] [BOX=name, URL or file] [PACKAGE=an existing .deb]
+	@CARGO="$(CARGO)" deploy/vagrant/cluster.sh prepare "$(PACKAGE)"
+	$(if $(PACKAGE),,@$(MAKE) --no-print-directory package $(if $(WEFT_BINARY)$(PGO),,STATIC=1))
 	@deploy/vagrant/cluster.sh up $(if $(PACKAGE),"$(PACKAGE)",$(NEWEST_PACKAGE))
 
 down: ## remove those machines, and their context
 	@deploy/vagrant/cluster.sh down
 
-package: ## build the Debian package, in target/package [WEFT_BINARY=an existing binary] [PGO=1: a faster one]
+package: ## build the Debian package, in target/package [STATIC=1: for older systems too] [WEFT_BINARY=an existing binary] [PGO=1: a faster one]
+ifeq ($(STATIC),1)
+	$(if $(WEFT_BINARY)$(PGO),$(error STATIC=1 cannot be combined with WEFT_BINARY or PGO))
+	@CARGO="$(CARGO)" deploy/requirements.sh static package
+	@binary=$$(CARGO="$(CARGO)" deploy/release/build-static.sh) && deploy/release/package.sh "$$binary" target/package
+else
 	@deploy/install-deps.sh $(if $(PGO),bench,package)
 	$(if $(WEFT_BINARY),,$(if $(PGO),@CARGO="$(CARGO)" deploy/release/build-pgo.sh,$(CARGO) build --release --locked --bin weft))
 	@deploy/release/package.sh $(or $(WEFT_BINARY),$(RELEASE)/weft) target/package
+endif
 
-dist: ## build a release for amd64 and arm64, in target/dist [RELEASE_URL=its future address] [WEFT_AMD64=, WEFT_ARM64=existing static binaries]
-	@deploy/install-deps.sh package
-	@CARGO="$(CARGO)" deploy/release/dist.sh target/dist amd64 arm64
+dist: ## build a release for amd64 and arm64, in target/dist [ARCHITECTURES=one of them] [RELEASE_URL=its future address] [WEFT_AMD64=, WEFT_ARM64=existing static binaries]
+	@CARGO="$(CARGO)" deploy/requirements.sh static package
+	@CARGO="$(CARGO)" deploy/release/dist.sh target/dist $(or $(ARCHITECTURES),amd64 arm64)
 
 check: ## run the unit tests and the architecture rules, which need no root [ONLY=a path, or part of a name]
 	@deploy/install-deps.sh check

@@ -63,6 +63,21 @@ cpu_of() {
     esac
 }
 
+# Prints Debian's name of this machine's processor.
+native_architecture() {
+    case $(uname -m) in
+    x86_64) echo amd64 ;;
+    aarch64 | arm64) echo arm64 ;;
+    *) dpkg --print-architecture 2>/dev/null || uname -m ;;
+    esac
+}
+
+# need_space DIRECTORY MEGABYTES PURPOSE
+need_space() {
+    available=$(df -Pm "$1" | awk 'NR == 2 { print $4 }')
+    [ "$available" -ge "$2" ] || fail "$3 needs $2 MB in $1, and $available MB are free: make room, and run this again"
+}
+
 # architecture_of BINARY: prints Debian's name. Binaries for other processors are never cross-compiled.
 architecture_of() {
     case $(LC_ALL=C readelf --file-header "$1" | sed -n 's/^ *Machine: *//p') in

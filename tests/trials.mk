@@ -58,10 +58,9 @@ arm64: deps ## join an emulated arm64 machine with the package to a cluster [WEF
 	guest=$$(tests/scripts/build-arm64-guest.sh) && ARM64_GUEST=$$guest ARM64_RELEASE="$(CURDIR)/target/dist-arm64" \
 		$(CARGO) test --locked --workspace --test end_to_end encryption::arm64 -- --ignored --nocapture
 
-emulated: ## try `make up` and power cuts on a box built here, without hardware virtualization [SUITE=trixie] [STEPS=..] [PACKAGE=..]
-	$(if $(PACKAGE),,@$(MAKE) --no-print-directory package)
+emulated: ## try `make up`, power cuts and `make install` on Debian 13, without hardware virtualization [SUITE=trixie] [STEPS=..] [PACKAGE=..]
 	$(BUILD_WEFT) --example chaos
-	tests/vagrant/run.sh $(if $(PACKAGE),"$(PACKAGE)",$(NEWEST_PACKAGE)) $(EXAMPLES)/chaos
+	CARGO="$(CARGO)" tests/vagrant/run.sh $(EXAMPLES)/chaos "$(PACKAGE)"
 
 first-evening: deps ## set up three fresh Debian guests over SSH and deploy a folder; with [FROM=COMMIT] also upgrade them from its binary [WEFT_BINARY=..]
 	$(BUILD_WEFT) --bin weft-rig-init

@@ -1,12 +1,13 @@
 #!/bin/sh
-# Builds `weft` as a static binary for Linux, and prints its path: build-static.sh amd64|arm64.
+# Builds `weft` as a static binary for Linux, and prints its path: build-static.sh [amd64|arm64].
 set -eu
 
 deploy=$(cd "$(dirname "$0")/.." && pwd)
 . "$deploy/cache.sh"
 : "${CARGO:=cargo}" "${CARGO_TARGET_DIR:=$deploy/../target}"
 
-architecture=${1:-}
+CARGO=$CARGO "$deploy/requirements.sh" static
+architecture=${1:-$(native_architecture)}
 cpu=$(cpu_of "$architecture")
 flags='-C target-feature=+crt-static'
 if [ "$architecture" = arm64 ]; then
@@ -18,7 +19,11 @@ if [ "$architecture" = arm64 ]; then
 fi
 target=$cpu-unknown-linux-gnu
 cc=$cpu-linux-gnu-gcc
-if ! command -v "$cc" >/dev/null 2>&1; then
+if [ "$architecture" = "$(native_architecture)" ]; then
+    cc=cc
+elif ! command -v "$cc" >/dev/null 2>&1; then
+    command -v apt-get >/dev/null ||
+        fail "building for $architecture needs $cc: see \"Building a release\" in docs/start/installing.md"
     install_packages "gcc-$(echo "$cpu" | tr _ -)-linux-gnu" "libc6-dev-$architecture-cross"
 fi
 [ -d "$(rustc --print target-libdir --target "$target")" ] || rustup target add "$target" >&2 ||
@@ -26,6 +31,8 @@ fi
 
 mkdir -p "$CARGO_TARGET_DIR/$target"
 built=$(cd "$CARGO_TARGET_DIR/$target" && pwd)
+[ -d "$built/release" ] || need_space "$built" 3072 'the build'
+say "building Weft for $architecture; the first optimized build takes up to 40 minutes on two cores"
 "$cc" -O2 -fPIE -c -o "$built/static-nss.o" "$deploy/release/static-nss.c"
 cd "$deploy/.."
 env "CARGO_TARGET_$(echo "$target" | tr a-z- A-Z_)_LINKER=$cc" RUSTFLAGS="${RUSTFLAGS:-} $flags" \

@@ -53,10 +53,18 @@ while IFS='|' read -r text library; do
 done <"$work/texts"
 
 [ "${1:-}" = static ] || exit 0
-cat - /usr/share/common-licenses/LGPL-2.1 <<'NOTICE'
+cat <<'NOTICE'
 
 ------------------------------------------------------------------------
 The GNU C Library, unmodified. Copyright (C) Free Software Foundation, Inc., and others.
 To link Weft with another version of it, build Weft from source with deploy/release/build-static.sh.
 
 NOTICE
+# Where Debian, Fedora and Arch Linux keep it.
+for text in /usr/share/common-licenses/LGPL-2.1 /usr/share/licenses/glibc/COPYING.L* /usr/share/licenses/spdx/LGPL-2.1-or-later.txt; do
+    if [ -f "$text" ]; then
+        cat "$text"
+        exit
+    fi
+done
+echo "Its license is the GNU LGPL 2.1 or later, which Debian has in /usr/share/common-licenses/LGPL-2.1."

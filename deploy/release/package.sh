@@ -21,7 +21,7 @@ umask 022
 architecture=$(architecture_of "$binary")
 linking=dynamic emulator=''
 ! is_static "$binary" || linking=static
-if [ "$architecture" != "$(dpkg --print-architecture)" ]; then
+if [ "$architecture" != "$(native_architecture)" ]; then
     [ $linking = static ] || fail "a binary for another processor must be static: see deploy/release/build-static.sh"
     emulator=qemu-$(cpu_of "$architecture")-static
     command -v "$emulator" >/dev/null || install_packages qemu-user-static

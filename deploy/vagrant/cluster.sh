@@ -1,11 +1,17 @@
 #!/bin/sh
-# Starts or removes the cluster of the Vagrantfile: cluster.sh check | up PACKAGE | down. Called by `make up` and
-# `make down`. MANAGERS, WORKERS, MEMORY and BOX are remembered until `down`.
+# Starts or removes the cluster of the Vagrantfile. Called by `make up` and `make down`.
+#   cluster.sh check [PACKAGE]      finds what is missing, also for a build unless there is a package
+#   cluster.sh prepare [PACKAGE]    also gets the box
+#   cluster.sh up PACKAGE
+#   cluster.sh down
+# MANAGERS, WORKERS, MEMORY and BOX are remembered until `down`.
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=deploy/cache.sh
 . "$here/../cache.sh"
+# shellcheck source=deploy/vagrant/box.sh
+. "$here/box.sh"
 state=$here/.vagrant
 settings=$state/settings.json
 # The client of the package that the machines run.
@@ -27,13 +33,36 @@ check_number() {
     fail "$1 must be a number from $3 to $4, not \"$2\""
 }
 
+libvirt() {
+    virsh -q -c "${LIBVIRT_DEFAULT_URI:-qemu:///system}" "$@"
+}
+
+# Vagrant prefers VirtualBox, but only libvirt works without a ready box.
+choose_provider() {
+    machine=$(find "$state/machines" -name id 2>/dev/null | head -n 1)
+    if [ -n "$machine" ]; then
+        basename "${machine%/id}"
+    elif [ -n "${VAGRANT_DEFAULT_PROVIDER:-}" ]; then
+        echo "$VAGRANT_DEFAULT_PROVIDER"
+    elif ! command -v VBoxManage >/dev/null; then
+        echo libvirt
+    else
+        case ${BOX:-weft-debian}:$(vagrant plugin list 2>/dev/null) in
+        weft-debian*:*vagrant-libvirt*) echo libvirt ;;
+        *) echo virtualbox ;;
+        esac
+    fi
+}
+
 read_settings() {
+    provider=$(choose_provider)
+    box_source=${BOX:-$(saved box "$(default_box)")}
+    box=$(box_name "$box_source")
     managers=${MANAGERS:-$(saved managers 3)} workers=${WORKERS:-$(saved workers 2)}
-    memory=${MEMORY:-$(saved memory 1024)} box=${BOX:-$(saved box debian/bookworm64)}
+    memory=${MEMORY:-$(saved memory 1024)}
     check_number MANAGERS "$managers" 1 7
     check_number WORKERS "$workers" 0 200
     check_number "MEMORY, in MB," "$memory" 512 1048576
-    case $box in *[!A-Za-z0-9._/-]*) fail "BOX must be the name of a box, such as debian/trixie64" ;; esac
     count=$((managers + workers))
     existing=$(find "$state/machines" -name id 2>/dev/null | wc -l)
     if [ "$existing" -gt 0 ]; then
@@ -42,22 +71,45 @@ read_settings() {
     fi
 }
 
-check_host() {
-    missing=$(missing_packages <<'PROGRAMS'
-vagrant vagrant
-ansible-playbook ansible-core
-ssh openssh-client
-curl curl
-dpkg-deb dpkg
-PROGRAMS
-    )
-    [ -z "$missing" ] || fail "programs are missing: apt install $missing"
-    if [ -z "${VAGRANT_DEFAULT_PROVIDER:-}" ] && ! command -v VBoxManage >/dev/null; then
-        vagrant plugin list | grep -q '^vagrant-libvirt' ||
-            fail "Vagrant has no provider: apt install vagrant-libvirt libvirt-daemon-system qemu-system-x86"
-        virsh -q -c "${LIBVIRT_DEFAULT_URI:-qemu:///system}" list >/dev/null ||
-            fail "cannot use libvirt: start libvirtd, and add yourself to the group libvirt"
+check_libvirt() {
+    libvirt list >/dev/null || fail "cannot use libvirt. Do this, and log in again:
+  sudo systemctl enable --now $(if command -v libvirtd >/dev/null; then echo libvirtd; else echo virtqemud virtnetworkd virtstoraged; fi)
+  sudo usermod -aG libvirt $(id -un)"
+    other=$(ip -o address show to 192.168.56.0/24 | awk '$2 !~ /^virbr/ { print $2; exit }')
+    [ -z "$other" ] || fail "the machines need the network 192.168.56.0/24, which $other has: \
+if nothing uses it, run \"sudo ip address flush dev $other\""
+    ! is_emulated || say "warning: libvirt has no KVM here, so the machines are emulated, which is many times slower"
+}
+
+# /dev/kvm may exist without working, and it is libvirt that needs the permission.
+is_emulated() {
+    [ "$provider" = libvirt ] && ! libvirt domcapabilities --virttype kvm >/dev/null 2>&1
+}
+
+# check_package PACKAGE
+check_package() {
+    [ -f "$1" ] || fail "there is no package $1: leave out PACKAGE to build one"
+    fields=$(dpkg-deb --field "$1") || fail "$1 is no Debian package"
+    echo "$fields" | grep -qx "Architecture: $(native_architecture)" || fail "$1 is for another processor"
+    libc=$(echo "$fields" | sed -n 's/^Depends:.*libc6 (>= \([0-9.]*\)).*/\1/p')
+    if [ "$(box_suite)" = bookworm ] && dpkg --compare-versions "${libc:-0}" gt 2.36; then
+        fail "$1 needs glibc $libc, and Debian 12 has 2.36: build it with \"make package STATIC=1\""
     fi
+}
+
+# check_host [PACKAGE]
+check_host() {
+    groups=vagrant lacks_box=false
+    has_box || lacks_box=true
+    [ -n "$1" ] || groups="$groups static package"
+    [ "$provider" != libvirt ] || groups="$groups libvirt"
+    if $lacks_box && [ -n "$(box_suite)" ]; then
+        groups="$groups box"
+    fi
+    # shellcheck disable=SC2086 # one word per group
+    "$here/../requirements.sh" $groups
+    [ -z "$1" ] || check_package "$1"
+    [ "$provider" != libvirt ] || check_libvirt
     needed=$(((count - existing) * memory)) free=$(awk '/^MemAvailable/ { print int($2 / 1024) }' /proc/meminfo)
     [ "$needed" -le "$free" ] ||
         fail "the machines need $needed MB, and $free MB are free: try \"make up MANAGERS=1 WORKERS=1\""
@@ -123,12 +175,22 @@ make_context() {
 }
 
 up() {
-    [ -f "$1" ] || fail "there is no package $1: run \"make package\""
     package=$(realpath "$1")
     case $package in *[\"\\]*) fail "the path of the package must not contain quotes or backslashes" ;; esac
     mkdir -p "$state"
-    printf '{\n"managers": %s,\n"workers": %s,\n"memory": %s,\n"box": "%s",\n"package": "%s"\n}\n' \
-        "$managers" "$workers" "$memory" "$box" "$package" >"$settings"
+    emulated=false
+    ! is_emulated || emulated=true
+    cat >"$settings" <<END
+{
+"managers": $managers,
+"workers": $workers,
+"memory": $memory,
+"box": "$box",
+"provider": "$provider",
+"emulated": $emulated,
+"package": "$package"
+}
+END
     dpkg-deb --fsys-tarfile "$package" | tar -xO ./usr/bin/weft >"$weft.new"
     chmod +x "$weft.new"
     mv "$weft.new" "$weft"
@@ -167,11 +229,13 @@ down() {
 }
 
 case ${1:-} in
-check | up)
+check | prepare | up)
     read_settings
-    check_host
-    [ "$1" = check ] || up "${2:?which package?}"
+    check_host "${2:-}"
+    [ "$1" != check ] || exit 0
+    ! $lacks_box || add_box
+    [ "$1" = prepare ] || up "${2:?which package?}"
     ;;
 down) down ;;
-*) fail "usage: cluster.sh check | up PACKAGE | down" ;;
+*) fail "usage: cluster.sh check | prepare | up PACKAGE | down" ;;
 esac

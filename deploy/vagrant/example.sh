@@ -6,7 +6,9 @@ set -eu
 ! weft service inspect hello_web >/dev/null 2>&1 || exit 0
 mkdir -p /srv/hello
 cd /srv/hello
-if [ ! -e busybox ]; then
+if dpkg-query --status busybox-static >/dev/null 2>&1; then
+    cp /bin/busybox busybox
+elif [ ! -e busybox ]; then
     fetch() { apt-get download -qq busybox-static 2>/dev/null; }
     fetch || { apt-get update -qq && fetch; }
     dpkg-deb --extract busybox-static_*.deb package

@@ -28,15 +28,45 @@ tasks() {
     on "$last" "pgrep -f '^(busybox httpd|/usr/bin/python3 -c)' | sort"
 }
 
+# refuses MESSAGE VARIABLE...: `make up` says this, and has not begun to build.
+refuses() {
+    message=$1
+    shift
+    ! make up "$@" >log 2>&1 || fail "make up $* was accepted"
+    { grep -q "$message" log && ! grep -q 'build-static' log; } || fail "$(cat log)"
+}
+
+# Installs what `make up` asks for, by the command that it prints.
+install_requirements() {
+    refuses 'some programs are missing'
+    cure=$(grep 'apt-get install' log)
+    say "running $cure"
+    yes | sh -c "$cure" >log 2>&1 || fail "$(cat log)"
+}
+
 step_up() {
-    ! make up MEMORY=lots >log 2>&1 || fail "a wrong setting was accepted"
-    grep -q 'MEMORY.* must be a number' log || fail "$(cat log)"
-    make up PACKAGE=weft.deb
+    refuses 'MEMORY.* must be a number' MEMORY=lots
+    refuses 'there is no file' BOX=missing.box
+    command -v ansible-playbook >/dev/null || install_requirements
+    refuses 'cannot get the box' BOX=http://localhost:1/debian.box
+    make up
+}
+
+# The program of `make install` sets up a machine with older libraries than this computer's.
+step_install() {
+    make install >log 2>&1 || fail "$(cat log)"
+    ! grep Compiling log || fail "make install has not used the build of make up"
+    weft node drain --wait "$last"
+    on "$last" 'weft cluster leave && dpkg --purge weft'
+    weft node rm --force "$last" || true
+    install -D -m 600 $state/ssh_config ~/.ssh/config
+    command weft --context vagrant node add "$last"
+    serves "after weft node add"
 }
 
 step_again() {
     before=$(tasks; on "$last" 'systemctl show -P MainPID weft')
-    make up PACKAGE=weft.deb >log 2>&1 || fail "$(cat log)"
+    make up >log 2>&1 || fail "$(cat log)"
     [ "$(grep -c 'changed=0 ' log)" = $((3 + WORKERS)) ] || fail "a second run has changed something: $(cat log)"
     [ "$(tasks; on "$last" 'systemctl show -P MainPID weft')" = "$before" ] || fail "it has restarted something"
 }
@@ -99,7 +129,7 @@ step_cuts() {
 step_down() {
     cp $state/weft client
     make down
-    left=$(virsh -q list --all; ./client context ls --format '{{.name}}' | grep vagrant || true)
+    left=$(virsh -q -c qemu:///system list --all; ./client context ls --format '{{.name}}' | grep vagrant || true)
     { [ -z "$left" ] && [ ! -e $state ]; } || fail "something is left: $left"
 }
 
@@ -107,8 +137,12 @@ step_shell() {
     bash || true
 }
 
-until virsh list >/dev/null 2>&1; do sleep 1; done
-[ $# -gt 0 ] || set -- up again maintenance connections cuts down
+until virsh -c qemu:///system list >/dev/null 2>&1; do sleep 1; done
+if [ $# = 0 ]; then
+    set -- up again maintenance connections cuts
+    [ -n "$PACKAGE" ] || [ "$WORKERS" = 0 ] || set -- "$@" install
+    set -- "$@" down
+fi
 for step in "$@"; do
     say "step $step"
     begun=$(date +%s)

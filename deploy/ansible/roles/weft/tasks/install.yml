@@ -1,7 +1,7 @@
 - name: Check that there is a package
   ansible.builtin.assert:
     that: weft_package | length > 0 or weft_apt_repository | length > 0
-    fail_msg: Set weft_package to a file that "make package" built, or weft_apt_repository to a repository with Weft
+    fail_msg: Set weft_package to a file that "make package STATIC=1" built, or weft_apt_repository to a repository with Weft
     quiet: true
 
 - name: Copy the package
