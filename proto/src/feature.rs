@@ -2,7 +2,7 @@
 //!
 //! The managers derive from a row which requests wait for an upgrade, which machines may join, and
 //! which releases may open their log. A new row also needs an arm in the managers' `State::uses`,
-//! and a line in `docs/guides/upgrading.md`, which the test below prints.
+//! and a line in `docs/reference/versions.md`, which the test below prints.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -294,7 +294,7 @@ impl Feature {
 mod tests {
     use super::*;
 
-    const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides/upgrading.md");
+    const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/versions.md");
 
     fn line(feature: Feature) -> String {
         let (first, rest) = feature.description().split_at(1);

@@ -5,7 +5,7 @@ use crate::feature::Feature;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A generation of defaults. `docs/guides/upgrading.md` lists what each has changed.
+/// A generation of defaults. `docs/reference/versions.md` lists what each has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Generation(u32);
