@@ -185,15 +185,15 @@ pub fn switch(
 }
 
 /// Returns a warning for users who write a service whose ports are withheld.
-pub(crate) fn standby_warning(service: &Service) -> Option<String> {
+pub(crate) fn withheld_ports_warning(service: &Service) -> Option<String> {
     let name = &service.spec.name;
     let label = service.withholding_label()?;
     let is_interval = service.spec.labels.get(label)?.starts_with(|c: char| c.is_ascii_digit());
     let misplaced =
         if is_interval { " (a standby of its data is a label of the volume)" } else { "" };
     Some(format!(
-        "service {name} is on standby{misplaced}: it takes its published ports with \"weft service \
-         update --label-rm {label} {name}\""
+        "service {name} withholds its published ports{misplaced}: it takes them with \"weft \
+         service update --label-rm {label} {name}\""
     ))
 }
 

@@ -55,7 +55,7 @@ pub fn warnings(state: &State, scope: &Scope, service: &Service, sent_login: boo
     if http_routes::may_have_changed(service) {
         warnings.extend(http_routes::warnings(state, scope, service));
     }
-    warnings.extend(service::standby_warning(service));
+    warnings.extend(service::withheld_ports_warning(service));
     warnings.extend(volumes::generation::inherited_warning(state, service));
     warnings.extend(update_order::warning(state, service));
     warnings.extend(port_validation::warning(&service.spec));

@@ -48,7 +48,7 @@ fn decide(label: KnownLabel) -> Unreadable {
         L::InterlockRoutes => OnService("com.docker.lb.port", &[("com.docker.lb.hosts", "a.test")]),
         L::DockerFlowRoutes => OnService("com.df.notify", &[("com.df.port", "80")]),
         L::WithholdPorts | L::ServiceStandby => {
-            Cautious(|service| service::standby_warning(service).is_some())
+            Cautious(|service| service::withheld_ports_warning(service).is_some())
         }
         L::NodeAccess | L::DockerSocket | L::IgnoreData => OnContainer,
         L::BackupTarget | L::BackupSchedule | L::BackupKeep => OnVolume,

@@ -182,7 +182,7 @@ pub(super) fn knows_defaults(view: &State, node: NodeId) -> bool {
     view.node(node).is_some_and(|it| it.description.features.contains(&Feature::ComposeDefaults))
 }
 
-/// The last tasks of a removed service take no ports either: it may have been on standby.
+/// The last tasks of a removed service take no ports either: it may have withheld them.
 pub(super) fn takes_its_ports(view: &State, service: ServiceId) -> bool {
     view.service(service).is_some_and(|service| service.takes_its_ports())
 }

@@ -89,8 +89,8 @@ fn ports(service: &Service) -> Option<String> {
     let ports: Vec<String> = ports.iter().map(u64::to_string).collect();
     (!ports.is_empty()).then(|| {
         format!(
-            "Swarm has its ports ({}): start it on standby, and remove the label when it is ready: \
-             weft service update --label-add {WITHHOLD_PORTS_LABEL}=true {}",
+            "Swarm has its ports ({}): start it with its ports withheld, and remove the label when \
+             it is ready: weft service update --label-add {WITHHOLD_PORTS_LABEL}=true {}",
             ports.join(", "),
             service.name()
         )
