@@ -6,6 +6,7 @@ mod setup;
 mod template;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 use crate::options::{Metric, Options};
 use crate::report::Report;

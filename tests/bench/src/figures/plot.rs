@@ -1,5 +1,6 @@
 //! Draws ratios as bars on a logarithmic scale: to the right where Weft is better. Pure.
 
+use super::usage;
 use crate::report::{Measurement, number};
 use crate::stats::{Spread, to_f64};
 
@@ -26,7 +27,7 @@ pub(super) fn svg(compared: &[Measurement]) -> String {
              viewBox='0 0 820 {height}' font-family='sans-serif' font-size='13' fill='{GRAY}'>"
         ),
         format!(
-            "<text x='{AXIS}' y='16' text-anchor='middle'>Weft is ahead above 1×: logarithmic, \
+            "<text x='{AXIS}' y='16' text-anchor='middle'>Weft is ahead on the right: logarithmic, \
              with quartiles</text>"
         ),
         format!("<path d='M{AXIS} {ROW}V{height}' stroke='{GRAY}'/>"),
@@ -42,7 +43,10 @@ fn bar(found: &Measurement, ratio: &Spread, scale: f64, y: f64) -> String {
     let [q1, end, q3] = [ratio.q1, ratio.median, ratio.q3].map(|at| AXIS + scale * at.ln());
     let (color, verdict) = match ratio.median {
         _ if ratio.is_tie() => (GRAY, "level".to_owned()),
-        gain => (if gain > 1.0 { BLUE } else { ORANGE }, format!("{}×", number(gain))),
+        gain => (
+            if gain > 1.0 { BLUE } else { ORANGE },
+            usage::difference(found).unwrap_or_else(|| format!("{}×", number(gain))),
+        ),
     };
     let peer = found.peer.as_ref().map_or("", |peer| peer.name.as_str());
     let label = format!("{}: {peer}", found.what).replace('&', "&amp;").replace('<', "&lt;");

@@ -6,14 +6,18 @@
 //! | `{{machine}}`, `{{peers}}`, `{{commit}}` | What all results have in common |
 //! | `{{head}}` | The head of a table of rows |
 //! | `{{rows SELECTOR}}` | A row for each measurement that matches |
-//! | `{{value SELECTOR}}`, `{{ratio SELECTOR}}` | Weft's figure, or "2.00× as fast as" the peer's |
+//! | `{{columns METRIC; DESCRIPTION; PEER, PEER}}` | The same, with a column for each peer |
+//! | `{{value SELECTOR}}` | Weft's figure |
+//! | `{{ratio SELECTOR}}` | "2.00× as fast as" or "6% more memory than" the peer's figure |
+//! | `{{range SELECTOR}}` | The lowest and the highest ratio among those that match |
 //! | `{{verdict SELECTOR}}` | "ahead of", "level with" or "behind" the peer |
 //! | `{{tables}}`, `{{notes P5}}` | What benchmarks have formatted themselves |
 //!
 //! A selector is `METRIC; PART OF THE DESCRIPTION; START OF THE PEER'S NAME`, of which the last two
-//! are optional.
+//! are optional. A `$` stands for the end of the description.
 
 use super::setup::Setup;
+use super::usage;
 use crate::report::{Measurement, Report, number};
 use crate::stats::Spread;
 use anyhow::{Context, bail, ensure};
@@ -70,6 +74,13 @@ impl Results {
                 let rows = self.select(argument)?.into_iter().map(row);
                 rows.collect::<anyhow::Result<Vec<_>>>()?.join("\n")
             }
+            "columns" => self.columns(argument)?,
+            "range" => {
+                let ratios = self.select(argument)?.into_iter().filter_map(Measurement::advantage);
+                let medians: Vec<f64> = ratios.map(|ratio| ratio.median).collect();
+                let all = Spread::of(&medians).context("it has no ratio")?;
+                format!("{} to {}", number(all.min), number(all.max))
+            }
             "value" => {
                 let found = self.one(argument)?;
                 median(&found.values, &found.unit)?
@@ -78,12 +89,14 @@ impl Results {
                 let found = self.one(argument)?;
                 compared.push(found.clone());
                 let ratio = advantage(found)?;
-                let quality =
-                    if ["s", "ms", "/s"].contains(&&*found.unit) { "fast" } else { "efficient" };
                 let words = if ratio.is_tie() {
                     "level with".to_owned()
+                } else if let Some((difference, resource)) =
+                    usage::difference(found).zip(usage::resource(found))
+                {
+                    format!("{difference} {resource} than")
                 } else {
-                    format!("{}× as {quality} as", number(ratio.median))
+                    format!("{}× as fast as", number(ratio.median))
                 };
                 format!("{words} {}", baseline(found)?)
             }
@@ -108,12 +121,32 @@ impl Results {
         })
     }
 
+    /// Weft has one column, so all peers must have been compared with the same run of it.
+    fn columns(&self, argument: &str) -> anyhow::Result<String> {
+        let (selector, peers) = argument.rsplit_once(';').context("it names no peers")?;
+        let first = peers.split(',').next().unwrap_or_default();
+        let mut rows = Vec::new();
+        for found in self.select(&format!("{selector};{first}"))? {
+            let mut cells = vec![row_start(found)?];
+            for name in peers.split(',') {
+                let other = self.one(&format!("{};{}$;{name}", found.metric, found.what))?;
+                ensure!(row_start(other)? == cells[0], "the peers have separate runs: use rows");
+                let peer = other.peer.as_ref().context("it has no baseline")?;
+                cells.push(format!("{}<br>{}", median(&peer.values, &other.unit)?, ratio(other)?));
+            }
+            rows.push(format!("{} |", cells.join(" | ")));
+        }
+        Ok(rows.join("\n"))
+    }
+
     fn select(&self, selector: &str) -> anyhow::Result<Vec<&Measurement>> {
         let mut parts = selector.split(';').map(str::trim);
         let [metric, what, peer] = [(); 3].map(|()| parts.next().unwrap_or_default());
         let matches = |one: &&Measurement| {
             let name = one.peer.as_ref().map_or("", |peer| peer.name.as_str());
-            one.metric == metric && one.what.contains(what) && name.starts_with(peer)
+            one.metric == metric
+                && format!("{}$", one.what).contains(what)
+                && name.starts_with(peer)
         };
         let found: Vec<&Measurement> = self.report.findings.iter().filter(matches).collect();
         ensure!(!found.is_empty(), "no such result: correct it, or run make figures ONLY={metric}");
@@ -128,7 +161,8 @@ impl Results {
     }
 }
 
-fn row(found: &Measurement) -> anyhow::Result<String> {
+/// The cells up to Weft's figure.
+fn row_start(found: &Measurement) -> anyhow::Result<String> {
     let mut what = found.what.clone();
     // A percentile keeps its small p.
     if let Some(first) = what.get_mut(..1)
@@ -136,7 +170,11 @@ fn row(found: &Measurement) -> anyhow::Result<String> {
     {
         first.make_ascii_uppercase();
     }
-    let start = format!("| {} | {what} | {}", found.metric, median(&found.values, &found.unit)?);
+    Ok(format!("| {} | {what} | {}", found.metric, median(&found.values, &found.unit)?))
+}
+
+fn row(found: &Measurement) -> anyhow::Result<String> {
+    let start = row_start(found)?;
     if found.peer.is_some() {
         return Ok(format!("{start} | {} | {} |", baseline(found)?, ratio(found)?));
     }

@@ -37,6 +37,27 @@ fn nothing_is_rendered_while_a_result_or_its_peer_is_missing() {
 }
 
 #[test]
+fn peers_share_a_row_only_if_they_share_a_run() {
+    let beside =
+        |ours| [writes(2, &[200.0]), writes(2, &[ours]).compared_with("Swarm", vec![400.0])];
+    let template = "{{columns P1; writes; etcd, Swarm}}";
+    assert_eq!(
+        render(template, &beside(200.0)).unwrap(),
+        "| P1 | Writes, 2 clients | 200/s | 100/s<br>2.00 (one round) | 400/s<br>0.50 (one round) |"
+    );
+    assert_eq!(render(template, &beside(300.0)), None);
+    assert_eq!(render(template, &[writes(2, &[200.0])]), None);
+}
+
+#[test]
+fn a_dollar_sign_leaves_out_longer_descriptions() {
+    let longer = Measurement { what: "writes, 2 clients, logged".to_owned(), ..writes(2, &[50.0]) };
+    let found = [writes(2, &[150.0]), longer];
+    assert_eq!(render("{{range P1; clients}}", &found).unwrap(), "0.50 to 1.50");
+    assert_eq!(render("{{value P1; clients$}}", &found).unwrap(), "150/s");
+}
+
+#[test]
 fn a_headline_must_name_one_size() {
     let found = [writes(2, &[150.0]), writes(3, &[300.0])];
     assert_eq!(render("{{value P1}}", &found), None);
@@ -93,14 +114,14 @@ fn the_page_runs_each_metric_that_it_shows_once_and_with_valid_options() {
     let page = include_str!("../../performance.md.in");
     let run: Vec<Metric> =
         benches(page).into_iter().flat_map(|bench| metrics_of(bench).unwrap()).collect();
-    for rest in page.split("{{rows ").skip(1) {
+    for rest in ["{{rows ", "{{columns "].into_iter().flat_map(|start| page.split(start).skip(1)) {
         let shown = metrics_of(rest.split([';', '}']).next().unwrap()).unwrap()[0];
         assert_eq!(run.iter().filter(|metric| **metric == shown).count(), 1, "{shown:?}");
     }
 }
 
 #[test]
-fn more_than_one_favors_weft_in_rates_times_and_sizes() {
+fn speeds_are_compared_as_factors_and_resources_in_percent() {
     let less = |unit: &'static str, ours| Measurement {
         better: Better::Less,
         unit: unit.into(),
@@ -109,7 +130,11 @@ fn more_than_one_favors_weft_in_rates_times_and_sizes() {
     for (found, words) in [
         (writes(2, &[400.0]), "ahead of etcd, 4.00× as fast as etcd 9.9: 100/s"),
         (less("s", 25.0), "ahead of etcd, 4.00× as fast as etcd 9.9: 100 s"),
-        (less("MB", 200.0), "**behind** etcd, 0.50× as efficient as etcd 9.9: 100 MB"),
+        (less("MB", 200.0), "**behind** etcd, 100% more memory than etcd 9.9: 100 MB"),
+        (
+            less("% of a core", 25.0),
+            "ahead of etcd, 75% less CPU time than etcd 9.9: 100 % of a core",
+        ),
         (writes(2, &[80.0, 110.0, 120.0]), "level with etcd, level with etcd 9.9: 100/s"),
     ] {
         assert_eq!(render("{{verdict P1}}, {{ratio P1}}", &[found]).unwrap(), words);

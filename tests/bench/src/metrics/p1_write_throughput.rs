@@ -95,7 +95,7 @@ async fn swarm(options: &Options, comparison: &Comparison, report: &mut Report) 
     match measured.await {
         Ok((ours, theirs)) => {
             let rates = |seen: &[LoadResult]| seen.iter().map(LoadResult::rate).collect();
-            let what = format!("durable changes/s, 3 members, {clients} clients");
+            let what = format!("durable changes/s, {clients} clients, in a separate run");
             let measurement = Measurement::new("P1", what, "/s", Better::More, rates(&ours));
             report.add(measurement.compared_with(SWARM.label(), rates(&theirs)).goal(20.0, 100.0));
         }

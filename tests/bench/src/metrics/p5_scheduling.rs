@@ -82,8 +82,8 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     }
     if let Some(slope) = growth(&rates) {
         report.note(format!(
-            "P5: the scheduling rate grows with the number of tasks with a log-log slope of \
-             {slope:.2} (0 is flat); Swarm's {SWARM} tasks/s were not measured in this run"
+            "P5: the scheduling rate changes with the number of tasks with a log-log slope of \
+             {slope:.2} (0 is flat)"
         ));
     }
     Ok(())
