@@ -26,7 +26,7 @@ struct Options {
     together: NonZeroUsize,
     /// Seconds that an application may take to work after a step
     #[arg(long, default_value_t = 120)]
-    patience: u64,
+    timeout: u64,
     /// Directory for the output of deployments, and for logs
     #[arg(long, default_value = "target/applications")]
     logs: PathBuf,
@@ -41,7 +41,7 @@ enum Side {
 }
 
 fn main() -> anyhow::Result<()> {
-    let Options { compose, only, side, together, patience, logs } = Options::parse();
+    let Options { compose, only, side, together, timeout, logs } = Options::parse();
     let weft = (side != Side::Compose).then(weft_binary).transpose()?;
     let applications = if only.is_empty() {
         Application::all()?
@@ -52,7 +52,7 @@ fn main() -> anyhow::Result<()> {
     let run = Run {
         images: &images,
         together,
-        patience: Duration::from_secs(patience),
+        timeout: Duration::from_secs(timeout),
         quick: false,
         logs: &logs,
     };

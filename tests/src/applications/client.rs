@@ -24,7 +24,7 @@ pub(super) struct Client<'a> {
     pub(super) site: &'a Site,
     pub(super) images: &'a Images,
     pub(super) application: &'a Application,
-    pub(super) patience: Duration,
+    pub(super) timeout: Duration,
 }
 
 impl Client<'_> {
@@ -33,7 +33,7 @@ impl Client<'_> {
         let start = Instant::now();
         loop {
             match self.write_and_read(step) {
-                Err(_) if start.elapsed() < self.patience => thread::sleep(MAX_PAUSE),
+                Err(_) if start.elapsed() < self.timeout => thread::sleep(MAX_PAUSE),
                 result => return result,
             }
         }

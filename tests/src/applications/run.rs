@@ -21,7 +21,7 @@ pub struct Run<'a> {
     /// How many share a set of machines.
     pub together: NonZeroUsize,
     /// How long each may take to work after a step.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// Whether to end after the release, which Weft then monitors for only a second.
     pub quick: bool,
     /// Directory for the output of deployments, and for logs.
@@ -67,8 +67,8 @@ impl Run<'_> {
             }
             let working = group.iter().zip(&mut outcomes).filter(|(_, outcome)| outcome.passed());
             in_parallel(working, |(application, outcome)| {
-                let (images, patience) = (self.images, self.patience);
-                self.record(step, &Client { site, images, application, patience }, outcome)
+                let (images, timeout) = (self.images, self.timeout);
+                self.record(step, &Client { site, images, application, timeout }, outcome)
             })?;
         }
         Ok(outcomes)

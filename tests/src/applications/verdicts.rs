@@ -20,7 +20,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// A page works if so many requests in a row succeed, within this time.
 const SUCCESSES: usize = 12;
-const PATIENCE: Duration = Duration::from_secs(20);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long visitors use the first version.
 const LEAD: Duration = Duration::from_secs(10);
 
@@ -188,7 +188,7 @@ impl Trial<'_> {
     }
 
     fn works(&self) -> bool {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
         while Instant::now() < deadline {
             if (0..SUCCESSES).all(|turn| self.get(turn, "/").is_ok()) {
                 return true;

@@ -17,7 +17,7 @@ const GAP_MAX: Duration = Duration::from_secs(15);
 const RECORDS_MAX: Duration = Duration::from_secs(30);
 const VISITOR: &str = "visitor";
 /// Time after which a client counts as hanging.
-const PATIENCE: Duration = Duration::from_secs(60);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 const PYTHON: &str = "/usr/bin/python3";
 const CLIENTS: &str = include_str!("clients.py");
@@ -119,7 +119,11 @@ fn gaps(cluster: &Cluster) -> anyhow::Result<BTreeMap<String, f64>> {
         if waiting.is_empty() {
             return Ok(gaps);
         }
-        ensure!(begun.elapsed() < PATIENCE, "no answer for {PATIENCE:?}: {}", waiting.join(", "));
+        ensure!(
+            begun.elapsed() < ANSWER_TIMEOUT,
+            "no answer for {ANSWER_TIMEOUT:?}: {}",
+            waiting.join(", ")
+        );
     }
 }
 

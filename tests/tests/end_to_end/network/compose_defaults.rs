@@ -176,13 +176,13 @@ fn a_client_that_has_finished_sending_gets_an_answer_after_more_than_a_minute() 
         &cluster.query_json(&["node", "inspect", "n1"])?[0]["description"]["vip_backend"];
     let name = if balancer == "ipvs" { "tasks.slow:7" } else { "slow:7" };
 
-    let patience = Duration::from_secs(120);
+    let timeout = Duration::from_secs(120);
     let mut outside = Command::new("sh");
     outside.args(["-c", &call(70, &port)]);
     let (inside, outside) = thread::scope(|scope| {
-        let outside = scope.spawn(|| cluster.client.run_within(patience, outside));
+        let outside = scope.spawn(|| cluster.client.run_within(timeout, outside));
         (
-            node.weft_ok_within(patience, &["exec", "caller", "--", "sh", "-c", &call(70, name)]),
+            node.weft_ok_within(timeout, &["exec", "caller", "--", "sh", "-c", &call(70, name)]),
             outside.join().unwrap(),
         )
     });

@@ -23,7 +23,7 @@ use weft_proto::wire;
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// How long the DNS provider may fail before the wait does: time for a few of the leader's attempts.
-const DNS_PATIENCE: Duration = Duration::from_secs(20);
+const DNS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Time for a load balancer to see `/readyz` fail: two checks, two seconds apart. A node without tasks
 /// still forwards its requests.
@@ -151,7 +151,7 @@ pub(super) async fn wait(client: &Client, limit: Duration, nodes: &[Node]) -> an
                 return Ok(());
             }
             Ok(Blocker::Dns { reason, .. }) => {
-                if dns_worked.elapsed() >= DNS_PATIENCE || Instant::now() >= deadline {
+                if dns_worked.elapsed() >= DNS_TIMEOUT || Instant::now() >= deadline {
                     bail!(
                         "{} cannot be rebooted safely: {reason}; see \"weft dns ls\"",
                         names(nodes)
