@@ -183,8 +183,10 @@ mod tests {
         assert_eq!(
             error.to_string(),
             format!(
-                "cannot reach the daemon at {}: no such socket; start it with \
-                 \"systemctl start weft\" or \"weft daemon\"",
+                "cannot reach the daemon at {}: no such socket; on a node, start it with \
+                 \"systemctl start weft\" or \"weft daemon\"; elsewhere, make a cluster with \
+                 \"weft node add USER@HOST\", or connect to one with \"weft context create\" or \
+                 \"weft context import\"",
                 socket.display()
             )
         );

@@ -61,7 +61,11 @@ fn remedy(kind: io::ErrorKind, contexts: &[Name]) -> String {
     }
     let start = "start it with \"systemctl start weft\" or \"weft daemon\"";
     match contexts {
-        [] => format!("; {start}"),
+        // A machine with only the client has no daemon to start.
+        [] => format!(
+            "; on a node, {start}; elsewhere, make a cluster with \"weft node add USER@HOST\", or \
+             connect to one with \"weft context create\" or \"weft context import\""
+        ),
         [first, ..] => {
             let names: Vec<&str> = contexts.iter().map(Name::as_str).collect();
             format!(

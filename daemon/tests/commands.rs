@@ -342,8 +342,10 @@ fn without_a_daemon_the_error_explains_how_to_start_it() {
     assert_eq!(run.code, 1);
     assert_eq!(
         run.err,
-        "cannot reach the daemon at /nonexistent/weft.sock: no such socket; start it \
-         with \"systemctl start weft\" or \"weft daemon\"\n"
+        "cannot reach the daemon at /nonexistent/weft.sock: no such socket; on a node, start it \
+         with \"systemctl start weft\" or \"weft daemon\"; elsewhere, make a cluster with \
+         \"weft node add USER@HOST\", or connect to one with \"weft context create\" or \
+         \"weft context import\"\n"
     );
 }
 

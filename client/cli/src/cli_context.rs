@@ -215,8 +215,8 @@ fn parse_bundle(text: &str) -> Result<Bundle, ContextError> {
     let compact = Zeroizing::new(text.split_whitespace().collect::<String>());
     let bytes = Zeroizing::new(BASE64_STANDARD.decode(&*compact).unwrap_or_else(|_| text.into()));
     Bundle::from_text(&String::from_utf8_lossy(&bytes)).map_err(|error| {
-        // The errors of JSON may quote the key, and this goes to the log of a pipeline.
-        ContextError::Variable(Some(error).filter(|it| !matches!(it, BundleError::Json(_))))
+        // That error would only repeat the advice.
+        ContextError::Variable(Some(error).filter(|it| !matches!(it, BundleError::Json)))
     })
 }
 

@@ -83,12 +83,11 @@ pub enum ContextError {
          create\", plain or in base64"
     )]
     Variable(#[source] Option<BundleError>),
-    #[error("invalid context {}", path.display())]
-    Ssh {
-        path: PathBuf,
-        #[source]
-        source: serde_json::Error,
-    },
+    #[error(
+        "invalid context {}: delete this file, and run \"weft context create\" again",
+        path.display()
+    )]
+    Ssh { path: PathBuf },
 }
 
 impl Contexts {
@@ -168,7 +167,7 @@ impl Contexts {
         match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map(Remote::Ssh)
-                .map_err(|source| ContextError::Ssh { path, source }),
+                .map_err(|_| ContextError::Ssh { path }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Err(ContextError::Absent { name: name.clone() })
             }

@@ -40,6 +40,15 @@ pub enum ParseScheduleError {
 /// Maximum length in bytes.
 const MAX_TEXT: usize = 256;
 
+/// The fields, each with its values.
+const FIELDS: [(&str, &str); 5] = [
+    ("minute", "0 to 59"),
+    ("hour", "0 to 23"),
+    ("day of month", "1 to 31"),
+    ("month", "1 to 12 or JAN to DEC"),
+    ("day of week", "0 to 7 or SUN to SAT"),
+];
+
 impl Schedule {
     /// Checks that it has the usual five fields, or a name like `@daily`. Earlier releases also
     /// accepted leading seconds and a trailing year.
@@ -66,11 +75,11 @@ impl FromStr for Schedule {
         if text.len() > MAX_TEXT {
             return Err(wrong(format!("it is longer than {MAX_TEXT} bytes")));
         }
-        // The parser's own error would mention seven fields, which it also accepts.
-        let cron: Cron = as_cron(text).parse().map_err(|err| {
+        // The parser's own error names no field, or mentions seven, which it also accepts.
+        let cron: Cron = as_cron(text).parse().map_err(|_| {
             wrong(match text.split_whitespace().count() {
                 1 if text.starts_with('@') => "there is no such name".to_owned(),
-                5 => format!("{err}"),
+                5 => invalid_field(text),
                 fields => format!("it has {fields} of five fields"),
             })
         })?;
@@ -80,6 +89,18 @@ impl FromStr for Schedule {
             None => Err(ParseScheduleError::Never(text.to_owned())),
         }
     }
+}
+
+/// Says which of five fields is invalid, by parsing each one alone.
+fn invalid_field(text: &str) -> String {
+    for (at, (value, (name, values))) in text.split_whitespace().zip(FIELDS).enumerate() {
+        let mut alone = ["*"; FIELDS.len()];
+        alone[at] = value;
+        if alone.join(" ").parse::<Cron>().is_err() {
+            return format!("the {name} is {value:?}, and takes {values}");
+        }
+    }
+    "its fields do not fit together".to_owned()
 }
 
 /// Marks a schedule whose day of month and day of week must both match. As in cron, that is the
@@ -147,6 +168,18 @@ mod tests {
         assert_eq!(next("0 0 * * MON", 0), 4 * day);
         assert_eq!(next("0 0 3 * MON", 0), 2 * day, "the third, or a Monday");
         assert_eq!(next("0 0 */3 * MON", 0), 18 * day, "the 19th was both");
+    }
+
+    #[test]
+    fn the_invalid_field_is_named() {
+        for (at, (name, _)) in FIELDS.iter().enumerate() {
+            for value in ["61", "x", "*/0"] {
+                let mut fields = ["1"; FIELDS.len()];
+                fields[at] = value;
+                let error = fields.join(" ").parse::<Schedule>().unwrap_err().to_string();
+                assert!(error.contains(&format!("(the {name} is {value:?}")), "{error}");
+            }
+        }
     }
 
     #[test]

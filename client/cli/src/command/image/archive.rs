@@ -129,7 +129,7 @@ impl SavedImage {
             })
         };
         let listed = find(Path::new("manifest.json"))?.document()?;
-        let mut images: Vec<Listed> = serde_json::from_slice(&listed).context(invalid)?;
+        let mut images: Vec<Listed> = serde_json::from_slice(&listed).ok().context(invalid)?;
         if images.len() > 1 {
             let is_name = |tag: &String| {
                 // Podman puts this before names without a registry.
@@ -150,7 +150,9 @@ impl SavedImage {
 
     fn of(config: Section, layers: Vec<Section>) -> anyhow::Result<Self> {
         let config = config.document()?;
-        let parsed: Config = serde_json::from_slice(&config).context("its config is invalid")?;
+        let parsed: Config = serde_json::from_slice(&config)
+            .ok()
+            .context("its config is invalid: build or save the image again")?;
         ensure!(
             layers.len() == parsed.diff_ids().len(),
             "its config lists other layers than it has"

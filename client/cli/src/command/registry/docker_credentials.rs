@@ -47,8 +47,15 @@ pub(super) fn find(
         let Ok(text) = std::fs::read(path).map(Zeroizing::new) else {
             continue;
         };
-        let file: CredentialsFile = serde_json::from_slice(&text)
-            .with_context(|| format!("invalid credentials file {}", path.display()))?;
+        let file: CredentialsFile = serde_json::from_slice(&text).map_err(|error| {
+            // Its text names Rust's types, and may quote a password.
+            anyhow::anyhow!(
+                "invalid credentials file {}, at line {}: repair it, or delete it and run \"docker \
+                 login\" again",
+                path.display(),
+                error.line()
+            )
+        })?;
         if let Some(login) = login(file, registry, run_helper)
             .with_context(|| format!("cannot read the credentials in {}", path.display()))?
         {

@@ -80,7 +80,7 @@ impl Release {
             (Some(artifact), _) => Ok(artifact),
             (None, Source::ThisProgram) => bail!(
                 "it needs Weft for Linux on {architecture}, and this program is for {} on {}: \
-                 build a release with \"make dist\", and pass it with --from",
+                 \"make dist\" builds for both amd64 and arm64; then add --from target/dist",
                 consts::OS,
                 consts::ARCH
             ),
