@@ -6,6 +6,7 @@ mod completion;
 use clap::{CommandFactory, Parser, Subcommand};
 use std::process::ExitCode;
 use weft_cli::{CliContext, ConnectionArgs};
+use weft_commands::offline;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -34,7 +35,9 @@ enum Command {
 pub(crate) fn main() -> ExitCode {
     let cli: Cli = weft_cli::help::parse();
     match cli.command {
-        Command::Client(command) => weft_cli::run(&CliContext::new(cli.connection), command),
+        Command::Client(command) => {
+            weft_cli::run(&CliContext::new(cli.connection, offline::check), command)
+        }
         Command::Completion(args) => {
             completion::run(&Cli::command(), &args).map(|()| ExitCode::SUCCESS)
         }

@@ -7,6 +7,8 @@ mod data;
 #[path = "commands/every_command.rs"]
 mod every_command;
 mod fake;
+#[path = "commands/stack_check.rs"]
+mod stack_check;
 
 use fake::Fake;
 use serde_json::Value;

@@ -16,6 +16,7 @@ use weft_client::Client;
 use weft_client::contexts::{
     BUNDLE_VARIABLE, Bundle, BundleError, ContextError, Contexts, LOCAL, Remote,
 };
+use weft_deploy::offline;
 use weft_proto::Name;
 use weft_proto::object::Issuer;
 use weft_proto::time::{Clock, SystemClock, Timestamp};
@@ -58,13 +59,16 @@ pub struct CliContext {
     job_session: Arc<OnceCell<Bundle>>,
     /// Present if standard error is a terminal, where progress can be redrawn in place.
     pub(crate) terminal: Option<ProgressScreen>,
+    /// The rules of managers, for checking a stack without a cluster.
+    pub(crate) offline_check: offline::Check,
 }
 
 impl CliContext {
     /// Creates the context of this process.
-    pub fn new(connection: ConnectionArgs) -> Self {
+    pub fn new(connection: ConnectionArgs, offline_check: offline::Check) -> Self {
         CliContext {
             connection,
+            offline_check,
             config_dir: environment::config_dir(),
             clock: Arc::new(SystemClock),
             job_session: Arc::default(),

@@ -92,6 +92,7 @@ mod tests {
             monitor: None,
             build: None,
             gaps: Vec::new(),
+            profiles: Vec::new(),
             place: Place { file: "f".into(), line: 1, column: 1 },
         };
         let report = Report::default();

@@ -2,6 +2,7 @@
 
 use crate::report::Report;
 use crate::service::Service;
+use weft_deploy::invalid_field;
 use weft_proto::convert::ConvertError;
 use weft_proto::spec::ServiceSpec;
 use weft_proto::{NetworkId, SecretOrConfigId};
@@ -9,16 +10,8 @@ use weft_proto::{NetworkId, SecretOrConfigId};
 /// Rejects a service whose spec managers would reject.
 pub(crate) fn check(service: &Service, report: &Report) {
     if let Err(error) = read(service) {
+        let error = invalid_field::by_key(&error);
         report.reject(&service.place, format!("service {}: {error}", service.name));
-    }
-}
-
-impl Service {
-    /// Returns why any cluster would refuse to create it. A deployment leaves that to the managers,
-    /// which tolerate some settings in a service that already has them.
-    pub fn infeasibility(&self) -> Option<String> {
-        let error = read(self).ok()?.check_feasible(None).err()?;
-        Some(format!("{}: service {}: {error}", self.place, self.name))
     }
 }
 

@@ -16,6 +16,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use std::process::ExitCode;
 use tokio::runtime::Builder;
 use weft_cli::{CliContext, ConnectionArgs};
+use weft_commands::offline;
 
 /// Command line of `weft`.
 #[derive(Debug, Parser)]
@@ -79,7 +80,7 @@ enum Command {
 
 /// Runs the parsed command.
 pub(crate) fn run(cli: Cli) -> anyhow::Result<ExitCode> {
-    let context = CliContext::new(cli.connection);
+    let context = CliContext::new(cli.connection, offline::check);
     match cli.command {
         Command::Client(command) => return weft_cli::run(&context, command),
         Command::Daemon(args) => {
@@ -218,7 +219,8 @@ mod tests {
         for line in
             [["weft", "--socket", "/x", "node", "ls"], ["weft", "node", "ls", "--socket", "/x"]]
         {
-            let context = CliContext::new(Cli::try_parse_from(line).unwrap().connection);
+            let context =
+                CliContext::new(Cli::try_parse_from(line).unwrap().connection, offline::check);
             assert_eq!(context.socket(), PathBuf::from("/x"));
         }
     }

@@ -45,6 +45,20 @@ impl DryRun {
     pub fn apply(&mut self, request: wire::DeploymentRequest, bits: u128) -> Result<(), ApiError> {
         let request = request.request.ok_or(ApiError::Incomplete("request"))?;
         let (changes, written) = self.decide(request, bits)?;
+        self.commit(changes, written, bits)
+    }
+
+    pub(crate) fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Applies changes. `written` is the service whose spec they write.
+    pub(crate) fn commit(
+        &mut self,
+        changes: Vec<Change>,
+        written: Option<Service>,
+        bits: u128,
+    ) -> Result<(), ApiError> {
         let id = CommandId::from_entropy(bits);
         let command = Command { id, at: self.now, changes, actor: None };
         let applied = store::apply(&self.state, self.state.index() + 1, &command);

@@ -9,6 +9,7 @@ use weft_core::allocator::Shortage;
 use weft_core::compat::TooNew;
 use weft_core::membership::quorum::QuorumLoss;
 use weft_core::volume_jobs::JobError;
+use weft_deploy::invalid_field;
 use weft_pki::root_rotation_stages::RotationError;
 use weft_proto::convert::{ConvertError, MAX_SPEC_BYTES};
 use weft_proto::object::NodeState;
@@ -271,7 +272,19 @@ impl ApiError {
 
     /// Returns the text for the client.
     pub fn message(&self) -> String {
+        if let ApiError::Field(error) = self {
+            return invalid_field::by_flag(error);
+        }
         if let ApiError::Subject(error) = self { error.message() } else { self.to_string() }
+    }
+
+    /// Returns the text for a client whose request comes from a stack file.
+    pub fn message_for_stack_file(&self) -> String {
+        if let ApiError::Field(error) = self {
+            invalid_field::by_key(error)
+        } else {
+            self.message()
+        }
     }
 
     /// Returns its kind.
@@ -349,5 +362,22 @@ impl ApiError {
                 | RotationError::Request(_),
             ) => ErrorKind::Internal,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_core::caller::Scope;
+    use weft_core::fixture::{cluster, service, state};
+    use weft_proto::wire;
+
+    #[test]
+    fn an_invalid_field_is_named_by_its_flag_or_key() {
+        let mut spec = wire::ServiceSpec::from(&service(1, 1).spec);
+        spec.task.as_mut().unwrap().stop_grace_ms = Some(u64::MAX);
+        let state = state(vec![cluster().into()]);
+        let error = crate::service::read(&state, &Scope::Root, &spec, None).unwrap_err();
+        assert!(error.message().starts_with("--stop-grace-period: "), "{error}");
+        assert!(error.message_for_stack_file().starts_with("stop_grace_period: "), "{error}");
     }
 }

@@ -17,6 +17,7 @@ pub mod image;
 pub mod lookup;
 pub mod network;
 pub mod node;
+pub mod offline;
 pub mod port_validation;
 pub mod problem;
 pub mod public_dns;

@@ -41,13 +41,13 @@ pub(super) async fn check_deployment(
         {
             waiting.push((refusals.len(), step));
         }
-        refusals.push(refusal.map(|error| error.message()).unwrap_or_default());
+        refusals.push(refusal.map(|error| error.message_for_stack_file()).unwrap_or_default());
         // Thousands of buffered requests must not keep the thread from other work.
         tokio::task::yield_now().await;
     }
     for ((at, _), error) in take_steps(waiting, |(_, step)| dry_run.apply(step.clone(), api.bits()))
     {
-        refusals[at] = error.message();
+        refusals[at] = error.message_for_stack_file();
     }
     Ok(wire::CheckDeploymentResponse { refusals, warnings: dry_run.warnings() })
 }

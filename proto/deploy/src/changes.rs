@@ -186,7 +186,7 @@ fn collect(path: &str, value: Value, leaves: &mut BTreeMap<String, Value>) {
 }
 
 /// Converts a spec key to a stack file key.
-fn key(path: &str) -> String {
+pub(crate) fn key(path: &str) -> String {
     for (spec, file) in KEYS {
         let Some(rest) = path.strip_prefix(spec) else {
             continue;

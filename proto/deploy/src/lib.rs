@@ -3,6 +3,8 @@
 #![forbid(unsafe_code)]
 
 mod changes;
+pub mod invalid_field;
+pub mod offline;
 pub mod plan;
 pub mod progress;
 pub mod replica;

@@ -3,8 +3,8 @@
 use crate::imports::{paths_from, product_code};
 use crate::tree::{assert_none, members, product_modules, read};
 
-/// Directories of the client's crates, and of those below them.
-const PORTABLE: [&str; 3] = ["client", "proto", "pki"];
+/// Directories of the client's crates, of those below them, and of the rules that check stack files.
+const PORTABLE: [&str; 5] = ["client", "proto", "pki", "manager/core", "manager/commands"];
 
 /// Exempts what follows it, up to the next empty line.
 const LINUX_ONLY: &str = "#[cfg(target_os = \"linux\")]";
@@ -86,12 +86,12 @@ fn the_crates_of_the_client_use_nothing_of_linux_alone() {
 }
 
 #[test]
-fn on_other_systems_the_binary_depends_only_on_the_client() {
+fn on_other_systems_the_binary_depends_only_on_portable_crates() {
     let manifest = read("daemon/Cargo.toml".as_ref());
     let everywhere = manifest.split_once("\n[dependencies]\n").unwrap().1.split("\n\n").next();
     let names: Vec<_> =
         everywhere.unwrap().lines().filter_map(|line| line.split('.').next()).collect();
-    assert_eq!(names, ["weft-cli", "anyhow", "clap", "clap_complete"]);
+    assert_eq!(names, ["weft-cli", "weft-commands", "anyhow", "clap", "clap_complete"]);
 }
 
 #[test]

@@ -44,6 +44,8 @@ pub struct Service {
     pub spec: wire::ServiceSpec,
     /// How its image is built, if the file says so.
     pub build: Option<Build>,
+    /// The profiles that enable it; none if it is always deployed.
+    pub profiles: Vec<String>,
     /// Services that must be started first.
     pub after: Vec<Dependency>,
     /// Another service waits for it to complete.
@@ -159,6 +161,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         name: entry.name.to_owned(),
         spec,
         build,
+        profiles: if profiles.iter().any(String::is_empty) { Vec::new() } else { profiles },
         after: after.unwrap_or_default(),
         awaited,
         states_replicas: stated.replicas,

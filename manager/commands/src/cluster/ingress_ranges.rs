@@ -17,7 +17,7 @@ const MAX_RANGES: usize = 64;
 const SPECIAL: [([u8; 4], u8); 4] =
     [([0, 0, 0, 0], 8), ([127, 0, 0, 0], 8), ([169, 254, 0, 0], 16), ([224, 0, 0, 0], 3)];
 
-const FIELD: &str = "ingress_ranges";
+const FIELD: &str = "ingress pool";
 
 /// Removes the requested ranges, and then adds the others. One that is there already is skipped,
 /// so a retry is harmless.

@@ -99,8 +99,11 @@ fn refused(service: &str, error: ApiError) -> ApiError {
         Some(SecretOrConfigError::VersionGone { .. }) => ErrorKind::Aborted,
         _ => error.kind(),
     };
-    ReleaseError::Refused { service: service.to_owned(), refusal: kind.with(error.message()) }
-        .into()
+    ReleaseError::Refused {
+        service: service.to_owned(),
+        refusal: kind.with(error.message_for_stack_file()),
+    }
+    .into()
 }
 
 /// What a release would do if its turn came now.

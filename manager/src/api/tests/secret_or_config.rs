@@ -304,7 +304,7 @@ async fn invalid_references_are_rejected() {
     let mut climbs = with_secret(1, "a");
     climbs.task.as_mut().unwrap().files[0].target = "../../etc/passwd".to_owned();
     let climbs = harness.create(climbs).await;
-    refused(climbs, Code::InvalidArgument, &["files[0].target", ".."]);
+    refused(climbs, Code::InvalidArgument, &["secrets and configs (target)", ".."]);
     let mut gone = with_secret(1, "a");
     gone.task.as_mut().unwrap().files[0].version = 9;
     refused(harness.create(gone).await, Code::FailedPrecondition, &["version 9 of secret a"]);

@@ -118,13 +118,19 @@ impl Engine {
     }
 
     pub(crate) async fn builder<'a>(&'a self, recipe: &'a Recipe) -> anyhow::Result<Builder<'a>> {
-        if recipe.context.starts_with('/') && !Path::new(&recipe.context).is_dir() {
-            bail!("its build context {} is no directory", recipe.context);
-        }
+        check_context(recipe)?;
         let help = self.build_command(recipe).arg("--help").output().await;
         let help = String::from_utf8_lossy(&help.with_context(|| self.cannot_run())?.stdout).into();
         Ok(Builder { engine: self, recipe, help })
     }
+}
+
+/// Checks that the context of a build exists, unless it is a URL.
+pub(crate) fn check_context(recipe: &Recipe) -> anyhow::Result<()> {
+    if recipe.context.starts_with('/') && !Path::new(&recipe.context).is_dir() {
+        bail!("its build context {} is no directory", recipe.context);
+    }
+    Ok(())
 }
 
 impl Builder<'_> {

@@ -1,14 +1,15 @@
 //! `weft stack config --check`: reports which of several stack files can be deployed.
 
 use crate::command::stack::files::FileArgs;
-use crate::command::stack::{binds, files};
+use crate::command::stack::{binds, files, offline};
 use crate::output;
 use crate::output::Format;
 use crate::render::stack;
 use crate::render::stack::CheckRow;
 use anyhow::{Context as _, bail};
 use std::path::{Path, PathBuf};
-use weft_stack::{Problems, Service};
+use weft_deploy::offline::Check;
+use weft_stack::Problems;
 
 /// File extensions of stack files.
 const EXTENSIONS: [&str; 2] = ["yml", "yaml"];
@@ -17,22 +18,37 @@ const EXTENSIONS: [&str; 2] = ["yml", "yaml"];
 ///
 /// # Errors
 /// At least one file cannot be deployed.
-pub(super) fn run(paths: &[PathBuf], format: Format) -> anyhow::Result<()> {
+pub(super) fn run(paths: &[PathBuf], format: Format, managers: Check) -> anyhow::Result<()> {
     let mut rows = Vec::new();
     for path in paths {
         let files = if path.is_dir() { files_of(path)? } else { vec![path.clone()] };
-        rows.extend(files.iter().map(|file| row(file)));
+        rows.extend(files.iter().map(|file| row(file, managers)));
     }
     match format {
-        Format::Table => output::text(&stack::check_table(&rows))?,
+        Format::Table => {
+            print_details(&rows);
+            output::text(&stack::check_table(&rows))?;
+        }
         Format::Json => output::json(&rows)?,
     }
     match rows.iter().filter(|row| !row.problems.is_empty()).count() {
         0 => Ok(()),
-        error => bail!(
-            "{error} of {} files cannot be deployed; --format json lists every problem",
-            rows.len()
-        ),
+        error => bail!("{error} of {} files cannot be deployed", rows.len()),
+    }
+}
+
+/// Prints what the table only counts.
+fn print_details(rows: &[CheckRow]) {
+    for row in rows {
+        let mut details = row.hints.clone();
+        if row.problems.len() > 1 {
+            details.extend_from_slice(&row.problems);
+        }
+        // Not every hint names its file.
+        if rows.len() > 1 && !details.is_empty() {
+            eprintln!("weft: in {}:", row.file);
+        }
+        files::print_hints(&details);
     }
 }
 
@@ -54,14 +70,17 @@ fn files_of(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
 }
 
 /// Checks one file as a separate stack.
-fn row(path: &Path) -> CheckRow {
+fn row(path: &Path, managers: Check) -> CheckRow {
     let mut row = CheckRow { file: path.display().to_string(), ..CheckRow::default() };
     let read = FileArgs::of(path).read(false).and_then(|project| {
         row.hints.extend(project.hints.iter().cloned());
         let every = ["*".to_owned()];
         let mut stack = project.stack(files::ANY_STACK, &every, files::SOURCES)?;
-        let hints = binds::check(&mut stack)?;
-        stack.hints.extend(hints);
+        row.hints.append(&mut stack.hints);
+        // As a deployment to a new cluster does.
+        stack.protect_static_addresses();
+        stack.let_one_shots_complete(|_| true);
+        row.hints.extend(binds::check(&mut stack)?);
         Ok(stack)
     });
     match read {
@@ -69,8 +88,9 @@ fn row(path: &Path) -> CheckRow {
             row.services = stack.services.len();
             row.networks = stack.networks.len();
             row.files = stack.files.len();
-            row.problems = stack.services.iter().filter_map(Service::infeasibility).collect();
-            row.hints.extend(stack.hints);
+            let findings = offline::check(&stack, managers);
+            row.problems = findings.problems;
+            row.hints.extend(findings.hints);
         }
         Err(error) => match error.downcast::<Problems>() {
             Ok(problems) => row.problems = problems.0.iter().map(ToString::to_string).collect(),
@@ -84,19 +104,11 @@ fn row(path: &Path) -> CheckRow {
 mod tests {
     use super::*;
 
-    #[test]
-    fn what_every_cluster_would_refuse_is_not_deployable() {
-        let dir = tempfile::tempdir().unwrap();
-        let problems = |keys: &str| {
-            let path = dir.path().join("a.yml");
-            std::fs::write(&path, format!("services: {{web: {{image: a, {keys}}}}}")).unwrap();
-            row(&path).problems.join("\n")
-        };
-        assert!(problems("mem_limit: 1M").contains("at least 4 MiB"));
-        assert!(
-            problems("ports: ['80:80'], deploy: {mode: global-job}").contains("published port")
-        );
-        assert_eq!(problems("deploy: {mode: global-job}"), "");
+    /// The rules of managers are tested with the binary, which has them.
+    const NO_RULES: Check = |_| Vec::new();
+
+    fn row(path: &Path) -> CheckRow {
+        super::row(path, NO_RULES)
     }
 
     #[test]
@@ -111,8 +123,8 @@ mod tests {
         assert_eq!(rows.len(), 2);
         assert_eq!(rows[0].problems.len(), 2, "{rows:?}");
         assert_eq!((rows[1].services, rows[1].hints.len()), (1, 1), "{rows:?}");
-        assert!(run(&[dir.path().join("b.yml")], Format::Table).is_ok());
-        let error = run(&[dir.path().to_owned()], Format::Json).unwrap_err();
+        assert!(run(&[dir.path().join("b.yml")], Format::Table, NO_RULES).is_ok());
+        let error = run(&[dir.path().to_owned()], Format::Json, NO_RULES).unwrap_err();
         assert!(error.to_string().starts_with("1 of 2 files"), "{error}");
         std::fs::File::create(dir.path().join("x")).unwrap().set_len(9 << 20).unwrap();
         let large = row(&dir.path().join("b.yml"));

@@ -6,6 +6,7 @@ use crate::output;
 use crate::output::Format as TableFormat;
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
+use weft_deploy::offline::Check;
 
 /// Options of `weft stack config`.
 #[derive(Debug, Args)]
@@ -15,7 +16,8 @@ pub(crate) struct ConfigArgs {
     /// Do not interpolate variables, resolve references to other files or validate the result
     #[arg(long, visible_alias = "skip-interpolation")]
     no_interpolate: bool,
-    /// Report whether each of these files, or each file in these directories, can be deployed
+    /// Report whether each of these files, or each file in these directories, can be deployed to a
+    /// new cluster, and print the hints of that deployment; needs no cluster
     #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with_all = ["compose_file", "env_file", "no_interpolate"])]
     check: Vec<PathBuf>,
     /// Output format [default: yaml, or a table with --check]
@@ -32,13 +34,13 @@ enum Format {
     Json,
 }
 
-pub(super) fn run(args: &ConfigArgs) -> anyhow::Result<()> {
+pub(super) fn run(args: &ConfigArgs, managers: Check) -> anyhow::Result<()> {
     if !args.check.is_empty() {
         let format = match args.format {
             Some(Format::Json) => TableFormat::Json,
             Some(Format::Yaml) | None => TableFormat::Table,
         };
-        return check::run(&args.check, format);
+        return check::run(&args.check, format, managers);
     }
     let project = args.files.read(args.no_interpolate)?;
     files::print_hints(&project.hints);

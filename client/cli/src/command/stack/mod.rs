@@ -10,6 +10,7 @@ mod diff_tests;
 pub(super) mod files;
 mod ls;
 mod members;
+mod offline;
 mod preflight;
 mod releases;
 mod requests;
@@ -74,7 +75,7 @@ pub(crate) struct StackArgs {
 pub(super) async fn run(context: &CliContext, command: StackCommand) -> anyhow::Result<()> {
     match command {
         StackCommand::Deploy(args) => deploy::run(context, *args).await,
-        StackCommand::Config(args) => config::run(&args),
+        StackCommand::Config(args) => config::run(&args, context.offline_check),
         StackCommand::Ls(args) => ls::run(context, args).await,
         StackCommand::Ps(args) => ps(context, args).await,
         StackCommand::Services(args) => services(context, args).await,

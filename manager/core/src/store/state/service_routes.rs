@@ -52,6 +52,16 @@ impl ServiceRoutes {
         self.calls.iter().copied()
     }
 
+    /// Returns the names that its forward authentication calls, and that mean no service.
+    pub fn unknown_callees(&self) -> impl Iterator<Item = &str> {
+        self.lookups.iter().filter_map(|lookup| match lookup {
+            Lookup::Service(name) if !self.context.services.contains_key(name) => {
+                Some(name.as_str())
+            }
+            Lookup::Service(_) | Lookup::Middleware(_) => None,
+        })
+    }
+
     /// Checks whether one of Traefik's routers is on the entry point of this name.
     pub fn names_entry_point(&self, name: &str) -> bool {
         self.labels

@@ -16,7 +16,7 @@ use weft_client::{Client, RequestError, is_denied};
 use weft_proto::object::{Feature, Node, NodeState};
 use weft_proto::spec::{Constraint, stack_of};
 use weft_proto::{Name, NodeId, wire};
-use weft_stack::{DataPlace, Here, NodeData, Placed, Problems, Stack, Surroundings};
+use weft_stack::{DataPlace, Here, NodeData, Placed, Stack, Surroundings};
 
 /// Decides what the bind mounts of a stack become in this cluster.
 pub(super) async fn place(
@@ -90,12 +90,14 @@ pub(super) async fn place(
 
 /// Decides for a new cluster of several nodes, of which this machine is one if it has a daemon.
 /// Returns the hints.
-pub(super) fn check(stack: &mut Stack) -> Result<Vec<String>, Problems> {
+pub(super) fn check(stack: &mut Stack) -> anyhow::Result<Vec<String>> {
     let here = Here { id: NodeId::FIRST, meets: &|_| true };
     let here = weft_client::default_socket().exists().then_some(here);
     let (hidden, local) = (local_files::hidden_code(stack), LocalFiles::of(stack, true));
     let placed =
         stack.place_binds(&Surroundings { here, ..Surroundings::new(&|path| local.read(path)) })?;
+    let undecided = local.undecided(&placed, |_| true);
+    anyhow::ensure!(undecided.is_empty(), "{}", undecided.join("; "));
     Ok([hidden, local.hints(&placed), placed.hints].concat())
 }
 

@@ -7,7 +7,7 @@ use weft_proto::wire;
 use weft_stack::Stack;
 
 /// Returns at most one hint for each kind of difference.
-pub(super) fn hints(deployed: &Deployed, stack: &Stack) -> Vec<String> {
+pub(crate) fn hints(deployed: &Deployed, stack: &Stack) -> Vec<String> {
     // Both are about how services find each other.
     if stack.services.len() < 2 {
         return Vec::new();

@@ -1,9 +1,9 @@
 //! `weft stack deploy`.
 
 mod args;
-mod build;
+pub(super) mod build;
 mod deployment;
-mod differences;
+pub(super) mod differences;
 mod dry_run;
 mod logins;
 mod mistakes;

@@ -1,15 +1,16 @@
 //! Decides which images a deployment builds.
 
 use crate::command::image::dockerfile::Dockerfile;
+use crate::command::image::engine;
 use crate::command::stack::deploy::args::DeployArgs;
 use crate::fetch::{self, Deployed};
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use futures::future::join_all;
 use weft_client::Client;
 use weft_proto::object::{self, StoredImage};
 use weft_proto::spec::{Image, ImageRef, stack_of};
 use weft_proto::wire;
-use weft_stack::{Recipe, Service, Stack};
+use weft_stack::{Build, Recipe, Service, Stack};
 
 /// An image that the deployment builds.
 #[derive(Debug)]
@@ -40,14 +41,7 @@ pub(crate) async fn jobs(
             skipped.push(service.name.as_str());
             continue;
         }
-        let (place, recipe) = (service.place.to_string(), build.recipe.clone()?);
-        match jobs.iter().find(|job| job.name.short_name() == name.short_name()) {
-            Some(job) if !job.recipe.is_same_as(&recipe) => {
-                bail!("{place}: image {name} is built in another way at {}: rename one", job.place)
-            }
-            Some(_) => {}
-            None => jobs.push(Job { name, place, recipe }),
-        }
+        add(&mut jobs, service, build, name)?;
     }
     if !skipped.is_empty() && !args.no_build {
         eprintln!(
@@ -57,6 +51,40 @@ pub(crate) async fn jobs(
         );
     }
     Ok(jobs)
+}
+
+fn add(
+    jobs: &mut Vec<Job>,
+    service: &Service,
+    build: &Build,
+    name: ImageRef,
+) -> anyhow::Result<()> {
+    let (place, recipe) = (service.place.to_string(), build.recipe.clone()?);
+    match jobs.iter().find(|job| job.name.short_name() == name.short_name()) {
+        Some(job) if !job.recipe.is_same_as(&recipe) => {
+            bail!("{place}: image {name} is built in another way at {}: rename one", job.place)
+        }
+        Some(_) => {}
+        None => jobs.push(Job { name, place, recipe }),
+    }
+    Ok(())
+}
+
+/// Checks the builds that a deployment runs whatever the cluster and the registries have.
+pub(crate) fn check(stack: &Stack) -> anyhow::Result<()> {
+    let mut jobs = Vec::new();
+    for service in &stack.services {
+        if let Some((build, name)) = service.build.as_ref().zip(image_name(service))
+            && build.always
+        {
+            add(&mut jobs, service, build, name)?;
+        }
+    }
+    for Job { place, recipe, .. } in jobs {
+        engine::check_context(&recipe)
+            .with_context(|| format!("{place}: cannot build the image"))?;
+    }
+    Ok(())
 }
 
 /// Explains where a service got its image, if it has a `build` that was not run and the image is not

@@ -4,6 +4,7 @@ mod from_stack;
 mod jobs;
 mod produce;
 
+pub(crate) use jobs::check;
 pub(super) use jobs::{jobs, unbuilt_hint};
 
 use crate::cli_context::CliContext;
