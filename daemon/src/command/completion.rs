@@ -6,7 +6,7 @@ use weft_cli::output;
 
 /// Options of `weft completion`.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: weft completion bash > /etc/bash_completion.d/weft")]
+#[command(after_help = "Example:\n  weft completion bash > /etc/bash_completion.d/weft")]
 pub(crate) struct CompletionArgs {
     /// Shell to generate the script for
     #[arg(value_enum)]

@@ -27,7 +27,7 @@ pub(crate) enum DemoCommand {
     /// Stop the demo and remove everything it created
     Down,
     /// Kill a node's daemon (SIGKILL); its tasks keep running
-    #[command(after_help = "Examples: weft demo kill leader; weft demo kill n4")]
+    #[command(after_help = "Examples:\n  weft demo kill leader\n  weft demo kill n4")]
     Kill {
         /// Node of the demo, or "leader"
         node: String,
@@ -38,7 +38,7 @@ pub(crate) enum DemoCommand {
         node: String,
     },
     /// Run a command on a node (n1) or in a task (redis.1)
-    #[command(after_help = "Example: weft demo exec redis.1 -- redis-cli -h redis ping")]
+    #[command(after_help = "Example:\n  weft demo exec redis.1 -- redis-cli -h redis ping")]
     Exec {
         /// Node or task of the demo
         target: String,

@@ -14,7 +14,7 @@ use weft_proto::finding::{Findings, Grade};
 #[derive(Debug, Args)]
 #[command(
     after_help = "Checks the local machine without changing anything; the daemon does not have to be \
-         running. Exits with status 1 if a problem is found.\nExample: weft doctor --format json"
+         running. Exits with status 1 if a problem is found.\n\nExample:\n  weft doctor --format json"
 )]
 pub(crate) struct DoctorArgs {
     /// State directory of the daemon [default: reported by the daemon]

@@ -177,6 +177,16 @@ mod tests {
         }
     }
 
+    /// The reference joins the lines of a paragraph, and shows indented ones as code.
+    #[test]
+    fn examples_have_lines_of_their_own() {
+        for text in texts(&Cli::command()) {
+            let Some((before, after)) = text.split_once("Example") else { continue };
+            assert!(before.is_empty() || before.ends_with("\n\n"), "{text}");
+            assert!(after.lines().nth(1).is_some_and(|line| line.starts_with("  ")), "{text}");
+        }
+    }
+
     /// Collects the flags of a command and its subcommands, each with the path of its command.
     fn flags<'a>(path: &str, command: &'a clap::Command) -> Vec<(String, &'a clap::Arg)> {
         let path = format!("{path}{} ", command.get_name());

@@ -16,8 +16,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Options of `weft audit`.
 #[derive(Debug, Args)]
-#[command(after_help = "The cluster keeps the last 10000 changes.\nExample: weft audit --since \
-                        24h --actor user/alice")]
+#[command(
+    after_help = "The cluster keeps the last 10000 changes.\n\nExample:\n  weft audit --since \
+                        24h --actor user/alice"
+)]
 pub(crate) struct AuditArgs {
     /// Show changes since a timestamp (e.g. 2026-12-21T16:00:00Z, or Unix time in seconds) or a
     /// relative time (e.g. 90m, 24h or 7d)

@@ -44,7 +44,7 @@ pub(crate) struct LsArgs {
 /// Options of `weft context create`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Example: weft context create prod ssh://root@192.0.2.1 ssh://root@192.0.2.2"
+    after_help = "Example:\n  weft context create prod ssh://root@192.0.2.1 ssh://root@192.0.2.2"
 )]
 pub(crate) struct CreateArgs {
     /// Name of the context

@@ -24,7 +24,7 @@ use weft_proto::wire;
          network configuration, and tries to connect from the task to each backend. From outside: \
          the node checks its kernel and tries to connect to the backends of the published port, \
          and their nodes check the rest of the path. For a URL, see \"weft route explain\". Exits \
-         with status 1 if a broken hop is found.\nExample: weft explain web.1 db:5432\nExample: \
+         with status 1 if a broken hop is found.\n\nExamples:\n  weft explain web.1 db:5432\n  \
          weft explain node1:8080"
 )]
 pub(crate) struct ExplainArgs {

@@ -28,8 +28,8 @@ const TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// Options of `weft login`.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: weft context import alice.weft && weft login\n\
-                        For image registries, see weft registry login.")]
+#[command(after_help = "For image registries, see \"weft registry login\".\n\n\
+                        Example:\n  weft context import alice.weft && weft login")]
 pub(crate) struct LoginArgs {
     /// Only print the address to open, and start no browser
     #[arg(long)]

@@ -65,6 +65,7 @@ pub enum Command {
     Secret(secret_or_config::SecretOrConfigCommand),
     /// Manage configs
     #[command(subcommand, mut_subcommands = secret_or_config::help_for("config"))]
+    #[command(after_help = "To print or check Compose files, use \"weft stack config\".")]
     Config(secret_or_config::SecretOrConfigCommand),
     /// Manage images that the cluster stores itself, without a registry
     #[command(subcommand)]
@@ -104,7 +105,7 @@ pub enum Command {
     Stats(stats::StatsArgs),
     /// Serve the web console on a local port, or at a host name for a team
     Console(console::ConsoleArgs),
-    /// Manage notifications about problems, for Slack, Discord, ntfy and webhooks
+    /// Manage notifications about problems, by email, Slack, Teams, Discord, Telegram, ntfy or webhook
     #[command(subcommand)]
     Notify(notify::NotifyCommand),
     /// Manage public DNS names that follow the nodes

@@ -36,7 +36,7 @@ pub(crate) enum NetworkCommand {
 /// Options of `weft network create`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Example: weft network create --subnet 10.1.2.0/24 --subnet fd12:3456:789a:1::/64 backend"
+    after_help = "Example:\n  weft network create --subnet 10.1.2.0/24 --subnet fd12:3456:789a:1::/64 backend"
 )]
 pub(crate) struct CreateArgs {
     /// Network name (1 to 63 letters, digits, '-' and '_'; case-insensitive)
@@ -93,7 +93,7 @@ pub(crate) struct InspectArgs {
 
 /// Options of `weft network update`.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: weft network update --subnet-add 10.1.8.0/22 backend")]
+#[command(after_help = "Example:\n  weft network update --subnet-add 10.1.8.0/22 backend")]
 pub(crate) struct UpdateArgs {
     /// Network name, ID or unique ID prefix
     #[arg(value_name = "NETWORK")]

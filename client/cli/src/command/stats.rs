@@ -12,7 +12,7 @@ use weft_proto::wire;
 #[derive(Debug, Args)]
 #[command(after_help = "Lists services, those that use the most memory first. CPUS is the number \
                         of cores in use during the last seconds. Nodes that do not respond are \
-                        named on standard error.\nExample: weft stats --tasks")]
+                        named on standard error.\n\nExample:\n  weft stats --tasks")]
 pub(crate) struct StatsArgs {
     /// Only show these services (name or ID)
     #[arg(value_name = "SERVICE")]

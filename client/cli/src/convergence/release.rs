@@ -13,6 +13,14 @@ use weft_client::{Client, release};
 use weft_proto::object::{ReleaseState, StepAction, StepState};
 use weft_proto::{Name, wire};
 
+/// Describes `--detach` for the commands that [`watch`] a release.
+pub(crate) fn detach_help(flag: clap::Arg) -> clap::Arg {
+    flag.help(
+        "Exit once every service is written, which waits for depends_on, instead of waiting for the \
+         release to end",
+    )
+}
+
 /// Waits until a release has ended or holds as a canary; with `--detach`, until it has written its
 /// services.
 ///

@@ -83,7 +83,7 @@ impl TokenLimits {
 /// Options of `weft cluster join-token create`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Example: weft cluster join-token create --role worker --ttl 1h --uses 3 --label \
+    after_help = "Example:\n  weft cluster join-token create --role worker --ttl 1h --uses 3 --label \
                   zone=a"
 )]
 struct CreateArgs {

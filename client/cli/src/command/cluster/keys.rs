@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Args)]
 #[command(
     after_help = "A new key is distributed to all nodes that need it before it is used, and the previous \
-         key stays valid for a grace period, so open connections are not interrupted.\nExample: \
+         key stays valid for a grace period, so open connections are not interrupted.\n\nExample:\n  \
          weft cluster keys --rotate"
 )]
 pub(crate) struct KeysArgs {

@@ -22,6 +22,14 @@ const CLOSED_ON_OTHER_NODES: &str = "nodes without the label weft.ingress=true s
     ports of the routing mesh, not even at 127.0.0.1: point clients, and the names of images in a \
     registry at that address, to an ingress node";
 
+// Headings in the help.
+const SECURITY: &str = "Security options";
+const TASKS: &str = "Deployment options";
+const MESH: &str = "Routing mesh options";
+const MONITORING: &str = "Log and metrics options";
+const HTTPS: &str = "HTTPS options";
+const HTTP: &str = "HTTP routing options";
+
 /// Options of `weft cluster update`.
 #[derive(Debug, Args)]
 #[command(arg_required_else_help = true)]
@@ -32,90 +40,91 @@ pub(crate) struct UpdateArgs {
     /// URL of the console for links in notifications; empty for that of "weft console enable"
     #[arg(long, value_name = "URL")]
     console_url: Option<String>,
+    /// Generation of the defaults for new services and networks (3 in a new cluster). It decides host
+    /// names, IPv6, restart policies, readiness, the order of updates and more:
+    /// docs/reference/versions.md lists what each one changes
+    #[arg(long, value_name = "GENERATION")]
+    defaults: Option<u32>,
     /// Validity period for node certificates, from 1h to 2160h (90 days); shortening it renews all
     /// certificates
-    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis, help_heading = SECURITY)]
     cert_ttl: Option<u64>,
     /// Allow validity periods of a few seconds (only for testing Weft itself)
     #[arg(long, hide = true, requires = "cert_ttl")]
     development: bool,
     /// How long after its certificate expired a worker may renew it without a join token, up to 366d
     /// (90d in a new cluster)
-    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis, help_heading = SECURITY)]
     cert_grace_period: Option<u64>,
     /// How long the tasks of a node that is down wait for it before they are replaced, up to 24h (0s
     /// in a new cluster; the label weft.reschedule-delay sets it for one service)
-    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis, help_heading = TASKS)]
     reschedule_delay: Option<u64>,
     /// Encrypt routing mesh traffic between nodes; changing this breaks open connections through
     /// the mesh
-    #[arg(long, value_name = "true|false")]
+    #[arg(long, value_name = "true|false", help_heading = MESH)]
     ingress_encrypted: Option<bool>,
     /// Nodes that serve published ports and HTTP routes (all in a new cluster)
-    #[arg(long, value_enum, value_name = "NODES")]
+    #[arg(long, value_enum, value_name = "NODES", help_heading = MESH)]
     ingress_nodes: Option<IngressNodesArg>,
     /// Add a range to the ingress pool, for more nodes and for nodes with over 241 tasks, e.g.
     /// 10.192.0.0/10; it may contain the present ranges (repeatable)
-    #[arg(long, value_name = "CIDR")]
+    #[arg(long, value_name = "CIDR", help_heading = MESH)]
     ingress_addr_pool_add: Vec<IpNet>,
     /// Remove an added range of the ingress pool that no node uses (repeatable)
-    #[arg(long, value_name = "CIDR")]
+    #[arg(long, value_name = "CIDR", help_heading = MESH)]
     ingress_addr_pool_rm: Vec<IpNet>,
     /// Keep tasks with their data in writable bind mounts and in volumes that images declare, as
     /// with named volumes (on in a new cluster)
-    #[arg(long, value_name = "true|false")]
+    #[arg(long, value_name = "true|false", help_heading = TASKS)]
     strict_data: Option<bool>,
     /// Let this address or subnet read the nodes' metrics, e.g. that of Prometheus (repeatable)
-    #[arg(long, value_name = "CIDR", value_parser = network)]
+    #[arg(long, value_name = "CIDR", value_parser = network, help_heading = MONITORING)]
     metrics_client_add: Vec<IpNet>,
     /// Remove an address or subnet added with --metrics-client-add (repeatable)
-    #[arg(long, value_name = "CIDR", value_parser = network)]
+    #[arg(long, value_name = "CIDR", value_parser = network, help_heading = MONITORING)]
     metrics_client_rm: Vec<IpNet>,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = HTTPS)]
     certificates: CertificateArgs,
     /// Keep the users of a stack from the nodes' files, ports and images, and operators from
     /// mounting Weft's own state (on in a new cluster)
-    #[arg(long, value_name = "true|false")]
+    #[arg(long, value_name = "true|false", help_heading = SECURITY)]
     strict_access: Option<bool>,
     /// Let all tasks connect to programs on all nodes, except those of stacks with limited users
     /// (off in a new cluster)
-    #[arg(long, value_name = "true|false")]
+    #[arg(long, value_name = "true|false", help_heading = SECURITY)]
     node_access: Option<bool>,
     /// Pull each image from its registry once, and let the nodes pull it from the managers (off in a
     /// new cluster)
-    #[arg(long, value_name = "true|false")]
+    #[arg(long, value_name = "true|false", help_heading = TASKS)]
     image_cache: Option<bool>,
     /// How long nodes keep the output of tasks (7d in a new cluster)
-    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis, help_heading = MONITORING)]
     log_max_age: Option<u64>,
     /// Output that each node keeps of one service (256M in a new cluster)
-    #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
+    #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes, help_heading = MONITORING)]
     log_max_service_size: Option<u64>,
     /// Output that each node keeps of all services (2G in a new cluster)
-    #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
+    #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes, help_heading = MONITORING)]
     log_max_node_size: Option<u64>,
     /// Start new tasks before old ones stop where that is safe, roll failed releases back, and refuse
     /// deployments that are likely mistakes (on in a new cluster)
-    #[arg(long, value_name = "true|false")]
+    #[arg(long, value_name = "true|false", help_heading = TASKS)]
     safe_deploys: Option<bool>,
     /// Accept passwords in the shared console; turning this off ends their sessions (on by default)
-    #[arg(long, value_name = "true|false")]
+    #[arg(long, value_name = "true|false", help_heading = SECURITY)]
     passwords: Option<bool>,
-    /// Generation of the defaults for new services and networks; with 2, host names, IPv6 and
-    /// service_healthy are as in Docker Compose (2 in a new cluster)
-    #[arg(long, value_name = "GENERATION")]
-    defaults: Option<u32>,
     /// Number of releases to keep of each stack (10 in a new cluster)
-    #[arg(long, value_name = "COUNT")]
+    #[arg(long, value_name = "COUNT", help_heading = TASKS)]
     release_history: Option<u32>,
     /// How long the new tasks of a release must run before it has succeeded (15s in a new cluster)
-    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::millis, help_heading = TASKS)]
     release_monitor: Option<u64>,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = HTTP)]
     http: HttpArgs,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = HTTP)]
     routes: RouteSettingsArgs,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = SECURITY)]
     autolock: AutolockArgs,
 }
 
@@ -153,7 +162,7 @@ struct HttpArgs {
     /// Log each request, including the client address, on the node that routes it
     #[arg(long, value_name = "true|false")]
     http_access_log: Option<bool>,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = HTTPS)]
     acme: AcmeArgs,
 }
 

@@ -22,7 +22,9 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(300);
 
 /// Options of `weft events`.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: weft events --since 10m --filter kind=service --filter kind=task")]
+#[command(
+    after_help = "Example:\n  weft events --since 10m --filter kind=service --filter kind=task"
+)]
 pub(crate) struct EventsArgs {
     /// Show events since a timestamp (e.g. 2026-12-21T16:00:00Z, or Unix time in seconds) or a
     /// relative time (e.g. 10m), or after a revision [default: new events only]

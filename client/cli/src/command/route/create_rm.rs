@@ -17,7 +17,7 @@ use weft_routes::{Dialect, Reading};
 /// Options of `weft route create`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Example: weft route create web --host shop.example.com --path /api --port 8080 --opt \
+    after_help = "Example:\n  weft route create web --host shop.example.com --path /api --port 8080 --opt \
                   sticky=true"
 )]
 pub(crate) struct CreateArgs {

@@ -17,7 +17,7 @@ use weft_routes::{Entry, Target};
 /// Options of `weft route explain`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exits with status 1 if no route serves the request.\nExample: weft route explain \
+    after_help = "Exits with status 1 if no route serves the request.\n\nExample:\n  weft route explain \
      https://app.example.com/api --header 'X-Version: 2'"
 )]
 pub(crate) struct ExplainArgs {

@@ -16,7 +16,7 @@ use weft_proto::wire;
 
 /// Options of `weft service scale`.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: weft service scale web=5 api=2")]
+#[command(after_help = "Example:\n  weft service scale web=5 api=2")]
 pub(crate) struct ScaleArgs {
     /// Service and the desired number of replicas
     #[arg(required = true, value_name = "SERVICE=N")]

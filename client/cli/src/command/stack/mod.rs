@@ -19,6 +19,7 @@ mod unused_binds;
 
 use crate::cli_context::CliContext;
 use crate::command::service::logs;
+use crate::convergence::release::detach_help;
 use crate::fetch;
 use crate::output::{ListArgs, with_filter_keys};
 use crate::render::service::ServiceRow;
@@ -31,6 +32,7 @@ use weft_proto::Name;
 pub(crate) enum StackCommand {
     /// Deploy a new stack or update an existing stack
     #[command(visible_alias = "up")]
+    #[command(mut_arg("detach", detach_help))]
     Deploy(Box<deploy::DeployArgs>),
     /// Validate Compose files and print the result of merging and interpolation
     Config(config::ConfigArgs),
@@ -50,8 +52,10 @@ pub(crate) enum StackCommand {
     /// Show what differs between two releases of a stack
     Diff(releases::DiffArgs),
     /// Return a stack to the images, secrets, configs and settings of an earlier release
+    #[command(mut_arg("detach", detach_help))]
     Rollback(releases::RollbackArgs),
     /// Continue a release that holds as a canary
+    #[command(mut_arg("detach", detach_help))]
     Promote(releases::OpenReleaseArgs),
     /// End a release where it is, and stop its running jobs
     Cancel(releases::OpenReleaseArgs),

@@ -56,8 +56,8 @@ pub(crate) struct RollbackArgs {
     /// Show what would change without making changes
     #[arg(long)]
     dry_run: bool,
-    /// Roll back even if a path then gets other data, or none; in upgraded clusters, also to a
-    /// release that has not succeeded
+    /// Roll back even if a path then gets other data, or none; with generation 1 of the
+    /// defaults, also to a release that has not succeeded
     #[arg(long)]
     force: bool,
     /// Also bring back secrets that were replaced outside of a deployment

@@ -47,8 +47,8 @@ pub(crate) enum UserCommand {
 
 /// Options of `weft user create`.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: weft user create alice --role operator --out alice.weft\n\
-                  On the user's machine: weft context import alice.weft; weft --context alice service ls")]
+#[command(after_help = "Example:\n  weft user create alice --role operator --out alice.weft\n\
+                  \nOn the user's machine:\n  weft context import alice.weft\n  weft --context alice service ls")]
 pub(crate) struct CreateArgs {
     /// Username (1 to 63 lowercase letters, digits and '-')
     #[arg(value_name = "NAME", value_parser = |text: &str| text.parse::<PlainName>().map(Name::from))]

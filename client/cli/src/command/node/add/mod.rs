@@ -35,7 +35,7 @@ use weft_proto::Role;
 #[command(
     after_help = "The machines join the cluster of the current context. Without one, or with a new \
          name for --context, the first machine creates a cluster, which becomes the current \
-         context. A second run only does what is left.\nExample: weft node add root@192.0.2.1 \
+         context. A second run only does what is left.\n\nExample:\n  weft node add root@192.0.2.1 \
          root@192.0.2.2 ubuntu@192.0.2.3"
 )]
 pub(crate) struct AddArgs {

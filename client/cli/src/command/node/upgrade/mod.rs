@@ -34,8 +34,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Args)]
 #[command(
     after_help = "Upgrades the followers, then the leader, then the workers, and stops at the first \
-         failure. A second run skips the nodes that have the version.\nExample: weft node upgrade \
-         --from ./weft-0.4.0"
+         failure. A second run skips the nodes that have the version.\n\nExample:\n  weft node upgrade \
+         --from target/dist"
 )]
 pub(crate) struct UpgradeArgs {
     /// Machines, as [USER@]HOST[:PORT] [default: those of the current context]
