@@ -16,6 +16,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use std::process::ExitCode;
 use tokio::runtime::Builder;
 use weft_cli::{CliContext, ConnectionArgs};
+use weft_commands::offline;
 
 /// Command line of `weft`.
 #[derive(Debug, Parser)]
@@ -79,7 +80,7 @@ enum Command {
 
 /// Runs the parsed command.
 pub(crate) fn run(cli: Cli) -> anyhow::Result<ExitCode> {
-    let context = CliContext::new(cli.connection);
+    let context = CliContext::new(cli.connection, offline::check);
     match cli.command {
         Command::Client(command) => return weft_cli::run(&context, command),
         Command::Daemon(args) => {
@@ -176,6 +177,16 @@ mod tests {
         }
     }
 
+    /// The reference joins the lines of a paragraph, and shows indented ones as code.
+    #[test]
+    fn examples_have_lines_of_their_own() {
+        for text in texts(&Cli::command()) {
+            let Some((before, after)) = text.split_once("Example") else { continue };
+            assert!(before.is_empty() || before.ends_with("\n\n"), "{text}");
+            assert!(after.lines().nth(1).is_some_and(|line| line.starts_with("  ")), "{text}");
+        }
+    }
+
     /// Collects the flags of a command and its subcommands, each with the path of its command.
     fn flags<'a>(path: &str, command: &'a clap::Command) -> Vec<(String, &'a clap::Arg)> {
         let path = format!("{path}{} ", command.get_name());
@@ -218,7 +229,8 @@ mod tests {
         for line in
             [["weft", "--socket", "/x", "node", "ls"], ["weft", "node", "ls", "--socket", "/x"]]
         {
-            let context = CliContext::new(Cli::try_parse_from(line).unwrap().connection);
+            let context =
+                CliContext::new(Cli::try_parse_from(line).unwrap().connection, offline::check);
             assert_eq!(context.socket(), PathBuf::from("/x"));
         }
     }

@@ -10,6 +10,7 @@ mod diff_tests;
 pub(super) mod files;
 mod ls;
 mod members;
+mod offline;
 mod preflight;
 mod releases;
 mod requests;
@@ -18,6 +19,7 @@ mod unused_binds;
 
 use crate::cli_context::CliContext;
 use crate::command::service::logs;
+use crate::convergence::release::detach_help;
 use crate::fetch;
 use crate::output::{ListArgs, with_filter_keys};
 use crate::render::service::ServiceRow;
@@ -30,6 +32,7 @@ use weft_proto::Name;
 pub(crate) enum StackCommand {
     /// Deploy a new stack or update an existing stack
     #[command(visible_alias = "up")]
+    #[command(mut_arg("detach", detach_help))]
     Deploy(Box<deploy::DeployArgs>),
     /// Validate Compose files and print the result of merging and interpolation
     Config(config::ConfigArgs),
@@ -49,8 +52,10 @@ pub(crate) enum StackCommand {
     /// Show what differs between two releases of a stack
     Diff(releases::DiffArgs),
     /// Return a stack to the images, secrets, configs and settings of an earlier release
+    #[command(mut_arg("detach", detach_help))]
     Rollback(releases::RollbackArgs),
     /// Continue a release that holds as a canary
+    #[command(mut_arg("detach", detach_help))]
     Promote(releases::OpenReleaseArgs),
     /// End a release where it is, and stop its running jobs
     Cancel(releases::OpenReleaseArgs),
@@ -74,7 +79,7 @@ pub(crate) struct StackArgs {
 pub(super) async fn run(context: &CliContext, command: StackCommand) -> anyhow::Result<()> {
     match command {
         StackCommand::Deploy(args) => deploy::run(context, *args).await,
-        StackCommand::Config(args) => config::run(&args),
+        StackCommand::Config(args) => config::run(&args, context.offline_check),
         StackCommand::Ls(args) => ls::run(context, args).await,
         StackCommand::Ps(args) => ps(context, args).await,
         StackCommand::Services(args) => services(context, args).await,
