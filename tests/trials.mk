@@ -28,7 +28,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 ## Before a release
 
 release-check: ## run what a release needs beyond CI, with upgrades from the release of FROM=COMMIT
-	@[ -n "$(FROM)" ] || { echo 'release-check: name the commit of the last release, as in FROM=c6251847' >&2; exit 2; }
+	@[ -n "$(FROM)" ] || { echo 'release-check: name the commit of the last release, as in FROM=d63a156f' >&2; exit 2; }
 	$(MAKE) --keep-going test-all guests engines console check-deploy sim upgrade data first-evening cost \
 		applications emulated TRIAL=upgrade
 	$(MAKE) chaos KILLS=200

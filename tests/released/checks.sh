@@ -2,7 +2,8 @@
 # Each line runs in its own shell and must succeed; "eventually" repeats a line until it does.
 
 # A backup has no volume data, so after a restore the tasks wait until somebody accepts that.
-eventually for volume in notes uploads shop_data ledger orders $(weft volume ls -q | grep '^site\.\|^wiki_dir'); do \
+eventually for volume in notes uploads shop_data ledger orders heirloom legacy depot_data depot_restored \
+    $(weft volume ls -q | grep '^site\.\|^wiki_dir'); do \
     if weft volume inspect $volume | grep -q '"state": "missing"'; then \
     weft volume use --empty $volume n1 || exit; fi; done
 
@@ -82,3 +83,33 @@ eventually python3 "$RELEASE/problem.py" mute
 eventually weft status --stack attic --format json >attic && grep '"muted": true' attic
 
 weft backup target ls --format json | grep '"append_only": true'
+
+# Each service keeps the host name of its generation of defaults, and each network has IPv6 or lacks it.
+eventually test "$(weft exec elder -- uname -n)" = elder.1
+test "$(weft exec notes -- uname -n)" = notes-1
+weft exec elder -- cat /proc/net/if_inet6 | grep '^fd.* eth0$'
+weft exec shop_db -- cat /proc/net/if_inet6 >addresses && ! grep '^fd.* eth0$' addresses
+
+# Traefik's labels on a container publish nothing, although its task serves.
+eventually test "$(weft exec depot_app -- /bin/busybox wget -qO- http://127.0.0.1/)" = 'released image'
+weft route ls >routes && ! grep depot routes
+curl -sS -i --connect-to ::$NODE: http://depot.example.com/ | grep '^HTTP/1.1 404'
+
+# Signing in takes the stored CA, client secret and claims. The account that first had dave's address stays pinned.
+for user in dave pipeline; do weft user renew $user --out $user.weft && weft context import $user.weft || exit; done
+weft context use local
+! python3 "$RELEASE/issuer.py" person 1002 weft --context dave login
+python3 "$RELEASE/issuer.py" person 1001 weft --context dave login
+weft --context dave service inspect web && ! weft --context dave network create denied
+! python3 "$RELEASE/issuer.py" job 4712 weft --context pipeline login
+python3 "$RELEASE/issuer.py" job 4711 weft --context pipeline login
+weft --context pipeline service ls && ! weft --context pipeline service inspect web
+
+# The recovery has paused the public name. It resumes with the stored key and TTL, wherever the manager is now.
+weft dns ls --format json | grep '"status": "paused"'
+sh "$RELEASE/zone.sh"
+weft cluster update --acme-dns rfc2136:$NODE --acme-dns-resolvers $NODE
+weft node update --label-add weft.public-addr=$NODE n1
+eventually weft dns resume
+test "$(dig @$NODE +noall +answer www.example.com | xargs)" = "www.example.com. 5 IN A $NODE"
+eventually weft dns ls --format json | grep '"status": "current"'

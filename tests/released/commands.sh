@@ -11,10 +11,13 @@ weft cluster backup all.backup
 weft cluster update --cert-ttl 1s
 weft cluster update --ingress-nodes nothing
 weft cluster update --reschedule-delay 25h
+weft cluster update --defaults 2
+weft cluster update --defaults 0
 weft cluster leave
 
 weft node ls --format json
 weft node ls -q
+weft node ls --plain-status
 weft node ls -q --filter node.label=weft.ingress=true
 weft node update --label-add disk=ssd n1
 weft node inspect n1
@@ -135,7 +138,7 @@ weft stack rm blog
 weft stack rm blog
 
 # The stored mute may have ended, so these begin with a new one.
-weft problem mute news --for 1h
+weft problem mute news --for 1h --reason 'a known fault'
 until weft status --stack news >/dev/null; do sleep 0.2; done
 weft status --stack news --format json
 weft problem mute news --for 31d
@@ -186,6 +189,28 @@ weft user sessions --format json
 weft user sign-out alice
 weft user password nobody
 until weft stats --nodes --format json >stats && grep -q disk_bytes stats; do sleep 0.2; done; cat stats
+
+weft dns ls --format json
+weft dns add --dry-run '*.example.com'
+weft dns add --ttl 1s short.example.com
+weft dns add --ttl 11m long.example.com
+weft dns add 'not a name'
+weft dns resume nothing.example.com
+weft dns rm short.example.com
+weft dns rm short.example.com
+weft cluster update --acme-dns off
+
+weft issuer ls --format json
+weft issuer add plain http://127.0.0.1:9443/plain
+weft user inspect dave
+weft user create anyone --role viewer --issuer jobs --claim project_path=acme/depot
+weft user create anyone --role viewer --issuer nothing --claim sub=1
+weft --context dave logout
+weft --context dave service ls
+weft issuer rm jobs
+weft issuer rm jobs
+weft --context pipeline service ls
+weft cluster update --passwords=false
 
 weft user create bob --role viewer --out bob.weft
 weft user ls --format json

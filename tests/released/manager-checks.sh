@@ -5,6 +5,14 @@ test "$(weft exec notes -- cat /data/note)" = 'data of a process'
 test "$(weft exec site -- cat /uploads/note)" = 'data of a container'
 test "$(weft exec site -- cat /state/note)" = 'data of a replica'
 test "$(weft exec shop_db -- cat /data/note)" = 'data of a stack'
+test "$(weft exec depot_app -- cat /data/note)" = 'data of an ordinary volume'
+test "$(weft exec depot_app -- cat /legacy/marker)" = 'data of an external volume'
+test "$(weft exec depot_app -- cat /restored/note)" = 'data of a restored volume'
+
+# A service that is created again takes the generation of its volume, and so the host name that its data has.
+weft service rm elder
+weft service create --name elder --update-monitor 1s --mount source=heirloom,target=/data -- weft whoami
+weft exec elder -- sh -c 'uname -n | cmp - /data/host'
 
 # The logs of removed services and of a replaced task. Their containers are gone.
 eventually test "$(weft service logs --raw gone 2>errors)" = 'output of a process' && \

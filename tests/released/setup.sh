@@ -25,6 +25,28 @@ weft service update --env-add COLOR=blue --update-parallelism 0 web
 weft service create --name done --mode replicated-job -- true
 weft service create --name yearly --mode replicated-job --schedule '30 4 1 1 *' -- true
 
+# A network, a service and a volume of generation 1, as in an upgraded cluster. All others have generation 2.
+weft cluster update --defaults 1
+weft network create elders
+weft service create --name elder --network elders --constraint node.labels.disk==hdd --restart-delay 100ms \
+    --update-monitor 1s --mount source=heirloom,target=/data -- weft whoami
+weft exec elder -- sh -c 'uname -n >/data/host'
+weft cluster update --defaults 2
+
+# An issuer for people and one for pipelines, each with a user who has a session. Only n1 reaches the provider.
+openssl req -x509 -newkey rsa:3072 -nodes -days 10950 -subj /CN=issuer -addext subjectAltName=IP:127.0.0.1 \
+    -addext basicConstraints=critical,CA:FALSE -keyout "$RELEASE/issuer.key" -out "$RELEASE/issuer.crt"
+echo released-client-secret | python3 "$RELEASE/issuer.py" person 1001 weft issuer add team \
+    https://127.0.0.1:9443/team --ca-file "$RELEASE/issuer.crt" --client-id weft --client-secret-stdin
+python3 "$RELEASE/issuer.py" job 4711 weft issuer add jobs https://127.0.0.1:9443/jobs --ca-file "$RELEASE/issuer.crt"
+weft user create dave --role viewer --issuer team --claim email=dave@example.com --out dave.weft
+weft user create pipeline --role operator --stack builds --issuer jobs --claim project_id=4711 --out pipeline.weft
+sed -i "s/[0-9.]*:2377/$NODE:2377/g" dave.weft pipeline.weft
+weft context import dave.weft && weft context import pipeline.weft && weft context use local
+python3 "$RELEASE/issuer.py" person 1001 weft --context dave login
+python3 "$RELEASE/issuer.py" job 4711 weft --context pipeline login
+weft user sessions --format json >"$RELEASE/sessions.json"
+
 weft service create --name paused --replicas 2 --constraint node.role==manager --update-monitor 1s -- weft whoami
 weft service stop paused
 
@@ -84,6 +106,14 @@ weft route create site --host site.example.com --port 80 --tls site-tls --opt ht
 weft route create web --host web.example.com --port 8000 --tls auto
 eventually weft route ls | grep -q 'certificate valid until'
 
+# A public name that points to n1.
+sh "$RELEASE/zone.sh"
+weft cluster update --acme-dns rfc2136:$NODE --acme-dns-credentials zone/credentials --acme-dns-resolvers $NODE
+weft node update --label-add weft.public-addr=$NODE n1
+eventually weft dns add www.example.com --ttl 5s
+eventually weft dns ls --format json | grep '"status": "current"'
+dig @$NODE +noall +answer www.example.com A _weft-owner.www.example.com TXT >"$RELEASE/dns-records.txt"
+
 SHOP_TOKEN='released token' weft stack deploy -c "$RELEASE/compose.yaml" shop
 weft exec shop_db -- sh -c 'echo data of a stack >/data/note'
 
@@ -122,5 +152,14 @@ weft backup target add vault node://n1 >"$RELEASE/recovery.key"
 weft volume update ledger --label-add weft.backup.to=vault --label-add weft.backup.schedule=manual
 weft volume backup ledger
 weft exec ledger -- sh -c 'echo data after the backup >/data/later'
+
+# A stack with an ordinary volume, one that Docker had before, and one that is restored before the file declares it.
+grep -v restored "$RELEASE/depot.yaml" | weft stack deploy -c - depot
+weft exec depot_app -- sh -c 'echo data of a restored volume >/data/note'
+weft volume backup depot_data --to vault
+weft volume restore depot_data --as depot_restored
+weft stack deploy -c "$RELEASE/depot.yaml" depot
+weft exec depot_app -- sh -c 'echo data of an ordinary volume >/data/note'
+
 weft cluster backup --to vault
 weft backup target update vault --append-only

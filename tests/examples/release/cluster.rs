@@ -31,6 +31,7 @@ pub(crate) fn store(release: &Release, weft: &Path) -> anyhow::Result<()> {
     let containers = Containers::start(&rig, &manager)?;
     containers.store_image(release)?;
     containers.save_image()?;
+    containers.create_volume("legacy", "data of an external volume\n")?;
     let cluster = Cluster::start_on_rig(rig, &Machines::Namespaces, 2, 2, &[])?;
     let root = certificates::rotate_to_known_root(&manager)?;
     cluster.node("n4")?.kill_all()?;

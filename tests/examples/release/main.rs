@@ -1,5 +1,5 @@
 //! Records a release for the compatibility tests. Run it as root, on the release's commit:
-//! `cargo run -p weft-tests --example release -- WEFT tests/released/v5`.
+//! `cargo run -p weft-tests --example release -- WEFT tests/released/v6`.
 //! With `--keep-cluster` after them, it keeps the directory's stored cluster and records the rest again.
 //!
 //! `tests/released/README.md` describes the files.
@@ -19,8 +19,11 @@ use weft_tests::released::{
 };
 
 /// Inputs that are copied into the release, so that later edits do not affect it.
-const COPIED_INPUTS: [&str; 10] = [
+const COPIED_INPUTS: [&str; 13] = [
     "compose.yaml",
+    "depot.yaml",
+    "zone.sh",
+    "issuer.py",
     "wiki.sh",
     "news.sh",
     "problem.py",

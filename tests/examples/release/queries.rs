@@ -38,10 +38,7 @@ const QUERIES: &[(&str, &[&str])] = &[
     ("image ls --format json", &["copies", "managers"]),
     ("backup ls ledger --format json", &[]),
     ("notify ls --format json", &["error", "failing_since", "problems", "waiting"]),
-    (
-        "volume inspect notes uploads shop_data nfs",
-        &["meta", "nodes", "copies", "job", "problems", "no_backup"],
-    ),
+    ("volume inspect notes uploads shop_data nfs", VOLUME_VOLATILE),
     ("stack ls --format json", &["ready"]),
     ("stack history news --format json", &["reason", "cannot_return"]),
     // A recovery pauses the canary.
@@ -50,6 +47,13 @@ const QUERIES: &[(&str, &[&str])] = &[
     ("service inspect news_web attic_stuck", &["meta", "running"]),
     ("route ls --format json", &["ready", "status"]),
     ("registry ls", &[]),
+    ("service inspect elder depot_app", &["meta", "running"]),
+    ("network inspect elders", &[]),
+    ("volume inspect heirloom depot_data", VOLUME_VOLATILE),
+    ("issuer ls --format json", &[]),
+    ("user inspect dave pipeline", &[]),
+    // A recovery pauses the name.
+    ("dns ls --format json", &["status", "pause", "error", "left_out"]),
     ("GET /v1.44/swarm", &["Version", "UpdatedAt"]),
     ("GET /v1.44/nodes/n3", &["Version", "UpdatedAt", "Description", "Status"]),
     ("GET /v1.44/networks/backend", &["Containers"]),
@@ -69,6 +73,9 @@ const QUERIES: &[(&str, &[&str])] = &[
 
 /// The Engine API hides a completed update while tasks are being replaced.
 const SERVICE_VOLATILE: &[&str] = &["Version", "UpdatedAt", "UpdateStatus"];
+
+/// A restored cluster has none of the data.
+const VOLUME_VOLATILE: &[&str] = &["meta", "nodes", "copies", "job", "problems", "no_backup"];
 
 /// Runs all queries.
 pub(crate) fn record(shell: &Shell<'_>) -> anyhow::Result<Objects> {

@@ -1,8 +1,8 @@
-//! Reads the cluster's own record, which only the gRPC API shows in full.
+//! Reads the cluster's own record and those of its users, which only the gRPC API shows in full.
 
 use crate::TIMEOUT;
 use anyhow::{Context, bail};
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
 use weft_proto::wire;
 use weft_proto::wire::control_client::ControlClient;
 use weft_rig::Host;
@@ -16,10 +16,7 @@ pub fn cluster_matches(
     manager: &Host,
     condition: impl Fn(&wire::Cluster) -> bool,
 ) -> anyhow::Result<bool> {
-    let socket = format!("unix://{}", manager.socket().display());
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        let mut control = ControlClient::new(Endpoint::from_shared(socket)?.connect().await?);
+    with_control(manager, async |mut control| {
         let kinds = vec![wire::ObjectKind::Cluster.into()];
         let request = wire::WatchRequest { kinds, ..wire::WatchRequest::default() };
         let event = control.watch(request).await?.into_inner().message().await?;
@@ -30,6 +27,25 @@ pub fn cluster_matches(
             matches!(&object.kind, Some(wire::object::Kind::Cluster(cluster)) if condition(cluster))
         }))
     })
+}
+
+/// Returns the users, with all of their sessions.
+///
+/// # Errors
+/// The manager does not respond.
+pub fn user_records(manager: &Host) -> anyhow::Result<Vec<wire::User>> {
+    with_control(manager, async |mut control| {
+        Ok(control.list_users(wire::ListUsersRequest::default()).await?.into_inner().users)
+    })
+}
+
+fn with_control<T>(
+    manager: &Host,
+    call: impl AsyncFnOnce(ControlClient<Channel>) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let endpoint = Endpoint::from_shared(format!("unix://{}", manager.socket().display()))?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async { call(ControlClient::new(endpoint.connect().await?)).await })
 }
 
 /// Waits until a restored cluster has decided on the volumes that were empty in its backup. That

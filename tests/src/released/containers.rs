@@ -110,6 +110,15 @@ impl Containers {
         Ok(())
     }
 
+    /// Creates a volume that Weft does not know, with this text in the file `marker`.
+    ///
+    /// # Errors
+    /// Docker does not respond, or the file cannot be written.
+    pub fn create_volume(&self, name: &str, marker: &str) -> anyhow::Result<()> {
+        self.docker.run(&["volume", "create", name])?;
+        Ok(fs::write(self.volume_dir(name)?.join("marker"), marker)?)
+    }
+
     /// Stores the name, labels and files of each of Docker's volumes in the release.
     ///
     /// # Errors

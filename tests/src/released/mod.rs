@@ -8,7 +8,7 @@ mod script;
 mod shape;
 mod shell;
 
-pub use cluster_record::{cluster_matches, wait_for_empty_volumes};
+pub use cluster_record::{cluster_matches, user_records, wait_for_empty_volumes};
 pub use containers::Containers;
 pub use objects::Objects;
 pub use script::Script;

@@ -4,9 +4,11 @@ use anyhow::{Context, ensure};
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
+use weft_proto::Hex;
 use weft_rig::{Host, Rig};
 use weft_tests::released::{
-    Containers, Objects, Release, Script, Shell, cluster_matches, wait_for_empty_volumes,
+    Containers, Objects, Release, Script, Shell, cluster_matches, user_records,
+    wait_for_empty_volumes,
 };
 use weft_tests::{TIMEOUT, weft_binary};
 
@@ -14,13 +16,14 @@ use weft_tests::{TIMEOUT, weft_binary};
 const SECRET: &str = "released secret\n";
 
 /// Files that are only checked if a release has them.
-const OPTIONAL_FILES: [&str; 8] = [
+const OPTIONAL_FILES: [&str; 9] = [
     "checks.sh",
     "manager-checks.sh",
     "worker-checks.sh",
     "target-checks.sh",
     "quorum-checks.sh",
     "status.json",
+    "sessions.json",
     "engine-api.txt",
     "registry.tar.gz",
 ];
@@ -101,6 +104,30 @@ fn check_mute(manager: &Host, release: &Release) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Checks that the users have the stored sessions. No command shows one that has expired, but its
+/// record stays until its user signs in again.
+fn check_sessions(manager: &Host, release: &Release) -> anyhow::Result<()> {
+    if !release.has("sessions.json") {
+        return Ok(());
+    }
+    let stored: Vec<serde_json::Value> = serde_json::from_str(&release.read("sessions.json")?)?;
+    let users = user_records(manager)?;
+    for row in stored {
+        let id = row["id"].as_str().context("a stored session has no ID")?;
+        let is_kept = users
+            .iter()
+            .filter(|user| row["user"] == user.name)
+            .flat_map(|user| &user.sessions)
+            .any(|session| {
+                Hex(&session.secret_sha256).to_string().starts_with(id)
+                    && row["expires"] == session.expires_ms
+                    && session.holder.as_ref().is_some_and(|holder| row["holder"] == holder.name)
+            });
+        ensure!(is_kept, "the cluster has lost the session {row}");
+    }
+    Ok(())
+}
+
 /// Checks that the recorded calls in a file still have compatible results.
 fn replay(shell: &Shell<'_>, release: &Release, name: &str) -> anyhow::Result<()> {
     let changes = Script::parse(&release.read(name)?)?.replay(shell)?;
@@ -117,6 +144,7 @@ fn a_released_backup_is_restored_and_its_services_users_and_commands_work() -> a
         let shell = Shell::new(&manager, &weft_binary()?, release)?;
         check_objects(&shell, release)?;
         check_mute(&manager, release)?;
+        check_sessions(&manager, release)?;
         check_secret(rig, &manager, &BTreeSet::new())?;
         shell.run_checks("checks.sh")?;
 
@@ -172,6 +200,7 @@ fn a_released_manager_starts_alone_at_another_address_and_keeps_its_data() -> an
         let shell = Shell::new(&manager, &weft_binary()?, release)?;
         check_objects(&shell, release)?;
         check_mute(&manager, release)?;
+        check_sessions(&manager, release)?;
         check_secret(rig, &manager, &stored)?;
         shell.run_checks("checks.sh")?;
         shell.run_checks("manager-checks.sh")
