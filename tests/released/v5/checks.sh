@@ -111,5 +111,5 @@ sh "$RELEASE/zone.sh"
 weft cluster update --acme-dns rfc2136:$NODE --acme-dns-resolvers $NODE
 weft node update --label-add weft.public-addr=$NODE n1
 eventually weft dns resume
-test "$(dig @$NODE +noall +answer www.example.com | xargs)" = "www.example.com. 5 IN A $NODE"
+test "$(env -u LD_PRELOAD dig @$NODE +noall +answer www.example.com | xargs)" = "www.example.com. 5 IN A $NODE"
 eventually weft dns ls --format json | grep '"status": "current"'

@@ -28,7 +28,7 @@ eventually curl -sS --max-time 5 "http://$(cat n2.addr):8000/" | grep 'service: 
 
 # The cluster knows the stored mark of the public name as its own, so the name follows a change of address.
 weft node update --label-add "weft.public-addr=$(cat n2.addr)" n1
-eventually dig "@$NODE" +short www.example.com | cmp - n2.addr
+eventually env -u LD_PRELOAD dig "@$NODE" +short www.example.com | cmp - n2.addr
 
 # Deploying the same file again keeps the task and its three volumes, and does not publish Traefik's labels.
 eventually weft exec depot_app -- touch /state/same-task
