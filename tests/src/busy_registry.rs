@@ -48,7 +48,10 @@ fn respond(mut stream: &TcpStream, refused: &AtomicUsize) -> std::io::Result<()>
     } else {
         let lines = reader.lines().map_while(Result::ok);
         let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-        if head.first().is_some_and(|line| line.contains("/manifests/")) {
+        if !head.iter().any(|line| line.to_lowercase().starts_with("user-agent:")) {
+            // As the firewalls of public registries do.
+            ("403 Forbidden", "")
+        } else if head.first().is_some_and(|line| line.contains("/manifests/")) {
             refused.fetch_add(1, Ordering::SeqCst);
             let body = r#"{"errors": [{"code": "TOOMANYREQUESTS", "message": "slow down"}]}"#;
             ("429 Too Many Requests\r\nRetry-After: 3600", body)

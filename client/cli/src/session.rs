@@ -3,7 +3,7 @@
 use crate::environment;
 use anyhow::{Context as _, ensure};
 use http::Request;
-use http::header::{AUTHORIZATION, USER_AGENT};
+use http::header::AUTHORIZATION;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -95,10 +95,8 @@ pub(crate) async fn job_request(
 async fn github_token(url: &str, bearer: &str) -> anyhow::Result<String> {
     let client = HttpsClient::new(system_roots(), environment::variable)?;
     let fetch = || async {
-        let request = Request::get(url)
-            .header(AUTHORIZATION, format!("Bearer {bearer}"))
-            .header(USER_AGENT, "weft")
-            .body(Vec::new())?;
+        let request =
+            Request::get(url).header(AUTHORIZATION, format!("Bearer {bearer}")).body(Vec::new())?;
         let response = buffer(client.send(request).await?, MAX_RESPONSE_BYTES).await?;
         ensure!(response.status().is_success(), "it returns {}", response.status());
         let body: Value = serde_json::from_slice(response.body()).unwrap_or_default();

@@ -2,8 +2,8 @@
 //! Redirects are never followed.
 
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, USER_AGENT};
-use http::{HeaderValue, Request, Response};
+use http::header::CONTENT_TYPE;
+use http::{Request, Response};
 use http_body_util::BodyExt;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 use serde_json::Value;
@@ -89,9 +89,8 @@ impl Client {
     /// Sends a request, without a timeout. Errors leave the URL out: that of a webhook is a secret.
     pub(crate) async fn send(
         &self,
-        mut request: Request<Vec<u8>>,
+        request: Request<Vec<u8>>,
     ) -> Result<Response<Vec<u8>>, String> {
-        request.headers_mut().entry(USER_AGENT).or_insert(HeaderValue::from_static("weft"));
         let url = request.uri().clone();
         let host = url.host().ok_or("the URL has no host")?.trim_matches(['[', ']']);
         let may_be_plain = match self.purpose {

@@ -1,5 +1,6 @@
 //! Sends one HTTP request over an open connection.
 
+use crate::user_agent::add_user_agent;
 use anyhow::ensure;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
@@ -26,8 +27,9 @@ pub async fn exchange(
 /// The connection fails, or the answer is not HTTP.
 pub async fn send(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    request: Request<Vec<u8>>,
+    mut request: Request<Vec<u8>>,
 ) -> anyhow::Result<Response<Incoming>> {
+    add_user_agent(request.headers_mut());
     let (mut sender, connection) = handshake::<_, Full<Bytes>>(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     Ok(sender.send_request(request.map(|body| Full::new(Bytes::from(body)))).await?)
@@ -48,4 +50,29 @@ pub async fn buffer(
         ensure!(bytes.len() <= body_max, "the response is longer than {body_max} bytes");
     }
     Ok(Response::from_parts(parts, bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::user_agent::USER_AGENT;
+    use tokio::io::{AsyncReadExt, duplex};
+
+    async fn head_of(request: http::request::Builder) -> String {
+        let (client, mut server) = duplex(1024);
+        tokio::spawn(send(client, request.body(Vec::new()).unwrap()));
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            head.push(server.read_u8().await.unwrap().into());
+        }
+        head
+    }
+
+    #[tokio::test]
+    async fn a_request_names_weft_unless_it_has_a_user_agent() {
+        let plain = head_of(Request::get("/")).await;
+        assert_eq!(plain, format!("GET / HTTP/1.1\r\nuser-agent: {USER_AGENT}\r\n\r\n"));
+        let named = head_of(Request::get("/").header("User-Agent", "mine")).await;
+        assert_eq!(named, "GET / HTTP/1.1\r\nuser-agent: mine\r\n\r\n");
+    }
 }

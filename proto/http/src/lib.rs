@@ -8,8 +8,10 @@ mod client;
 mod connection;
 mod happy_eyeballs;
 mod proxy;
+mod user_agent;
 
 pub use client::{HttpsClient, pem_roots, send_without_tls, system_roots};
 pub use connection::{buffer, exchange, send};
 pub use happy_eyeballs::race;
 pub use proxy::{Environment, is_local};
+pub use user_agent::{USER_AGENT, add_user_agent};

@@ -3,6 +3,7 @@
 //! hyper-util's proxy support knows no ports in `NO_PROXY`, and hides the status of a refusal.
 
 use crate::happy_eyeballs;
+use crate::user_agent::USER_AGENT;
 use anyhow::{Context, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -79,7 +80,8 @@ async fn tunnel(proxy: &str, server: &str) -> anyhow::Result<TcpStream> {
     let mut stream = happy_eyeballs::connect(host(authority), authority.port_u16().unwrap_or(80))
         .await
         .context("the proxy is unreachable")?;
-    let mut request = format!("CONNECT {server} HTTP/1.1\r\nHost: {server}\r\n");
+    let mut request =
+        format!("CONNECT {server} HTTP/1.1\r\nHost: {server}\r\nUser-Agent: {USER_AGENT}\r\n");
     if let Some((login, _)) = authority.as_str().rsplit_once('@') {
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
         let basic =
@@ -140,6 +142,7 @@ mod tests {
         let open = || tunnel(&proxy, "r.example:443");
         let (request, stream) = tokio::join!(serve("HTTP/1.1 200 OK\r\n\r\nx"), open());
         assert!(request.starts_with("CONNECT r.example:443 "), "{request}");
+        assert!(request.contains("User-Agent: weft/"), "{request}");
         // "me:p@ss"
         assert!(request.contains("Proxy-Authorization: Basic bWU6cEBzcw=="), "{request}");
         assert_eq!(stream.unwrap().read_u8().await.unwrap(), b'x');

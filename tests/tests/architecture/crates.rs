@@ -39,7 +39,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "snapshot",
         ],
     ),
-    ("worker/runtime", &["proto", "archive", "kernel"]),
+    ("worker/runtime", &["proto", "archive", "kernel", "http"]),
     // Takes only the trusted roots from `http`.
     ("worker/router", &["proto", "routes", "http"]),
     // These four know Linux and nothing of clusters.
@@ -57,7 +57,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ),
     // Translates files to specs, without a cluster.
     ("client/stack", &["proto", "units", "archive", "deploy"]),
-    ("client/docker", &["proto", "client"]),
+    ("client/docker", &["proto", "client", "http"]),
     ("client/console", &["proto", "routes", "client"]),
     ("daemon", ANY),
     // Uses the product as a binary only.

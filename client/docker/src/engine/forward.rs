@@ -27,6 +27,7 @@ pub(crate) async fn forward(socket: &Path, mut request: Request) -> Result<Respo
         let version = newest.map_or(requested, |newest| requested.min(newest));
         *request.uri_mut() = with_version(request.uri(), version)?;
     }
+    weft_http::add_user_agent(request.headers_mut());
     let client = hyper::upgrade::on(&mut request);
     let mut response = engine.send_request(request).await.map_err(|err| unreachable(&err))?;
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {
@@ -69,6 +70,7 @@ async fn newest_version(engine: &mut SendRequest<Body>) -> hyper::Result<Option<
     let mut ping = Request::new(Body::empty());
     *ping.uri_mut() = Uri::from_static("/_ping");
     ping.headers_mut().insert(header::HOST, header::HeaderValue::from_static("docker"));
+    weft_http::add_user_agent(ping.headers_mut());
     let pong = engine.send_request(ping).await?;
     let version = pong.headers().get("Api-Version");
     let version = version.and_then(|version| version.to_str().ok()?.parse().ok());

@@ -33,7 +33,8 @@ pub(super) async fn upgrade(socket: &Path, path: &str, body: &str) -> io::Result
     let mut stream = UnixStream::connect(socket).await?;
     let request = format!(
         "POST {path} HTTP/1.1\r\nHost: engine\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\
-         Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+         User-Agent: {}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+        weft_http::USER_AGENT,
         body.len()
     );
     stream.write_all(request.as_bytes()).await?;

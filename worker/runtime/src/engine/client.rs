@@ -215,6 +215,8 @@ async fn agree(socket: &Path) -> Result<Engine, EngineError> {
     let docker = Docker::connect_with_unix(&path, TIMEOUT_S, API_DEFAULT_VERSION)
         .map_err(failed)?
         .with_request_modifier(|mut request| {
+            // Docker passes it on to registries, beside its own.
+            weft_http::add_user_agent(request.headers_mut());
             if let Some(login) = request.headers_mut().get_mut(LOGIN_HEADER)
                 && let Some(url_safe) = url_safe(login)
             {

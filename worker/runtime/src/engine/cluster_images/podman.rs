@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE;
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error;
 use http::Request;
-use http::header::HOST;
+use http::header::{HOST, USER_AGENT};
 use http_body_util::BodyExt;
 use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
@@ -36,6 +36,7 @@ pub(super) async fn pull(
     let request =
         Request::post(format!("/v4.0.0/libpod/images/pull?tlsVerify=false&reference={name}"))
             .header(HOST, "podman")
+            .header(USER_AGENT, weft_http::USER_AGENT)
             .header("X-Registry-Auth", login)
             .body(String::new())?;
     let (mut sender, connection) =

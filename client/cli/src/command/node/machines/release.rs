@@ -158,6 +158,7 @@ fn cannot_read(path: &Path) -> String {
 async fn download(url: &str, path: &Path) -> anyhow::Result<()> {
     let ended = Command::new("curl")
         .args(["--fail", "--silent", "--show-error", "--location", "--globoff", "--retry", "3"])
+        .args(["--user-agent", weft_http::USER_AGENT])
         .args(["--connect-timeout", "30", "--speed-time", "60", "--url", url, "--output"])
         .arg(path)
         .kill_on_drop(true)
