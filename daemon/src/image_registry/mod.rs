@@ -2,13 +2,14 @@
 //! Podman resolves no digests, and no engine passes on `Retry-After`.
 
 mod challenge;
+mod redirect;
 pub(crate) mod resolver;
 mod session;
 mod transport;
 
 use crate::image_registry::session::Session;
 use chrono::DateTime;
-use http::header::{DATE, RETRY_AFTER};
+use http::header::{CONTENT_TYPE, DATE, RETRY_AFTER};
 use http::{HeaderMap, Method, Response, StatusCode};
 use hyper::body::Incoming;
 use serde::Deserialize;
@@ -21,6 +22,8 @@ use weft_runtime::engine::registry::{CredentialHelpers, Failure, FailureKind, Re
 
 /// Optional header with the digest of a manifest.
 const DIGEST: &str = "docker-content-digest";
+/// Optional header by which a registry identifies itself.
+const API_VERSION: &str = "docker-distribution-api-version";
 
 /// A manifest; an index has `manifests`, an image has `config`.
 #[derive(Debug, Default, Deserialize)]
@@ -64,7 +67,7 @@ fn helpers() -> CredentialHelpers {
 async fn find(image: &ImageRef, login: Option<&Credentials>) -> Result<FoundImage, Failure> {
     let repository = LoginScope::of_image(image);
     let mut session = Session::new(&repository, login);
-    let response = granted(session.get(&manifest_path(image)).await)?;
+    let response = granted(session.get(&manifest_path(image)).await, login)?;
     let manifest: Manifest = serde_json::from_slice(response.body()).unwrap_or_default();
     let named =
         response.headers().get(DIGEST).and_then(|digest| digest.to_str().ok()?.parse().ok());
@@ -101,12 +104,12 @@ async fn open(
 ) -> Result<Response<Incoming>, Failure> {
     let repository = LoginScope::of_image(image);
     let response = Session::new(&repository, login).open(method, path).await;
-    response.map_err(|error| unreachable(&error))?.map_err(|response| refusal(&response))
+    response.map_err(|error| unreachable(&error))?.map_err(|response| refusal(&response, login))
 }
 
 /// Checks that a registry accepts credentials.
 async fn verify(registry: &LoginScope, login: &Credentials) -> Result<(), Failure> {
-    granted(Session::new(registry, Some(login)).get("").await).map(drop)
+    granted(Session::new(registry, Some(login)).get("").await, Some(login)).map(drop)
 }
 
 /// Asks a registry that has just turned a pull away how long to wait.
@@ -138,19 +141,38 @@ fn manifest_path(image: &ImageRef) -> String {
 }
 
 /// Returns a successful response, or classifies the failure.
-fn granted(response: anyhow::Result<Response<Vec<u8>>>) -> Result<Response<Vec<u8>>, Failure> {
+fn granted(
+    response: anyhow::Result<Response<Vec<u8>>>,
+    login: Option<&Credentials>,
+) -> Result<Response<Vec<u8>>, Failure> {
     let response = response.map_err(|error| unreachable(&error))?;
-    if response.status().is_success() { Ok(response) } else { Err(refusal(&response)) }
+    if response.status().is_success() { Ok(response) } else { Err(refusal(&response, login)) }
 }
 
 fn unreachable(error: &anyhow::Error) -> Failure {
     Failure { kind: FailureKind::Unreachable, why: format!("{error:#}") }
 }
 
-fn refusal(response: &Response<Vec<u8>>) -> Failure {
+/// Tells a registry's own error from the page of a firewall or a proxy. A response to `HEAD` has only
+/// its headers to go by.
+fn is_from_registry(response: &Response<Vec<u8>>) -> bool {
+    let headers = response.headers();
+    let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let body: serde_json::Value = serde_json::from_slice(response.body()).unwrap_or_default();
+    headers.contains_key(API_VERSION)
+        || content_type.is_some_and(|it| it.starts_with("application/json"))
+        || body["errors"].is_array()
+}
+
+fn refusal(response: &Response<Vec<u8>>, login: Option<&Credentials>) -> Failure {
     let says = |code| String::from_utf8_lossy(response.body()).contains(code);
     let kind = match response.status() {
         StatusCode::UNAUTHORIZED => FailureKind::Unauthorized,
+        // That says nothing about the image, and the engine may get through. With a login it remains a
+        // denial, so that the other logins are tried, and at last none.
+        StatusCode::FORBIDDEN if login.is_none() && !is_from_registry(response) => {
+            FailureKind::Unreachable
+        }
         StatusCode::FORBIDDEN => FailureKind::Denied,
         StatusCode::NOT_FOUND if says("MANIFEST_UNKNOWN") => FailureKind::UnknownManifest,
         StatusCode::NOT_FOUND => FailureKind::NotFound,

@@ -73,7 +73,8 @@ impl ImageRegistries for ImageResolver {
             Err(refusal) if refusal.kind != FailureKind::Unreachable => {
                 Err(RegistryError::Rejected(refusal.message))
             }
-            // The engine may know a way there: a proxy, or an exception from TLS.
+            // The engine may know a way there: a proxy, an exception from TLS, or a name that a
+            // firewall accepts.
             Ok(None) | Err(_) => Ok(self.find(image, logins).await?.digest),
         }
     }

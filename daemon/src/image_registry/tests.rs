@@ -35,6 +35,15 @@ fn answer(request: &str, addr: &str) -> String {
     let known = has("authorization: basic bwu6cmlnahq=") || has("&refresh_token=right&service=s");
     let granted = has("authorization: bearer t");
     let (status, header, body) = match request.split_whitespace().nth(1).unwrap() {
+        _ if !has("user-agent: weft/") => ("403 No", String::new(), "<html>"),
+        "/v2/app/manifests/firewall" => ("403 No", String::new(), "<html>"),
+        "/v2/app/manifests/private" => ("403 No", "Content-Type: application/json".to_owned(), ""),
+        path if granted && has("/manifests/at-") => {
+            let (_, port) = path.split_once("at-").unwrap();
+            ("307 Moved", format!("Location: http://127.0.0.1:{port}/mirror"), "")
+        }
+        "/mirror" => ("302 Moved", format!("Location: /storage/{addr}"), ""),
+        path if path == format!("/storage/{addr}") && !granted => ("200 OK", String::new(), LIST),
         "/token?service=s&scope=repository:app:pull" if known => {
             ("200 OK", String::new(), r#"{"token": "t"}"#)
         }
@@ -51,7 +60,7 @@ fn answer(request: &str, addr: &str) -> String {
             let wanted = format!("Bearer {realm},service=\"s\",scope=\"repository:app:pull\"");
             ("401 No", format!("WWW-Authenticate: {wanted}"), "")
         }
-        _ => ("403 No", String::new(), ""),
+        _ => ("403 No", String::new(), r#"{"errors": [{"code": "DENIED"}]}"#),
     };
     let length = body.len();
     let header = if header.is_empty() { "X: x" } else { &header };
@@ -92,6 +101,26 @@ async fn without_a_header_the_digest_is_the_hash_of_the_manifest() {
     );
     assert_eq!(find("portal").await, Err(FailureKind::Other));
     assert_eq!(find("latset").await, Err(FailureKind::UnknownManifest));
+}
+
+#[tokio::test]
+async fn the_page_of_a_firewall_is_not_taken_for_a_denial() {
+    let (addr, _server) = registry().await;
+    for (tag, kind) in [("firewall", FailureKind::Unreachable), ("private", FailureKind::Denied)] {
+        let image = format!("{addr}/app:{tag}").parse().unwrap();
+        assert_eq!(head(&image, None).await.unwrap_err().kind, kind);
+        assert_eq!(find(&image, None).await.unwrap_err().kind, kind);
+        assert!(head(&image, Some(&login("right"))).await.unwrap_err().kind.depends_on_login());
+    }
+}
+
+#[tokio::test]
+async fn a_relative_redirect_stays_on_the_server_that_sent_it_without_the_token() {
+    let (addr, _server) = registry().await;
+    let (mirror, _mirror) = registry().await;
+    let (_, port) = mirror.split_once(':').unwrap();
+    let image = format!("{addr}/app:at-{port}").parse().unwrap();
+    assert_eq!(find(&image, Some(&login("right"))).await.unwrap().processors, ["amd64", "arm64"]);
 }
 
 #[tokio::test]

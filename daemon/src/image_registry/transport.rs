@@ -1,5 +1,6 @@
 //! Sends requests over HTTP, with TLS unless the server is local.
 
+use crate::image_registry::redirect;
 use anyhow::{Context, bail, ensure};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri};
@@ -12,8 +13,8 @@ use weft_http::{HttpsClient, buffer, is_local, pem_roots, send_without_tls, syst
 const REGISTRY_CA_DIRS: [&str; 2] = ["/etc/docker/certs.d", "/etc/containers/certs.d"];
 /// Maximum size of a document in bytes: manifests have at most 4 MiB.
 pub(super) const BODY_MAX: usize = 4 << 20;
-/// Maximum number of redirects. Registries usually redirect once, to a storage service.
-const REDIRECTS: usize = 3;
+/// Maximum number of redirects, as in the engines.
+const REDIRECTS: usize = 10;
 
 /// Refuses to follow a remote server's reference to this machine, where services may trust local
 /// callers.
@@ -42,21 +43,13 @@ pub(super) async fn open(
         if !response.status().is_redirection() {
             return Ok(response);
         }
-        let to: Uri = response
-            .headers()
-            .get(LOCATION)
-            .context("a redirect without a target")?
-            .to_str()?
-            .parse()?;
-        let authority = to.authority().unwrap_or(&first);
+        let location = response.headers().get(LOCATION).context("a redirect without a target")?;
+        url = redirect::resolve(&url, location.to_str()?)?;
+        let authority = url.authority().context("a redirect without a host")?;
         check_redirect(first.as_str(), authority.as_str())?;
         if *authority != first {
             headers.remove(AUTHORIZATION);
         }
-        let mut parts = to.clone().into_parts();
-        parts.scheme = parts.scheme.or_else(|| url.scheme().cloned());
-        parts.authority = Some(authority.clone());
-        url = Uri::from_parts(parts)?;
     }
     bail!("{first} redirects too many times")
 }
