@@ -123,7 +123,7 @@ pub(super) async fn observe(paths: &Paths, info: Option<&wire::InfoResponse>) ->
     };
     let nftables = netns.as_ref().map_err(Clone::clone).and_then(nftables);
     let chosen = info.and_then(|info| VipBackend::from_name(&info.vip_backend));
-    let ipvs = || netns.as_ref().is_ok_and(|netns| Ipvs::open(netns).is_ok());
+    let ipvs = || netns.as_ref().is_ok_and(|netns| Ipvs::probe(netns).is_ok());
     let found = || if ipvs() { VipBackend::Ipvs } else { VipBackend::Nftables };
     let features = Features {
         vxlan,

@@ -21,6 +21,7 @@ pub mod netlink;
 pub mod netns;
 pub mod nft;
 mod route_request;
+pub mod socket_buffer;
 pub mod sysctl;
 pub mod sysfs;
 pub mod tcp_challenge;

@@ -59,6 +59,15 @@ impl Ipvs {
         Ok(ipvs)
     }
 
+    /// Checks that this process can use IPVS. Anybody may connect to it, but its commands need
+    /// privileges on the machine, which root in an unprivileged container lacks.
+    ///
+    /// # Errors
+    /// The kernel has no IPVS, or refuses a command.
+    pub fn probe(netns: &Netns) -> Result<(), IpvsError> {
+        Self::open(netns)?.timeouts().map(drop)
+    }
+
     /// Lists all services that are selected by a mark.
     ///
     /// # Errors

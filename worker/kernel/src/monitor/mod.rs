@@ -8,6 +8,7 @@ pub use set::Monitors;
 
 use crate::netns::{Netns, NetnsError};
 use crate::nft::wire;
+use crate::socket_buffer;
 use ipnet::IpNet;
 use netlink_packet_core::{NetlinkMessage, NetlinkPayload};
 use netlink_packet_route::address::{AddressAttribute, AddressMessage};
@@ -19,8 +20,7 @@ use netlink_sys::Socket;
 use netlink_sys::protocols::{NETLINK_NETFILTER, NETLINK_ROUTE};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::socket::sockopt::RcvBufForce;
-use nix::sys::socket::{MsgFlags, recv, setsockopt};
+use nix::sys::socket::{MsgFlags, recv};
 use std::net::IpAddr;
 use std::os::fd::{AsFd, AsRawFd};
 use std::{fmt, io};
@@ -155,8 +155,7 @@ pub(crate) fn subscribe(protocol: isize, groups: &[u32]) -> io::Result<Socket> {
     let mut socket = Socket::new(protocol)?;
     socket.bind_auto()?;
     socket.set_non_blocking(true)?;
-    // If we may not exceed the system limit, that limit applies.
-    let _ = setsockopt(&socket, RcvBufForce, &RECEIVE_BUFFER);
+    socket_buffer::request_receive(&socket, RECEIVE_BUFFER);
     for group in groups {
         socket.add_membership(*group)?;
     }
@@ -435,7 +434,7 @@ mod tests {
         run(&netns, "ip link add v0 type veth peer name v1");
         let mut monitor = Monitor::open(&netns).unwrap();
         for socket in [&monitor.route, &monitor.nft] {
-            setsockopt(socket.get_ref(), RcvBufForce, &2048).unwrap();
+            socket_buffer::request_receive(socket.get_ref(), 2048);
         }
         run(&netns, "for i in $(seq 99); do ip link set v0 mtu $((1300 + i)); done");
         monitor.readable().await;

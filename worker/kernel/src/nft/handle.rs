@@ -5,11 +5,11 @@ use super::encode::{GET_GENERATION, SUBSYSTEM, encode};
 use super::error::NftError;
 use super::wire;
 use super::wire::{Header, Message, Wire};
+use crate::socket_buffer;
 use netlink_sys::Socket;
 use nix::errno::Errno;
 use nix::sched::{CloneFlags, setns};
-use nix::sys::socket::sockopt::{RcvBufForce, SndBufForce};
-use nix::sys::socket::{MsgFlags, recv, setsockopt};
+use nix::sys::socket::{MsgFlags, recv};
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::thread;
 
@@ -45,8 +45,7 @@ impl Nft {
         socket.bind_auto().map_err(open)?;
         // Error messages then do not repeat the rejected message, which may be 64 KiB.
         socket.set_cap_ack(true).map_err(open)?;
-        // If we may not exceed the system limit, that limit applies.
-        let _ = setsockopt(&socket, RcvBufForce, &RECEIVE_BUFFER);
+        socket_buffer::request_receive(&socket, RECEIVE_BUFFER);
         Ok(Self { socket, seq: 1 })
     }
 
@@ -193,7 +192,7 @@ impl Nft {
     fn send(&self, bytes: &[u8]) -> Result<(), NftError> {
         // A transaction must be one datagram, whatever its size. If we may not exceed the system
         // limit, a large one fails below, with its size in the error.
-        let _ = setsockopt(&self.socket, SndBufForce, &(bytes.len() + DATAGRAM_MAX));
+        socket_buffer::request_send(&self.socket, bytes.len() + DATAGRAM_MAX);
         match self.socket.send(bytes, 0) {
             Ok(_) => Ok(()),
             Err(source) => Err(NftError::Send { bytes: bytes.len(), source }),

@@ -2,14 +2,13 @@
 
 use super::{Underlay, wait_writable};
 use crate::engine::Endpoint;
-use nix::sys::socket::setsockopt;
-use nix::sys::socket::sockopt::{RcvBufForce, SndBufForce};
 use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
 use rustix::net::sockopt::{Ipv4PathMtuDiscovery, set_ip_mtu_discover};
 use std::io;
 use std::io::IoSliceMut;
 use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, BorrowedFd};
+use weft_kernel::socket_buffer;
 
 /// Size of the socket's send and receive buffers in bytes: about 20 ms at 1 Gbit/s.
 const KERNEL_BUFFER: usize = 4 << 20;
@@ -38,9 +37,8 @@ impl UdpBatchSocket {
             // Nothing inside the tunnel would learn that they are too large.
             set_ip_mtu_discover(&socket, Ipv4PathMtuDiscovery::OMIT)?;
         }
-        // Without the privilege to exceed the system's limit, that limit applies.
-        let _ = setsockopt(&socket, RcvBufForce, &KERNEL_BUFFER);
-        let _ = setsockopt(&socket, SndBufForce, &KERNEL_BUFFER);
+        socket_buffer::request_receive(&socket, KERNEL_BUFFER);
+        socket_buffer::request_send(&socket, KERNEL_BUFFER);
         Ok(Self { socket, state, underlay })
     }
 

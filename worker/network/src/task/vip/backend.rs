@@ -8,7 +8,7 @@ use weft_proto::object::VipBackend;
 /// Operator's choice of load balancer (`--vip-backend`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum VipChoice {
-    /// IPVS where the kernel has it, nftables elsewhere.
+    /// IPVS where the kernel lets the daemon use it, nftables elsewhere.
     #[default]
     Auto,
     /// This one; an error if the kernel lacks it.
@@ -19,7 +19,7 @@ pub enum VipChoice {
 #[derive(Debug, thiserror::Error)]
 #[error(
     "IPVS was selected for virtual IPs but is not available on this node; load the module ip_vs, \
-     or start the daemon with --vip-backend auto"
+     or start the daemon with --vip-backend auto, which an unprivileged container needs"
 )]
 pub struct NoBackend(#[source] IpvsError);
 
@@ -31,13 +31,16 @@ impl VipChoice {
     pub fn decide(self, netns: &Netns) -> Result<VipBackend, NoBackend> {
         match self {
             Self::Forced(VipBackend::Nftables) => Ok(VipBackend::Nftables),
-            Self::Forced(VipBackend::Ipvs) => match Ipvs::open(netns) {
-                Ok(_) => Ok(VipBackend::Ipvs),
+            Self::Forced(VipBackend::Ipvs) => match Ipvs::probe(netns) {
+                Ok(()) => Ok(VipBackend::Ipvs),
                 Err(why) => Err(NoBackend(why)),
             },
-            Self::Auto => Ok(match Ipvs::open(netns) {
-                Ok(_) => VipBackend::Ipvs,
-                Err(_) => VipBackend::Nftables,
+            Self::Auto => Ok(match Ipvs::probe(netns) {
+                Ok(()) => VipBackend::Ipvs,
+                Err(error) => {
+                    tracing::info!(%error, "virtual IPs are balanced by nftables");
+                    VipBackend::Nftables
+                }
             }),
         }
     }

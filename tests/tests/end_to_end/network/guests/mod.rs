@@ -1,5 +1,7 @@
 //! Clusters of virtual machines with their own kernels, for what network namespaces cannot test.
 
+mod unprivileged;
+
 use anyhow::{Context, bail, ensure};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
