@@ -11,7 +11,6 @@ use weft_core::http_routing::acme::printable;
 use weft_core::public_dns::provider::{DnsError, Mark, Records, Update};
 use weft_core::retry_after;
 use weft_proto::object::{AcmeDnsRecord, PublicName};
-use weft_proto::time::Clock;
 
 const PUBLIC_URL: &str = "https://api.cloudflare.com/client/v4";
 /// TTL of a record in seconds, which all of Cloudflare's plans accept.
@@ -32,7 +31,7 @@ pub(super) struct Api {
 pub(super) struct Zone<'a> {
     api: &'a Api,
     client: Client,
-    clock: &'a dyn Clock,
+    dns: &'a Dns,
     id: String,
 }
 
@@ -90,12 +89,21 @@ impl Api {
         let name = name.trim_end_matches('.');
         let client =
             Client::new(&dns.clients, Purpose::DnsApi, None).await.map_err(DnsError::new)?;
-        let zone = Zone { api: self, client, clock: &*dns.clock, id: String::new() };
-        let parents = std::iter::successors(Some(name), |name| Some(name.split_once('.')?.1));
-        for parent in parents.filter(|it| it.contains('.') && !it.starts_with(['_', '*'])) {
+        let zone = Zone { api: self, client, dns, id: String::new() };
+        let parents: Vec<&str> =
+            std::iter::successors(Some(name), |name| Some(name.split_once('.')?.1))
+                .filter(|it| it.contains('.') && !it.starts_with(['_', '*']))
+                .collect();
+        // A name, its mark and its challenges have this in common.
+        let host = parents.first().copied().unwrap_or(name);
+        if let Some(id) = dns.zones.get(host) {
+            return Ok(Zone { id, ..zone });
+        }
+        for parent in parents {
             let path = format!("zones?name={parent}");
             let found = zone.call(&self.zone_token, Method::GET, &path, None).await?;
             if let Some(id) = found[0]["id"].as_str() {
+                dns.zones.insert(host, id);
                 return Ok(Zone { id: id.to_owned(), ..zone });
             }
         }
@@ -220,11 +228,15 @@ impl Zone<'_> {
         if head.status.is_success() && response["success"] == true {
             return Ok(response["result"].take());
         }
+        if head.status.is_client_error() && head.status != StatusCode::TOO_MANY_REQUESTS {
+            // The zone may have been deleted and added again, which gives it another ID.
+            self.dns.zones.forget(&self.id);
+        }
         let message = printable(response["errors"][0]["message"].as_str().unwrap_or("no reason"));
         Err(DnsError {
             text: format!("Cloudflare's API responded with {}: {message}", head.status),
             refused: matches!(head.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN),
-            retry_after: retry_after::parse(&head.headers, self.clock.timestamp())
+            retry_after: retry_after::parse(&head.headers, self.dns.clock.timestamp())
                 .unwrap_or_default(),
         })
     }

@@ -5,6 +5,7 @@ mod addresses;
 mod cloudflare;
 mod credentials;
 mod exec;
+pub(crate) mod known_zones;
 mod lookup;
 pub(crate) mod probe;
 mod rfc2136;
@@ -18,6 +19,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use credentials::Credentials;
+use known_zones::KnownZones;
 use lookup::Resolver;
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,6 +75,7 @@ pub(crate) fn check_credentials(
 pub(crate) struct Dns {
     provider: Provider,
     resolver: Resolver,
+    zones: KnownZones,
     clients: Arc<dyn AuthorityClients>,
     clock: Arc<dyn Clock>,
 }
@@ -115,9 +118,15 @@ impl Dns {
         Ok(Self {
             provider,
             resolver: Resolver::new(&settings.dns_resolvers).await,
+            zones: KnownZones::default(),
             clients,
             clock,
         })
+    }
+
+    /// Shares the zones that were found with the same provider and credentials.
+    pub(crate) fn with_zones(self, zones: &KnownZones) -> Self {
+        Self { zones: zones.clone(), ..self }
     }
 
     /// Returns the record that answers a challenge, at the end of any CNAMEs.

@@ -1,9 +1,11 @@
 //! Keeps public DNS names pointing at the nodes that can serve. One loop stores the wanted addresses,
 //! and each name has a loop that writes them, so that a broken zone delays no other.
 
-use crate::dns_provider::probe;
+use crate::dns_provider::known_zones::KnownZones;
+use crate::dns_provider::{Dns, probe};
 use crate::leader::leadership::{LeaderTerm, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -59,6 +61,8 @@ impl LeaderTerm {
                         name: name.clone(),
                         claimed_at: managed.claimed_at,
                         written: None,
+                        confirmed: None,
+                        zones: KnownZones::default(),
                     };
                     keepers.spawn(keeper.run())
                 });
@@ -76,16 +80,30 @@ struct Keeper {
     claimed_at: Timestamp,
     /// The last update, which name servers may not show yet.
     written: Option<(Update, Instant)>,
+    confirmed: Option<Confirmed>,
+    zones: KnownZones,
+}
+
+/// When the provider itself was last known to have the wanted addresses.
+struct Confirmed {
+    wanted: BTreeSet<IpAddr>,
+    at: Instant,
 }
 
 impl Keeper {
     async fn run(mut self) -> Option<()> {
+        let mut last_provider = None;
         loop {
             let before = self.leader.loops.store.view();
             let (wanted, provider) = (self.managed(&before)?.wanted.clone(), provider_of(&before));
             drop(before);
+            if provider != last_provider {
+                self.confirmed = None;
+                self.zones = KnownZones::default();
+                last_provider.clone_from(&provider);
+            }
             let mut retry_after = Duration::ZERO;
-            if let Err(error) = self.check().await {
+            if let Err(error) = self.check(&wanted).await {
                 tracing::warn!(name = %self.name, %error, "cannot keep a DNS name up to date");
                 self.store(|managed, now| records::fail(managed, &error, now)).await;
                 retry_after = error.retry_after;
@@ -108,8 +126,13 @@ impl Keeper {
             .filter(|it| it.pause.is_none() && it.claimed_at == self.claimed_at)
     }
 
-    async fn check(&mut self) -> Result<(), DnsError> {
-        let dns = self.leader.dns().await?;
+    async fn check(&mut self, wanted: &BTreeSet<IpAddr>) -> Result<(), DnsError> {
+        let dns = self.leader.dns().await?.with_zones(&self.zones);
+        // Checks are frequent while a change propagates, and providers limit their requests.
+        if self.is_confirmed(wanted) {
+            return self.observe_name_servers(&dns).await;
+        }
+        self.confirmed = None;
         let mut found = dns.read(&self.name).await?;
         let (view, now) = (self.leader.loops.store.view(), self.leader.loops.clock.timestamp());
         let Some(managed) = self.managed(&view) else { return Ok(()) };
@@ -132,9 +155,27 @@ impl Keeper {
             }
             Step::Write(_) | Step::Keep => {}
         }
-        let served = if found.proxied { found } else { dns.served(&self.name).await? };
+        if found.proxied {
+            // The name servers have only the addresses of the proxy.
+            self.store(|managed, now| records::observe(managed, &found, now)).await;
+            return Ok(());
+        }
+        if !found.may_lag {
+            self.confirmed = Some(Confirmed { wanted: managed.wanted.clone(), at: Instant::now() });
+        }
+        self.observe_name_servers(&dns).await
+    }
+
+    async fn observe_name_servers(&mut self, dns: &Dns) -> Result<(), DnsError> {
+        let served = dns.served(&self.name).await?;
         self.store(|managed, now| records::observe(managed, &served, now)).await;
         Ok(())
+    }
+
+    fn is_confirmed(&self, wanted: &BTreeSet<IpAddr>) -> bool {
+        self.confirmed
+            .as_ref()
+            .is_some_and(|it| it.wanted == *wanted && it.at.elapsed() < records::CHECK_PERIOD)
     }
 
     fn is_on_its_way(&self, found: &Records, update: &Update) -> bool {

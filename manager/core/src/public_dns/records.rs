@@ -12,7 +12,7 @@ use weft_proto::time::Timestamp;
 /// How long name servers may take to get a change.
 pub const PROPAGATION: Duration = Duration::from_secs(120);
 /// Pause between two checks of a name that is as it should be.
-const CHECK_PERIOD: Duration = Duration::from_secs(60);
+pub const CHECK_PERIOD: Duration = Duration::from_secs(60);
 /// Longest pause after a failure while clients may be led to a dead node.
 const URGENT_RETRY: Duration = Duration::from_secs(10);
 /// Pause before the first check after a change or a failure.

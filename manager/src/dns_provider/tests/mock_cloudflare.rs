@@ -12,6 +12,7 @@ use tokio::net::TcpListener;
 #[derive(Default)]
 pub(super) struct Cloudflare {
     pub(super) records: Vec<Value>,
+    pub(super) zone_lookups: usize,
     /// The methods of all changes.
     pub(super) writes: Vec<String>,
     /// A method, and the response that it gets for records instead of the right one.
@@ -52,6 +53,7 @@ impl Cloudflare {
         let success = |result: Value| (200, json!({ "success": true, "result": result }));
         let (method, query) = (head.method.as_str(), head.uri.query().unwrap_or_default());
         if head.uri.path() == "/v4/zones" {
+            self.zone_lookups += 1;
             return success(if query == "name=a.test" {
                 json!([{ "id": "z" }])
             } else {

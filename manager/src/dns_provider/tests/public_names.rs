@@ -81,6 +81,20 @@ async fn cloudflare_gets_new_addresses_before_it_loses_old_ones_and_keeps_other_
     assert_eq!(api.lock().records[0], other);
 }
 
+#[tokio::test]
+async fn a_zone_is_looked_up_again_only_if_it_may_be_gone() {
+    let (api, provider) = Cloudflare::start().await;
+    let dns = dns(&provider, "CF_DNS_API_TOKEN=right", NO_RESOLVER).await;
+    set(&dns, "*.a.test", &update(&[1], 1, true)).await.unwrap();
+    for (status, lookups) in [(429, 1), (504, 1), (404, 2), (403, 3)] {
+        api.lock().fault = Some(("GET", status, json!({})));
+        dns.read(&name("*.a.test")).await.unwrap_err();
+        api.lock().fault = None;
+        dns.read(&name("*.a.test")).await.unwrap();
+        assert_eq!(api.lock().zone_lookups, lookups, "after {status}");
+    }
+}
+
 /// 1820.
 #[tokio::test]
 async fn a_proxied_name_stays_proxied_and_its_ttl_is_left_alone() {
