@@ -52,6 +52,11 @@ impl Generation {
     pub fn follows_compose(self) -> bool {
         self > Self::FIRST
     }
+
+    /// Checks whether a TTL that the DNS provider would not serve is refused, instead of warned of.
+    pub fn refuses_unserved_ttls(self) -> bool {
+        self > Self::SECOND
+    }
 }
 
 impl Default for Generation {

@@ -51,7 +51,7 @@ async fn claim(
     let view = api.view().await?;
     let choice = Choice::new(&view, &closed, api.now());
     let update = claim.plan(&view, &choice, &found).map_err(ApiError::from)?;
-    let changes = describe(&view, &choice, &found, &update);
+    let changes = describe(&view, name, &choice, &found, &update);
     if !dry_run {
         dns.write(name, &found, &update).await.map_err(failed)?;
         let (verb, former) =

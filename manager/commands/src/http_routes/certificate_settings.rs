@@ -3,6 +3,7 @@
 use crate::error::ApiError;
 use crate::http_routes::certificates::CertificateError;
 use crate::public_dns::error::NameError;
+use crate::public_dns::ttl;
 use weft_core::http_routing::acme::{internal_secret, only_version};
 use weft_core::http_routing::{certified_by, dns_secret, find_dns, find_secret};
 use weft_core::public_dns;
@@ -51,6 +52,9 @@ pub(crate) fn update(
         && let Some((name, _)) = public_dns::active(state).next()
     {
         return Err(NameError::ProviderInUse(name.clone()).into());
+    }
+    if state.defaults().refuses_unserved_ttls() {
+        ttl::check_new_provider(state, new.dns_provider.as_ref())?;
     }
     if let Some(text) = &update.dns_resolvers {
         let given = text.split(',').map(str::trim).filter(|text| !text.is_empty());

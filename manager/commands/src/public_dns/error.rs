@@ -34,6 +34,11 @@ pub enum NameError {
          --take-over", addresses = listed(.1)
     )]
     OtherOwner(PublicName, BTreeSet<IpAddr>),
+    #[error(
+        "Cloudflare does not serve a TTL of {ttl}s for {name}: it takes 1s for 5m, and needs at least \
+         60s, or 30s with Enterprise; run \"weft dns add '{name}' --ttl 60s\""
+    )]
+    ShortTtl { name: PublicName, ttl: u32 },
     #[error("cannot manage {0}: {1}")]
     Provider(PublicName, #[source] DnsError),
     #[error(

@@ -1,6 +1,7 @@
 //! Adds, resumes, lists and removes public DNS names. Pure.
 
 pub mod error;
+pub mod ttl;
 
 #[cfg(test)]
 mod tests;
@@ -61,6 +62,12 @@ impl Claim {
     /// Checks what needs no provider.
     pub fn check(&self, state: &State) -> Result<(), ApiError> {
         feature_gate::check(state, Feature::PublicDns)?;
+        // A stored TTL only gets a warning, so that its name can always be resumed.
+        if let Some(seconds) = self.ttl
+            && state.defaults().refuses_unserved_ttls()
+        {
+            ttl::check(ttl::provider(state), &self.name, seconds)?;
+        }
         let error = match public_dns::find(state, &self.name) {
             None if self.resumes => NameError::Unknown(self.name.clone()),
             None if public_dns::names(state).count() >= MAX_NAMES => NameError::TooMany(MAX_NAMES),
@@ -117,6 +124,7 @@ impl Claim {
 /// Describes the changes to the records, for the response.
 pub fn describe(
     state: &State,
+    name: &PublicName,
     choice: &Choice<'_>,
     found: &Records,
     update: &Update,
@@ -130,6 +138,9 @@ pub fn describe(
             "the cluster has {managers} of the {REDUNDANT_MANAGERS} managers needed to tolerate a \
              failure: if a manager dies, its address stays in DNS"
         ));
+    }
+    if let Err(error) = ttl::check(ttl::provider(state), name, update.ttl) {
+        warnings.push(error.to_string());
     }
     if found.ttl > update.ttl {
         warnings.push(format!("clients may keep the former records for {} seconds", found.ttl));

@@ -1,5 +1,6 @@
 //! Public names follow the nodes, as a visitor sees it who tries only the first address.
 
+mod cloudflare;
 mod site;
 
 use anyhow::ensure;
