@@ -34,9 +34,9 @@ install_packages() {
     [ $# -gt 0 ] || return 0
     [ "$(id -u)" = 0 ] || fail "these packages are missing: $*"
     say "installing $*"
-    apt-get install -y -qq --no-install-recommends "$@" </dev/null >/dev/null 2>&1 || {
+    apt-get install -y -o DPkg::Lock::Timeout=600 -qq --no-install-recommends "$@" </dev/null >/dev/null 2>&1 || {
         apt-get update -qq </dev/null >&2
-        apt-get install -y -qq --no-install-recommends "$@" </dev/null >&2
+        apt-get install -y -o DPkg::Lock::Timeout=600 -qq --no-install-recommends "$@" </dev/null >&2
     }
 }
 

@@ -156,10 +156,10 @@ Run it as root, or: apt-get install $missing"
     echo "install-deps: installing $missing"
     export DEBIAN_FRONTEND=noninteractive
     # shellcheck disable=SC2086 # one word per package
-    apt-get install -y -qq --no-install-recommends $missing </dev/null >/dev/null || {
+    apt-get install -y -o DPkg::Lock::Timeout=600 -qq --no-install-recommends $missing </dev/null >/dev/null || {
         apt-get update -qq </dev/null
         # shellcheck disable=SC2086
-        apt-get install -y -qq --no-install-recommends $missing </dev/null
+        apt-get install -y -o DPkg::Lock::Timeout=600 -qq --no-install-recommends $missing </dev/null
     }
     # Services that policy-rc.d blocked would otherwise start at the next boot.
     if [ -d /run/systemd/system ]; then

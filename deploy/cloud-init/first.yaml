@@ -11,7 +11,8 @@ runcmd:
     release='RELEASE_URL' package='PACKAGE_URL'
     if [ "${package%_URL}" != PACKAGE ]; then
         curl -fsSL --retry 10 --retry-connrefused -o /var/cache/weft.deb "$package"
-        apt-get install -y /var/cache/weft.deb
+        # The cloud's agent may be installing something at the first boot.
+        apt-get install -y -o DPkg::Lock::Timeout=600 /var/cache/weft.deb
     else
         curl -fsSL --retry 10 --retry-connrefused -o /var/cache/weft-install.sh "$release/install.sh"
         sh /var/cache/weft-install.sh --from "$release" --with-engine --with-restic

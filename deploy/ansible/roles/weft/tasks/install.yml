@@ -48,6 +48,7 @@
     state: "{{ weft_apt_state | default('present') }}"
     update_cache: true
     install_recommends: false
+    lock_timeout: 600
   when:
     - weft_package | length == 0
     - not ansible_check_mode

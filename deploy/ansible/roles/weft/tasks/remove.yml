@@ -21,3 +21,4 @@
     name: weft
     state: absent
     purge: true
+    lock_timeout: 600
