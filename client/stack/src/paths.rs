@@ -71,6 +71,8 @@ pub struct Bind {
     pub relative: Option<String>,
     /// It is written as `SOURCE:TARGET`, for which Compose creates a missing source.
     pub(crate) short: bool,
+    /// It has the SELinux option `z` or `Z`.
+    pub(crate) asks_for_relabeling: bool,
 }
 
 /// Resolves every relative path, both of local files and of bind mounts. Returns the locations of
@@ -201,6 +203,7 @@ pub(crate) fn binds(tree: &Node, relative: &BTreeSet<Relative>, project: &Path) 
                 path,
                 relative,
                 short: volume.text().is_some(),
+                asks_for_relabeling: mounts::asks_for_relabeling(volume),
             })
         }));
     }

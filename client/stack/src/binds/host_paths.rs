@@ -8,7 +8,7 @@ use std::path::Path;
 use weft_proto::spec::{DataSource, MountSource, is_ignored_target};
 
 /// What only the operating system or another program provides.
-const SYSTEM_PATHS: [&str; 32] = [
+pub(super) const SYSTEM_PATHS: [&str; 32] = [
     "/proc",
     "/sys",
     "/dev",

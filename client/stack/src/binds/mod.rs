@@ -15,6 +15,7 @@ mod decide;
 mod existing_node_path;
 mod host_paths;
 mod names;
+mod selinux;
 mod source;
 mod surroundings;
 #[cfg(test)]
@@ -51,6 +52,7 @@ impl Stack {
             apply::apply(self, source, plan, &mut placed, &report);
         }
         host_paths::create_missing(self, around, &report);
+        selinux::hint(self, &report);
         self.binds.clear();
         let (placed, hints) = report.finish(placed)?;
         Ok(Placed { hints, ..placed })

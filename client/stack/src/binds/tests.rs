@@ -264,3 +264,38 @@ fn only_directories_for_data_are_created_and_only_where_that_hides_no_move() {
     assert!(created(&mut cluster, "/srv/db:/d", PINNED));
     assert!(!created(&mut cluster, "/srv/db:/d", "") && cluster.hints.contains("--strict-data"));
 }
+
+#[test]
+fn an_selinux_option_changes_no_service_and_its_hint_names_the_cure() {
+    let found = directory(&[("a", "1")]);
+    let mut cluster = Cluster::default();
+    cluster.deploy(&db("'/srv/x:/d'", ""), On::Laptop, &found).unwrap();
+    assert_eq!(cluster.hints, "");
+    for volume in [
+        "'/srv/x:/d:z'",
+        "'/srv/x:/d/:rw,Z'",
+        "{type: bind, source: /srv/x, target: /d, bind: {selinux: Z, create_host_path: true}}",
+    ] {
+        cluster.is_unchanged_by(&db(volume, ""), On::Laptop, &found);
+        assert!(cluster.hints.contains("chcon -R -t container_file_t '/srv/x'"), "{volume}");
+    }
+}
+
+#[test]
+fn nobody_is_told_to_relabel_a_directory_of_the_system() {
+    for path in ["/", "/etc/ssh", "/home/ann", "/root/.ssh", "/var/lib/", "/var/run/docker.sock"] {
+        let mut cluster = Cluster::default();
+        cluster.deploy(&db(&format!("'{path}:/d:z'"), ""), On::Laptop, &large()).unwrap();
+        let hints = cluster.hints;
+        assert!(hints.contains("label=disable") && !hints.contains("chcon"), "{path}: {hints}");
+    }
+}
+
+#[test]
+fn a_relative_source_needs_a_label_only_if_it_stays_a_path_of_the_node() {
+    for (found, needs_label) in [(directory(&[("a", "1")]), false), (large(), true)] {
+        let mut cluster = Cluster::default();
+        cluster.deploy(&db("'./data:/d:Z'", PINNED), On::Node, &found).unwrap();
+        assert_eq!(cluster.hints.contains("SELinux"), needs_label, "{}", cluster.hints);
+    }
+}

@@ -14,6 +14,15 @@ pub(crate) fn identity(node: &Node) -> Option<String> {
     }
 }
 
+/// Checks whether a `volumes` item has the SELinux option `z` or `Z`.
+pub(crate) fn asks_for_relabeling(node: &Node) -> bool {
+    let options = match node.text() {
+        Some(text) => text.split(':').nth(2),
+        None => node.get("bind").and_then(|bind| bind.get("selinux")?.text()),
+    };
+    options.unwrap_or_default().split(',').any(|option| matches!(option, "z" | "Z"))
+}
+
 /// Checks whether the source of a short form is a path rather than a volume's name.
 pub(crate) fn is_path(source: &str) -> bool {
     source.starts_with(['/', '.', '~'])
@@ -130,7 +139,7 @@ fn short(text: &str) -> Result<wire::Mount, String> {
             "shared" | "rshared" | "slave" | "rslave" | "private" | "rprivate" => {
                 option.clone_into(&mut mount.propagation);
             }
-            // SELinux and Docker Desktop options, which have no effect here.
+            // SELinux and Docker Desktop options, which have no effect here: see `binds/selinux.rs`.
             "rw" | "z" | "Z" | "cached" | "delegated" | "consistent" | "copy" => {}
             _ => return Err(format!("unknown option {option:?}: expected ro or rw")),
         }
