@@ -179,13 +179,15 @@ data.life = $(EXAMPLES)/data life $(RANDOM_STEPS) $(ARGS)
 data.model = $(EXAMPLES)/data model $(RANDOM_STEPS) $(call option,services,SERVICES) $(ARGS)
 data.planners = $(CARGO) test --locked --no-default-features --lib -p weft-features -p weft-commands \
 	tests::seeds::no_record -- --ignored --nocapture
+data.compose-volumes = compose=$$(tests/scripts/fetch-conda.sh docker-compose) && \
+	COMPOSE=$$compose SEED=$(SEED) STEPS=$(STEPS) $(BINARY) $(IGNORED) volume_jobs::compose_judge
 data.postgres = $(EXAMPLES)/data postgres $(ARGS)
 data.postgres-move = MOVES=$(MOVES) SCALE=$(SCALE) $(BINARY) $(IGNORED) volume_trials::postgres_moves
 data.upgrade = old=$(OLD_WEFT) && $(EXAMPLES)/data upgrade --from "$$old" $(ARGS)
 data.volume-faults = $(if $(filter guests,$(MACHINES)),kernel=$$(tests/scripts/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel) \
 	$(if $(MACHINES),WEFT_MACHINES=$(MACHINES)) ROUNDS=$(ROUNDS) SEED=$(SEED) ONLY=$(ONLY) \
 	$(IGNORED) volume_jobs::faults::every_fault_in_every_phase
-data: ## check that no data is lost: TRIAL=bucket-restore|life|model|planners|postgres|postgres-move|upgrade|volume-faults
+data: ## check that no data is lost: TRIAL=bucket-restore|compose-volumes|life|model|planners|postgres|postgres-move|upgrade|volume-faults
 ifneq ($(TRIAL),planners)
 	@deploy/install-deps.sh
 	$(BUILD_WEFT) $(call for,life model postgres upgrade,--example data) $(call for,volume-faults,--bin weft-rig-init)

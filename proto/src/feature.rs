@@ -261,6 +261,9 @@ features! {
     ThirdGeneration = "third-generation", V0_6, Managers,
         "generation 3 of the defaults",
         harmless: "generation 2 applies until it is upgraded again";
+    /// Data that outlasts its volume by a day, and the time at which a volume's data was replaced.
+    RemovedVolumes = "removed-volumes", V0_6, ManagersAndItsNodes,
+        "keeping the data of removed volumes for a day";
 }
 
 impl Feature {

@@ -43,6 +43,17 @@ impl Generation {
         (Self::FIRST.0..=self.0).rev().map(Self)
     }
 
+    /// Checks whether nodes keep the data of a removed volume for a day.
+    pub fn keeps_removed_data(self) -> bool {
+        self > Self::SECOND
+    }
+
+    /// Checks whether `weft stack rm --volumes` leaves what Docker Compose would: relative
+    /// directories, and volumes that are no longer in the file.
+    pub fn keeps_undeclared_volumes(self) -> bool {
+        self > Self::SECOND
+    }
+
     /// Checks whether it is [`Generation::FIRST`].
     pub fn is_first(&self) -> bool {
         *self == Self::FIRST

@@ -47,3 +47,8 @@ eventually test "$(weft exec journal -- cat /data/note)" = 'data of a standby'
 # So does the standby of the manager that the recovery has removed.
 eventually weft volume promote orders --force
 eventually test "$(weft exec orders -- cat /data/note)" = 'data of a lost manager'
+
+# The stack takes the volumes that its file declares, and leaves the external one, which 0.5.0 has labeled as the stack's.
+weft stack rm --volumes depot
+! weft volume ls --all --quiet | grep '^depot_'
+weft volume inspect --pretty legacy | grep 'Copy on n1.*current'

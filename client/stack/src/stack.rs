@@ -40,6 +40,14 @@ pub struct Stack {
 }
 
 impl Stack {
+    /// Checks whether a service of the stack mounts this volume, or may do so by a placeholder.
+    pub fn declares(&self, volume: &str) -> bool {
+        self.volumes.iter().any(|declared| match declared.spec.name.split_once("{{") {
+            Some((start, _)) => volume.starts_with(start),
+            None => volume == declared.spec.name,
+        })
+    }
+
     /// Reports whether the files define a service with this cluster name, in any profile.
     pub fn has(&self, name: &str) -> bool {
         self.names.contains(name)

@@ -113,7 +113,7 @@ fn listed(source: &str, pending: bool, node_down: bool) -> wire::ListVolumesResp
     let copy = wire::CopyListing { node_id, state, pending, node_down, ..Default::default() };
     let volume =
         wire::VolumeListing { source: source.to_owned(), copies: vec![copy], ..Default::default() };
-    wire::ListVolumesResponse { volumes: vec![volume], shown: None }
+    wire::ListVolumesResponse { volumes: vec![volume], removed: Vec::new(), shown: None }
 }
 
 #[test]

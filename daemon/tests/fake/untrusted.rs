@@ -355,5 +355,5 @@ fn volumes() -> wire::ListVolumesResponse {
         }),
         ..wire::VolumeListing::default()
     };
-    wire::ListVolumesResponse { volumes: vec![listing], shown: None }
+    wire::ListVolumesResponse { volumes: vec![listing], removed: Vec::new(), shown: None }
 }

@@ -5,6 +5,7 @@ use crate::error::ApiError;
 use crate::error_kind::{ErrorKind, Rejection};
 use crate::image::registry_login;
 use crate::service::data_check;
+use crate::volume::earlier_data;
 use crate::{network, secret_or_config, service};
 use weft_core::allocator::{network_demand, shortage};
 use weft_core::caller::Scope;
@@ -35,10 +36,12 @@ impl DryRun {
 
     /// Returns the warnings about the data of the services that were written.
     pub fn warnings(&self) -> Vec<String> {
-        self.written
-            .iter()
-            .flat_map(|it| data_check::warnings(&self.before, &self.state, it))
-            .collect()
+        let mut all = Vec::new();
+        for service in &self.written {
+            all.extend(data_check::warnings(&self.before, &self.state, service));
+            all.extend(earlier_data::warnings(&self.before, &self.state, &self.scope, service));
+        }
+        all
     }
 
     /// Applies a request, with random `bits` for the IDs. A refused one changes nothing.

@@ -59,6 +59,7 @@ pub fn volume_of(id: VolumeId, spec: VolumeSpec) -> Volume {
         spec,
         slot: None,
         dump_author: None,
+        replaced_at: None,
         defaults: Generation::FIRST,
         copies: [].into(),
     }

@@ -8,6 +8,7 @@ use weft_commands::user::error::UserError;
 use weft_commands::user::{certificate, change, sign_in};
 use weft_core::caller::Scope;
 use weft_core::store::State;
+use weft_core::volume_jobs::lapsed_dumps;
 use weft_pki::peer_of;
 use weft_proto::console_caller::{ConsoleCaller, SessionToken};
 use weft_proto::object::User;
@@ -78,7 +79,8 @@ pub(super) async fn update(
     };
     tracing::info!(user = %user.name, role = %user.role, stack = ?user.stack, "user changed");
     let certificate = csr.map(|_| certificate::response(&view, chain.as_ref())).transpose()?;
-    Ok(wire::UpdateUserResponse { user: Some((&user).into()), certificate })
+    let warnings = lapsed_dumps(&view, user.id);
+    Ok(wire::UpdateUserResponse { user: Some((&user).into()), certificate, warnings })
 }
 
 pub(super) async fn remove(
@@ -88,7 +90,8 @@ pub(super) async fn remove(
 ) -> RpcResult<wire::RemoveUserResponse> {
     let user = api.transact(|state| Ok(change::remove(state, &request.target)?)).await?.outcome;
     tracing::info!(user = %user.name, "user removed");
-    Ok(wire::RemoveUserResponse { user_id: user.id.to_string() })
+    let warnings = lapsed_dumps(&api.proposer.local_view(), user.id);
+    Ok(wire::RemoveUserResponse { user_id: user.id.to_string(), warnings })
 }
 
 pub(super) async fn renew(

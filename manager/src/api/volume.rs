@@ -58,7 +58,9 @@ pub(super) async fn list(
         job::add_protection(&view, scope, &mut volumes, api.now());
         Ok::<_, ApiError>(volumes)
     };
+    let lists_everything = request.all && request.target.is_empty();
     Ok(wire::ListVolumesResponse {
+        removed: if lists_everything { volume::removed::list(&view, scope) } else { Vec::new() },
         volumes: block_in_place_if_large(&view, list)?,
         shown: api.shown(&view),
     })
@@ -83,9 +85,8 @@ pub(super) async fn remove(
     scope: &Scope,
     request: wire::RemoveVolumeRequest,
 ) -> RpcResult<wire::RemoveVolumeResponse> {
-    let wire::RemoveVolumeRequest { target, force, request_id } = request;
-    let id = RequestId::read(&request_id)?.command("remove volume");
-    let remove = |state: &State| volume::remove(state, scope, &target, force);
+    let id = RequestId::read(&request.request_id)?.command("remove volume");
+    let remove = |state: &State| volume::remove(state, scope, &request, api.now());
     let removed = api.commit(id, remove).await?;
     // If an earlier attempt removed it, only the caller's `target` is known.
     let (id, name, notes) = match removed.parts() {
@@ -97,9 +98,9 @@ pub(super) async fn remove(
             }
             (removed.id.to_string(), removed.name.clone(), removed.notes(&view))
         }
-        (None, _) => (String::new(), target, Vec::new()),
+        (None, _) => (String::new(), request.target, Vec::new()),
     };
-    tracing::info!(id, name, force, "volume removed");
+    tracing::info!(id, name, force = request.force, purge = request.purge, "volume removed");
     Ok(wire::RemoveVolumeResponse { volume_id: id, name, notes })
 }
 

@@ -5,6 +5,7 @@
 mod changes;
 pub mod invalid_field;
 pub mod offline;
+pub mod ownership;
 pub mod plan;
 pub mod progress;
 pub mod replica;

@@ -517,6 +517,7 @@ pub(super) fn volume() -> impl Strategy<Value = Volume> {
         id,
         spec,
         defaults: Generation::LATEST,
+        replaced_at: slot.as_ref().map(|_| crate::time::Timestamp::from_millis(7)),
         dump_author: slot.as_ref().map(|_| crate::object::Author::User(crate::UserId::FIRST)),
         slot,
         copies,

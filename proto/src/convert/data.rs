@@ -3,12 +3,12 @@
 
 use crate::convert::{ConvertError, field};
 use crate::object::{
-    Content, DataChoice, DataCopy, DataEpoch, DataId, DataReport, LostCopy, Replica, SpareCopy,
-    SpareRole, VolumeRemoval,
+    Content, DataChoice, DataCopy, DataEpoch, DataId, DataReport, LostCopy, RemovedCopy,
+    RemovedVolume, ReplacedFile, Replica, SpareCopy, SpareRole, VolumeRemoval,
 };
-use crate::spec::DataSource;
+use crate::spec::{DataSource, is_volume_name};
 use crate::time::Timestamp;
-use crate::{VolumeId, wire};
+use crate::{Generation, VolumeId, wire};
 use std::collections::BTreeMap;
 
 impl From<&DataReport> for wire::DataReport {
@@ -24,7 +24,57 @@ impl From<&DataReport> for wire::DataReport {
             image_path: copy.image_path.clone().unwrap_or_default(),
         });
         let spares = report.spares.iter().map(Into::into).collect();
-        wire::DataReport { number: report.number, copies: copies.collect(), spares }
+        let replaced_files = report.replaced_files.iter().map(|file| wire::ReplacedFile {
+            task_id: file.task.to_string(),
+            path: file.path.clone(),
+            saved: file.saved.clone(),
+        });
+        wire::DataReport {
+            number: report.number,
+            copies: copies.collect(),
+            spares,
+            removed: report.removed.iter().map(Into::into).collect(),
+            replaced_files: replaced_files.collect(),
+        }
+    }
+}
+
+impl From<&RemovedVolume> for wire::RemovedVolume {
+    fn from(volume: &RemovedVolume) -> Self {
+        let labels = volume.labels.clone().into_iter();
+        wire::RemovedVolume {
+            name: volume.name.clone(),
+            at_ms: volume.at.as_millis(),
+            labels: labels.map(|(key, value)| wire::removed_volume::Label { key, value }).collect(),
+            defaults: volume.defaults.to_wire(),
+            was_current: volume.was_current,
+        }
+    }
+}
+
+impl From<wire::RemovedVolume> for RemovedVolume {
+    fn from(wire: wire::RemovedVolume) -> Self {
+        let labels = wire.labels.into_iter().map(|it| wire::Label { key: it.key, value: it.value });
+        RemovedVolume {
+            name: wire.name,
+            at: Timestamp::from_millis(wire.at_ms),
+            labels: field::labels(labels.collect()).unwrap_or_default(),
+            defaults: Generation::from_wire(wire.defaults),
+            was_current: wire.was_current,
+        }
+    }
+}
+
+impl From<&RemovedCopy> for wire::RemovedCopy {
+    fn from(copy: &RemovedCopy) -> Self {
+        wire::RemovedCopy { volume: Some((&copy.volume).into()), at_ms: copy.at.as_millis() }
+    }
+}
+
+impl From<wire::RemovedCopy> for RemovedCopy {
+    fn from(wire: wire::RemovedCopy) -> Self {
+        let volume = wire.volume.unwrap_or_default().into();
+        RemovedCopy { volume, at: Timestamp::from_millis(wire.at_ms) }
     }
 }
 
@@ -69,7 +119,21 @@ impl From<wire::DataReport> for DataReport {
             Some((copy.source.parse().ok()?, read))
         });
         let spares = wire.spares.into_iter().map(Into::into).collect();
-        DataReport { number: wire.number, copies: copies.collect(), spares }
+        let removed = wire.removed.into_iter().map(RemovedCopy::from);
+        let replaced_files = wire.replaced_files.into_iter().filter_map(|file| {
+            Some(ReplacedFile {
+                task: file.task_id.parse().ok()?,
+                path: file.path,
+                saved: file.saved,
+            })
+        });
+        DataReport {
+            number: wire.number,
+            copies: copies.collect(),
+            spares,
+            removed: removed.filter(|copy| is_volume_name(&copy.volume.name)).collect(),
+            replaced_files: replaced_files.collect(),
+        }
     }
 }
 
@@ -79,13 +143,18 @@ pub fn wire_removals(removals: &BTreeMap<VolumeId, VolumeRemoval>) -> Vec<wire::
         volume_id: id.to_string(),
         name: removal.name.clone(),
         data_id: DataId::number(removal.data),
+        keep: removal.keep.as_ref().map(Into::into),
     };
     removals.iter().map(convert).collect()
 }
 
 impl From<wire::VolumeRemoval> for VolumeRemoval {
     fn from(wire: wire::VolumeRemoval) -> Self {
-        VolumeRemoval { name: wire.name, data: DataId::known(wire.data_id) }
+        VolumeRemoval {
+            name: wire.name,
+            data: DataId::known(wire.data_id),
+            keep: wire.keep.map(Into::into),
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use crate::convert::{ConvertError, field, try_from_wire};
 use crate::id::ServiceId;
 use crate::object::{Volume, VolumeCopy};
 use crate::spec::VolumeSpec;
+use crate::time::Timestamp;
 use crate::{Generation, wire};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +17,7 @@ impl From<&Volume> for wire::Volume {
             spec: Some((&volume.spec).into()),
             slot: volume.slot.clone().unwrap_or_default(),
             defaults: volume.defaults.to_wire(),
+            replaced_at_ms: volume.replaced_at.map_or(0, Timestamp::as_millis),
             dump_author: field::shown_or_empty(volume.dump_author.as_ref()),
             copies: volume
                 .copies
@@ -61,6 +63,8 @@ pub(super) fn read(wire: wire::Volume) -> Result<Volume, ConvertError> {
         slot: Some(wire.slot).filter(|slot| !slot.is_empty()),
         copies: copies.into_iter().collect(),
         defaults: Generation::from_wire(wire.defaults),
+        replaced_at: (wire.replaced_at_ms != 0)
+            .then(|| Timestamp::from_millis(wire.replaced_at_ms)),
         dump_author: field::optional("dump_author", &wire.dump_author, field::parse)?,
     })
 }

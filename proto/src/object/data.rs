@@ -93,6 +93,23 @@ pub struct DataReport {
     /// Its spare copies of volumes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spares: Vec<SpareCopy>,
+    /// What it keeps of removed volumes.
+    #[serde(skip)]
+    pub removed: Vec<super::RemovedCopy>,
+    /// The files that the starts of its tasks have replaced.
+    #[serde(skip)]
+    pub replaced_files: Vec<ReplacedFile>,
+}
+
+/// A file that a program had changed, and that a deployment has replaced.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplacedFile {
+    /// The task whose start replaced it.
+    pub task: crate::TaskId,
+    /// Its path in the volume.
+    pub path: String,
+    /// Where the node keeps the program's version.
+    pub saved: String,
 }
 
 /// A complete copy of a volume that no task can mount.

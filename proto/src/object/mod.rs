@@ -25,6 +25,7 @@ mod public_dns;
 mod receiver;
 mod recovery;
 mod removed_node;
+mod removed_volume;
 mod secret_or_config;
 mod service;
 mod stack_release;
@@ -58,8 +59,8 @@ pub use connectivity::{
     ExternalAddrs, MAX_PEER_PATHS, PeerPath, PeerPaths, is_private, may_cross_nat,
 };
 pub use data::{
-    Content, DataChoice, DataCopy, DataEpoch, DataId, DataMount, DataReport, LostCopy, Replica,
-    SpareCopy, SpareRole,
+    Content, DataChoice, DataCopy, DataEpoch, DataId, DataMount, DataReport, LostCopy,
+    ReplacedFile, Replica, SpareCopy, SpareRole,
 };
 pub use data_paths::{DataChange, DataPaths, ImageDataCheck, Location};
 pub use hostname_template::HOSTNAME_MAX;
@@ -83,6 +84,7 @@ pub use receiver::{
 };
 pub use recovery::RecoveryCheck;
 pub use removed_node::RemovedNode;
+pub use removed_volume::{KEEP_RETIRED, RemovedCopy, RemovedVolume};
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
 pub use service::{
     FOLLOW_TAG_LABEL, FollowedTag, JobRun, RESCHEDULE_DELAY_LABEL, RoutesChange, STANDBY_LABEL,

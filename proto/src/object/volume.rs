@@ -2,9 +2,10 @@
 
 use crate::Generation;
 use crate::id::{NodeId, ServiceId, VolumeId};
-use crate::object::{DataId, Meta, Node, Task};
+use crate::object::{DataId, Meta, Node, RemovedVolume, Task};
 use crate::spec::{MountSource, VolumeSource, VolumeSpec, is_kept_by_node};
 use crate::template::{Field, Template, TemplateContext};
+use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +27,9 @@ pub struct Volume {
     /// Who set its dump command; `None` without one, or if an older release stored it.
     #[serde(skip)]
     pub dump_author: Option<super::Author>,
+    /// When a restore, a failover or a user's choice last gave it other data.
+    #[serde(skip)]
+    pub replaced_at: Option<Timestamp>,
     /// The defaults that its data was written under. A new service that mounts it gets no newer ones.
     #[serde(default, skip_serializing_if = "Generation::is_first")]
     pub defaults: Generation,
@@ -47,11 +51,14 @@ pub struct VolumeRemoval {
     /// The data that the user has removed, if the node had reported any. Other data is kept.
     #[serde(skip)]
     pub data: Option<DataId>,
+    /// The node keeps the data for a day, with this record; `None`: it deletes it at once.
+    #[serde(skip)]
+    pub keep: Option<RemovedVolume>,
 }
 
 impl From<&str> for VolumeRemoval {
     fn from(name: &str) -> Self {
-        VolumeRemoval { name: name.to_owned(), data: None }
+        VolumeRemoval { name: name.to_owned(), data: None, keep: None }
     }
 }
 

@@ -1,10 +1,16 @@
-//! Lists the places that delete data, spare copies or backups, so that none is added unnoticed. Without
-//! a user's command, only `volumes::jobs::retention` may decide that.
+//! Lists the places that delete data, spare copies or backups, so that none is added unnoticed. Each has
+//! a row in `docs/reference/deletions.md`, with the fact that entitles it.
 
 use crate::tree::{assert_none, product_modules};
 
 /// A crate, the text by which it deletes, and the modules that may have that.
-const DELETIONS: [(&str, &str, &[&str]); 6] = [
+const DELETIONS: [(&str, &str, &[&str]); 7] = [
+    // Volumes that a user has removed, the empty ones that data has left, and a node's own probe.
+    (
+        "worker",
+        "runtime.remove_volume(",
+        &["volumes::removal", "volumes::swap", "volumes::spare_dirs"],
+    ),
     // The snapshots that the managers name.
     ("worker", "\"forget\"", &["volume_jobs::forget"]),
     ("worker", "\"prune\"", &["volume_jobs::forget"]),
@@ -14,6 +20,8 @@ const DELETIONS: [(&str, &str, &[&str]); 6] = [
         &[
             // The spare copies of a volume that a user has removed.
             "volumes::inventory",
+            // The data of such a volume, after a day or for room.
+            "volumes::removed_copies",
             // Copies that are incomplete, or empty.
             "volumes::swap",
             "volume_jobs::restore",

@@ -158,6 +158,10 @@ impl Runtime for Runtimes {
         self.containers.create_volume(name).await
     }
 
+    async fn check_volume_unused(&self, name: &str) -> Result<(), String> {
+        self.containers.check_volume_unused(name).await
+    }
+
     async fn remove_volume(&self, name: &str) -> Result<(), String> {
         self.processes.remove_volume(name).await?;
         self.containers.remove_volume(name).await

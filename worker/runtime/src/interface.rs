@@ -149,6 +149,14 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         Err("this node has no container engine".to_owned())
     }
 
+    /// Checks that no container refers to a volume.
+    ///
+    /// # Errors
+    /// One does, or the runtime cannot be reached; the message is for users.
+    async fn check_volume_unused(&self, _name: &str) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Deletes a volume with its data. Deleting an unknown one succeeds.
     ///
     /// # Errors

@@ -11,6 +11,7 @@ async fn volume_removals_from_an_earlier_manager_are_discarded() {
         volume_id: weft_proto::VolumeId::FIRST.to_string(),
         name: "db".to_owned(),
         data_id: 0,
+        keep: None,
     };
     let volumes = vec![removal];
     let wanted = Down::VolumeRemovals(wire::VolumeRemovals { volumes });

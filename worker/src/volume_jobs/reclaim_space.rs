@@ -16,9 +16,21 @@ pub(super) async fn after_crash(data: &NodeData) {
     }
 }
 
+/// Deletes all that is due, including the data of removed volumes.
+pub(super) async fn sweep(data: &NodeData, now: Timestamp) {
+    loop {
+        sweep_spares(data, now).await;
+        match data.expire_removed(now).await {
+            Ok(true) => {}
+            Ok(false) => return,
+            Err(error) => return warn!(error, "cannot delete the data of a removed volume"),
+        }
+    }
+}
+
 /// Deletes the spares that were given up, and work directories that have expired. Records the ID of
 /// the data in new spares, by which the managers judge them.
-pub(super) async fn sweep(data: &NodeData, now: Timestamp) {
+async fn sweep_spares(data: &NodeData, now: Timestamp) {
     for (id, spare) in data.spares().await {
         let has_expired = spare.role == Role::Work && spare.expires.is_some_and(|at| at <= now);
         let swept = if spare.role == Role::Trash || has_expired {

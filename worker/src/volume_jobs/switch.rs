@@ -19,7 +19,9 @@ pub(super) fn install(job: &Job) -> io::Result<()> {
         }
         let is_wanted = |spare: &Spare| match order.job.kind == JobKind::Recover {
             true => {
-                spare.volume == volume.origin && Some(spare.at) == volume.at && spare.is_complete()
+                spare.origin() == volume.origin
+                    && Some(spare.at) == volume.at
+                    && spare.is_complete()
             }
             false => {
                 spare.volume == volume.name

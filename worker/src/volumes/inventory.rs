@@ -6,13 +6,13 @@ use crate::volumes::record::Record;
 use crate::volumes::reserve::Reserve;
 use crate::volumes::single_writer::{Writer, conflict};
 use crate::volumes::survey::Survey;
-use crate::volumes::{DataRequests, Role, VolumeReport};
+use crate::volumes::{DataRequests, Role, Spare, VolumeReport};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use tracing::error;
 use weft_desired::Desired;
-use weft_proto::object::{Content, DataId, DataReport, Replica, Task};
+use weft_proto::object::{Content, DataId, DataReport, ReplacedFile, Replica, Task};
 use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId};
@@ -47,6 +47,7 @@ pub(super) struct Inventory {
     /// `None` unless it is known to be complete.
     pub(super) reserve: Option<Reserve>,
     pub(super) found: BTreeMap<DataSource, Found>,
+    pub(super) replaced_files: Vec<ReplacedFile>,
     users: BTreeMap<TaskId, User>,
     pub(super) new_id: fn() -> u64,
 }
@@ -67,6 +68,7 @@ impl Inventory {
             ledger,
             file,
             reserve: None,
+            replaced_files: Vec::new(),
             found,
             users,
             new_id,
@@ -413,13 +415,22 @@ impl Inventory {
             .filter_map(|spare| spare.report())
             .take(MAX_REPORTED)
             .collect();
+        let removed: Vec<_> =
+            self.ledger.spares.values().filter_map(Spare::report_removed).collect();
         // An empty report means that the node has not looked yet, so it only follows another one.
         if !copies.is_empty()
             || !spares.is_empty()
+            || !removed.is_empty()
             || !report.data.is_empty()
             || self.ledger.number > 0
         {
-            report.data = DataReport { number: self.ledger.number.max(1), copies, spares };
+            report.data = DataReport {
+                number: self.ledger.number.max(1),
+                copies,
+                spares,
+                removed,
+                replaced_files: self.replaced_files.clone(),
+            };
         }
     }
 }

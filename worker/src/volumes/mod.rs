@@ -10,6 +10,8 @@ mod pause_times;
 mod process_volumes;
 mod record;
 mod removal;
+mod removed_copies;
+mod replaced_files;
 mod reserve;
 mod single_writer;
 mod spare_dirs;

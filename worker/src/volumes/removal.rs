@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 use weft_proto::VolumeId;
-use weft_proto::object::{Content, VolumeRemoval};
+use weft_proto::object::{Content, RemovedVolume, VolumeRemoval};
 
 impl NodeData {
     /// Deletes the volumes that no task uses any more. A later round tries the others again.
@@ -45,11 +45,10 @@ impl NodeData {
             self.link.report.send_modify(|report| _ = report.removed.insert(id));
             return Ok(());
         }
-        let (dir, own) = (self.dir.clone(), name.to_owned());
-        let deleted = spawn_blocking(move || process_volumes::remove(&dir, id, &own)).await;
-        deleted.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-        self.remove_exited_containers(name).await?;
-        self.runtime.remove_volume(name).await?;
+        // What is kept of a volume that was removed before has only spare copies.
+        if !RemovedVolume::is_reference(name) {
+            self.remove_volume(id, removal).await?;
+        }
         let mut inventory = self.inventory.lock().await;
         inventory.forget(name);
         inventory.save().await.map_err(|error| error.to_string())?;
@@ -58,6 +57,7 @@ impl NodeData {
         self.link.report.send_modify(|report| {
             report.removed.insert(id);
             report.data.spares.retain(|spare| spare.volume != name);
+            report.data.removed.retain(|copy| copy.volume.reference() != name);
             report.data.copies.retain(|source, _| source.as_str() != name);
             if let Some(names) = &mut report.names {
                 names.remove(name);
@@ -65,6 +65,18 @@ impl NodeData {
         });
         info!(volume = %id, name, "volume deleted");
         Ok(())
+    }
+
+    async fn remove_volume(&self, id: VolumeId, removal: &VolumeRemoval) -> Result<(), String> {
+        self.remove_exited_containers(&removal.name).await?;
+        if let Some(removed) = &removal.keep {
+            self.keep_removed(removed).await?;
+        }
+        let dir = self.dir.clone();
+        let name = removal.name.clone();
+        let deleted = spawn_blocking(move || process_volumes::remove(&dir, id, &name)).await;
+        deleted.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+        self.runtime.remove_volume(&removal.name).await
     }
 
     /// Checks whether other data has got the name since the user removed the volume.

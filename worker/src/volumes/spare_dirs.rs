@@ -15,7 +15,9 @@ use std::time::Duration;
 use tokio::sync::MutexGuard;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
-use weft_proto::object::{Content, DataEpoch, DataId, Replica, SpareCopy, SpareRole};
+use weft_proto::object::{
+    Content, DataEpoch, DataId, RemovedCopy, RemovedVolume, Replica, SpareCopy, SpareRole,
+};
 use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;
 use weft_runtime::VolumeStorage;
@@ -65,11 +67,15 @@ pub(crate) struct Spare {
     pub(crate) lineage: u64,
     /// It has a committed journal, which must be applied before it is used.
     pub(crate) journal: bool,
-    /// When it is deleted, if it is a work directory. The managers decide about complete copies.
+    /// When it is deleted, if it is a work directory or of a removed volume. The managers decide
+    /// about the others.
     pub(crate) expires: Option<Timestamp>,
     /// The replicas that used it as a volume, with their epochs then.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) replicas: BTreeMap<Replica, DataEpoch>,
+    /// Set once its volume was removed. `volume` then has the reference, which frees the name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) removed: Option<RemovedVolume>,
 }
 
 impl Spare {
@@ -83,7 +89,25 @@ impl Spare {
         matches!(self.role, Role::Standby | Role::Retired | Role::Diverged)
     }
 
+    /// Returns the name of the volume that it is a copy of, also if that was removed.
+    pub(crate) fn origin(&self) -> &str {
+        self.removed.as_ref().map_or(&self.volume, |removed| &removed.name)
+    }
+
+    /// Checks whether it keeps the data of a removed volume.
+    pub(super) fn is_of_removed(&self) -> bool {
+        self.removed.is_some() && self.is_complete()
+    }
+
+    pub(super) fn report_removed(&self) -> Option<RemovedCopy> {
+        let volume = self.removed.clone()?;
+        self.is_complete().then_some(RemovedCopy { volume, at: self.at })
+    }
+
     pub(super) fn report(&self) -> Option<SpareCopy> {
+        if self.removed.is_some() {
+            return None;
+        }
         let role = match self.role {
             Role::Standby => SpareRole::Standby,
             Role::Retired => SpareRole::Retired,
@@ -234,6 +258,7 @@ impl NodeData {
             journal: false,
             expires: None,
             replicas: BTreeMap::new(),
+            removed: None,
         };
         inventory.ledger.spares.insert(id, spare.clone());
         Ok((id, spare))

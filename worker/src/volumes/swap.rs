@@ -7,7 +7,7 @@ use crate::volumes::inventory::Inventory;
 use crate::volumes::record::Record;
 use crate::volumes::reserve::create_or_take;
 use crate::volumes::spare_dirs::{blocking, create_private};
-use crate::volumes::{NodeData, Role, SpareId, process_volumes};
+use crate::volumes::{Located, NodeData, Role, SpareId, process_volumes};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -173,17 +173,7 @@ impl NodeData {
         };
         match (present, role) {
             (Some(present), Some(role)) => {
-                let of_process = present.of_process;
-                inventory.reserve = None;
-                let (incoming, empty) = self
-                    .add_spare(inventory, name, Role::Incoming, of_process, create_or_take)
-                    .await?;
-                let created = blocking(move || create_empty(&empty.data())).await;
-                created.map_err(|error| format!("cannot retire volume {name}: {error}"))?;
-                let outgoing = self.outgoing(inventory, name, of_process, now).await?;
-                let swap =
-                    Swap { path: present.path, of_process, incoming, outgoing, role, choice: None };
-                self.swap(inventory, name, swap).await?;
+                self.vacate(inventory, present, role, now).await?;
                 self.remove_vacated(inventory).await;
             }
             (None, Some(_)) => {
@@ -192,6 +182,25 @@ impl NodeData {
             (_, None) => {}
         }
         self.commit(inventory).await.map(|()| true)
+    }
+
+    /// Makes the files of a volume a spare, and leaves an empty directory in their place.
+    pub(super) async fn vacate(
+        &self,
+        inventory: &mut Inventory,
+        volume: Located,
+        role: Role,
+        now: Timestamp,
+    ) -> Result<(), String> {
+        let Located { name, path, of_process, .. } = volume;
+        inventory.reserve = None;
+        let (incoming, empty) =
+            self.add_spare(inventory, &name, Role::Incoming, of_process, create_or_take).await?;
+        let created = blocking(move || create_empty(&empty.data())).await;
+        created.map_err(|error| format!("cannot retire volume {name}: {error}"))?;
+        let outgoing = self.outgoing(inventory, &name, of_process, now).await?;
+        let swap = Swap { path, of_process, incoming, outgoing, role, choice: None };
+        self.swap(inventory, &name, swap).await
     }
 
     /// Adds the spare that will take a volume's files.

@@ -315,3 +315,29 @@ async fn an_older_state_starts_no_task_where_its_volume_has_moved_away() {
     assert!(why.contains("volume db has moved away from node host"), "{why}");
     node.start(task(3).id).await.expect("the managers know of the move");
 }
+
+#[tokio::test]
+async fn removed_data_outlasts_a_restart_and_its_successor_but_not_a_day() {
+    let mut node = Node::new([]);
+    node.write("db");
+    let now = weft_proto::time::Timestamp::from_millis(1);
+    let removed = wire::RemovedVolume { name: "db".to_owned(), ..Default::default() };
+    let removal = VolumeRemoval { keep: Some(removed.into()), .."db".into() };
+    node.data.link.removals.send_replace(Some([(VolumeId::FIRST, removal)].into()));
+    node.data.round(true).await;
+    assert!(!node.volume("db").exists());
+    assert_eq!(node.data.expire_removed(now).await, Ok(false));
+
+    node.restart();
+    node.write("db");
+    node.remove(&[(7, "db")]).await;
+    let kept = node.data.spares().await.into_values().find(Spare::is_complete).unwrap();
+    assert_eq!(fs::read_to_string(kept.data().join("file")).unwrap(), "db");
+    assert_eq!(node.report().data.removed.len(), 1);
+    assert_eq!(node.report().data.spares, [], "a new volume of that name could take it");
+
+    let day = weft_proto::object::KEEP_RETIRED;
+    assert_eq!(node.data.expire_removed(now.after(day / 2)).await, Ok(false));
+    assert_eq!(node.data.expire_removed(now.after(day)).await, Ok(true));
+    assert_eq!(node.report().data.removed, []);
+}

@@ -53,7 +53,7 @@ async fn update_config(
 
 async fn remove_volume(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
     let request =
-        wire::RemoveVolumeRequest { target, force: false, request_id: caller.request_id() };
+        wire::RemoveVolumeRequest { target, request_id: caller.request_id(), ..Default::default() };
     let sent = caller.client.send(&request, Control::remove_volume);
     Ok(Json(sent.await?.notes))
 }

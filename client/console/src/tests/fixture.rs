@@ -268,7 +268,11 @@ pub(super) fn add_storage(fake: &FakeCluster) {
         ..wire::VolumeListing::default()
     };
     let bind = wire::VolumeListing { source: "/srv".to_owned(), volume: None, ..volume.clone() };
-    let volumes = wire::ListVolumesResponse { volumes: vec![volume, bind], shown: shown(5) };
+    let volumes = wire::ListVolumesResponse {
+        volumes: vec![volume, bind],
+        removed: Vec::new(),
+        shown: shown(5),
+    };
     fake.set_response("ListVolumes", &volumes);
 
     let image = wire::StoredImage {

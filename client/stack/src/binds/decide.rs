@@ -141,10 +141,20 @@ impl Planner<'_> {
             .or_else(|| self.related(source).filter(|_| follows).find_map(of_other))
     }
 
+    /// Names the volume for a source after this stack, or after the one that has handed it over.
+    fn volume_name(&self, shape: Shape, source: &str) -> String {
+        let former_stack = self.around.owned.iter().find_map(|volume| {
+            let (stack, _) = volume.rsplit_once('_')?;
+            let is_for_source = volume.starts_with(&names::object(stack, shape, source));
+            (is_for_source && stack != self.stack.name).then_some(stack)
+        });
+        names::volume(former_stack.unwrap_or(&self.stack.name), shape, source)
+    }
+
     fn own(&self, source: &Source<'_>, shape: Shape) -> Part {
         let file = Path::new(source.name).file_name().filter(|_| shape == Shape::File);
         Part {
-            volume: names::volume(&self.stack.name, shape, source.name),
+            volume: self.volume_name(shape, source.name),
             of: source.name.to_owned(),
             subpath: file.unwrap_or_default().into(),
             shape: Some(shape),
@@ -153,7 +163,7 @@ impl Planner<'_> {
 
     fn inside(&self, directory: &str, subpath: Option<&Path>) -> Part {
         Part {
-            volume: names::volume(&self.stack.name, Shape::Directory, directory),
+            volume: self.volume_name(Shape::Directory, directory),
             of: directory.to_owned(),
             subpath: subpath.map(Path::to_owned).unwrap_or_default(),
             shape: None,

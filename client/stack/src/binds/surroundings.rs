@@ -17,6 +17,8 @@ pub struct Surroundings<'a> {
     pub services: Vec<ServiceSpec>,
     /// The volumes that exist, each with whether it may have data.
     pub volumes: BTreeMap<String, bool>,
+    /// The volumes that the stack owns. One that was handed to it has another stack in its name.
+    pub owned: Vec<String>,
     /// What services have written to directories of nodes, also those that were removed since.
     pub node_data: Vec<NodeData>,
     /// Tasks can run on more than one node.
@@ -55,6 +57,7 @@ impl<'a> Surroundings<'a> {
             here: None,
             services: Vec::new(),
             volumes: BTreeMap::new(),
+            owned: Vec::new(),
             node_data: Vec::new(),
             several_nodes: true,
             strict_data: true,

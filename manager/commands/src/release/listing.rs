@@ -98,6 +98,9 @@ fn step(
         ..wire::StepListing::default()
     };
     listing.warnings.extend(Some(step.unverified.clone()).filter(|it| !it.is_empty()));
+    if step.has_acted() && is_newest(state, release) {
+        listing.warnings.extend(super::data_warnings::replaced_files(state, release, step));
+    }
     let Some(seen) = seen else { return listing };
     if step.state == StepState::Applied || step.state == StepState::Ready && step.has_acted() {
         let (verdict, progress) = verdict::judge(state, release, step, seen);
@@ -207,4 +210,10 @@ fn difference(
         action: action.to_string(),
         keys,
     })
+}
+
+/// Checks that no later release has started tasks.
+fn is_newest(state: &State, release: &StackRelease) -> bool {
+    let all = state.releases_of(release.stack.as_str());
+    all.iter().all(|other| other.number <= release.number || !other.started)
 }

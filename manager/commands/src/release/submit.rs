@@ -8,7 +8,7 @@ use crate::release::error::ReleaseError;
 use crate::release::history::History;
 use crate::release::step::Writer;
 use crate::release::verdict::{Observed, Verdict};
-use crate::release::{advance, members, start, verdict};
+use crate::release::{advance, data_warnings, members, start, verdict};
 use crate::secret_or_config::SecretOrConfigError;
 use crate::service;
 use crate::service::warnings;
@@ -141,7 +141,8 @@ pub(super) fn dry_run(
     }
     let written = taken.services.iter().filter(|it| it.has_acted() && it.goal == StepGoal::Deploy);
     let written: Vec<&Service> = written.filter_map(|it| Some(&**after.service(it.id)?)).collect();
-    let warnings = warnings::release_warnings(state, &after, writer.scope, &written);
+    let mut warnings = warnings::release_warnings(state, &after, writer.scope, &written);
+    warnings.extend(data_warnings::outdated_jobs(&after, &taken));
     Ok(DryRun { taken, after, warnings })
 }
 

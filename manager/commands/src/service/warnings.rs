@@ -3,6 +3,7 @@
 use crate::http_routes::dependents;
 use crate::image::registry_login;
 use crate::service::{data_check, dns_conflicts, image_volumes, mount_changes, update_order};
+use crate::volume::earlier_data;
 use crate::{http_routes, port_validation, service};
 use weft_core::caller::Scope;
 use weft_core::store::State;
@@ -20,6 +21,7 @@ pub fn effects(
     let mut all = dependents::warnings(before, after, scope, Some(service.id));
     if let Some((before, after)) = before.zip(after) {
         all.extend(data_check::warnings(before, after, service));
+        all.extend(earlier_data::warnings(before, after, scope, service));
         all.extend(volumes::bypasses(after, service).pop_first().map(|it| it.text));
     }
     all
@@ -39,6 +41,7 @@ pub(crate) fn release_warnings(
             all.extend(image_volumes::warnings(before, service));
         }
         all.extend(data_check::warnings(before, after, service));
+        all.extend(earlier_data::warnings(before, after, scope, service));
     }
     all
 }

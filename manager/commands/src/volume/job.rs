@@ -1,6 +1,8 @@
 //! Turns users' requests into volume jobs, and shows them what they may see of those. Pure.
 
 use crate::error::ApiError;
+use crate::release::data_warnings;
+use crate::volume::removed;
 use crate::{feature_gate, lookup, node};
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +43,11 @@ pub fn start(
     if let Some(job) = state.volume_job(planner.id) {
         return Ok(Decision { changes: Vec::new(), outcome: VolumeJob::clone(job) });
     }
-    let mut job = plan(planner, scope, this, request)?;
+    let Decision { mut changes, outcome: mut job } = if removed::is_meant(state, scope, request) {
+        removed::restore(planner, scope, this, request)?
+    } else {
+        Decision { changes: Vec::new(), outcome: plan(planner, scope, this, request)? }
+    };
     if let Some(stack) = scope.only() {
         let is_foreign =
             |name| state.volume_named(name).is_some_and(|it| !scope.has(&it.spec.labels));
@@ -65,7 +71,6 @@ pub fn start(
     if request.max_downtime_ms != 0 && job.kind == JobKind::Move {
         job.limit = Some(Duration::from_millis(request.max_downtime_ms));
     }
-    let mut changes = Vec::new();
     // A restore by hand takes the place of one that tasks wait for, but of no other volume's.
     let names: Vec<&str> = job.names().collect();
     for other in state.open_jobs().filter(|other| other.is_active() && other.required) {
@@ -91,18 +96,14 @@ fn plan(
     let given = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
     let find = |text| given(text).map(|text| node::find(state, &text, this).map(|node| node.id));
     let (node, from) = (find(&request.node).transpose()?, find(&request.from_node).transpose()?);
-    let (target, new_name) = (given(&request.target), given(&request.new_name));
-    if let Some(name) = new_name.as_ref().filter(|name| !is_volume_name(name)) {
-        let text =
-            format!("invalid volume name {name:?}: expected letters, digits, '_', '.' and '-'");
-        return Err(JobError::Invalid(text).into());
-    }
+    let target = given(&request.target);
+    let new_name = new_name(request)?;
     let names = request.volumes.iter().map(|name| resolve(state, scope, name));
     let names = names.collect::<Result<Vec<_>, _>>()?;
     let wanted = Replacement {
         names: &names,
         at: (request.at_ms != 0).then(|| Timestamp::from_millis(request.at_ms)),
-        new_name: new_name.as_deref(),
+        new_name,
         node,
         force: request.force,
         newest: request.newest,
@@ -145,6 +146,17 @@ fn plan(
         return Err(JobError::Refused(text.to_owned()).into());
     }
     Ok(job)
+}
+
+/// Returns the name of the new volume that a restore is to create, if any.
+pub(super) fn new_name(request: &wire::StartVolumeJobRequest) -> Result<Option<&str>, JobError> {
+    match request.new_name.as_str() {
+        "" => Ok(None),
+        name if is_volume_name(name) => Ok(Some(name)),
+        name => Err(JobError::Invalid(format!(
+            "invalid volume name {name:?}: expected letters, digits, '_', '.' and '-'"
+        ))),
+    }
 }
 
 /// Returns the name of a volume that the caller may see, or of a removed one that has backups.
@@ -211,6 +223,7 @@ pub fn listing(state: &State, scope: &Scope, job: &VolumeJob, now: Timestamp) ->
         warnings: [
             volume_jobs::warnings(state, job),
             restart.waiting,
+            data_warnings::jobs_before_restore(state, scope, job),
             weft_core::volumes::generation::restore_warnings(state, job, |it| {
                 scope.has(&it.spec.labels)
             }),

@@ -4,8 +4,11 @@ pub mod backup_target;
 pub mod data_choice;
 pub(crate) mod data_copies;
 pub(crate) mod dump_author;
+pub(crate) mod earlier_data;
+mod handover;
 pub mod job;
 mod removal;
+pub mod removed;
 
 pub use removal::remove;
 
@@ -17,13 +20,13 @@ use std::sync::Arc;
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
-use weft_core::volume_jobs::JobError;
 use weft_core::volumes::VolumeUser;
 use weft_core::{admission, volume_jobs, volumes};
 use weft_proto::command::Change;
 use weft_proto::object::{Meta, Service, Task, Volume};
 use weft_proto::spec::{
-    DataSource, Labels, MountSource, TaskSpec, VolumeSpec, is_protection_label, stack_of,
+    DOCKER_STACK_LABEL, DataSource, Labels, MountSource, TaskSpec, VolumeSpec, is_protection_label,
+    stack_of,
 };
 use weft_proto::{NodeId, VolumeId, wire};
 
@@ -52,8 +55,9 @@ pub fn create(
             let volume = Volume {
                 meta: Meta::default(),
                 id,
-                spec: spec.clone(),
+                spec: with_owner(spec),
                 slot: None,
+                replaced_at: None,
                 defaults: state.defaults(),
                 dump_author: dump_author::of_volume(
                     state,
@@ -66,6 +70,15 @@ pub fn create(
             Ok(Decision { changes: vec![Change::create(volume.clone())], outcome: volume })
         }
     }
+}
+
+/// Records the owner of a volume that a user creates for a stack.
+fn with_owner(spec: &VolumeSpec) -> VolumeSpec {
+    let mut owned = spec.clone();
+    if let Some(stack) = stack_of(&spec.labels) {
+        owned.labels.entry(DOCKER_STACK_LABEL.to_owned()).or_insert_with(|| stack.to_owned());
+    }
+    owned
 }
 
 /// Checks the labels of a new volume. Releases without backups took any label, so only those that are
@@ -105,9 +118,7 @@ pub fn relabel(
     volume.spec.labels.extend(added.clone());
     let labels = &volume.spec.labels;
     volume.dump_author = dump_author::of_volume(state, scope, (labels, added), old.dump_author);
-    if stack_of(labels) != stack_of(&old.spec.labels) || !scope.has(labels) {
-        return Err(JobError::Invalid("the stack of a volume cannot be changed".to_owned()).into());
-    }
+    let mut changes = handover::follow(state, scope, &old, &volume)?;
     if added.keys().chain(removed).any(|key| is_protection_label(key)) {
         feature_gate::check_volume_jobs(state)?;
         admission::check_volume_access(state, scope, &volume.spec.name)?;
@@ -118,7 +129,9 @@ pub fn relabel(
         let (kind, name) = ("volume", volume.spec.name);
         return Err(ApiError::TooLarge { kind, name, size, remedy: "remove some labels" });
     }
-    let changes = Vec::from_iter((volume != *old).then(|| Change::update(volume.clone())));
+    if volume != *old {
+        changes.push(Change::update(volume.clone()));
+    }
     Ok(Decision { changes, outcome: volume })
 }
 
@@ -140,6 +153,7 @@ pub fn list(
     let recorded = |volume: Arc<Volume>| wire::VolumeListing {
         hostnames: volume.copies.keys().map(|node| hostname(state, *node)).collect(),
         volume: Some((&*volume).into()),
+        dump_refused: volume_jobs::is_dump_refused(state, &volume.spec.name),
         ..listing(state, scope, &DataSource::Volume(volume.spec.name.clone()), &users)
     };
     Ok(found.into_iter().map(recorded).collect())

@@ -1,17 +1,28 @@
 //! Removes a volume, orders its nodes to delete the data, and says how far they are. Pure.
+//!
+//! Every deletion of a volume passes through [`remove`].
 
 use crate::error::ApiError;
 use crate::volume::data_copies::Copies;
-use crate::volume::{data_copies, is_visible};
+use crate::volume::{data_copies, is_visible, removed};
 use crate::{feature_gate, lookup};
+use std::collections::BTreeMap;
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
+use weft_core::volume_jobs::JobError;
 use weft_core::{admission, volume_jobs, volumes};
+use weft_deploy::ownership::recorded_owner;
 use weft_proto::command::Change;
-use weft_proto::object::{BackupRepository, Content, Feature, Node, Task, Volume, VolumeRemoval};
+use weft_proto::object::{
+    BackupRepository, Content, Feature, Node, RemovedVolume, Task, Volume, VolumeRemoval,
+};
 use weft_proto::spec::{DataSource, VolumeSpec, stack_of};
-use weft_proto::{NodeId, VolumeId};
+use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, VolumeId, wire};
+
+/// What notes call the volume itself, as opposed to its spare copies.
+const DATA: &str = "data";
 
 /// Result of a removal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +31,8 @@ pub struct Removed {
     pub name: String,
     /// What nodes are to delete: `data`, or a spare copy.
     deletions: Vec<(NodeId, String)>,
+    /// The name under which nodes keep that for a day; `None` if they delete it at once.
+    kept_as: Option<String>,
     /// What happens to the other data.
     notes: Vec<String>,
 }
@@ -33,27 +46,44 @@ impl Removed {
 
     /// Says what has become of the data in a later state.
     pub fn notes(&self, state: &State) -> Vec<String> {
+        let of_nodes = self.deletions.iter();
+        of_nodes
+            .filter_map(|(id, what)| Some(self.note(state.node(*id)?, what)))
+            .chain(self.notes.clone())
+            .collect()
+    }
+
+    fn note(&self, node: &Node, what: &str) -> String {
         let name = &self.name;
-        let note = |(id, what): &(NodeId, String)| {
-            let node = state.node(*id)?;
-            let host = &node.description.hostname;
-            let is_there =
-                node.description.data.copies.contains_key(&DataSource::Volume(name.clone()));
-            Some(match (node.volume_removals.contains_key(&self.id), data_copies::is_down(node)) {
-                (false, _) if is_there => {
-                    format!("{name}: {host} has another volume of that name, which is kept")
-                }
-                (false, _) => format!("{name}: its {what} on {host} is deleted"),
-                (true, true) => format!(
-                    "{name}: {host} is not responding; its {what} there is deleted when the node is back"
-                ),
-                (true, false) => format!(
-                    "{name}: {host} still has its {what}, and keeps trying to delete that; check that \
-                     its container engine runs, and that no container uses the volume"
-                ),
-            })
-        };
-        self.deletions.iter().filter_map(note).chain(self.notes.clone()).collect()
+        let host = &node.description.hostname;
+        let data = &node.description.data;
+        let kept = data
+            .removed
+            .iter()
+            .map(|copy| copy.volume.reference())
+            .find(|it| Some(it) == self.kept_as.as_ref());
+        match (node.volume_removals.get(&self.id), kept) {
+            (Some(order), _) if data_copies::is_down(node) => {
+                let when = if order.keep.is_some() { "a day after" } else { "when" };
+                format!(
+                    "{name}: {host} is not responding; its {what} there is deleted {when} the node \
+                     is back"
+                )
+            }
+            (Some(_), _) => format!(
+                "{name}: {host} still has its {what}, and keeps trying to delete that; check that \
+                 its container engine runs, and that no container uses the volume"
+            ),
+            (None, Some(reference)) if what == DATA => format!(
+                "{name}: its data on {host} is kept for a day, unless the disk fills up: \"weft \
+                 volume restore {reference}\" brings it back"
+            ),
+            (None, Some(_)) => format!("{name}: its {what} on {host} is kept for a day"),
+            (None, None) if data.copies.contains_key(&DataSource::Volume(name.clone())) => {
+                format!("{name}: {host} has another volume of that name, which is kept")
+            }
+            (None, None) => format!("{name}: its {what} on {host} is deleted"),
+        }
     }
 }
 
@@ -63,18 +93,24 @@ impl Removed {
 pub fn remove(
     state: &State,
     scope: &Scope,
-    target: &str,
-    force: bool,
+    request: &wire::RemoveVolumeRequest,
+    now: Timestamp,
 ) -> Result<Decision<Removed>, ApiError> {
     feature_gate::check_volumes(state)?;
+    let target = request.target.as_str();
+    if RemovedVolume::is_reference(target) {
+        return purge_removed(state, scope, target);
+    }
     let volume = lookup::volume(state, scope, target)
         .map_err(|error| foreign(state, scope, target).unwrap_or(error.into()))?;
     let name = &volume.spec.name;
+    check_owner(&volume, &request.stack)?;
+    let keep = kept_record(state, &volume, request.purge, now);
     // Without the record, nothing would keep its backups from the caller.
     admission::check_volume_access(state, scope, name)?;
     volume_jobs::check_not_switching(state, name)?;
     let users = volumes::users(state, |labels| scope.has(labels)).remove(name).unwrap_or_default();
-    if !users.is_empty() && !force {
+    if !users.is_empty() && !request.force {
         return Err(ApiError::VolumeUsed {
             volume: name.clone(),
             users: users.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
@@ -98,12 +134,12 @@ pub fn remove(
             if volume.is_kept_by_node() {
                 match why_kept(&volume, node) {
                     Some(note) => notes.push(note),
-                    None => deletions.push((node.id, "data".to_owned())),
+                    None => deletions.push((node.id, DATA.to_owned())),
                 }
             }
             if feature_gate::deletes_volumes(node) {
                 let mut node = Node::clone(node);
-                let removal = removal(state, &node, name);
+                let removal = removal(state, &node, name, keep.as_ref());
                 node.volume_removals.insert(volume.id, removal);
                 node.data_choices.remove(&source);
                 changes.push(Change::update(node));
@@ -116,7 +152,7 @@ pub fn remove(
         }
     }
     if rest.copies.is_empty() {
-        let removed = spare_removals(state, &volume, &changes);
+        let removed = spare_removals(state, &volume, &changes, keep.as_ref());
         changes.extend(removed);
         changes.extend(volumes::end_wait(state, &[name], |_| true));
         changes.extend(keep_labels(state, &volume));
@@ -142,10 +178,58 @@ pub fn remove(
         changes.push(Change::update(rest));
     }
     given_up.extend(changes);
+    let kept_as = keep.as_ref().map(RemovedVolume::reference);
     Ok(Decision {
         changes: given_up,
-        outcome: Removed { id: volume.id, name: name.clone(), deletions, notes },
+        outcome: Removed { id: volume.id, name: name.clone(), deletions, kept_as, notes },
     })
+}
+
+/// A user who has not named the volume, but only a stack, removes only what that stack owns.
+fn check_owner(volume: &Volume, stack: &str) -> Result<(), JobError> {
+    if stack.is_empty() || recorded_owner(volume) == Some(stack) {
+        return Ok(());
+    }
+    Err(JobError::Refused(format!(
+        "stack {stack} does not own volume {0}: to remove it anyway, run \"weft volume rm {0}\"",
+        volume.spec.name
+    )))
+}
+
+/// Returns the record with which nodes keep the data for a day, unless they delete it at once.
+fn kept_record(
+    state: &State,
+    volume: &Volume,
+    purge: bool,
+    now: Timestamp,
+) -> Option<RemovedVolume> {
+    let is_plain = volume.is_kept_by_node() && volume.spec.options.is_empty();
+    let keeps = state.defaults().keeps_removed_data()
+        && state.manager_without(Feature::RemovedVolumes).is_none();
+    (keeps && is_plain && !purge).then(|| RemovedVolume::of(volume, now))
+}
+
+/// Has nodes delete what they keep of a volume that was removed before.
+fn purge_removed(
+    state: &State,
+    scope: &Scope,
+    reference: &str,
+) -> Result<Decision<Removed>, ApiError> {
+    let id = volumes::derived_id(&state.revision().to_string(), reference);
+    let mut nodes = BTreeMap::new();
+    for kept in removed::find(state, scope, reference)? {
+        volume_jobs::check_not_switching(state, &kept.copy.volume.name)?;
+        let node = nodes.entry(kept.node.id).or_insert_with(|| kept.node.clone());
+        node.volume_removals.insert(id, reference.into());
+    }
+    let outcome = Removed {
+        id,
+        name: reference.to_owned(),
+        deletions: nodes.keys().map(|node| (*node, DATA.to_owned())).collect(),
+        kept_as: None,
+        notes: Vec::new(),
+    };
+    Ok(Decision { changes: nodes.into_values().map(Change::update).collect(), outcome })
 }
 
 /// Checks for the empty volume that an engine keeps when its data has become a spare copy.
@@ -186,7 +270,12 @@ fn keep_labels(state: &State, volume: &Volume) -> Vec<Change> {
 }
 
 /// Has the nodes that only keep spare copies of a volume delete those too.
-fn spare_removals(state: &State, volume: &Volume, planned: &[Change]) -> Vec<Change> {
+fn spare_removals(
+    state: &State,
+    volume: &Volume,
+    planned: &[Change],
+    keep: Option<&RemovedVolume>,
+) -> Vec<Change> {
     let name = &volume.spec.name;
     let is_planned = |node: &Node| {
         let key = weft_proto::object::ObjectKey::Node(node.id);
@@ -202,7 +291,8 @@ fn spare_removals(state: &State, volume: &Volume, planned: &[Change]) -> Vec<Cha
     nodes
         .map(|node| {
             let mut node = Node::clone(node);
-            node.volume_removals.insert(volume.id, name.as_str().into());
+            let removal = removal(state, &node, name, keep);
+            node.volume_removals.insert(volume.id, removal);
             Change::update(node)
         })
         .collect()
@@ -227,12 +317,21 @@ fn runs_with(state: &State, node: &Node, name: &str) -> bool {
 }
 
 /// Returns the order to delete the data that a node has reported under a name.
-fn removal(state: &State, node: &Node, name: &str) -> VolumeRemoval {
+fn removal(state: &State, node: &Node, name: &str, keep: Option<&RemovedVolume>) -> VolumeRemoval {
     let copy = node.description.data.copies.get(&DataSource::Volume(name.to_owned()));
     let data = copy.filter(|copy| copy.content == Content::Data).and_then(|copy| copy.data);
     // An older manager would drop the ID.
     let data = data.filter(|_| state.manager_without(Feature::DataPaths).is_none());
-    VolumeRemoval { name: name.to_owned(), data }
+    let mut removal = VolumeRemoval { name: name.to_owned(), data, keep: None };
+    if let Some(keep) = keep
+        && node.description.features.contains(&Feature::RemovedVolumes)
+    {
+        let current = volumes::current_copies(state, name);
+        // Its first write may not have been reported yet.
+        let was_current = current.is_empty() || current.iter().any(|copy| copy.node == node.id);
+        removal.keep = Some(RemovedVolume { was_current, ..keep.clone() });
+    }
+    removal
 }
 
 /// Says why a node does not delete the files of a removed volume.

@@ -5,14 +5,10 @@
 
 use crate::volume_jobs::former_data::Lineage;
 use crate::volume_jobs::{History, Present, Settings, group};
-use std::time::Duration;
 use weft_proto::NodeId;
-use weft_proto::object::{BackupRecord, SpareCopy, SpareRole};
+use weft_proto::object::{BackupRecord, KEEP_RETIRED, SpareCopy, SpareRole};
 use weft_proto::spec::Retention;
 use weft_proto::time::Timestamp;
-
-/// How long the old copy of a volume that has moved is kept.
-const KEEP_RETIRED: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A backup, a spare copy, or the volume itself.
 #[derive(Clone, Copy, Debug)]

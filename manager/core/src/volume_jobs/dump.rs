@@ -7,7 +7,7 @@ use crate::store::State;
 use crate::volume_jobs::{JobError, group};
 use weft_proto::object::{Author, Feature, JobKind, Task, UserRole, Volume, VolumeJob};
 use weft_proto::spec::{DUMP_LABEL, is_only_of_stack, stack_of};
-use weft_proto::{TaskId, wire};
+use weft_proto::{TaskId, UserId, wire};
 
 /// Lists the tasks in which the dump command of a volume may run. There are none if it has no command,
 /// or if no task uses it.
@@ -44,6 +44,28 @@ pub(super) fn permitted_tasks(state: &State, name: &str) -> Result<Vec<TaskId>, 
         )));
     }
     Ok(permitted.iter().map(|task| task.id).collect())
+}
+
+/// Checks whether the backups of a volume are refused because of its dump command.
+pub fn is_dump_refused(state: &State, name: &str) -> bool {
+    permitted_tasks(state, name).is_err()
+}
+
+/// Names the volumes whose dump command a user has set, and may not run any more.
+pub fn lapsed_dumps(state: &State, user: UserId) -> Vec<String> {
+    state
+        .volumes()
+        .filter(|volume| volume.dump_author == Some(Author::User(user)))
+        .map(|volume| &volume.spec.name)
+        .filter(|name| is_dump_refused(state, name))
+        .map(|name| {
+            format!(
+                "volume {name} is no longer backed up, because its dump command ran with this \
+                 user's rights: deploy the stack that sets it again, or run \"weft volume update \
+                 {name} --label-add {DUMP_LABEL}=COMMAND\""
+            )
+        })
+        .collect()
 }
 
 fn command(volume: &Volume) -> Option<&String> {

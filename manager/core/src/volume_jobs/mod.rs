@@ -37,7 +37,7 @@ pub use crate::volume_jobs::phases::{advance, cancel, release};
 pub use crate::volume_jobs::protection_status::Protection;
 pub use crate::volume_jobs::volume_labels::{Settings, check_labels};
 pub use cluster_restore::{RestoreSource, from_backup, restore_everything};
-pub use dump::audited_dumps;
+pub use dump::{audited_dumps, is_dump_refused, lapsed_dumps};
 pub use error::{JobError, check_not_switching};
 pub use group::has_ready_manager;
 pub use history::History;
@@ -45,15 +45,23 @@ pub use listing::list;
 pub use orders::{digest, orders, participants, peer};
 pub use outcome::{Restart, restart, warnings};
 pub use report::{Answer, Report, record};
-pub use restore::{Replacement, discard, promote, recover, remove_backup, restore, verify};
+pub use restore::{
+    Replacement, discard, promote, recover, recover_copies, remove_backup, restore, verify,
+};
 pub use round::round;
 pub use schedule::due;
 pub use start::{Planner, backup, cluster_backup, relocate};
 
 use crate::store::State;
 use weft_proto::object::Feature;
+use weft_proto::time::Timestamp;
 
 /// Checks whether every manager keeps the history of data. Until then, none of it is stored.
 pub fn has_history(state: &State) -> bool {
     state.manager_without(Feature::DataHistory).is_none()
+}
+
+/// Returns the time to record for data that is replaced now, unless an older manager would drop it.
+pub fn replacement_time(state: &State, now: Timestamp) -> Option<Timestamp> {
+    state.manager_without(Feature::RemovedVolumes).is_none().then_some(now)
 }

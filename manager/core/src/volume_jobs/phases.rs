@@ -276,12 +276,16 @@ fn complete(
                 spec,
                 slot: None,
                 dump_author: None,
+                replaced_at: None,
                 defaults: state.defaults(),
                 copies: [].into(),
             }
         });
         volume.defaults =
             volumes::generation::of_source(state, job, name).unwrap_or(volume.defaults);
+        if job.kind != JobKind::Move {
+            volume.replaced_at = super::replacement_time(state, now);
+        }
         let slots = left.and_then(|node| volume.copies.remove(&node)).unwrap_or_default().slots;
         if let Some(to) = job.to {
             volume.copies.entry(to).or_default().slots.extend(slots);

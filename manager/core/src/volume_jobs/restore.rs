@@ -161,6 +161,18 @@ pub fn recover(
         Ok(wanted.volume(name, Some(at)))
     };
     let volumes = wanted.names.iter().map(newest).collect::<Result<_, JobError>>()?;
+    recover_copies(planner, volumes, wanted)
+}
+
+/// Plans to make volumes of the copies on a node that have these origins and times.
+///
+/// # Errors
+/// A volume cannot be replaced now.
+pub fn recover_copies(
+    planner: Planner<'_>,
+    volumes: Vec<JobVolume>,
+    wanted: Replacement<'_>,
+) -> Result<VolumeJob, JobError> {
     let job = replacing(planner, JobKind::Recover, volumes, wanted)?;
     planner.finish(VolumeJob { phase: JobPhase::Preparing, ..job })
 }

@@ -79,6 +79,7 @@ fn new_volume(state: &State, name: &str, slot: &str, short: &str) -> Volume {
     Volume {
         meta: Meta::default(),
         dump_author: None,
+        replaced_at: None,
         defaults: service.map(|service| service.defaults).unwrap_or_default(),
         id: VolumeId::from_entropy(bits.map_or(0, |bits| u128::from_be_bytes(*bits))),
         spec: VolumeSpec {

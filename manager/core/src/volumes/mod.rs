@@ -31,7 +31,7 @@ pub use crate::volumes::lost_copies::{
 };
 pub use crate::volumes::node_and_service_removal::{Loss, lost_with, tidy, without_node};
 pub use crate::volumes::placement_recheck::{may_start, misplaced};
-pub use crate::volumes::scheduling_table::VolumeTable;
+pub use crate::volumes::scheduling_table::{VolumeTable, derived_id};
 pub use crate::volumes::task_placement::{Home, Wait};
 pub use copies::SUPERSEDED;
 pub use path_changes::{Bypass, bypasses, data_changes, writes_left_behind};

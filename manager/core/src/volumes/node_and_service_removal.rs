@@ -91,6 +91,8 @@ pub fn without_node(state: &State, node: NodeId) -> Loss {
         let spares = node.description.data.spares.iter();
         loss.spares =
             spares.map(|it| format!("{} copy of volume {}", it.role, it.volume)).collect();
+        let removed = node.description.data.removed.iter();
+        loss.spares.extend(removed.map(|it| format!("removed volume {}", it.volume.reference())));
     }
     let unused = with_data.iter().filter(|it| !loss.missed.iter().any(|name| name == it.as_str()));
     for volume in unused.filter_map(|it| state.volume_named(it.as_str())) {

@@ -283,7 +283,7 @@ impl<'a> VolumeTable<'a> {
         let there = self.reported().get(name).into_iter().flatten();
         Volume {
             meta: Meta::default(),
-            id: new_id(name, task),
+            id: derived_id(task.id.as_str(), name),
             spec: VolumeSpec {
                 name: name.to_owned(),
                 driver: source.driver.clone(),
@@ -291,6 +291,7 @@ impl<'a> VolumeTable<'a> {
                 labels: self.with_stack(expand(&source.labels), task),
             },
             slot: source.name.is_none().then(|| task.name()),
+            replaced_at: None,
             dump_author: self.dump_author(source, task),
             defaults: task.defaults,
             copies: there.map(|node| (*node, VolumeCopy::default())).collect(),
@@ -305,7 +306,8 @@ impl<'a> VolumeTable<'a> {
         self.state.service(task.service)?.dump_authors.get(&key).copied()
     }
 
-    /// Adds the label of the service's stack, which decides who may see the volume.
+    /// Adds the label of the service's stack, which decides who may see the volume. It does not make
+    /// the stack its owner: only a mount's own label does.
     fn with_stack(&self, mut labels: Labels, task: &Task) -> Labels {
         let service = self.state.service(task.service);
         let stack = service.and_then(|service| stack_of(&service.spec.labels));
@@ -321,9 +323,9 @@ impl<'a> VolumeTable<'a> {
     }
 }
 
-/// Derives the ID of a volume from the first task that mounts it, whose own is random.
-fn new_id(name: &str, task: &Task) -> VolumeId {
-    let hash = digest(&SHA256, format!("volume {} {name}", task.id).as_bytes());
+/// Derives the ID of a volume from something unique that causes it, such as the ID of its first task.
+pub fn derived_id(cause: &str, name: &str) -> VolumeId {
+    let hash = digest(&SHA256, format!("volume {cause} {name}").as_bytes());
     let bits = hash.as_ref().first_chunk::<16>();
     VolumeId::from_entropy(bits.map_or(0, |bits| u128::from_be_bytes(*bits)))
 }

@@ -281,7 +281,9 @@ fn volumes_that_only_nodes_know_are_listed_on_request_and_never_removed() {
     assert_eq!((&*bind.source, &bind.users[..]), ("/srv/db", &["service svc1".to_owned()][..]));
     assert_eq!(volume::list_all(&state, &all, "db").unwrap(), [db]);
     refused(volume::list_all(&state, &all, "bd").map_err(status), Code::NotFound, &[]);
-    let removed = volume::remove(&state, &all, "db", true).map_err(status);
+    let request =
+        wire::RemoveVolumeRequest { target: "db".into(), force: true, ..Default::default() };
+    let removed = volume::remove(&state, &all, &request, Default::default()).map_err(status);
     refused(removed, Code::NotFound, &["docker volume rm db\" on n1"]);
 }
 

@@ -105,7 +105,11 @@ async fn a_removed_volume_frees_its_name_and_its_node_deletes_the_data() {
     let harness = harness(vec![node(1).into(), away.into(), db().into(), volume("db").into()]);
     // Its service waits for a node that is permanently lost.
     let removed = harness.remove_volume("db", true).await.unwrap();
-    assert!(removed.notes[0].contains("deleted when the node is back"), "{:?}", removed.notes);
+    assert!(
+        removed.notes[0].contains("deleted a day after the node is back"),
+        "{:?}",
+        removed.notes
+    );
     let view = harness.fake.store().view();
     assert_eq!(view.volumes().count(), 0);
     let removals = &view.node(node_id(2)).unwrap().volume_removals;
@@ -166,8 +170,9 @@ fn stack_users_do_not_learn_the_service_names_of_other_stacks() {
     let shop = Scope::stack(weft_core::fixture::name("shop"));
     let listed = volume::list(&state, &shop, "").unwrap();
     assert_eq!(listed[0].users, ["a service outside of your stack"]);
+    let request = wire::RemoveVolumeRequest { target: "shop_data".into(), ..Default::default() };
     refused(
-        volume::remove(&state, &shop, "shop_data", false).map_err(status),
+        volume::remove(&state, &shop, &request, Default::default()).map_err(status),
         Code::FailedPrecondition,
         &["a service outside of your stack"],
     );

@@ -60,15 +60,16 @@ impl Session {
         .map(drop)
     }
 
+    /// Purges, because the model takes every copy on a disk for one that tasks may get.
     pub(super) fn recreate(&mut self, service: Name) -> anyhow::Result<()> {
         let volumes = SERVICES.iter().find(|it| it.0 == service).context("no such service")?.1;
         if self.rng.percent(50) {
-            self.require(&format!("stack rm --volumes {service}"))?;
+            self.require(&format!("stack rm --volumes {service} --purge"))?;
             volumes.iter().for_each(|volume| self.model.give_up(volume));
         } else {
             self.require(&format!("service rm {service}"))?;
             for volume in volumes {
-                self.require(&format!("volume rm {volume}"))?;
+                self.require(&format!("volume rm {volume} --purge"))?;
             }
         }
         self.create(service, volumes)
@@ -184,7 +185,7 @@ impl Session {
             self.violated(promise, format!("{copy} has {records:?}, instead of one of {any_of:?}"));
         }
         self.require(&format!("service rm {copy}"))?;
-        self.require(&format!("volume rm {copy}")).map(drop)
+        self.require(&format!("volume rm {copy} --purge")).map(drop)
     }
 
     pub(super) fn use_empty(&mut self, volume: Name) -> anyhow::Result<()> {

@@ -93,7 +93,8 @@ fn a_volume_keeps_its_data_and_its_task_through_every_failure() -> anyhow::Resul
     })?;
     let output = manager.weft(&["volume", "rm", "db"])?;
     assert!(
-        output.success() && output.stderr.contains(&format!("its data on {name} is deleted")),
+        output.success()
+            && output.stderr.contains(&format!("its data on {name} is kept for a day")),
         "{}",
         output.combined()
     );

@@ -61,7 +61,7 @@ pub use crate::engine::needed_images::{ImageAnswer, ImageLink, ImageQuestion};
 pub use client::{Engine, EngineChoice, EngineError, EngineKind};
 pub use cluster_images::{BlobData, ClusterImages};
 pub use disk_space::DiskSpace;
-pub use file_trees::has_only_deployed_files;
+pub use file_trees::{has_only_deployed_files, replaced_files};
 pub use image_gc::ImageLimits;
 pub use launch::ImageLaunch;
 pub use support::ImageSupport;
@@ -570,6 +570,11 @@ impl Runtime for EngineRuntime {
     async fn create_volume(&self, name: &str) -> Result<VolumeStorage, String> {
         let engine = client::ready(&self.shared.state).await.map_err(|why| why.to_string())?;
         volume::create(&engine, name).await.map_err(|why| why.to_string())
+    }
+
+    async fn check_volume_unused(&self, name: &str) -> Result<(), String> {
+        let state = self.shared.state.borrow().clone();
+        volume::check_unused(&state, self.shared.record.exists(), name).await
     }
 
     async fn remove_volume(&self, name: &str) -> Result<(), String> {

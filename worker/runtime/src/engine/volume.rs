@@ -6,8 +6,10 @@ use crate::engine::client::{Engine, EngineError, EngineState, status};
 use crate::engine::container::inspect;
 use crate::engine::image_inspect::inspect_image;
 use bollard::models::{Volume, VolumeCreateRequest};
-use bollard::query_parameters::{ListVolumesOptions, RemoveVolumeOptions};
-use std::collections::BTreeMap;
+use bollard::query_parameters::{
+    ListContainersOptionsBuilder, ListVolumesOptions, RemoveVolumeOptions,
+};
+use std::collections::{BTreeMap, HashMap};
 use weft_proto::spec::{Labels, is_kept_by_node};
 
 /// Status code for a volume that does not exist.
@@ -64,19 +66,40 @@ pub(super) async fn create(engine: &Engine, name: &str) -> Result<VolumeStorage,
     found.map(storage).map_err(|error| EngineError::of(error, &engine.socket))
 }
 
-/// Removes a volume. Succeeds if it does not exist. `had_engine` is true if the node has an engine
-/// with volumes, even if that is currently down.
+/// Returns the engine, if the node has one. `had_engine` is true if the node has an engine with
+/// volumes, even if that is currently down.
+fn present(state: &EngineState, had_engine: bool) -> Result<Option<&Engine>, String> {
+    match state {
+        EngineState::Unknown => Err("the container engine was not found yet".to_owned()),
+        EngineState::Unusable(why) if had_engine => Err(why.clone()),
+        EngineState::Unusable(_) => Ok(None),
+        EngineState::Ready(engine, _) => Ok(Some(engine)),
+    }
+}
+
+/// Fails if a container refers to a volume, running or not.
+pub(super) async fn check_unused(
+    state: &EngineState,
+    had_engine: bool,
+    name: &str,
+) -> Result<(), String> {
+    let Some(engine) = present(state, had_engine)? else { return Ok(()) };
+    let filters = HashMap::from([("volume", vec![name])]);
+    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+    let listed = engine.docker.list_containers(Some(options)).await;
+    match listed.map_err(|error| EngineError::of(error, &engine.socket).to_string())?.pop() {
+        Some(user) => Err(format!("container {} uses it", user.id.unwrap_or_default())),
+        None => Ok(()),
+    }
+}
+
+/// Removes a volume. Succeeds if it does not exist.
 pub(super) async fn remove(
     state: &EngineState,
     had_engine: bool,
     name: &str,
 ) -> Result<(), String> {
-    let engine = match state {
-        EngineState::Unknown => return Err("the container engine was not found yet".to_owned()),
-        EngineState::Unusable(why) if had_engine => return Err(why.clone()),
-        EngineState::Unusable(_) => return Ok(()),
-        EngineState::Ready(engine, _) => engine,
-    };
+    let Some(engine) = present(state, had_engine)? else { return Ok(()) };
     let removed = engine.docker.remove_volume(name, None::<RemoveVolumeOptions>);
     match removed.await {
         Err(error) if status(&error) == Some(MISSING) => Ok(()),

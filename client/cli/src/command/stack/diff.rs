@@ -2,6 +2,7 @@
 
 use crate::render::service::Counts;
 use std::collections::BTreeMap;
+use weft_deploy::ownership::Declarations;
 use weft_deploy::plan::{is_paused, is_replaced, takes_over};
 use weft_proto::object::{Data, Network, SecretOrConfig, SecretOrConfigVersion, Service, Volume};
 use weft_proto::spec::{
@@ -16,6 +17,8 @@ use weft_stack::{Stack, changes, preserve_unmanaged_fields};
 pub(super) struct Cluster {
     pub(super) networks: Vec<Network>,
     pub(super) volumes: Vec<Volume>,
+    /// The copies and users of those, and of the volumes that only nodes know of.
+    pub(super) listings: Vec<wire::VolumeListing>,
     pub(super) files: Vec<SecretOrConfig>,
     pub(super) services: Vec<(Service, Counts)>,
 }
@@ -44,6 +47,18 @@ pub(super) struct ServiceUpdate {
 impl Cluster {
     pub(super) fn network(&self, name: &str) -> Option<&Network> {
         self.networks.iter().find(|network| network.spec.name.as_str() == name)
+    }
+
+    pub(super) fn volume(&self, name: &str) -> Option<&Volume> {
+        self.volumes.iter().find(|volume| volume.spec.name == name)
+    }
+
+    pub(super) fn listing(&self, volume: &str) -> Option<&wire::VolumeListing> {
+        self.listings.iter().find(|listing| listing.source == volume)
+    }
+
+    pub(super) fn declarations(&self) -> Declarations<'_> {
+        Declarations::of(self.services.iter().map(|(service, _)| service))
     }
 
     pub(super) fn file(&self, kind: SecretOrConfigKind, name: &str) -> Option<&SecretOrConfig> {

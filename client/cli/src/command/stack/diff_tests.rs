@@ -71,6 +71,7 @@ pub(super) fn cluster() -> (Cluster, wire::ServiceSpec) {
     let cluster = Cluster {
         networks: vec![network(test_objects::network(), "front")],
         volumes: Vec::new(),
+        listings: Vec::new(),
         files: vec![secret],
         services: vec![(old, counts)],
     };

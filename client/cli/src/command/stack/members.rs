@@ -67,26 +67,42 @@ pub(super) async fn files(
         .collect())
 }
 
-/// Fetches all volumes; returns none if the manager is too old to support them.
-pub(super) async fn all_volumes(client: &Client) -> anyhow::Result<Vec<Volume>> {
-    let request = wire::ListVolumesRequest { read: client.read_options(), ..Default::default() };
-    let listed = match client.control().list_volumes(request).await {
-        Ok(response) => response.into_inner().volumes,
-        Err(status) if status.code() == Code::Unimplemented => return Ok(Vec::new()),
-        Err(status) => return Err(RequestError::from(status).into()),
-    };
-    Ok(listed
-        .into_iter()
-        .filter_map(|listing| listing.volume)
-        .map(Volume::try_from)
-        .collect::<Result<_, _>>()?)
+/// A volume, with its copies and users.
+#[derive(Clone, Debug)]
+pub(super) struct ListedVolume {
+    pub(super) volume: Volume,
+    pub(super) listing: wire::VolumeListing,
 }
 
-/// Fetches the volumes of a stack.
-pub(super) async fn volumes(client: &Client, stack: &Name) -> anyhow::Result<Vec<Volume>> {
-    let mut volumes = all_volumes(client).await?;
-    volumes.retain(|volume| is_member(&volume.spec.labels, stack));
-    Ok(volumes)
+impl ListedVolume {
+    /// Checks whether all of its nodes say that no task has written to it.
+    pub(super) fn is_blank(&self) -> bool {
+        self.listing.copies.iter().all(|copy| {
+            !copy.in_use && !copy.node_down && ["empty", "absent"].contains(&copy.state.as_str())
+        })
+    }
+}
+
+/// Fetches all volumes, also those that only nodes know of; none if the manager is too old.
+pub(super) async fn volume_listings(client: &Client) -> anyhow::Result<Vec<wire::VolumeListing>> {
+    let read = client.read_options();
+    let request = wire::ListVolumesRequest { target: String::new(), all: true, read };
+    match client.control().list_volumes(request).await {
+        Ok(response) => Ok(response.into_inner().volumes),
+        Err(status) if status.code() == Code::Unimplemented => Ok(Vec::new()),
+        Err(status) => Err(RequestError::from(status).into()),
+    }
+}
+
+/// Fetches the volumes that the cluster has a record of.
+pub(super) async fn all_volumes(client: &Client) -> anyhow::Result<Vec<ListedVolume>> {
+    let mut all = Vec::new();
+    for mut listing in volume_listings(client).await? {
+        if let Some(volume) = listing.volume.take() {
+            all.push(ListedVolume { volume: volume.try_into()?, listing });
+        }
+    }
+    Ok(all)
 }
 
 #[cfg(test)]

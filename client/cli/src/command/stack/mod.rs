@@ -15,6 +15,7 @@ mod preflight;
 mod releases;
 mod requests;
 mod rm;
+mod rm_volumes;
 mod unused_binds;
 
 use crate::cli_context::CliContext;

@@ -41,25 +41,29 @@ impl Cluster {
         let networks = stack.networks.iter().filter(|one| !one.external).filter_map(|wanted| {
             let found = self.network(&wanted.spec.name)?;
             let used = tasks().flat_map(|task| &task.networks).any(|one| one.id == found.id);
-            (!used).then_some(("network", &wanted.spec.name, &wanted.place, &found.spec.labels))
+            let owner = stack_of(&found.spec.labels)?;
+            let text = format!(
+                "network {} belongs to stack {owner}: declare it with external: true to use it, or \
+                 use a different name",
+                wanted.spec.name
+            );
+            (!used && owner != stack.name).then(|| Problem { place: wanted.place.clone(), text })
         });
+        let declarations = self.declarations();
         let volumes = stack.volumes.iter().filter(|one| !one.external).filter_map(|wanted| {
             let name = &wanted.spec.name;
-            let found = self.volumes.iter().find(|other| other.spec.name == *name)?;
+            let owner = declarations.owner(self.volume(name)?)?;
             let used = tasks().flat_map(|task| &task.mounts).any(|mount| {
                 matches!(&mount.source, MountSource::Volume(one) if one.name.as_ref() == Some(name))
             });
-            (!used).then_some(("volume", name, &wanted.place, &found.spec.labels))
-        });
-        let problems = networks.chain(volumes).filter_map(|(kind, name, place, labels)| {
-            let owner = stack_of(labels).filter(|owner| *owner != stack.name)?;
             let text = format!(
-                "{kind} {name} belongs to stack {owner}: declare it with external: true to use it, \
-                 or use a different name"
+                "volume {name} belongs to stack {owner}: declare it with external: true to use it, \
+                 take it over with \"weft volume update {name} --stack {}\", or use a different name",
+                stack.name
             );
-            Some(Problem { place: place.clone(), text })
+            (!used && owner != stack.name).then(|| Problem { place: wanted.place.clone(), text })
         });
-        problems.collect()
+        networks.chain(volumes).collect()
     }
 
     /// Finds objects that the stack would create, but that already exist with another owner.
@@ -127,12 +131,12 @@ impl Cluster {
     pub(super) fn volume_hints(&self, stack: &Stack) -> Vec<Problem> {
         let hint = |volume: &Volume| {
             let name = volume.spec.name.as_str();
-            let mut volumes = self.volumes.iter();
-            let text = match volumes.find(|other| other.spec.name == name) {
+            let text = match self.volume(name) {
+                None if self.listing(name).is_some() => return None,
                 // A name with a placeholder refers to many volumes.
                 None if volume.external && !name.contains("{{") => format!(
-                    "external volume {name} does not exist yet: the service starts with an empty \
-                     one, unless a node already has it"
+                    "no node has reported the external volume {name}: the service starts with an \
+                     empty one, unless a node has it by then"
                 ),
                 Some(existing) if !volume.external && !volume.differences(existing).is_empty() => {
                     format!(

@@ -79,7 +79,7 @@ fn volumes_that_differ_from_the_file_get_a_hint() {
     };
     let missing = messages(&cluster);
     assert_eq!(missing.len(), 1, "{missing:?}");
-    assert!(missing[0].starts_with("external volume out does not exist yet"), "{missing:?}");
+    assert!(missing[0].starts_with("no node has reported the external volume out"), "{missing:?}");
     let volume = |name: &str| {
         let spec = weft_proto::wire::VolumeSpec {
             name: name.to_owned(),
@@ -101,7 +101,7 @@ fn volumes_that_differ_from_the_file_get_a_hint() {
 #[test]
 fn a_network_or_volume_of_another_stack_is_used_only_if_it_is_declared_external() {
     let (mut cluster, _) = cluster();
-    let labels = Labels::from([(STACK_LABEL.to_owned(), "bank".to_owned())]);
+    let labels = Labels::from([(DOCKER_STACK_LABEL.to_owned(), "bank".to_owned())]);
     cluster.networks[0].spec.labels = labels.clone();
     cluster.volumes.push(weft_proto::object::Volume {
         meta: Default::default(),
@@ -109,6 +109,7 @@ fn a_network_or_volume_of_another_stack_is_used_only_if_it_is_declared_external(
         spec: VolumeSpec { name: "data".to_owned(), labels, ..VolumeSpec::default() },
         slot: None,
         dump_author: None,
+        replaced_at: None,
         defaults: weft_proto::Generation::FIRST,
         copies: Default::default(),
     });

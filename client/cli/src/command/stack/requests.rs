@@ -3,9 +3,9 @@
 use crate::cli_context::CliContext;
 use crate::output;
 use weft_client::{Client, Control, RequestError};
-use weft_proto::object::Service;
+use weft_proto::object::{Service, Volume};
 use weft_proto::spec::SecretOrConfigKind;
-use weft_proto::wire;
+use weft_proto::{Name, wire};
 use weft_stack::File;
 
 /// The connection used to change objects.
@@ -153,11 +153,26 @@ impl Requests<'_> {
         Ok(self.client.send(&request, Control::remove_service).await?)
     }
 
-    /// Removes a volume with its data, and returns the manager's notes about the data.
-    pub(super) async fn remove_volume(&self, id: &str) -> Result<Vec<String>, RequestError> {
+    pub(super) async fn update_volume(
+        &self,
+        mut request: wire::UpdateVolumeRequest,
+    ) -> Result<(), RequestError> {
+        request.request_id = self.context.request_id();
+        self.client.send(&request, Control::update_volume).await.map(drop)
+    }
+
+    /// Removes a volume if the stack owns it, and returns the manager's notes about the data.
+    pub(super) async fn remove_volume(
+        &self,
+        volume: &Volume,
+        stack: &Name,
+        purge: bool,
+    ) -> Result<Vec<String>, RequestError> {
         let request = wire::RemoveVolumeRequest {
-            target: id.to_owned(),
+            target: volume.id.to_string(),
             force: false,
+            purge,
+            stack: stack.to_string(),
             request_id: self.context.request_id(),
         };
         Ok(self.client.send(&request, Control::remove_volume).await?.notes)

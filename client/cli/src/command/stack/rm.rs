@@ -3,6 +3,7 @@
 use crate::cli_context::CliContext;
 use crate::command::secret_or_config;
 use crate::command::stack::requests::Requests;
+use crate::command::stack::rm_volumes::StackVolumes;
 use crate::command::stack::{members, releases, unused_binds};
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
@@ -26,9 +27,12 @@ pub(crate) struct RmArgs {
     /// Stack names
     #[arg(required = true, value_name = "STACK")]
     stacks: Vec<Name>,
-    /// Also remove the stacks' volumes and their data
+    /// Also remove the volumes that the stacks own, with their data; external volumes stay
     #[arg(short, long)]
     volumes: bool,
+    /// Delete that data at once; with generation 3 of the defaults, it is otherwise kept for a day
+    #[arg(long, requires = "volumes")]
+    purge: bool,
     #[command(flatten)]
     wait: WaitArgs,
 }
@@ -38,8 +42,7 @@ struct Members {
     services: Vec<Service>,
     files: Vec<SecretOrConfig>,
     networks: Vec<Network>,
-    /// Only those that are to be removed.
-    volumes: Vec<Volume>,
+    volumes: StackVolumes,
 }
 
 pub(super) async fn run(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
@@ -47,14 +50,17 @@ pub(super) async fn run(context: &CliContext, args: RmArgs) -> anyhow::Result<()
     let requests = Requests { context, client: &client };
     for stack in &args.stacks {
         releases::cancel_all(context, &client, stack).await?;
-        let members = find(&client, stack, args.volumes).await?;
-        remove(requests, stack, members, &args.wait).await?;
+        let mut members = find(&client, stack, args.volumes).await?;
+        members.volumes.record_owners(requests).await?;
+        remove(requests, stack, members, &args).await?;
     }
     Ok(())
 }
 
-async fn find(client: &Client, stack: &Name, volumes: bool) -> anyhow::Result<Members> {
-    let all = fetch::services(client, "").await?;
+async fn find(client: &Client, stack: &Name, with_volumes: bool) -> anyhow::Result<Members> {
+    let deployed = fetch::deployed(client).await?;
+    let volumes = StackVolumes::of(stack, &deployed, &members::all_volumes(client).await?);
+    let all = deployed.services;
     let stacks: BTreeSet<String> = all
         .iter()
         .filter_map(|(service, _)| stack_of(&service.spec.labels))
@@ -77,10 +83,11 @@ async fn find(client: &Client, stack: &Name, volumes: bool) -> anyhow::Result<Me
         services: services.collect(),
         files,
         networks: members::networks(client, stack).await?,
-        volumes: if volumes { members::volumes(client, stack).await? } else { Vec::new() },
+        volumes,
     };
-    let left = members.files.len() + members.networks.len() + members.volumes.len();
-    if members.services.is_empty() && left == 0 {
+    let left = members.files.len() + members.networks.len();
+    let has_volumes = with_volumes && !members.volumes.is_empty();
+    if members.services.is_empty() && left == 0 && !has_volumes {
         bail!("{}", members::unknown(stack, &stacks));
     }
     Ok(members)
@@ -91,8 +98,9 @@ async fn remove(
     requests: Requests<'_>,
     stack: &Name,
     members: Members,
-    wait: &WaitArgs,
+    args: &RmArgs,
 ) -> anyhow::Result<()> {
+    let wait = &args.wait;
     let mut stopping = Vec::new();
     let leaving: Vec<String> =
         members.services.iter().map(|service| service.id.to_string()).collect();
@@ -112,15 +120,21 @@ async fn remove(
     }
     let files = members.files.into_iter().map(Object::File);
     let networks = members.networks.into_iter().map(Object::Network);
-    let volumes = members.volumes.into_iter().map(Object::Volume);
-    let objects = files.chain(networks).chain(volumes).collect();
+    let mut objects: Vec<Object> = files.chain(networks).collect();
+    if args.volumes {
+        let object = |volume| Object::Volume { volume, stack: stack.clone(), purge: args.purge };
+        objects.extend(members.volumes.removable().into_iter().map(object));
+    }
     let left = remove_objects(requests, objects, wait.limit()).await?;
     unused_binds::remove_volumes(requests, stack, !wait.limit().is_zero()).await?;
     if left.is_empty() {
+        let volumes = members::all_volumes(requests.client).await?;
+        super::files::print_hints(&members.volumes.describe_kept(stack, &volumes));
         return Ok(());
     }
+    let option = if args.volumes { "--volumes " } else { "" };
     bail!(
-        "stack {stack} was not removed completely; run \"weft stack rm {stack}\" again later:\n{}",
+        "stack {stack} was not removed completely; run \"weft stack rm {option}{stack}\" again later:\n{}",
         left.join("\n")
     )
 }
@@ -129,7 +143,7 @@ async fn remove(
 enum Object {
     File(SecretOrConfig),
     Network(Network),
-    Volume(Volume),
+    Volume { volume: Volume, stack: Name, purge: bool },
 }
 
 impl Object {
@@ -137,7 +151,7 @@ impl Object {
         match self {
             Object::File(file) => format!("{} {}", file.kind, file.spec.name),
             Object::Network(network) => format!("network {}", network.spec.name),
-            Object::Volume(volume) => format!("volume {}", volume.spec.name),
+            Object::Volume { volume, .. } => format!("volume {}", volume.spec.name),
         }
     }
 
@@ -153,7 +167,9 @@ impl Object {
             Object::Network(network) => {
                 requests.remove_network(network.id.as_str()).await.map(|()| Vec::new())
             }
-            Object::Volume(volume) => requests.remove_volume(volume.id.as_str()).await,
+            Object::Volume { volume, stack, purge } => {
+                requests.remove_volume(volume, stack, *purge).await
+            }
         }
     }
 }

@@ -2,15 +2,16 @@
 //! service nor a rollback needs them. A volume goes only if no task has written to it.
 
 use crate::command::secret_or_config;
-use crate::command::stack::members;
+use crate::command::stack::members::{self, ListedVolume};
 use crate::command::stack::requests::Requests;
 use crate::{fetch, output};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use weft_client::{RequestError, is_denied, release};
-use weft_proto::object::{Service, Volume};
+use weft_client::{is_denied, release};
+use weft_deploy::ownership::recorded_owner;
+use weft_proto::Name;
+use weft_proto::object::Service;
 use weft_proto::spec::{BIND_PATH_LABEL, MountSource, SecretOrConfigKind, TaskSpec};
-use weft_proto::{Name, wire};
 
 /// How long to wait for nodes to report on the volumes of tasks that have just stopped. They usually
 /// need less than a second, and report at least every five.
@@ -57,46 +58,30 @@ pub(super) async fn remove_volumes(
     let started = Instant::now();
     let mut unused = unused_volumes(requests, stack).await?;
     let is_awaited =
-        |(_, copies): &Unused| copies.iter().any(|copy| copy.in_use && !copy.node_down);
+        |it: &ListedVolume| it.listing.copies.iter().any(|copy| copy.in_use && !copy.node_down);
     while wait && unused.iter().any(is_awaited) && started.elapsed() < REPORT_TIMEOUT {
         sleep(POLL_INTERVAL).await;
         unused = unused_volumes(requests, stack).await?;
     }
-    let is_blank = |copy: &wire::CopyListing| {
-        !copy.in_use && !copy.node_down && ["empty", "absent"].contains(&copy.state.as_str())
-    };
-    for (volume, _) in unused.iter().filter(|(_, copies)| copies.iter().all(is_blank)) {
-        if requests.remove_volume(volume.id.as_str()).await.is_ok() {
+    for ListedVolume { volume, .. } in unused.iter().filter(|it| it.is_blank()) {
+        if requests.remove_volume(volume, stack, false).await.is_ok() {
             output::text(&format!("remove volume {}", volume.spec.name))?;
         }
     }
     Ok(())
 }
 
-type Unused = (Volume, Vec<wire::CopyListing>);
-
-async fn unused_volumes(requests: Requests<'_>, stack: &Name) -> anyhow::Result<Vec<Unused>> {
+async fn unused_volumes(requests: Requests<'_>, stack: &Name) -> anyhow::Result<Vec<ListedVolume>> {
     let client = requests.client;
-    let request = wire::ListVolumesRequest { read: client.read_options(), ..Default::default() };
-    let listed = match client.control().list_volumes(request).await.map_err(RequestError::from) {
-        Ok(response) => response.into_inner().volumes,
-        Err(error) if error.is_unimplemented() => Vec::new(),
-        Err(error) => return Err(error.into()),
-    };
-    let mut unused = Vec::new();
-    // Removing a volume deletes its spare copies, which may be all that is left of it.
-    let has_spares = |listing: &wire::VolumeListing| {
-        listing.protection.as_ref().is_some_and(|it| !it.spares.is_empty())
-    };
-    for listing in
-        listed.into_iter().filter(|listing| listing.users.is_empty() && !has_spares(listing))
-    {
-        let Some(volume) = listing.volume.map(Volume::try_from).transpose()? else { continue };
-        let labels = &volume.spec.labels;
-        if members::is_member(labels, stack) && labels.contains_key(BIND_PATH_LABEL) {
-            unused.push((volume, listing.copies));
-        }
-    }
+    let mut unused = members::all_volumes(client).await?;
+    unused.retain(|ListedVolume { volume, listing }| {
+        // Removing a volume deletes its spare copies, which may be all that is left of it.
+        let has_spares = listing.protection.as_ref().is_some_and(|it| !it.spares.is_empty());
+        recorded_owner(volume) == Some(stack.as_str())
+            && volume.spec.labels.contains_key(BIND_PATH_LABEL)
+            && listing.users.is_empty()
+            && !has_spares
+    });
     if unused.is_empty() {
         return Ok(unused);
     }
@@ -108,7 +93,7 @@ async fn unused_volumes(requests: Requests<'_>, stack: &Name) -> anyhow::Result<
             let all = specs(&service).chain(tasks.iter().map(|task| &*task.spec));
             for mount in all.flat_map(|task| &task.mounts) {
                 if let MountSource::Volume(mounted) = &mount.source {
-                    unused.retain(|(volume, _)| mounted.name.as_ref() != Some(&volume.spec.name));
+                    unused.retain(|it| mounted.name.as_ref() != Some(&it.volume.spec.name));
                 }
             }
         }

@@ -326,7 +326,8 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     each(args.targets, async |target: String| {
         let request = wire::RemoveUserRequest { target: target.clone() };
-        client.control().remove_user(request).await.map_err(RequestError::from)?;
+        let removed = client.control().remove_user(request).await.map_err(RequestError::from)?;
+        output::warnings(&removed.into_inner().warnings);
         output::text(&target)
     })
     .await

@@ -19,6 +19,7 @@ pub(super) async fn send_update(
 ) -> anyhow::Result<wire::UpdateUserResponse> {
     let request = wire::UpdateUserRequest { request_id: context.request_id(), ..request };
     let client = context.connect().await?;
-    let sent = client.send(&request, Control::update_user);
-    Ok(sent.await?)
+    let updated = client.send(&request, Control::update_user).await?;
+    crate::output::warnings(&updated.warnings);
+    Ok(updated)
 }

@@ -26,6 +26,9 @@ Examples:
   # Look at the backup of two days ago, and leave db as it is
   weft volume restore db --at 48h --as db-old
 
+  # Undo a removal, by a name from \"weft volume ls --removed\"
+  weft volume restore db@2027-01-03T17:25:01.042Z
+
   # Undo a restore: the data that it replaced is a spare copy on its node
   weft volume restore db --from-node n2
 

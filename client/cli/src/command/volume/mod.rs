@@ -3,8 +3,11 @@
 mod backup_restore;
 mod jobs;
 mod move_promote;
+mod removed;
 mod update;
 mod use_copy;
+
+pub(super) use update::owner_update;
 
 use crate::cli_context::CliContext;
 use crate::multi_target::each;
@@ -35,13 +38,13 @@ pub(crate) enum VolumeCommand {
     Rm(RmArgs),
     /// Choose which node's copy of a volume or bind mount a service uses; nothing is deleted
     Use(use_copy::UseArgs),
-    /// Change the labels of a volume, which set up its backups and its standby
+    /// Hand a volume to another stack, or change its labels, which set up backups and a standby
     Update(update::UpdateArgs),
     /// Move a volume to another node, with the tasks that use it
     Move(move_promote::MoveArgs),
     /// Back up one or more volumes now
     Backup(backup_restore::BackupArgs),
-    /// Restore one or more volumes from backups or spare copies
+    /// Restore one or more volumes from backups or spare copies, or undo their removal
     Restore(backup_restore::RestoreArgs),
     /// Switch a volume and its tasks to the node of its standby
     Promote(move_promote::PromoteArgs),
@@ -59,6 +62,9 @@ pub(crate) struct LsArgs {
     /// Also list the nodes' other volumes, and bind mounts with data
     #[arg(short, long)]
     all: bool,
+    /// List the removed volumes that can still be restored
+    #[arg(long, conflicts_with = "all")]
+    removed: bool,
     #[command(flatten)]
     list: ListArgs,
 }
@@ -97,13 +103,16 @@ pub(crate) struct InspectArgs {
 /// Options of `weft volume rm`.
 #[derive(Debug, Args)]
 pub(crate) struct RmArgs {
-    /// Volume names, IDs or unique ID prefixes
+    /// Volume names, IDs or unique ID prefixes, or NAME@TIME from `weft volume ls --removed`
     #[arg(required = true, value_name = "VOLUME")]
     targets: Vec<String>,
     /// Force the removal of volumes on a permanently lost node; services waiting for that node
     /// restart with empty volumes
     #[arg(short, long)]
     force: bool,
+    /// Delete the data at once; with generation 3 of the defaults, it is otherwise kept for a day
+    #[arg(long)]
+    purge: bool,
 }
 
 impl Row for VolumeRow {
@@ -185,8 +194,11 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
     output::text(&volume.spec.unwrap_or_default().name)
 }
 
-async fn ls(context: &CliContext, LsArgs { all, list }: LsArgs) -> anyhow::Result<()> {
+async fn ls(context: &CliContext, LsArgs { all, removed, list }: LsArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(list.read);
+    if removed {
+        return removed::ls(&client, list, context.now()).await;
+    }
     let (rows, others): (Vec<VolumeRow>, Vec<VolumeRow>) =
         fetch::volumes(&client, "").await?.into_iter().partition(|row| all || row.is_of_cluster());
     let mut in_table: Option<Vec<VolumeRow>> = None;
@@ -224,9 +236,15 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
 
 async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    let force = args.force;
-    each(args.targets, async |target| {
-        let request = wire::RemoveVolumeRequest { target, force, request_id: context.request_id() };
+    let RmArgs { targets, force, purge } = args;
+    each(targets, async |target| {
+        let request = wire::RemoveVolumeRequest {
+            target,
+            force,
+            purge,
+            stack: String::new(),
+            request_id: context.request_id(),
+        };
         let response = client.send(&request, Control::remove_volume).await?;
         // Use standard error: scripts parse the names.
         for note in &response.notes {

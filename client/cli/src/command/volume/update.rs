@@ -5,12 +5,14 @@ use crate::output;
 use crate::value::label::Label;
 use clap::Args;
 use weft_client::Control;
-use weft_proto::wire;
+use weft_proto::spec::{DOCKER_STACK_LABEL, STACK_LABEL};
+use weft_proto::{Name, wire};
 
 const EXAMPLES: &str = "\
 Examples:
   weft volume update db --label-add weft.backup.to=offsite --label-add weft.backup.schedule=@hourly
   weft volume update db --label-rm weft.standby
+  weft volume update shop_db --stack store
 
 Labels that set up backups and standbys:
   weft.backup.to        Backup target
@@ -30,21 +32,41 @@ pub(crate) struct UpdateArgs {
     #[arg(value_name = "VOLUME")]
     volume: String,
     /// Add or update a label (repeatable)
-    #[arg(long, value_name = "KEY=VALUE", required_unless_present = "label_rm")]
+    #[arg(long, value_name = "KEY=VALUE", required_unless_present_any = ["label_rm", "stack"])]
     label_add: Vec<Label>,
     /// Remove a label (repeatable)
     #[arg(long, value_name = "KEY")]
     label_rm: Vec<String>,
+    /// Hand the volume and its backups to this stack, whose users can then read them
+    #[arg(long, value_name = "STACK")]
+    stack: Option<Name>,
+}
+
+/// Returns the request that records whether a stack owns a volume. Its users have access either way.
+pub(crate) fn owner_update(volume: &str, stack: &str, owns: bool) -> wire::UpdateVolumeRequest {
+    let label = |key: &str| wire::Label { key: key.to_owned(), value: stack.to_owned() };
+    let mut request = wire::UpdateVolumeRequest {
+        target: volume.to_owned(),
+        add_labels: vec![label(STACK_LABEL)],
+        ..wire::UpdateVolumeRequest::default()
+    };
+    if owns {
+        request.add_labels.push(label(DOCKER_STACK_LABEL));
+    } else {
+        request.remove_labels.push(DOCKER_STACK_LABEL.to_owned());
+    }
+    request
 }
 
 pub(super) async fn run(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    let request = wire::UpdateVolumeRequest {
-        target: args.volume,
-        add_labels: args.label_add.into_iter().map(Into::into).collect(),
-        remove_labels: args.label_rm,
-        request_id: context.request_id(),
+    let mut request = match &args.stack {
+        Some(stack) => owner_update(&args.volume, stack.as_str(), true),
+        None => wire::UpdateVolumeRequest { target: args.volume, ..Default::default() },
     };
+    request.add_labels.extend(args.label_add.into_iter().map(Into::into));
+    request.remove_labels.extend(args.label_rm);
+    request.request_id = context.request_id();
     let sent = client.send(&request, Control::update_volume);
     let volume = sent.await?.volume.unwrap_or_default();
     output::lines(&[volume.spec.unwrap_or_default().name])

@@ -93,6 +93,7 @@ pub(crate) fn on_nodes(
     for (node, machine) in &world.machines {
         let volumes = machine.volumes.iter().map(|(name, disk)| (name, false, &disk.files));
         let spares = machine.spares.iter().map(|spare| (&spare.volume, true, &spare.files));
+        records.extend(machine.removed.iter().flat_map(|(_, files)| &files.records));
         for (name, is_spare, files) in volumes.chain(spares) {
             records.extend(files.records.iter().filter(|_| !is_gone(*node, name, is_spare)));
         }

@@ -6,6 +6,7 @@
 
 mod checks;
 mod operations;
+mod owners;
 mod recovery;
 mod releases;
 mod user;
@@ -80,6 +81,23 @@ fn run(seeds: Range<u64>) {
 #[test]
 fn no_record_is_lost_unless_a_user_gives_it_up() {
     run(0..10);
+}
+
+fn run_with_owners(seeds: Range<u64>) {
+    let mut undone = 0;
+    for seed in seeds {
+        let mut user = User::new(seed);
+        let result = (0..STEPS).try_for_each(|_| user.owner_step());
+        assert_eq!(result, Ok(()), "{}\nseed {seed}", user.world.outside.log.join("\n"));
+        undone += user.world.outside.counts.get("undone").unwrap_or(&0);
+    }
+    println!("{undone} removals were undone");
+    assert!(undone > 0);
+}
+
+#[test]
+fn a_stack_removes_only_its_own_volumes_and_that_can_be_undone() {
+    run_with_owners(0..10);
 }
 
 #[test]
@@ -157,6 +175,7 @@ fn no_record_is_lost_with_a_thousand_seeds() {
     let (from, to): (u64, u64) = (from.parse().unwrap(), to.parse().unwrap());
     std::thread::scope(|scope| {
         scope.spawn(|| run(from..from.midpoint(to)));
+        scope.spawn(|| run_with_owners(from..to));
         run(from.midpoint(to)..to);
     });
 }

@@ -198,7 +198,10 @@ impl User {
         self.world.write(vec![Change::remove(Service::clone(old))]);
         self.world.settle();
         for name in SERVICES[usize::from(number) - 1].iter().filter(|_| with_volumes) {
-            let removed = volume::remove(&self.world.view(), &Scope::Root, name, false);
+            let target = (*name).to_owned();
+            let request = wire::RemoveVolumeRequest { target, purge: true, ..Default::default() };
+            let removed =
+                volume::remove(&self.world.view(), &Scope::Root, &request, self.world.now());
             if self.apply(removed).is_ok() {
                 self.promises.give_up(&self.world, |_, volume, _| volume == *name);
                 self.promises.accept_any(name);

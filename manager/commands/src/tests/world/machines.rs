@@ -10,7 +10,7 @@ use weft_core::store::{State, View};
 use weft_proto::command::{Change, StoreSnapshot};
 use weft_proto::object::{
     BackupRecord, Content, DataCopy, DataEpoch, DataId, ManagerStatus, Node, NodeState, Object,
-    Replica, SpareCopy, SpareRole, Task, VolumeRemoval,
+    RemovedCopy, Replica, SpareCopy, SpareRole, Task, VolumeRemoval,
 };
 use weft_proto::spec::DataSource;
 use weft_proto::task_state::TaskState;
@@ -48,6 +48,8 @@ pub(crate) struct Machine {
     followed: Option<View>,
     pub(crate) volumes: BTreeMap<String, Disk>,
     pub(crate) spares: Vec<Spare>,
+    /// What it keeps of removed volumes. Expiry is the real node's business, and left out.
+    pub(crate) removed: Vec<(RemovedCopy, Files)>,
     /// What a job has filled, by the name of the volume.
     pub(crate) incoming: BTreeMap<String, Files>,
 }
@@ -263,14 +265,26 @@ impl Machine {
                 changes.push(report(task, next, outside.now));
             }
         }
-        node.volume_removals.retain(|_, VolumeRemoval { name, .. }| {
-            if !in_use.contains(name) {
-                self.volumes.remove(name);
-                self.spares.retain(|spare| spare.volume != *name);
+        node.volume_removals.retain(|_, removal| {
+            let is_used = in_use.contains(&removal.name);
+            if !is_used {
+                self.remove(removal);
             }
-            in_use.contains(name)
+            is_used
         });
         in_use
+    }
+
+    fn remove(&mut self, VolumeRemoval { name, keep, .. }: &VolumeRemoval) {
+        if let Some(volume) = keep {
+            self.put_aside(name, SpareRole::Retired, volume.at);
+            for spare in self.spares.iter().filter(|spare| spare.volume == *name) {
+                let copy = RemovedCopy { volume: volume.clone(), at: spare.at };
+                self.removed.push((copy, spare.files.clone()));
+            }
+        }
+        self.volumes.remove(name);
+        self.spares.retain(|spare| spare.volume != *name);
     }
 
     fn describe(&self, node: &mut Node, in_use: &[String]) {
@@ -297,6 +311,7 @@ impl Machine {
         };
         node.description.volumes = self.volumes.keys().cloned().collect();
         node.description.data.copies = self.volumes.iter().map(copy).collect();
+        node.description.data.removed = self.removed.iter().map(|(copy, _)| copy.clone()).collect();
         node.description.data.spares = self.spares.iter().map(spare).collect();
     }
 }

@@ -6,8 +6,8 @@ use crate::tests::world::machines::{
 };
 use weft_core::volume_jobs::{Answer, Report, orders, record};
 use weft_proto::object::{
-    BackupRecord, BackupRepository, DataId, JobEvent, JobKind, JobPhase, Object, SpareRole,
-    VolumeJob,
+    BackupRecord, BackupRepository, DataId, JobEvent, JobKind, JobPhase, JobVolume, Object,
+    SpareRole, VolumeJob,
 };
 use weft_proto::time::Timestamp;
 use weft_proto::{BackupRepositoryId, NodeId, wire};
@@ -285,12 +285,8 @@ impl World {
         for volume in &job.volumes {
             let id = DataId(self.outside.number());
             let machine = self.machine(duty.node);
-            let spare = machine
-                .spares
-                .iter()
-                .position(|it| it.volume == volume.origin && Some(it.at) == volume.at);
             let files = match job.kind == JobKind::Recover {
-                true => spare.map(|at| Files { id, ..machine.spares.remove(at).files }),
+                true => machine.take_copy(volume).map(|files| Files { id, ..files }),
                 false => machine.incoming.remove(&volume.name),
             };
             let Some(files) = files else {
@@ -333,7 +329,16 @@ impl World {
 }
 
 impl Machine {
-    fn put_aside(&mut self, name: &str, role: SpareRole, at: Timestamp) {
+    fn take_copy(&mut self, volume: &JobVolume) -> Option<Files> {
+        let is_meant = |name: &str, at| name == volume.origin && Some(at) == volume.at;
+        if let Some(at) = self.spares.iter().position(|it| is_meant(&it.volume, it.at)) {
+            return Some(self.spares.remove(at).files);
+        }
+        let at = self.removed.iter().position(|(it, _)| is_meant(&it.volume.name, it.at))?;
+        Some(self.removed.remove(at).1)
+    }
+
+    pub(super) fn put_aside(&mut self, name: &str, role: SpareRole, at: Timestamp) {
         if let Some(Disk { files, .. }) =
             self.volumes.remove(name).filter(|it| !it.files.records.is_empty())
         {

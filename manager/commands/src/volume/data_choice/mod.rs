@@ -17,9 +17,9 @@ use weft_core::orchestrator::stopped_warning;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_core::volume_jobs;
-use weft_core::volumes::{chosen_epoch, end_wait};
+use weft_core::volumes::{chosen_epoch, current_copies, end_wait};
 use weft_proto::command::{Change, Precondition};
-use weft_proto::object::{Content, DataChoice, Feature, Node, ObjectKey, Replica, Task};
+use weft_proto::object::{Content, DataChoice, Feature, Node, ObjectKey, Replica, Task, Volume};
 use weft_proto::spec::DataSource;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -60,9 +60,10 @@ pub fn choose(
         key: ObjectKey::Node(copy.node.id),
         expect: Precondition::Version(copy.node.meta.version),
     });
+    let replaced = mark_replaced(chosen, now);
     let given_up = end_wait(state, &[source.as_str()], |replica| replicas.contains(replica));
     Ok(Decision {
-        changes: others.chain([Change::update(changed)]).chain(given_up).collect(),
+        changes: others.chain([Change::update(changed)]).chain(given_up).chain(replaced).collect(),
         outcome: wire::UseVolumeResponse {
             node_id: node.id.to_string(),
             hostname,
@@ -70,6 +71,18 @@ pub fn choose(
             notes,
         },
     })
+}
+
+/// Records that the volume's tasks get other data than they had, if they do.
+fn mark_replaced(chosen: Chosen<'_>, now: Timestamp) -> Option<Change> {
+    let Chosen { state, source, node, .. } = chosen;
+    let mut volume = Volume::clone(state.volume_named(source.as_str())?);
+    let current = current_copies(state, source.as_str());
+    if current.iter().any(|copy| copy.node == node.id && copy.content == Content::Data) {
+        return None;
+    }
+    volume.replaced_at = Some(volume_jobs::replacement_time(state, now)?);
+    Some(Change::update(volume))
 }
 
 /// Summarizes a choice for the audit log.

@@ -166,6 +166,11 @@ impl State {
                 self.services().any(|service| service.defaults.follows_compose())
                     || self.volumes().any(|volume| volume.defaults.follows_compose())
             }
+            // An older manager would have the data deleted at once.
+            Feature::RemovedVolumes => self
+                .nodes()
+                .flat_map(|node| node.volume_removals.values())
+                .any(|removal| removal.keep.is_some()),
             Feature::DumpAuthors => {
                 self.volumes().any(|volume| volume.dump_author.is_some())
                     || self.services().any(|service| !service.dump_authors.is_empty())

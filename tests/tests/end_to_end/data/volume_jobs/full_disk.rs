@@ -24,6 +24,13 @@ const MOUNT: &str = r#"
     cp -ax "$2" "$1/state"; mount --bind "$1/state" "$2"
     mkdir "$1/engine"; mount --bind "$1/engine" "$3""#;
 
+fn give_small_disk(cluster: &Cluster, node: &Host) -> anyhow::Result<()> {
+    node.stop_daemon()?;
+    let dirs = [node.dir().join("disk"), node.state_dir(), Docker::data_dir(node)];
+    ensure!(Command::new("sh").args(["-ec", MOUNT, "sh"]).args(&dirs).status()?.success());
+    start_daemon(cluster, node)
+}
+
 /// The node n2 has the disk, and the services and volumes `db` and `other`.
 struct Site<'a> {
     cluster: &'a Cluster,
@@ -37,10 +44,7 @@ struct Site<'a> {
 impl<'a> Site<'a> {
     fn start(cluster: &'a Cluster, has_docker: bool, fill: &str) -> anyhow::Result<Self> {
         let (first, full) = (cluster.first_manager(), cluster.node("n2")?);
-        full.stop_daemon()?;
-        let dirs = [full.dir().join("disk"), full.state_dir(), Docker::data_dir(full)];
-        ensure!(Command::new("sh").args(["-ec", MOUNT, "sh"]).args(&dirs).status()?.success());
-        start_daemon(cluster, full)?;
+        give_small_disk(cluster, full)?;
         let to = cluster.node("n4").unwrap_or(first);
         let nodes = [to, full].into_iter().filter(|_| has_docker);
         let engines = nodes.map(|node| Machine::start(cluster, node)).collect::<Result<_, _>>()?;
@@ -167,5 +171,29 @@ fn volumes_leave_the_full_disk_of_a_manager() -> anyhow::Result<()> {
         run(cluster, "node update n1 --availability pause")?;
         run(cluster, "node update n3 --availability pause")?;
         Site::start(cluster, false, BYTES)?.move_away()
+    })
+}
+
+#[test]
+fn a_filling_disk_takes_the_oldest_removed_volume_and_no_more() -> anyhow::Result<()> {
+    with_cluster("vroom", (1, 1), |cluster| {
+        let node = cluster.node("n2")?;
+        give_small_disk(cluster, node)?;
+        for name in ["older", "newer"] {
+            let create = format!(
+                "service create --name {name} --constraint node.hostname==n2 \
+                 --mount source={name},target=/data -- sleep 1000"
+            );
+            run(cluster, &create)?;
+            fs::write(files(node, name).join("rows"), vec![1; 18 << 20])?;
+            run(cluster, &format!("service rm {name}"))?;
+            retry(cluster, &format!("volume rm {name}"))?;
+        }
+        // This fits only without one of them.
+        let filler = node.state_dir().join("filler");
+        cluster.wait("room on the disk", || fs::write(&filler, vec![1; 25 << 20]).ok())?;
+        run(cluster, "volume restore newer")?;
+        ensure!(fs::read(files(node, "newer").join("rows"))?.len() == 18 << 20);
+        Ok(())
     })
 }

@@ -152,7 +152,7 @@ fn a_removed_volume_is_gone_on_return_and_its_restored_successor_stays() -> anyh
         shop.redis("set order paid")?;
         run(cluster, "volume backup shop_data")?;
         run(cluster, "service stop shop_db")?;
-        said(cluster, "volume rm --force shop_data", "its data on n2 is deleted")?;
+        said(cluster, "volume rm --force shop_data", "its data on n2 is kept for a day")?;
         assert!(!shop.has_volume());
         assert!(run(cluster, "service logs shop_db")?.contains("Ready to accept connections"));
 

@@ -3,6 +3,7 @@
 mod backups;
 mod checkers;
 mod commands;
+mod compose_judge;
 mod containers;
 mod engine_upkeep;
 mod failover;
@@ -11,6 +12,7 @@ mod full_disk;
 mod identity;
 mod ledger;
 mod older_state;
+mod ownership;
 mod renamed_node;
 mod rest_server;
 mod rounds;

@@ -14,6 +14,7 @@ mod volume;
 
 pub use marks::has_only_deployed_files;
 pub(super) use task_dirs::TreeDirs;
+pub use volume::replaced_files;
 
 use crate::engine::client::{Engine, EngineError};
 use crate::engine::container_config::LOCAL;

@@ -15,11 +15,34 @@ use tracing::warn;
 use weft_archive::{Item, ItemKind, Owner, Tree};
 use weft_kernel::durable;
 use weft_proto::TaskId;
+use weft_proto::object::ReplacedFile;
 
 /// Directory with the trees that were deployed last.
 const DEPLOYED: &str = "weft-deployed";
 /// Directory with the tasks' versions of files, by the task whose start replaced them.
 const REPLACED: &str = "weft-replaced";
+/// Replaced files that are reported for one start. Their directory has the others.
+const MAX_REPORTED: usize = 10;
+
+/// Lists the files that the start of a task has replaced in the volume whose directory is `data`.
+pub fn replaced_files(data: &Path, task: TaskId) -> Vec<ReplacedFile> {
+    let root = data.with_file_name(REPLACED).join(task.to_string());
+    let mut files = Vec::new();
+    let mut dirs = vec![root.clone()];
+    while let Some(dir) = dirs.pop() {
+        for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+            let list = if entry.path().is_dir() { &mut dirs } else { &mut files };
+            list.push(entry.path());
+        }
+    }
+    files.sort();
+    let describe = |saved: &PathBuf| ReplacedFile {
+        task,
+        path: saved.strip_prefix(&root).unwrap_or(saved).display().to_string(),
+        saved: saved.display().to_string(),
+    };
+    files.iter().take(MAX_REPORTED).map(describe).collect()
+}
 
 /// Where a tree goes.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -14,7 +14,7 @@ use crate::render::volume::{CopyRow, VolumeRow};
 use std::collections::BTreeSet;
 use weft_client::{Client, RequestError, is_denied};
 use weft_proto::object::{Feature, Node, NodeState};
-use weft_proto::spec::{Constraint, stack_of};
+use weft_proto::spec::{Constraint, DOCKER_STACK_LABEL, stack_of};
 use weft_proto::{Name, NodeId, wire};
 use weft_stack::{DataPlace, Here, NodeData, Placed, Stack, Surroundings};
 
@@ -60,6 +60,11 @@ pub(super) async fn place(
         volumes: volumes
             .iter()
             .map(|row| (row.name.clone(), row.copies.iter().any(may_have_data)))
+            .collect(),
+        owned: volumes
+            .iter()
+            .filter(|row| row.labels.get(DOCKER_STACK_LABEL) == Some(&stack.name))
+            .map(|row| row.name.clone())
             .collect(),
         node_data: volumes.iter().flat_map(node_data).collect(),
         several_nodes: nodes.iter().filter(|node| node.status.state != NodeState::Down).count()
@@ -159,13 +164,7 @@ fn describe(data: &DataPlace, volumes: &[VolumeRow]) -> String {
         several => format!("on {}, each with its own copy", several.join(", ")),
     };
     let kind = if source.starts_with('/') { "" } else { "volume " };
-    let rule = match has_files {
-        false => "",
-        true if copies().any(may_have_data) => {
-            "; tasks have written to it: their own files are kept, and their versions of those that \
-             a deployment replaces go to weft-replaced in the volume's directory"
-        }
-        true => "; if it writes nothing there, add :ro",
-    };
+    let may_be_read_only = *has_files && !copies().any(may_have_data);
+    let rule = if may_be_read_only { "; if it writes nothing there, add :ro" } else { "" };
     format!("{service} keeps {written} in {kind}{source} {place}{rule}")
 }

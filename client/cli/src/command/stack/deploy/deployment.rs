@@ -24,9 +24,12 @@ impl Cluster {
                 files.extend(found.into_iter().map(|(file, _)| file));
             }
         }
+        let listings = members::volume_listings(client).await?;
+        let volumes = listings.iter().filter_map(|listing| listing.volume.clone());
         Ok(Cluster {
             networks: fetch::networks(client, "").await?,
-            volumes: members::all_volumes(client).await?,
+            volumes: volumes.map(TryInto::try_into).collect::<Result<_, _>>()?,
+            listings,
             files,
             services: fetch::services(client, "").await?,
         })
@@ -39,6 +42,8 @@ pub(super) struct Deployment<'a> {
     pub(super) cluster: Cluster,
     pub(super) stack: &'a Stack,
     pub(super) args: &'a DeployArgs,
+    /// The cluster's generation of defaults.
+    pub(super) defaults: weft_proto::Generation,
     /// The managers can roll it out.
     pub(super) is_release: bool,
     /// Changes that have been printed.

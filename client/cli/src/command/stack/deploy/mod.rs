@@ -82,9 +82,11 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         logins::attach(&client, &mut stack).await?;
     }
     crate::gpus::place(&client, &mut stack.services).await?;
+    volumes::await_external(&client, &deployed, &stack).await?;
     let cluster = Cluster::fetch(&client, &stack).await?;
     files::print_hints(&cluster.keep_scaling(&mut stack));
     let mut deployment = Deployment {
+        defaults: deployed.defaults,
         is_release: beginning.is_some(),
         requests: Requests { context, client: &client },
         cluster,
@@ -150,6 +152,7 @@ async fn finish_release(
         .as_ref()
         .is_none_or(|it| weft_client::release::state(it) == Some(ReleaseState::Succeeded));
     binds::finish(requests, &args.stack, placed, succeeded).await;
+    deployment.leave_unused_volumes().await;
     if let Some(listed) = listed {
         return conclude(client, &args.stack, &listed).await;
     }
@@ -179,6 +182,7 @@ async fn finish_rollout(
         deployment.converge(rollout).await.inspect_err(|_| files::print_hints(&unbuilt));
     if !args.dry_run {
         binds::finish(requests, &args.stack, placed, converged.is_ok()).await;
+        deployment.leave_unused_volumes().await;
     }
     converged
 }

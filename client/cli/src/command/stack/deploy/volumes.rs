@@ -1,30 +1,146 @@
-//! Gives the volumes of a stack the labels that set up their backups and standbys.
+//! Records which volumes a stack owns, and gives them the labels that set up backups and standbys.
 
 use crate::command::stack::deploy::deployment::Deployment;
+use crate::command::stack::members::{self, ListedVolume};
 use crate::command::stack::requests::Requests;
+use crate::command::volume::owner_update;
+use crate::fetch::Deployed;
 use anyhow::anyhow;
-use weft_client::{Control, RequestError};
-use weft_proto::spec::{Labels, is_protection_label};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use weft_client::{Client, Control, RequestError};
+use weft_deploy::ownership::{Declarations, recorded_owner};
+use weft_proto::spec::{BIND_PATH_LABEL, DUMP_LABEL, Labels, is_protection_label};
 use weft_proto::wire;
-use weft_stack::Volume;
+use weft_stack::{Stack, Volume};
+
+/// Nodes report their volumes every five seconds.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(6);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Gives nodes the time to report an external volume that has just been created. Its task could
+/// otherwise start on an empty one on another node.
+pub(super) async fn await_external(
+    client: &Client,
+    deployed: &Deployed,
+    stack: &Stack,
+) -> anyhow::Result<()> {
+    let mounted = Declarations::of(deployed.services.iter().map(|(service, _)| service));
+    let mut missing: Vec<&String> = stack
+        .volumes
+        .iter()
+        .filter(|volume| volume.external && !volume.spec.name.contains("{{"))
+        .map(|volume| &volume.spec.name)
+        .filter(|name| !mounted.is_external(name, &stack.name))
+        .collect();
+    let deadline = Instant::now() + REPORT_TIMEOUT;
+    while !missing.is_empty() && Instant::now() < deadline {
+        let listings = members::volume_listings(client).await?;
+        missing.retain(|name| listings.iter().all(|listing| listing.source != **name));
+        if !missing.is_empty() {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+    Ok(())
+}
 
 impl Deployment<'_> {
     pub(super) async fn volumes(&mut self) -> anyhow::Result<()> {
-        let stack = self.stack;
-        for volume in stack.volumes.iter().filter(|volume| volume.is_labelled_directly()) {
-            let name = &volume.spec.name;
-            let existing = self.cluster.volumes.iter().find(|other| other.spec.name == *name);
-            let exists = existing.is_some();
-            let own = existing.map(|existing| existing.spec.labels.clone()).unwrap_or_default();
-            let Some(update) = relabel(&volume.spec, &own) else { continue };
-            if self.announce("update", "volume", name)? {
-                // As text: a backup target that is not found is no conflict, which would be retried.
-                apply(self.requests, volume, exists, update).await.map_err(|error| {
-                    anyhow!("{}: cannot update volume {name}: {error}", volume.place)
-                })?;
+        for volume in &self.stack.volumes {
+            self.record_owner(volume).await?;
+            if volume.is_labelled_directly() {
+                self.set_protection(volume).await?;
             }
         }
         Ok(())
+    }
+
+    /// Adopts a volume without an owner that the file declares, and releases one that it calls external.
+    async fn record_owner(&mut self, volume: &Volume) -> anyhow::Result<()> {
+        let name = &volume.spec.name;
+        let stack = self.stack.name.as_str();
+        let Some(existing) = self.cluster.volume(name) else {
+            // Only a node has it. Its first task creates the record, with the labels of the mount.
+            if !volume.external && self.cluster.listing(name).is_some() {
+                self.announce("adopt", "volume", name)?;
+            }
+            return Ok(());
+        };
+        let recorded = recorded_owner(existing);
+        if volume.external {
+            // That of an anonymous volume follows from its slot.
+            let is_own = recorded == Some(stack) && existing.slot.is_none();
+            if is_own && self.announce("release", "external volume", name)? {
+                self.requests.update_volume(owner_update(name, stack, false)).await?;
+            }
+        } else if recorded != Some(stack)
+            && self.cluster.declarations().owner(existing).is_none_or(|owner| owner == stack)
+            && self.announce("adopt", "volume", name)?
+            && let Err(error) = self.requests.update_volume(owner_update(name, stack, true)).await
+        {
+            // The services work as well on a volume that stays when the stack is removed.
+            eprintln!("weft: {}: volume {name} is used, but not adopted: {error}", volume.place);
+        }
+        Ok(())
+    }
+
+    async fn set_protection(&mut self, volume: &Volume) -> anyhow::Result<()> {
+        let name = &volume.spec.name;
+        let existing = self.cluster.volume(name);
+        let exists = existing.is_some();
+        let mut own = existing.map(|existing| existing.spec.labels.clone()).unwrap_or_default();
+        if self.cluster.listing(name).is_some_and(|listing| listing.dump_refused) {
+            // Whoever writes the command again becomes its author.
+            own.entry(DUMP_LABEL.to_owned()).and_modify(String::clear);
+        }
+        let Some(update) = relabel(&volume.spec, &own) else { return Ok(()) };
+        if self.announce("update", "volume", name)? {
+            // As text: a backup target that is not found is no conflict, which would be retried.
+            apply(self.requests, volume, exists, update).await.map_err(|error| {
+                anyhow!("{}: cannot update volume {name}: {error}", volume.place)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Names the data that the deployment has left unused. It does not fail for that.
+    pub(super) async fn leave_unused_volumes(&self) {
+        if let Err(error) = self.try_leave_unused_volumes().await {
+            eprintln!("weft: cannot check for volumes that are no longer used: {error:#}");
+        }
+    }
+
+    async fn try_leave_unused_volumes(&self) -> anyhow::Result<()> {
+        let stack = self.stack.name.as_str();
+        for listed in members::all_volumes(self.requests.client).await? {
+            let ListedVolume { volume, listing } = &listed;
+            let name = &volume.spec.name;
+            if !listing.services.is_empty() || listed.is_blank() || self.stack.declares(name) {
+                continue;
+            }
+            let is_dropped = recorded_owner(volume) == Some(stack)
+                && volume.slot.is_none()
+                && !volume.spec.labels.contains_key(BIND_PATH_LABEL)
+                && self.defaults.keeps_undeclared_volumes();
+            if is_dropped {
+                self.requests.update_volume(owner_update(name, stack, false)).await?;
+            }
+            if is_dropped || self.was_mounted(name) {
+                eprintln!(
+                    "weft: volume {name} is no longer used, and keeps its data: mount it again to \
+                     use it, or remove it with \"weft volume rm {name}\""
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks whether a service of the stack had a volume before the deployment.
+    fn was_mounted(&self, volume: &str) -> bool {
+        let users = self.cluster.listing(volume).into_iter().flat_map(|it| &it.services);
+        users
+            .filter_map(|name| self.cluster.existing(name))
+            .any(|service| members::is_member(&service.spec.labels, &self.args.stack))
     }
 }
 

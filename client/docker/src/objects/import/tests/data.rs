@@ -149,7 +149,10 @@ async fn a_second_import_follows_a_moved_task_until_the_service_has_run_here() {
             "ListServices",
             &wire::ListServicesResponse { services, ..Default::default() },
         );
-        fake.set_response("ListVolumes", &wire::ListVolumesResponse { volumes, shown: None });
+        fake.set_response(
+            "ListVolumes",
+            &wire::ListVolumesResponse { volumes, removed: Vec::new(), shown: None },
+        );
         let own = vec![wire::Task::default(); ran_here];
         fake.set_response(
             "ListTasks",

@@ -1,0 +1,138 @@
+//! Warns when a service starts without data that it had before. Pure.
+//!
+//! Nodes record which replicas have used a volume, so for a service of the same name this is a fact.
+//! That a stack has been renamed is a guess, which is good enough for a warning.
+
+use crate::volume::removed;
+use std::collections::{BTreeMap, BTreeSet};
+use weft_core::caller::Scope;
+use weft_core::store::State;
+use weft_core::volumes;
+use weft_proto::object::{Content, Service, Task, Volume};
+use weft_proto::spec::{BIND_PATH_LABEL, Labels, RUN_LABEL, stack_of};
+
+/// Volumes of a service, with the labels of their mounts.
+type Mounted = BTreeMap<String, Labels>;
+
+/// Names the data that a new service, or a new mount, may be meant to have.
+pub(crate) fn warnings(
+    before: &State,
+    state: &State,
+    scope: &Scope,
+    service: &Service,
+) -> Vec<String> {
+    let old = before.service(service.id);
+    let held = old.map(|old| mounted(old)).unwrap_or_default();
+    let mut empty = mounted(service);
+    empty.retain(|it, _| !held.contains_key(it) && volumes::current_copies(state, it).is_empty());
+    if service.spec.labels.contains_key(RUN_LABEL) || old.is_some() && empty.is_empty() {
+        return Vec::new();
+    }
+    let mut warnings = removed_warnings(state, scope, &empty);
+    let mut earlier: Vec<&Volume> = used_volumes(state)
+        .into_iter()
+        .filter_map(|(name, users)| Some((&**state.volume_named(name)?, users)))
+        .filter(|(volume, _)| scope.has(&volume.spec.labels))
+        .filter(|(volume, users)| {
+            // What an update takes away from a service, the comparison of its specs names.
+            has_same_source(volume, service, &empty)
+                || old.is_none() && was_used_by(volume, users, service, &empty)
+        })
+        .map(|(volume, _)| volume)
+        .collect();
+    if !earlier.is_empty() {
+        let in_use = volumes::users(state, |_| true);
+        earlier.retain(|volume| !in_use.contains_key(&volume.spec.name));
+    }
+    warnings.extend(earlier.into_iter().map(|volume| describe(volume, service, &empty)));
+    warnings
+}
+
+fn mounted(service: &Service) -> Mounted {
+    let mut all = Mounted::new();
+    if !service.spec.task.mounts.is_empty() {
+        for task in Task::all_planned(service.id, &service.spec) {
+            all.extend(task.volumes(None).into_iter().map(|(name, it)| (name, it.labels.clone())));
+        }
+    }
+    all
+}
+
+fn removed_warnings(state: &State, scope: &Scope, empty: &Mounted) -> Vec<String> {
+    let warning = |name: &String| {
+        let reference = removed::find(state, scope, name).ok()?.pop()?.copy.volume.reference();
+        Some(format!(
+            "volume {name} starts empty: \"weft volume restore {reference}\" brings back the data \
+             that was removed"
+        ))
+    };
+    empty.keys().filter_map(warning).collect()
+}
+
+/// Maps the volumes that have data to the names of the services that have used them.
+fn used_volumes(state: &State) -> BTreeMap<&str, BTreeSet<&str>> {
+    let mut all: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (source, copy) in state.nodes().flat_map(|node| &node.description.data.copies) {
+        if copy.content == Content::Data {
+            let services = copy.replicas.keys().map(|replica| replica.service.as_str());
+            all.entry(source.as_str()).or_default().extend(services);
+        }
+    }
+    all
+}
+
+/// Checks whether an earlier service with this name, or of a renamed stack, had the volume.
+fn was_used_by(
+    volume: &Volume,
+    users: &BTreeSet<&str>,
+    service: &Service,
+    empty: &Mounted,
+) -> bool {
+    let name = service.spec.name.as_str();
+    // Every new service gets new anonymous volumes, and only nodes know which its image declares.
+    let Some((former, _)) = volume.slot.as_ref().and_then(|slot| slot.rsplit_once('.')) else {
+        return !empty.is_empty() && users.contains(name);
+    };
+    former == name
+        || name_in_file(former, &volume.spec.labels)
+            .is_some_and(|old| name_in_file(name, &service.spec.labels) == Some(old))
+}
+
+/// Checks whether another stack's file had for this volume what this one has for an empty one.
+fn has_same_source(volume: &Volume, service: &Service, empty: &Mounted) -> bool {
+    let has_same_key = name_in_file(&volume.spec.name, &volume.spec.labels).is_some_and(|old| {
+        empty.keys().any(|new| name_in_file(new, &service.spec.labels) == Some(old))
+    });
+    has_same_key || same_directory(volume, empty).is_some()
+}
+
+/// Returns `db` for the object `shop_db` of the stack `shop`.
+fn name_in_file<'a>(name: &'a str, labels: &Labels) -> Option<&'a str> {
+    name.strip_prefix(stack_of(labels)?)?.strip_prefix('_')
+}
+
+/// Returns the relative source that both this volume and one of the empty ones stand for.
+fn same_directory<'a>(volume: &'a Volume, empty: &Mounted) -> Option<&'a String> {
+    let source = volume.spec.labels.get(BIND_PATH_LABEL)?;
+    empty.values().any(|labels| labels.get(BIND_PATH_LABEL) == Some(source)).then_some(source)
+}
+
+fn describe(volume: &Volume, service: &Service, empty: &Mounted) -> String {
+    let name = &volume.spec.name;
+    let cure = match (stack_of(&service.spec.labels), same_directory(volume, empty)) {
+        (Some(stack), Some(source)) => format!(
+            "to use it for {source}, run \"weft volume update {name} --stack {stack}\", and deploy \
+             with --force"
+        ),
+        (Some(stack), None) => format!(
+            "to use it, run \"weft volume update {name} --stack {stack}\", mount a volume with \
+             \"name: {name}\", and deploy with --force"
+        ),
+        (None, _) => "to use it, mount it by that name".to_owned(),
+    };
+    format!(
+        "service {} starts without the data in the unused volume {name}: {cure}; to remove it, run \
+         \"weft volume rm {name}\"",
+        service.spec.name
+    )
+}

@@ -1,0 +1,262 @@
+//! A stack takes only its own volumes with it, names what it leaves, and its removal can be undone.
+//! The files that its containers see are the judge.
+
+use super::commands::{TARGET, add_directory_target, refused, run, words};
+use super::containers::Machine;
+use anyhow::{Context, ensure};
+use std::fs;
+use std::path::PathBuf;
+use weft_tests::{Cluster, Docker};
+
+const IDLE: &str = "#!/bin/sh\ntrap exit TERM\nsleep 100000 &\nwait\n";
+
+/// Imports `idle:1`, and `idle:volume`, which declares the volume /data.
+pub(super) fn import_idle_image(docker: &Docker) -> anyhow::Result<()> {
+    let changes = ["CMD [\"/bin/idle\"]", "ENV PATH=/bin", "VOLUME /data"];
+    docker.import("idle:1", &[("bin/idle", IDLE)], &changes[..2])?;
+    docker.import("idle:volume", &[("bin/idle", IDLE)], &changes)?;
+    Ok(())
+}
+
+/// Returns the commands that some output recommends, and that begin with these words.
+pub(super) fn advice(output: &str, start: &str) -> Vec<String> {
+    let quoted = output.split('"').filter_map(|part| part.strip_prefix("weft "));
+    quoted.filter(|command| command.starts_with(start)).map(str::to_owned).collect()
+}
+
+struct Site<'a> {
+    cluster: &'a Cluster,
+    docker: Docker,
+    dir: PathBuf,
+}
+
+impl Site<'_> {
+    /// Returns all that a command prints.
+    fn weft(&self, line: &str) -> anyhow::Result<String> {
+        let output = self.cluster.first_manager().weft(&words(line))?;
+        ensure!(output.success(), "{line}: {}", output.combined());
+        Ok(output.combined())
+    }
+
+    fn deploy(&self, arguments: &str, text: &str) -> anyhow::Result<String> {
+        let file = self.dir.join("compose.yaml");
+        fs::write(&file, text)?;
+        self.weft(&format!("stack deploy -c {} {arguments}", file.display()))
+    }
+
+    /// Runs a script in the service `app` of a stack.
+    fn sh(&self, stack: &str, script: &str) -> anyhow::Result<String> {
+        let service = format!("{stack}_app");
+        let output =
+            self.cluster.first_manager().weft_ok(&["exec", &service, "sh", "-c", script])?;
+        Ok(output.trim().to_owned())
+    }
+
+    fn follow(&self, output: &str, start: &str) -> anyhow::Result<String> {
+        self.weft(&advice(output, start).pop().with_context(|| format!("no {start}: {output}"))?)
+    }
+
+    fn file(&self, volume: &str) -> PathBuf {
+        self.docker.volumes_dir().join(volume).join("_data/file")
+    }
+
+    /// The node reports a first write within a second.
+    fn back_up(&self, volume: &str) -> anyhow::Result<()> {
+        super::commands::retry(self.cluster, &format!("volume backup {volume} --to {TARGET}"))
+    }
+}
+
+fn stack(mounts: &str, volumes: &str) -> String {
+    format!(
+        "volumes: {{{volumes}}}\nservices:\n  \
+         app: {{image: 'idle:1', pull_policy: never, volumes: [{mounts}]}}\n"
+    )
+}
+
+fn with_site(name: &str, test: impl FnOnce(&Site<'_>) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    let cluster = Cluster::start(name, 1, 1)?.with_short_releases()?;
+    let docker = Machine::start(&cluster, &cluster.workers[0])?.docker;
+    import_idle_image(&docker)?;
+    let dir = cluster.client.dir().join("project");
+    fs::create_dir(&dir)?;
+    test(&Site { cluster: &cluster, docker, dir })?;
+    cluster.down()
+}
+
+#[test]
+fn external_volumes_outlive_the_stack_that_has_used_or_owned_them() -> anyhow::Result<()> {
+    with_site("vexternal", |site| {
+        site.docker.run(&["volume", "create", "legacy"])?;
+        fs::write(site.file("legacy"), "old")?;
+        let mounts = "'legacy:/a', 'db:/b', 'own:/c'";
+        let first =
+            site.deploy("shop", &stack(mounts, "legacy: {external: true}, db: {}, own: {}"))?;
+        site.sh("shop", "echo 1 >/b/file; echo 2 >/c/file")?;
+        let protected = "legacy: {external: true}, db: {external: true, name: shop_db}, own: {}";
+        site.deploy("shop", &stack(mounts, protected))?;
+        site.weft("stack rm shop")?;
+        let removed = site.weft("stack rm --volumes shop")?;
+        let exists = ["legacy", "shop_db", "shop_own"].map(|it| site.file(it).exists());
+        assert_eq!(exists, [true, true, false], "{removed}");
+        assert_eq!(advice(&removed, "volume rm"), ["volume rm legacy", "volume rm shop_db"]);
+        assert!(!first.contains("external volume"), "{first}");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_removal_is_undone_also_after_the_name_was_used_again() -> anyhow::Result<()> {
+    with_site("vundo", |site| {
+        let file = stack("'db:/data'", "db: {}");
+        site.deploy("shop", &file)?;
+        site.sh("shop", "echo paid >/data/file")?;
+        site.follow(&site.weft("stack rm --volumes shop")?, "volume restore")?;
+        assert_eq!(fs::read_to_string(site.file("shop_db"))?, "paid\n");
+
+        // It is the stack's again.
+        site.weft("stack rm --volumes shop")?;
+        let empty = site.deploy("shop", &file)?;
+        assert_eq!(site.sh("shop", "ls /data; echo new >/data/file")?, "");
+        site.follow(&empty, "volume restore")?;
+        assert_eq!(site.sh("shop", "cat /data/file")?, "paid");
+
+        site.weft("stack rm --volumes shop")?;
+        let kept = run(site.cluster, "volume ls --removed --quiet")?;
+        site.weft(&format!("volume rm {}", kept.lines().next().context("nothing is kept")?))?;
+        site.deploy("shop", &file)?;
+        site.sh("shop", "echo secret >/data/file")?;
+        site.weft("stack rm --volumes --purge shop")?;
+        refused(site.cluster, "volume restore shop_db", "there is no volume")?;
+        let node = &site.cluster.workers[0];
+        let places = [node.state_dir(), Docker::data_dir(node)].map(|it| it.display().to_string());
+        site.cluster.wait("the files to be deleted", || {
+            let found =
+                node.sh_ok(&["find", &places[0], &places[1], "-path", "*data/file"]).ok()?;
+            found.trim().is_empty().then_some(())
+        })
+    })
+}
+
+#[test]
+fn staging_is_refreshed_from_production_twice() -> anyhow::Result<()> {
+    with_site("vstaging", |site| {
+        add_directory_target(site.cluster)?;
+        let file = stack("'db:/data'", "db: {}");
+        site.deploy("prod", &file)?;
+        site.deploy("stag", &file)?;
+        site.sh("stag", "echo own >/data/file")?;
+        for round in ["first", "second"] {
+            site.back_up("stag_db")?;
+            site.sh("prod", &format!("echo {round} >/data/file"))?;
+            site.back_up("prod_db")?;
+            site.weft("stack rm --volumes stag")?;
+            site.weft("volume restore prod_db --as stag_db --node n2")?;
+            let deployed = site.deploy("stag", &file)?;
+            assert_eq!(site.sh("stag", "cat /data/file")?, round);
+            assert!(deployed.contains("adopt volume stag_db"), "{deployed}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_renamed_stack_is_told_of_its_directory_and_takes_it_over() -> anyhow::Result<()> {
+    with_site("vhandover", |site| {
+        let file = stack("'./uploads:/up'", "");
+        site.deploy("one", &file)?;
+        site.sh("one", "echo photo >/up/file")?;
+        site.weft("stack rm one")?;
+        let deployed = site.deploy("two", &file)?;
+        site.weft("stack rm --volumes one")?;
+        site.follow(&deployed, "volume update")?;
+        site.deploy("two --force", &file)?;
+        assert_eq!(site.sh("two", "cat /up/file")?, "photo");
+        assert!(site.deploy("two", &file)?.contains("up to date"));
+        Ok(())
+    })
+}
+
+#[test]
+fn the_anonymous_volume_of_a_removed_stack_is_named_and_can_be_mounted() -> anyhow::Result<()> {
+    with_site("vanonymous", |site| {
+        let file = stack("", "").replace("idle:1", "idle:volume");
+        site.deploy("shop", &file)?;
+        site.sh("shop", "echo row >/data/file")?;
+        let name = site.cluster.wait("the volume to be listed", || {
+            Some(run(site.cluster, "volume ls --quiet").ok()?.lines().next()?.to_owned())
+        })?;
+        let removed = site.weft("stack rm shop")?;
+        assert!(removed.contains(&name), "{removed}");
+        site.follow(&site.deploy("shop", &file)?, "volume update")?;
+        let mounted = stack("'db:/data'", &format!("db: {{name: {name}}}"));
+        site.deploy("shop --force", &mounted.replace("idle:1", "idle:volume"))?;
+        assert_eq!(site.sh("shop", "cat /data/file")?, "row");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_migration_that_a_restore_has_undone_is_named_until_it_has_run_again() -> anyhow::Result<()> {
+    with_site("vmigration", |site| {
+        add_directory_target(site.cluster)?;
+        let first = stack("'db:/data'", "db: {}");
+        site.deploy("shop", &first)?;
+        site.sh("shop", "echo v1 >/data/file")?;
+        site.back_up("shop_db")?;
+        let second = first
+            + "  migrate: {image: 'idle:1', pull_policy: never, volumes: ['db:/data'], \
+               depends_on: [app], command: [sh, -c, 'echo v2 >/data/file']}\n  \
+               web: {image: 'idle:1', pull_policy: never, \
+               depends_on: {migrate: {condition: service_completed_successfully}}}\n";
+        site.deploy("shop", &second)?;
+        let restored = site.weft("volume restore shop_db")?;
+        assert_eq!(advice(&restored, "service"), ["service update --force shop_migrate"]);
+        assert_eq!(site.sh("shop", "cat /data/file")?, "v1");
+        site.follow(&site.deploy("shop", &second)?, "service update")?;
+        assert_eq!(site.sh("shop", "cat /data/file")?, "v2");
+        assert_eq!(advice(&site.deploy("shop", &second)?, "service"), [""; 0]);
+        Ok(())
+    })
+}
+
+#[test]
+fn a_deployment_takes_over_the_dump_of_a_removed_user() -> anyhow::Result<()> {
+    with_site("vauthor", |site| {
+        add_directory_target(site.cluster)?;
+        let labels = format!("weft.backup.to: {TARGET}, weft.backup.dump: cat /data/file");
+        let file = stack("'db:/data'", &format!("db: {{labels: {{{labels}}}}}"));
+        fs::write(site.dir.join("compose.yaml"), &file)?;
+        let dir = site.dir.display();
+        site.weft(&format!("user create eve --role operator --out {dir}/eve.weft"))?;
+        let weft = weft_tests::weft_binary()?;
+        let script = format!(
+            "cd {dir} && export HOME=$PWD XDG_CONFIG_HOME=$PWD && \"$0\" context import eve.weft && \
+             \"$0\" --context eve stack deploy shop"
+        );
+        site.cluster.client.sh_ok(&["sh", "-c", &script, &weft.display().to_string()])?;
+        site.sh("shop", "echo row >/data/file")?;
+        let removed = site.weft("user rm eve")?;
+        assert!(removed.contains("volume shop_db is no longer backed up"), "{removed}");
+        site.deploy("shop", &file)?;
+        site.back_up("shop_db")
+    })
+}
+
+#[test]
+fn a_replaced_file_is_named_once_with_its_copy() -> anyhow::Result<()> {
+    with_site("vreplaced", |site| {
+        site.weft("cluster update --release-monitor 5s")?;
+        let file = stack("'./storage:/s'", "");
+        fs::create_dir(site.dir.join("storage"))?;
+        fs::write(site.dir.join("storage/db.json"), "first")?;
+        site.deploy("shop", &file)?;
+        site.sh("shop", "echo edited >/s/db.json")?;
+        fs::write(site.dir.join("storage/db.json"), "second")?;
+        let deployed = site.deploy("shop", &file)?;
+        let saved = deployed.split_whitespace().find(|word| word.ends_with("/db.json"));
+        assert_eq!(fs::read_to_string(saved.context(deployed.clone())?)?, "edited\n");
+        let again = site.deploy("shop", &file)?;
+        assert!(!again.contains("replace"), "{again}");
+        Ok(())
+    })
+}
