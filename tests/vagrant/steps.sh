@@ -58,7 +58,6 @@ step_install() {
     ! grep Compiling log || fail "make install has not used the build of make up"
     weft node drain --wait "$last"
     on "$last" 'weft cluster leave && dpkg --purge weft'
-    weft node rm --force "$last" || true
     install -D -m 600 $state/ssh_config ~/.ssh/config
     command weft --context vagrant node add "$last"
     serves "after weft node add"
@@ -127,9 +126,10 @@ step_cuts() {
 }
 
 step_down() {
-    cp $state/weft client
+    cp $state/weft ~/client
     make down
-    left=$(virsh -q -c qemu:///system list --all; ./client context ls --format '{{.name}}' | grep vagrant || true)
+    contexts=$(~/client context ls --format '{{.name}}')
+    left=$(virsh -q -c qemu:///system list --all; echo "$contexts" | grep vagrant || true)
     { [ -z "$left" ] && [ ! -e $state ]; } || fail "something is left: $left"
 }
 

@@ -13,13 +13,12 @@ use crate::object::{
     DataPorts, DataReport, DnsFailure, Feature, Fingerprint, HttpSettings, IssuedToken, KeyEpoch,
     KeyPhase, KeyRing, ManagedName, ManagerStatus, Meta, Network, Node, NodeAbsence,
     NodeCertificate, NodeDescription, NodeState, NodeStatus, PendingNode, PreviousRoot, PublicDns,
-    RootRotation, RotationStage, SecretOrConfig, SecretOrConfigVersion, VipBackend, Volume,
-    VolumeCopy, WireguardKind,
+    RootRotation, RotationStage, SecretOrConfig, SecretOrConfigVersion, VipBackend, WireguardKind,
 };
 use crate::role::Role;
 use crate::spec::{
     Availability, FileRef, GenericResources, Labels, NetworkSpec, NodeSpec, Protocol, Resources,
-    Runtime, SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec, VolumeSpec,
+    Runtime, SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec,
 };
 use crate::time::Timestamp;
 use crate::{Generation, defaults};
@@ -503,25 +502,6 @@ pub(super) fn network() -> impl Strategy<Value = Network> {
 
 pub(super) fn volume_name() -> impl Strategy<Value = String> {
     "[a-zA-Z0-9][a-zA-Z0-9_.-]{1,12}"
-}
-
-pub(super) fn volume() -> impl Strategy<Value = Volume> {
-    let driver = option::of(select(vec!["nfs".to_owned(), "local".to_owned()]));
-    let spec = (volume_name(), driver, labels(), labels())
-        .prop_map(|(name, driver, options, labels)| VolumeSpec { name, driver, options, labels });
-    let slots = btree_set((service_id(), any::<u32>()), 0..4);
-    let copies = btree_map(node_id(), slots.prop_map(|slots| VolumeCopy { slots }), 0..3);
-    let slot = option::of("[a-z]{1,4}\\.[0-9]");
-    (meta(), volume_id(), spec, slot, copies).prop_map(|(meta, id, spec, slot, copies)| Volume {
-        meta,
-        id,
-        spec,
-        defaults: Generation::LATEST,
-        replaced_at: slot.as_ref().map(|_| crate::time::Timestamp::from_millis(7)),
-        dump_author: slot.as_ref().map(|_| crate::object::Author::User(crate::UserId::FIRST)),
-        slot,
-        copies,
-    })
 }
 
 pub(super) fn secret_or_config_kind() -> impl Strategy<Value = SecretOrConfigKind> {

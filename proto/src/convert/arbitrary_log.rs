@@ -13,7 +13,7 @@ use crate::command::{
 };
 use crate::convert::arbitrary::*;
 use crate::convert::arbitrary_service::*;
-use crate::convert::arbitrary_volume_job::*;
+use crate::convert::arbitrary_volume_job::{volume, *};
 use crate::id::UserId;
 use crate::object::{
     ContainerId, ContainerStatus, Fingerprint, KeyDigest, MovedPort, Object, ObjectKey, PortSource,

@@ -1,11 +1,14 @@
-//! Generates arbitrary volume jobs, backup targets and spare copies for property tests.
+//! Generates arbitrary volumes, volume jobs, backup targets and spare copies for property tests.
 
-use crate::convert::arbitrary::{at, meta, name, node_id, text, volume_name};
+use crate::convert::arbitrary::{
+    at, labels, meta, name, node_id, service_id, text, volume_id, volume_name,
+};
 use crate::object::{
     BackupLocation, BackupRecord, BackupRepository, BackupTarget, CopyMode, DataEpoch, DataId,
     JobKind, JobPhase, JobProgress, JobVolume, LostCopy, Object, ObjectKey, Replica, SpareCopy,
-    SpareRole, TargetAccess, VolumeJob,
+    SpareRole, TargetAccess, Volume, VolumeCopy, VolumeJob,
 };
+use crate::spec::VolumeSpec;
 use crate::time::Timestamp;
 use crate::{BackupRepositoryId, BackupTargetId, Generation, SecretText, VolumeJobId};
 use proptest::collection::{btree_map, btree_set, vec};
@@ -201,5 +204,24 @@ fn job() -> impl Strategy<Value = VolumeJob> {
             error,
             cleanup,
         }
+    })
+}
+
+pub(super) fn volume() -> impl Strategy<Value = Volume> {
+    let driver = option::of(select(vec!["nfs".to_owned(), "local".to_owned()]));
+    let spec = (volume_name(), driver, labels(), labels())
+        .prop_map(|(name, driver, options, labels)| VolumeSpec { name, driver, options, labels });
+    let slots = btree_set((service_id(), any::<u32>()), 0..4);
+    let copies = btree_map(node_id(), slots.prop_map(|slots| VolumeCopy { slots }), 0..3);
+    let slot = option::of("[a-z]{1,4}\\.[0-9]");
+    (meta(), volume_id(), spec, slot, copies).prop_map(|(meta, id, spec, slot, copies)| Volume {
+        meta,
+        id,
+        spec,
+        defaults: Generation::LATEST,
+        replaced_at: slot.as_ref().map(|_| Timestamp::from_millis(7)),
+        dump_author: slot.as_ref().map(|_| crate::object::Author::User(crate::UserId::FIRST)),
+        slot,
+        copies,
     })
 }

@@ -5,6 +5,7 @@ use crate::command::{Command, StoreSnapshot};
 use crate::convert::arbitrary::*;
 use crate::convert::arbitrary_log::*;
 use crate::convert::arbitrary_service::*;
+use crate::convert::arbitrary_volume_job::volume;
 use crate::convert::{decode_result, encode_changes, encode_result};
 use crate::object::{Meta, NodeDescription};
 use crate::spec::Resources;

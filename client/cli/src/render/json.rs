@@ -10,7 +10,7 @@ use std::io::Write;
 use weft_proto::time::Timestamp;
 
 /// Names of the fields that are times.
-const TIMES: [&str; 36] = [
+const TIMES: [&str; 38] = [
     "asked",
     "at",
     "born",
@@ -32,8 +32,10 @@ const TIMES: [&str; 36] = [
     "next_attempt_ms",
     "next_run",
     "not_after",
+    "removed_at",
     "renew_at",
     "replaced",
+    "replaced_at",
     "retry_at",
     "scheduled",
     "since",

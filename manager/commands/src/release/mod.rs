@@ -7,7 +7,6 @@
 
 pub(crate) mod advance;
 pub mod commands;
-pub(crate) mod data_warnings;
 pub mod error;
 mod error_rate;
 pub mod history;

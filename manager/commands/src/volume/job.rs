@@ -1,8 +1,7 @@
 //! Turns users' requests into volume jobs, and shows them what they may see of those. Pure.
 
 use crate::error::ApiError;
-use crate::release::data_warnings;
-use crate::volume::removed;
+use crate::volume::{data_warnings, removed};
 use crate::{feature_gate, lookup, node};
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,6 +3,7 @@
 pub mod backup_target;
 pub mod data_choice;
 pub(crate) mod data_copies;
+pub(crate) mod data_warnings;
 pub(crate) mod dump_author;
 pub(crate) mod earlier_data;
 mod handover;

@@ -103,7 +103,8 @@ impl Deployment<'_> {
         Ok(())
     }
 
-    /// Names the data that the deployment has left unused. It does not fail for that.
+    /// Gives up the volumes that the file has dropped, and names the data that is left unused. The
+    /// deployment does not fail for either.
     pub(super) async fn leave_unused_volumes(&self) {
         if let Err(error) = self.try_leave_unused_volumes().await {
             eprintln!("weft: cannot check for volumes that are no longer used: {error:#}");
@@ -115,7 +116,7 @@ impl Deployment<'_> {
         for listed in members::all_volumes(self.requests.client).await? {
             let ListedVolume { volume, listing } = &listed;
             let name = &volume.spec.name;
-            if !listing.services.is_empty() || listed.is_blank() || self.stack.declares(name) {
+            if self.stack.declares(name) || self.mounts(listing) {
                 continue;
             }
             let is_dropped = recorded_owner(volume) == Some(stack)
@@ -125,7 +126,9 @@ impl Deployment<'_> {
             if is_dropped {
                 self.requests.update_volume(owner_update(name, stack, false)).await?;
             }
-            if is_dropped || self.was_mounted(name) {
+            let was_mounted = self.cluster.listing(name).is_some_and(|old| self.mounts(old));
+            let is_left_behind = listing.services.is_empty() && !listed.is_blank();
+            if is_left_behind && (is_dropped || was_mounted) {
                 eprintln!(
                     "weft: volume {name} is no longer used, and keeps its data: mount it again to \
                      use it, or remove it with \"weft volume rm {name}\""
@@ -135,10 +138,11 @@ impl Deployment<'_> {
         Ok(())
     }
 
-    /// Checks whether a service of the stack had a volume before the deployment.
-    fn was_mounted(&self, volume: &str) -> bool {
-        let users = self.cluster.listing(volume).into_iter().flat_map(|it| &it.services);
-        users
+    /// Checks whether a service that the stack had before the deployment is among a volume's users.
+    fn mounts(&self, listing: &wire::VolumeListing) -> bool {
+        listing
+            .services
+            .iter()
             .filter_map(|name| self.cluster.existing(name))
             .any(|service| members::is_member(&service.spec.labels, &self.args.stack))
     }

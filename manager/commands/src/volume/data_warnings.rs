@@ -1,7 +1,6 @@
 //! Warns of what has happened to the data of a release's services: it was replaced after a migration
 //! had run, or the release has replaced a file in it. Pure.
 
-use crate::release::members;
 use std::collections::BTreeSet;
 use weft_core::caller::Scope;
 use weft_core::store::State;
@@ -11,7 +10,7 @@ use weft_proto::object::{JobPhase, ReleaseStep, StackRelease, Task, Volume, Volu
 use weft_proto::spec::stack_of;
 
 /// Names the jobs that a release does not run again, although their data has been replaced since.
-pub(super) fn outdated_jobs(state: &State, release: &StackRelease) -> Vec<String> {
+pub(crate) fn outdated_jobs(state: &State, release: &StackRelease) -> Vec<String> {
     let unchanged = release.services.iter().filter(|step| !step.has_acted());
     unchanged
         .filter_map(|step| state.volumes().find_map(|it| outdated(state, release, step, it)))
@@ -49,7 +48,7 @@ fn outdated(
     volume: &Volume,
 ) -> Option<String> {
     let replaced_at = volume.replaced_at?;
-    let job = members::named(state, &release.stack, &step.spec.name)?;
+    let job = state.service(step.id)?;
     let started = job.run?.started;
     if job.spec.schedule.is_some() || started >= replaced_at {
         return None;
@@ -57,7 +56,7 @@ fn outdated(
     let name = &volume.spec.name;
     let mounts_it = reached_by(release, step)
         .into_iter()
-        .filter_map(|service| members::named(state, &release.stack, service))
+        .filter_map(|service| state.service(release.step(service)?.id))
         .flat_map(|service| Task::all_planned(service.id, &service.spec))
         .any(|task| mounts_volume(state, &task, name));
     mounts_it.then(|| {
@@ -83,7 +82,7 @@ fn reached_by<'a>(release: &'a StackRelease, job: &'a ReleaseStep) -> BTreeSet<&
 }
 
 /// Names the files that a program had changed, and that the tasks of a release have replaced.
-pub(super) fn replaced_files(
+pub(crate) fn replaced_files(
     state: &State,
     release: &StackRelease,
     step: &ReleaseStep,
