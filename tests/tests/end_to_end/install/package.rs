@@ -120,15 +120,19 @@ fn the_package_is_installed_upgraded_and_removed_and_a_purge_keeps_data_in_use()
     assert!(state.join("raft/log").exists() && state.join(volume).exists());
     assert!(!enabled.is_symlink());
 
-    // A machine that left keeps the data of its volumes.
+    // A machine that left keeps its volumes and backups.
     dir.dpkg("--install", &package)?;
+    let backup = "backups/spare/volumes/db/config";
+    dir.write_state(&[backup])?;
     fs::remove_file(state.join("node.json"))?;
     let output = dir.dpkg("--purge", weft)?;
     assert!(output.contains("the data of volumes is kept"), "{output}");
     assert!(!state.join("raft").exists() && state.join(volume).exists());
+    assert!(output.contains("/var/lib/weft/backups") && state.join(backup).exists(), "{output}");
 
-    // Without volumes nothing is left.
+    // Without those nothing is left.
     dir.dpkg("--install", &package)?;
+    fs::remove_dir_all(state.join("backups"))?;
     fs::remove_dir_all(state.join("volumes"))?;
     dir.write_state(&["raft.old/log"])?;
     dir.dpkg("--purge", weft)?;
