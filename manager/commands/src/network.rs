@@ -11,6 +11,7 @@ use weft_core::caller::Scope;
 use weft_core::orchestrator::lost_with;
 use weft_core::store::{Claim, State};
 use weft_core::transaction::Decision;
+use weft_deploy::ownership::with_ownership;
 use weft_proto::command::Change;
 use weft_proto::object::{Meta, Network, ObjectKey};
 use weft_proto::reason::UsedBy;
@@ -74,16 +75,20 @@ pub fn create(
     Ok(Decision { changes: vec![Change::create(network.clone())], outcome: network })
 }
 
-/// Adds the subnets that a network does not have yet.
-pub fn add_subnets(
+/// Adds the subnets that a network does not have yet, and records whether its stack owns it.
+pub fn update(
     state: &State,
     scope: &Scope,
     target: &str,
     subnets: &[Ipv4Net],
+    owned_by_stack: Option<bool>,
 ) -> Result<Decision<Network>, ApiError> {
     const REMEDY: &str = "choose another subnet";
     let old = lookup::network(state, scope, target)?;
     let mut network = Network::clone(&old);
+    if let Some(owned) = owned_by_stack {
+        network.spec.labels = with_ownership(&old.spec.labels, owned);
+    }
     for added in subnets {
         let (subnet, name) = (IpNet::V4(*added), network.spec.name.clone());
         let overlaps = |own: &IpNet| own.contains(&subnet) || subnet.contains(own);

@@ -48,15 +48,15 @@ pub(super) async fn list(
     })
 }
 
-/// Adds subnets to a network.
+/// Adds subnets to a network, or records whether its stack owns it.
 pub(super) async fn update(
     api: &ControlService,
     scope: &Scope,
     request: wire::UpdateNetworkRequest,
 ) -> RpcResult<wire::UpdateNetworkResponse> {
-    let wire::UpdateNetworkRequest { target, add_subnets } = request;
+    let wire::UpdateNetworkRequest { target, add_subnets, owned_by_stack } = request;
     let subnets = convert::added_subnets("add_subnets", &add_subnets).map_err(ApiError::Field)?;
-    let update = |state: &State| network::add_subnets(state, scope, &target, &subnets);
+    let update = |state: &State| network::update(state, scope, &target, &subnets, owned_by_stack);
     let done = api.transact(update).await?;
     let stored = done.view.network(done.outcome.id);
     let network = stored.map_or(&done.outcome, |stored| stored);

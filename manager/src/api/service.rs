@@ -11,6 +11,7 @@ use weft_commands::idempotency::RequestId;
 use weft_commands::image::registry_login;
 use weft_commands::service::warnings::{effects, warnings};
 use weft_commands::service::{applied_endpoints, data_check, image_volumes};
+use weft_commands::volume::earlier_data;
 use weft_commands::{http_routes, lookup, service};
 use weft_core::caller::Scope;
 use weft_core::orchestrator::stopped_warning;
@@ -302,7 +303,13 @@ pub(super) async fn remove(
         Idempotent::Applied(committed) => Some(&*committed.view),
         Idempotent::Duplicate(_) => None,
     };
-    let (warned, warnings) = dependents::affected(before.as_ref(), after, scope, None);
+    let (mut warned, mut warnings) = dependents::affected(before.as_ref(), after, scope, None);
+    if let (Some(before), Idempotent::Applied(committed)) = (&before, &removed) {
+        // They are about the service itself, so `stack rm` leaves them out and has its own list.
+        let left = earlier_data::left_by(before, scope, committed.outcome);
+        warned.splice(..0, left.iter().map(|_| committed.outcome));
+        warnings.splice(..0, left);
+    }
     Ok(wire::RemoveServiceResponse {
         warnings,
         warned_service_ids: warned.iter().map(ToString::to_string).collect(),

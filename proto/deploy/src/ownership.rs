@@ -1,12 +1,40 @@
-//! Decides whose a volume is, from what stacks have declared.
+//! Decides whose a volume, network, secret or config is, from what stacks have declared.
 //!
-//! Every release, and `docker stack deploy` too, gives the label `com.docker.stack.namespace` to the
-//! volumes that a file declares and to their mounts, and not to external ones. So that label is the
-//! record of ownership. The label `weft.stack` comes from the first task, and only grants access.
+//! Every release, and `docker stack deploy` too, gives the label `com.docker.stack.namespace` to what
+//! a file declares and to the mounts of such volumes, and to nothing external. So that label is the
+//! record of ownership. The label `weft.stack` only grants access: a volume gets it from its first
+//! task, and users of one stack must give it to all that they create.
 
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::object::{Service, Task, Volume};
-use weft_proto::spec::{BIND_PATH_LABEL, DOCKER_STACK_LABEL, RUN_LABEL, stack_of};
+use weft_proto::spec::{
+    BIND_PATH_LABEL, DOCKER_STACK_LABEL, Labels, RUN_LABEL, STACK_LABEL, is_only_of_stack, stack_of,
+};
+
+/// Checks whether a stack's file has declared the object with these labels.
+pub fn is_owned_by(labels: &Labels, stack: &str) -> bool {
+    labels.get(DOCKER_STACK_LABEL).is_some_and(|owner| owner == stack)
+}
+
+/// Returns the labels that record whether an object goes with its stack. The same users have access
+/// either way, so the labels of an object without a stack, or with two, stay as they are.
+pub fn with_ownership(labels: &Labels, owned: bool) -> Labels {
+    let mut changed = labels.clone();
+    if let Some(stack) = stack_of(labels).filter(|stack| is_only_of_stack(labels, stack)) {
+        changed.remove(DOCKER_STACK_LABEL);
+        let key = if owned { DOCKER_STACK_LABEL } else { STACK_LABEL };
+        changed.insert(key.to_owned(), stack.to_owned());
+    }
+    changed
+}
+
+/// Tells a user of a volume that a command has left behind.
+pub fn describe_unused(volume: &str) -> String {
+    format!(
+        "volume {volume} is no longer used, and keeps its data: mount it again to use it, or remove \
+         it with \"weft volume rm {volume}\""
+    )
+}
 
 /// Returns the stack that a volume's record names as its owner.
 pub fn recorded_owner(volume: &Volume) -> Option<&str> {
@@ -52,7 +80,7 @@ impl<'a> Declarations<'a> {
             if mount.name.is_none() || mount.labels.contains_key(BIND_PATH_LABEL) {
                 continue;
             }
-            let is_own = mount.labels.get(DOCKER_STACK_LABEL).is_some_and(|it| it == stack);
+            let is_own = is_owned_by(&mount.labels, stack);
             let list = if is_own { &mut self.own } else { &mut self.external };
             list.entry(name).or_default().insert(stack);
         }
@@ -79,7 +107,7 @@ impl<'a> Declarations<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_proto::spec::{Labels, Mount, MountSource, STACK_LABEL, VolumeSource};
+    use weft_proto::spec::{Mount, MountSource, VolumeSource};
     use weft_proto::{VolumeId, fixture, wire};
 
     fn volume(label: &str, stack: &str) -> Volume {
@@ -97,6 +125,18 @@ mod tests {
         let source = MountSource::Volume(source);
         service.spec.task.mounts = vec![Mount { target: "/d".into(), read_only: false, source }];
         service
+    }
+
+    #[test]
+    fn a_change_of_ownership_gives_no_user_access_and_takes_none() {
+        let label = |key: &str, stack: &str| (key.to_owned(), stack.to_owned());
+        let declared = Labels::from([label(DOCKER_STACK_LABEL, "shop")]);
+        let released = with_ownership(&declared, false);
+        assert!(!is_owned_by(&released, "shop") && is_only_of_stack(&released, "shop"));
+        assert!(is_owned_by(&with_ownership(&released, true), "shop"));
+        let two = Labels::from([label(DOCKER_STACK_LABEL, "shop"), label(STACK_LABEL, "blog")]);
+        assert_eq!(with_ownership(&two, false), two);
+        assert_eq!(with_ownership(&Labels::new(), true), Labels::new());
     }
 
     #[test]

@@ -225,7 +225,8 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
 async fn update(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let add_subnets = args.subnet_add.iter().map(IpNet::to_string).collect();
-    let request = wire::UpdateNetworkRequest { target: args.target, add_subnets };
+    let request =
+        wire::UpdateNetworkRequest { target: args.target, add_subnets, owned_by_stack: None };
     let network = client.send(&request, Control::update_network).await?.network;
     output::text(&network.unwrap_or_default().id)
 }

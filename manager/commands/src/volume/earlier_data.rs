@@ -1,4 +1,4 @@
-//! Warns when a service starts without data that it had before. Pure.
+//! Warns when a service starts without data that it had before, or leaves data behind. Pure.
 //!
 //! Nodes record which replicas have used a volume, so for a service of the same name this is a fact.
 //! That a stack has been renamed is a guess, which is good enough for a warning.
@@ -7,7 +7,9 @@ use crate::volume::removed;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_core::caller::Scope;
 use weft_core::store::State;
-use weft_core::volumes;
+use weft_core::volumes::{self, VolumeUser};
+use weft_deploy::ownership::describe_unused;
+use weft_proto::ServiceId;
 use weft_proto::object::{Content, Service, Task, Volume};
 use weft_proto::spec::{BIND_PATH_LABEL, Labels, RUN_LABEL, stack_of};
 
@@ -46,6 +48,26 @@ pub(crate) fn warnings(
     }
     warnings.extend(earlier.into_iter().map(|volume| describe(volume, service, &empty)));
     warnings
+}
+
+/// Names the volumes with data that no service mounts once this one is removed.
+pub fn left_by(state: &State, scope: &Scope, removed: ServiceId) -> Vec<String> {
+    let Some(service) = state.service(removed) else { return Vec::new() };
+    let name = &service.spec.name;
+    let mut left = used_volumes(state);
+    left.retain(|volume, services| {
+        services.contains(name.as_str())
+            && state.volume_named(volume).is_some_and(|it| scope.has(&it.spec.labels))
+    });
+    if left.is_empty() {
+        return Vec::new();
+    }
+    let users = volumes::users(state, |_| true);
+    let is_other = |user: &VolumeUser| matches!(user, VolumeUser::Service(other) if other != name);
+    left.into_keys()
+        .filter(|volume| users.get(*volume).is_some_and(|users| !users.iter().any(is_other)))
+        .map(describe_unused)
+        .collect()
 }
 
 fn mounted(service: &Service) -> Mounted {

@@ -5,7 +5,7 @@ pub mod data_choice;
 pub(crate) mod data_copies;
 pub(crate) mod data_warnings;
 pub(crate) mod dump_author;
-pub(crate) mod earlier_data;
+pub mod earlier_data;
 mod handover;
 pub mod job;
 mod removal;

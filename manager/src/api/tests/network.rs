@@ -199,7 +199,7 @@ async fn network_attached_concurrently_is_not_removed() {
 
 fn add(subnets: &[&str]) -> Request<wire::UpdateNetworkRequest> {
     let add_subnets = subnets.iter().map(|subnet| (*subnet).to_owned()).collect();
-    rpc(wire::UpdateNetworkRequest { target: "net1".to_owned(), add_subnets })
+    rpc(wire::UpdateNetworkRequest { target: "net1".to_owned(), add_subnets, owned_by_stack: None })
 }
 
 #[tokio::test]

@@ -259,7 +259,8 @@ async fn change_everything(world: &World) {
     socket.remove_service(service).await.unwrap();
     let target = "net7".to_owned();
     let add_subnets = vec!["10.77.0.0/24".to_owned()];
-    let grow = wire::UpdateNetworkRequest { target: target.clone(), add_subnets };
+    let grow =
+        wire::UpdateNetworkRequest { target: target.clone(), add_subnets, owned_by_stack: None };
     socket.update_network(grow).await.unwrap();
     let network = wire::RemoveNetworkRequest { target, request_id: String::new() };
     socket.remove_network(network).await.unwrap();

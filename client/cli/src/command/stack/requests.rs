@@ -3,8 +3,8 @@
 use crate::cli_context::CliContext;
 use crate::output;
 use weft_client::{Client, Control, RequestError};
-use weft_proto::object::{Service, Volume};
-use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::object::{Network, Service, Volume};
+use weft_proto::spec::{Labels, SecretOrConfigKind};
 use weft_proto::{Name, wire};
 use weft_stack::File;
 
@@ -23,6 +23,21 @@ impl Requests<'_> {
         };
         self.client.send(&request, Control::create_network).await?;
         Ok(())
+    }
+
+    /// Records whether a network goes with its stack. An older manager returns it unchanged.
+    pub(super) async fn set_network_ownership(
+        &self,
+        name: &str,
+        owned: bool,
+    ) -> anyhow::Result<Network> {
+        let request = wire::UpdateNetworkRequest {
+            target: name.to_owned(),
+            owned_by_stack: Some(owned),
+            ..wire::UpdateNetworkRequest::default()
+        };
+        let updated = self.client.send(&request, Control::update_network).await?;
+        Ok(Network::try_from(updated.network.unwrap_or_default())?)
     }
 
     /// Returns why each of the requests would be refused, or an empty text.
@@ -64,24 +79,37 @@ impl Requests<'_> {
         data: &[u8],
         deferred: &[String],
     ) -> anyhow::Result<u64> {
-        let request_id = self.context.request_id();
-        let update = |mut control: Control| {
-            let request = wire::UpdateMaterialRequest {
-                target: file.spec.name.clone(),
-                data: data.to_vec(),
-                labels: None,
-                deferred_services: deferred.to_vec(),
-                request_id: request_id.clone(),
-            };
-            async move {
-                match file.kind {
-                    SecretOrConfigKind::Secret => control.update_secret(request).await,
-                    SecretOrConfigKind::Config => control.update_config(request).await,
-                }
-            }
+        let request = wire::UpdateMaterialRequest {
+            data: data.to_vec(),
+            deferred_services: deferred.to_vec(),
+            ..wire::UpdateMaterialRequest::default()
         };
-        let versions = self.client.retry(update).await?.material.unwrap_or_default().versions;
+        let versions = self.send_update(file, request).await?.versions;
         Ok(versions.iter().map(|version| version.number).max().unwrap_or_default())
+    }
+
+    /// Replaces the labels of a secret or config.
+    pub(super) async fn relabel_file(&self, file: &File, labels: Labels) -> anyhow::Result<()> {
+        let labels = labels.into_iter().map(|(key, value)| wire::Label { key, value }).collect();
+        let request = wire::UpdateMaterialRequest {
+            labels: Some(wire::MaterialLabels { labels }),
+            ..wire::UpdateMaterialRequest::default()
+        };
+        self.send_update(file, request).await.map(drop)
+    }
+
+    async fn send_update(
+        &self,
+        file: &File,
+        mut request: wire::UpdateMaterialRequest,
+    ) -> anyhow::Result<wire::Material> {
+        request.target.clone_from(&file.spec.name);
+        request.request_id = self.context.request_id();
+        let updated = match file.kind {
+            SecretOrConfigKind::Secret => self.client.send(&request, Control::update_secret).await,
+            SecretOrConfigKind::Config => self.client.send(&request, Control::update_config).await,
+        };
+        Ok(updated?.material.unwrap_or_default())
     }
 
     pub(super) async fn create_service(

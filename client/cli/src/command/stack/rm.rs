@@ -14,8 +14,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_client::{Client, RequestError, is_denied};
+use weft_deploy::ownership::is_owned_by;
 use weft_proto::object::{Network, SecretOrConfig, Service, Volume};
-use weft_proto::spec::{SecretOrConfigKind, stack_of};
+use weft_proto::spec::{Labels, SecretOrConfigKind, stack_of};
 use weft_proto::{Name, NodeId, wire};
 
 /// Delay between attempts to remove an object that stopping tasks still use.
@@ -101,6 +102,7 @@ async fn remove(
     args: &RmArgs,
 ) -> anyhow::Result<()> {
     let wait = &args.wait;
+    let is_labeled_by_hand = is_labeled_by_hand(stack, &members.services);
     let mut stopping = Vec::new();
     let leaving: Vec<String> =
         members.services.iter().map(|service| service.id.to_string()).collect();
@@ -120,7 +122,9 @@ async fn remove(
     }
     let files = members.files.into_iter().map(Object::File);
     let networks = members.networks.into_iter().map(Object::Network);
-    let mut objects: Vec<Object> = files.chain(networks).collect();
+    let (mut objects, external): (Vec<Object>, Vec<Object>) = files
+        .chain(networks)
+        .partition(|object| is_labeled_by_hand || is_owned_by(object.labels(), stack.as_str()));
     if args.volumes {
         let object = |volume| Object::Volume { volume, stack: stack.clone(), purge: args.purge };
         objects.extend(members.volumes.removable().into_iter().map(object));
@@ -129,7 +133,9 @@ async fn remove(
     unused_binds::remove_volumes(requests, stack, !wait.limit().is_zero()).await?;
     if left.is_empty() {
         let volumes = members::all_volumes(requests.client).await?;
-        super::files::print_hints(&members.volumes.describe_kept(stack, &volumes));
+        let mut kept: Vec<String> = external.iter().map(Object::describe_kept).collect();
+        kept.extend(members.volumes.describe_kept(stack, &volumes));
+        super::files::print_hints(&kept);
         return Ok(());
     }
     let option = if args.volumes { "--volumes " } else { "" };
@@ -137,6 +143,11 @@ async fn remove(
         "stack {stack} was not removed completely; run \"weft stack rm {option}{stack}\" again later:\n{}",
         left.join("\n")
     )
+}
+
+/// Checks whether a stack comes from no file. Its label is then all that says what goes with it.
+fn is_labeled_by_hand(stack: &Name, services: &[Service]) -> bool {
+    !services.is_empty() && !services.iter().any(|it| is_owned_by(&it.spec.labels, stack.as_str()))
 }
 
 /// An object that services use.
@@ -147,12 +158,32 @@ enum Object {
 }
 
 impl Object {
-    fn name(&self) -> String {
+    fn kind_and_name(&self) -> (String, &str) {
         match self {
-            Object::File(file) => format!("{} {}", file.kind, file.spec.name),
-            Object::Network(network) => format!("network {}", network.spec.name),
-            Object::Volume { volume, .. } => format!("volume {}", volume.spec.name),
+            Object::File(file) => (file.kind.to_string(), file.spec.name.as_str()),
+            Object::Network(network) => ("network".to_owned(), network.spec.name.as_str()),
+            Object::Volume { volume, .. } => ("volume".to_owned(), &volume.spec.name),
         }
+    }
+
+    fn name(&self) -> String {
+        let (kind, name) = self.kind_and_name();
+        format!("{kind} {name}")
+    }
+
+    fn labels(&self) -> &Labels {
+        match self {
+            Object::File(file) => &file.spec.labels,
+            Object::Network(network) => &network.spec.labels,
+            Object::Volume { volume, .. } => &volume.spec.labels,
+        }
+    }
+
+    fn describe_kept(&self) -> String {
+        let (kind, name) = self.kind_and_name();
+        format!(
+            "{kind} {name} is kept, since the stack does not own it: \"weft {kind} rm {name}\" removes it"
+        )
     }
 
     /// Removes the object, and returns notes for the user.

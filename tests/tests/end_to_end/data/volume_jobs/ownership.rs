@@ -105,6 +105,62 @@ fn external_volumes_outlive_the_stack_that_has_used_or_owned_them() -> anyhow::R
 }
 
 #[test]
+fn external_networks_secrets_and_configs_outlive_the_stack_too() -> anyhow::Result<()> {
+    with_site("vobjects", |site| {
+        let source = site.dir.join("key");
+        fs::write(&source, "only copy")?;
+        // Users of one stack have to give this label to all that they create.
+        site.weft(&format!("secret create --label weft.stack=shop manual {}", source.display()))?;
+        let file = |network: &str, secret: &str, config: &str| {
+            format!(
+                "networks: {{back: {{name: back, {network}}}}}\n\
+                 secrets: {{key: {{name: key, {secret}}}, manual: {{external: true}}}}\n\
+                 configs: {{conf: {{name: conf, {config}}}}}\n\
+                 services:\n  app: {{image: 'idle:1', pull_policy: never, networks: [back], \
+                 secrets: [key, manual], configs: [conf]}}\n"
+            )
+        };
+        let own = file("", "file: key", "file: key");
+        let external = file("external: true", "external: true", "external: true");
+        site.deploy("shop", &own)?;
+        site.deploy("shop", &external)?;
+        let removed = site.weft("stack rm shop")?;
+        let kept = ["secret rm key", "secret rm manual", "config rm conf", "network rm back"];
+        assert_eq!(advice(&removed, ""), kept);
+        site.weft("stack rm --volumes shop")?;
+        site.deploy("shop", &external)?;
+        let read = site.sh("shop", "cat /run/secrets/key /run/secrets/manual /conf")?;
+        assert_eq!(read, "only copy".repeat(3));
+
+        site.deploy("shop", &own)?;
+        assert_eq!(advice(&site.weft("stack rm shop")?, ""), ["secret rm manual"]);
+        for gone in ["secret inspect key", "config inspect conf", "network inspect back"] {
+            assert!(site.weft(gone).is_err(), "{gone}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_removed_service_names_the_data_that_no_other_uses() -> anyhow::Result<()> {
+    with_site("vleft", |site| {
+        let file = stack("'db:/db'", "db: {}").replace("idle:1", "idle:volume")
+            + "  other: {image: 'idle:1', pull_policy: never, volumes: ['db:/db']}\n";
+        site.deploy("shop", &file)?;
+        site.sh("shop", "echo row >/data/file; echo row >/db/file")?;
+        let anonymous = site.cluster.wait("the volume to be listed", || {
+            let names = run(site.cluster, "volume ls --quiet").ok()?;
+            names.lines().find(|name| *name != "shop_db").map(str::to_owned)
+        })?;
+        let first = site.weft("service rm shop_app")?;
+        assert_eq!(advice(&first, "volume rm"), [format!("volume rm {anonymous}")]);
+        let last = site.weft("service rm shop_other")?;
+        assert_eq!(advice(&last, "volume rm"), ["volume rm shop_db"]);
+        Ok(())
+    })
+}
+
+#[test]
 fn a_removal_is_undone_also_after_the_name_was_used_again() -> anyhow::Result<()> {
     with_site("vundo", |site| {
         let file = stack("'db:/data'", "db: {}");

@@ -9,6 +9,7 @@ mod logins;
 mod mistakes;
 mod moved_tags;
 mod order;
+mod owners;
 mod prune;
 mod release;
 mod rollout;
@@ -214,7 +215,9 @@ async fn apply(
 ) -> anyhow::Result<Applied> {
     // Only a manager can check their labels, so a mistake in those should find nothing else changed.
     deployment.volumes().await?;
+    deployment.record_network_owners().await?;
     deployment.networks().await?;
+    deployment.record_file_owners().await?;
     deployment.files().await?;
     if !deployment.args.dry_run {
         let obstacle = match beginning {

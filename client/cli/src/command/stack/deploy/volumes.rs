@@ -9,7 +9,7 @@ use anyhow::anyhow;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_client::{Client, Control, RequestError};
-use weft_deploy::ownership::{Declarations, recorded_owner};
+use weft_deploy::ownership::{Declarations, describe_unused, recorded_owner};
 use weft_proto::spec::{BIND_PATH_LABEL, DUMP_LABEL, Labels, is_protection_label};
 use weft_proto::wire;
 use weft_stack::{Stack, Volume};
@@ -129,10 +129,7 @@ impl Deployment<'_> {
             let was_mounted = self.cluster.listing(name).is_some_and(|old| self.mounts(old));
             let is_left_behind = listing.services.is_empty() && !listed.is_blank();
             if is_left_behind && (is_dropped || was_mounted) {
-                eprintln!(
-                    "weft: volume {name} is no longer used, and keeps its data: mount it again to \
-                     use it, or remove it with \"weft volume rm {name}\""
-                );
+                eprintln!("weft: {}", describe_unused(name));
             }
         }
         Ok(())
