@@ -100,8 +100,8 @@ fn quote(word: &&str) -> String {
 const REMEDIES: [(&[&str], &str); 8] = [
     (
         &["port 22: Connection refused"],
-        "port 22: Connection refused: start sshd, or if a firewall limits logins (ufw limit), share \
-         one with ControlMaster, ControlPath and ControlPersist in ~/.ssh/config",
+        "port 22: Connection refused: start sshd, or name its port as in USER@HOST:PORT; if a \
+         firewall limits logins (ufw limit), share one with ControlMaster, ControlPath and ControlPersist in ~/.ssh/config",
     ),
     (
         &["REMOTE HOST IDENTIFICATION HAS CHANGED"],

@@ -47,6 +47,9 @@ fn what_a_deployment_refuses_is_refused() {
         (volume("weft.backup.kep=3"), "unknown label weft.backup.kep"),
         (volume("'weft.backup.schedule=61 * * * *'"), "the minute is"),
         ("services: {web: {build: ./gone}}".to_owned(), "is no directory"),
+        ("services: {web: {build: .}}".to_owned(), "Dockerfile does not exist"),
+        (service("replicas: 3"), "it belongs under deploy"),
+        (service("deploy: {ports: [80]}"), "it belongs beside deploy"),
     ] {
         let run = check(&file);
         assert!(run.code == 1 && run.out.contains(reason), "{file}\n{run:?}");
@@ -83,5 +86,23 @@ fn the_hints_of_the_file_the_client_and_the_managers_are_printed() {
     ] {
         let run = check(&file);
         assert!(run.code == 0 && run.err.contains(hint), "{file}\n{run:?}");
+    }
+}
+
+#[test]
+fn without_paths_the_files_are_merged_as_for_a_deployment() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| {
+        let path = dir.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path.display().to_string()
+    };
+    let base = write("base.yaml", &service(""));
+    let ports = write("ports.yaml", "services: {web: {ports: ['${WEFT_TEST_PORT}:80']}}");
+    for (port, code) in [(8080, 0), (2377, 1)] {
+        let env = write("env", &format!("WEFT_TEST_PORT={port}"));
+        let args = ["stack", "config", "-c", &base, "-c", &ports, "--env-file", &env, "--check"];
+        let run = weft(&dir.path().join("no.sock"), &args);
+        assert_eq!(run.code, code, "{port}: {}", run.err);
     }
 }

@@ -90,7 +90,7 @@ pub(super) const NAMESAKES: &[(&str, &str)] = &[
 pub(super) const FLAGS: &[(&str, &[&str], &str)] = &[
     ("stack deploy", &["-f", "--file"], "use 'weft stack deploy -c FILE STACK'"),
     ("stack config", &["-f", "--file"], "use 'weft stack config -c FILE'"),
-    ("stack config", &["-q", "--quiet"], "use 'weft stack config --check FILE'"),
+    ("stack config", &["-q", "--quiet"], "use 'weft stack config --check'"),
     ("stack deploy", &["-p", "--project-name"], "the name comes last: 'weft stack deploy STACK'"),
     ("stack deploy", &["--remove-orphans"], "use 'weft stack deploy --prune STACK'"),
     ("stack deploy", &["--pull"], "use 'weft stack deploy --resolve-image always STACK'"),
@@ -110,6 +110,9 @@ pub(super) const FLAGS: &[(&str, &[&str], &str)] = &[
     ("service create", &["--cpus"], "use 'weft service create --limit-cpu'"),
     ("service update", &["-e", "--env"], "use 'weft service update --env-add'"),
     ("service update", &["-p", "--publish"], "use 'weft service update --publish-add'"),
+    ("node add", &["-i", "--ssh-key"], "name the key in ~/.ssh/config, or load it with ssh-add"),
+    ("node add", &["-p", "--port"], "use 'weft node add USER@HOST:PORT'"),
+    ("node add", &["--local"], "for this machine, use 'weft cluster init'"),
     ("node update", &["--role"], "use 'weft node promote NODE' or 'weft node demote NODE'"),
     ("cluster update", &["--cert-expiry"], "use 'weft cluster update --cert-ttl'"),
     ("exec", &["-T"], "'weft exec' has a terminal only with -t"),

@@ -128,6 +128,8 @@ fn a_mistake_gets_the_tip_that_fits_it() {
         ("compose -f a.yml down", "'weft stack rm STACK'"),
         ("swarm join-token worker", "'weft cluster join-token'"),
         ("stack up -f a.yml", "-c FILE"),
+        ("stack deploy --detach=false shop", "leave out '--detach=false'"),
+        ("stack deploy --prune=true shop", "write only '--prune'"),
         ("secret delete a", "'weft secret rm'"),
         ("run nginx", "--image IMAGE"),
         ("login ghcr.io", "'weft registry login'"),

@@ -3,7 +3,8 @@
 
 use crate::help::command_line::CommandLine;
 use crate::help::docker_commands::{COMMANDS, FLAGS, NAMESAKES};
-use clap::Command;
+use clap::error::ContextKind;
+use clap::{Command, Error};
 
 /// Verbs that mean the same.
 const SYNONYMS: [&[&str]; 4] = [
@@ -36,6 +37,16 @@ pub(super) fn for_flag(line: &CommandLine<'_>, unknown: &str) -> Option<String> 
     let found =
         FLAGS.iter().find(|(command, flags, _)| *command == path && flags.contains(&unknown));
     found.map(|(_, _, tip)| (*tip).to_owned())
+}
+
+/// Returns a tip for a flag without a value that was given one, as in Docker's `--detach=false`.
+pub(super) fn for_switch(error: &Error) -> Option<String> {
+    let flag = error.get(ContextKind::InvalidArg)?;
+    match error.get(ContextKind::InvalidValue)?.to_string().as_str() {
+        "true" => Some(format!("write only '{flag}'")),
+        "false" => Some(format!("that is the default: leave out '{flag}=false'")),
+        _ => None,
+    }
 }
 
 /// Returns a tip for a command that has another purpose in Docker.

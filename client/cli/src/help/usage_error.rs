@@ -21,6 +21,8 @@ pub(super) fn improve(root: &Command, words: &[&str], mut error: Error) -> Error
     let mut found = Vec::new();
     if kind == ErrorKind::InvalidSubcommand {
         found.extend(tips::for_command(root, &line));
+    } else if kind == ErrorKind::TooManyValues {
+        found.extend(tips::for_switch(&error));
     } else if let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg) {
         found.extend(tips::for_flag(&line, flag));
     }

@@ -8,6 +8,28 @@ use crate::report::Report;
 use crate::yaml::{Content, Entry, Node};
 use std::fmt::Display;
 
+/// Keys of `deploy`, and common ones of a service, that a wrong indentation puts into the other.
+const DEPLOY_KEYS: [&str; 8] = [
+    "replicas",
+    "mode",
+    "placement",
+    "resources",
+    "update_config",
+    "rollback_config",
+    "restart_policy",
+    "endpoint_mode",
+];
+const SERVICE_KEYS: [&str; 8] = [
+    "ports",
+    "environment",
+    "volumes",
+    "networks",
+    "depends_on",
+    "healthcheck",
+    "secrets",
+    "configs",
+];
+
 /// Minimum similarity, from 0 to 1, for suggesting one name in place of another.
 const MIN_SIMILARITY: f64 = 0.75;
 
@@ -209,10 +231,14 @@ impl<'a> Fields<'a> {
             if key.starts_with("x-") || self.known.contains(&key) {
                 continue;
             }
-            let near = nearest(key, self.known.iter().copied());
-            let remedy = match near {
-                Some(near) => format!("did you mean {near}?"),
-                None => "remove it, or prefix it with x- to have it ignored".to_owned(),
+            let remedy = if self.known.contains(&"deploy") && DEPLOY_KEYS.contains(&key) {
+                "it belongs under deploy".to_owned()
+            } else if self.map.name == "deploy" && SERVICE_KEYS.contains(&key) {
+                "it belongs beside deploy".to_owned()
+            } else if let Some(near) = nearest(key, self.known.iter().copied()) {
+                format!("did you mean {near}?")
+            } else {
+                "remove it, or prefix it with x- to have it ignored".to_owned()
             };
             let text = format!("unknown key {key:?} in {}: {remedy}", self.map.name);
             self.map.report.reject(&entry.place, text);

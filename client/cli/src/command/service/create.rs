@@ -20,7 +20,7 @@ use clap::{Args, ValueEnum};
 use std::path::PathBuf;
 use weft_client::{Control, text_file};
 use weft_proto::object::Service;
-use weft_proto::spec::{Constraint, SpreadPreference};
+use weft_proto::spec::{Constraint, SpreadPreference, TaskSpec};
 use weft_proto::{Name, wire};
 
 const EXAMPLES: &str = "\
@@ -218,7 +218,22 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
         eprintln!("weft: {note}");
     }
     vip_scheduler::warn_unsupported(&client, &service).await;
-    wait::converge(context, &client, &wait, &service).await
+    let converged = wait::converge(context, &client, &wait, &service).await;
+    if let Some(hint) = image_hint(&service.spec.task, converged.is_err()) {
+        eprintln!("weft: {hint}");
+    }
+    converged
+}
+
+/// Docker takes the first argument as the image. Says so if it has a tag, or has not started.
+fn image_hint(task: &TaskSpec, has_failed: bool) -> Option<String> {
+    let program = task.command.first().filter(|_| task.image.is_none())?;
+    let may_be_image = !program.starts_with(['/', '.']) && (has_failed || program.contains(':'));
+    may_be_image.then(|| {
+        format!(
+            "{program} is taken for a program on the nodes: for an image, use --image {program}"
+        )
+    })
 }
 
 #[cfg(test)]

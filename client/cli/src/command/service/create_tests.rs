@@ -253,3 +253,17 @@ fn host_ports_and_health_checks_are_part_of_the_task_spec() {
     let error = parsed(&split("--health-retries 2 x")).unwrap_err();
     assert!(error.contains("--health-cmd"), "{error}");
 }
+
+#[test]
+fn a_command_that_may_be_meant_as_an_image_gets_a_hint() {
+    for (program, has_failed, is_hinted) in [
+        ("web:1", false, true),
+        ("nginx", true, true),
+        ("nginx", false, false),
+        ("/usr/bin/api", true, false),
+    ] {
+        let mut task = TaskSpec::clone(&weft_proto::fixture::service(1, 1).spec.task);
+        task.command = vec![program.to_owned()];
+        assert_eq!(image_hint(&task, has_failed).is_some(), is_hinted, "{program}");
+    }
+}

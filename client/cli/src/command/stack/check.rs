@@ -14,15 +14,26 @@ use weft_stack::Problems;
 /// File extensions of stack files.
 const EXTENSIONS: [&str; 2] = ["yml", "yaml"];
 
-/// Prints a row for each file, and for each YAML file in a directory.
+/// Prints a row for each file, and for each YAML file in a directory. Without `paths`, the only row
+/// is for the files that a deployment would merge.
 ///
 /// # Errors
 /// At least one file cannot be deployed.
-pub(super) fn run(paths: &[PathBuf], format: Format, managers: Check) -> anyhow::Result<()> {
+pub(super) fn run(
+    selected: &FileArgs,
+    paths: &[PathBuf],
+    format: Format,
+    managers: Check,
+) -> anyhow::Result<()> {
     let mut rows = Vec::new();
+    if paths.is_empty() {
+        rows.push(row(selected, managers));
+    } else if !selected.is_default() {
+        bail!("-c and --env-file cannot be used with paths after --check: leave out those paths");
+    }
     for path in paths {
         let files = if path.is_dir() { files_of(path)? } else { vec![path.clone()] };
-        rows.extend(files.iter().map(|file| row(file, managers)));
+        rows.extend(files.iter().map(|file| row(&FileArgs::of(file), managers)));
     }
     match format {
         Format::Table => {
@@ -69,10 +80,10 @@ fn files_of(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Checks one file as a separate stack.
-fn row(path: &Path, managers: Check) -> CheckRow {
-    let mut row = CheckRow { file: path.display().to_string(), ..CheckRow::default() };
-    let read = FileArgs::of(path).read(false).and_then(|project| {
+/// Checks the files of one stack.
+fn row(selected: &FileArgs, managers: Check) -> CheckRow {
+    let mut row = CheckRow { file: selected.describe(), ..CheckRow::default() };
+    let read = selected.read(false).and_then(|project| {
         row.hints.extend(project.hints.iter().cloned());
         let every = ["*".to_owned()];
         let mut stack = project.stack(files::ANY_STACK, &every, files::SOURCES)?;
@@ -108,7 +119,7 @@ mod tests {
     const NO_RULES: Check = |_| Vec::new();
 
     fn row(path: &Path) -> CheckRow {
-        super::row(path, NO_RULES)
+        super::row(&FileArgs::of(path), NO_RULES)
     }
 
     #[test]
@@ -123,8 +134,11 @@ mod tests {
         assert_eq!(rows.len(), 2);
         assert_eq!(rows[0].problems.len(), 2, "{rows:?}");
         assert_eq!((rows[1].services, rows[1].hints.len()), (1, 1), "{rows:?}");
-        assert!(run(&[dir.path().join("b.yml")], Format::Table, NO_RULES).is_ok());
-        let error = run(&[dir.path().to_owned()], Format::Json, NO_RULES).unwrap_err();
+        assert!(
+            run(&FileArgs::default(), &[dir.path().join("b.yml")], Format::Table, NO_RULES).is_ok()
+        );
+        let error = run(&FileArgs::default(), &[dir.path().to_owned()], Format::Json, NO_RULES)
+            .unwrap_err();
         assert!(error.to_string().starts_with("1 of 2 files"), "{error}");
         std::fs::File::create(dir.path().join("x")).unwrap().set_len(9 << 20).unwrap();
         let large = row(&dir.path().join("b.yml"));

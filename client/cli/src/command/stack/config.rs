@@ -16,10 +16,11 @@ pub(crate) struct ConfigArgs {
     /// Do not interpolate variables, resolve references to other files or validate the result
     #[arg(long, visible_alias = "skip-interpolation")]
     no_interpolate: bool,
-    /// Report whether each of these files, or each file in these directories, can be deployed to a
-    /// new cluster, and print the hints of that deployment; needs no cluster
-    #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with_all = ["compose_file", "env_file", "no_interpolate"])]
-    check: Vec<PathBuf>,
+    /// Report whether the merged files can be deployed, and print the hints of that deployment. It
+    /// needs no cluster, and assumes that what they call external exists. With paths, it checks
+    /// each file, or each file in a directory, as a stack of its own
+    #[arg(long, value_name = "PATH", num_args = 0.., conflicts_with = "no_interpolate")]
+    check: Option<Vec<PathBuf>>,
     /// Output format [default: yaml, or a table with --check]
     #[arg(long, value_enum)]
     format: Option<Format>,
@@ -35,12 +36,12 @@ enum Format {
 }
 
 pub(super) fn run(args: &ConfigArgs, managers: Check) -> anyhow::Result<()> {
-    if !args.check.is_empty() {
+    if let Some(paths) = &args.check {
         let format = match args.format {
             Some(Format::Json) => TableFormat::Json,
             Some(Format::Yaml) | None => TableFormat::Table,
         };
-        return check::run(&args.check, format, managers);
+        return check::run(&args.files, paths, format, managers);
     }
     let project = args.files.read(args.no_interpolate)?;
     files::print_hints(&project.hints);

@@ -54,6 +54,18 @@ impl FileArgs {
         FileArgs { compose_file: vec![path.to_owned()], env_file: Vec::new() }
     }
 
+    /// Checks whether no file was named.
+    pub(super) fn is_default(&self) -> bool {
+        self.compose_file.is_empty() && self.env_file.is_empty()
+    }
+
+    /// Names the Compose files as the user has, or else the current directory.
+    pub(super) fn describe(&self) -> String {
+        let names: Vec<String> =
+            self.compose_file.iter().map(|path| path.display().to_string()).collect();
+        if names.is_empty() { ".".to_owned() } else { names.join(", ") }
+    }
+
     /// Reads and merges the files. `verbatim` disables interpolation.
     pub(crate) fn read(&self, verbatim: bool) -> anyhow::Result<Project> {
         self.find(None, verbatim)

@@ -82,8 +82,21 @@ pub(crate) fn check(stack: &Stack) -> anyhow::Result<()> {
     }
     for Job { place, recipe, .. } in jobs {
         engine::check_context(&recipe)
+            .and_then(|()| check_dockerfile(&recipe))
             .with_context(|| format!("{place}: cannot build the image"))?;
     }
+    Ok(())
+}
+
+/// Checks that a local context has a file that Docker or Podman would build.
+fn check_dockerfile(recipe: &Recipe) -> anyhow::Result<()> {
+    if recipe.inline.is_some() || !recipe.context.starts_with('/') {
+        return Ok(());
+    }
+    let path = recipe.dockerfile_path();
+    let has_other_default = recipe.dockerfile.is_none()
+        && ["dockerfile", "Containerfile"].iter().any(|name| path.with_file_name(name).exists());
+    anyhow::ensure!(path.exists() || has_other_default, "{} does not exist", path.display());
     Ok(())
 }
 
