@@ -39,8 +39,8 @@ impl DryRun {
         let mut all = Vec::new();
         for service in &self.written {
             all.extend(data_check::warnings(&self.before, &self.state, service));
-            all.extend(earlier_data::warnings(&self.before, &self.state, &self.scope, service));
         }
+        all.extend(earlier_data::of_all(&self.before, &self.state, &self.scope, &self.written));
         all
     }
 

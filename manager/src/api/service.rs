@@ -306,7 +306,7 @@ pub(super) async fn remove(
     let (mut warned, mut warnings) = dependents::affected(before.as_ref(), after, scope, None);
     if let (Some(before), Idempotent::Applied(committed)) = (&before, &removed) {
         // They are about the service itself, so `stack rm` leaves them out and has its own list.
-        let left = earlier_data::left_by(before, scope, committed.outcome);
+        let left = earlier_data::left_by(before, &committed.view, scope, committed.outcome);
         warned.splice(..0, left.iter().map(|_| committed.outcome));
         warnings.splice(..0, left);
     }

@@ -143,7 +143,7 @@ pub(super) fn dry_run(
     let written = taken.services.iter().filter(|it| it.has_acted() && it.goal == StepGoal::Deploy);
     let written: Vec<&Service> = written.filter_map(|it| Some(&**after.service(it.id)?)).collect();
     let mut warnings = warnings::release_warnings(state, &after, writer.scope, &written);
-    warnings.extend(data_warnings::outdated_jobs(&after, &taken));
+    warnings.extend(data_warnings::outdated_jobs(state, &after, &taken));
     Ok(DryRun { taken, after, warnings })
 }
 

@@ -243,7 +243,9 @@ fn write(
 /// Removes a service; the orchestrator stops its tasks.
 pub fn remove(state: &State, scope: &Scope, target: &str) -> Result<Decision<ServiceId>, ApiError> {
     let service = lookup::service(state, scope, target)?;
-    Ok(Decision { changes: vec![Change::remove(Service::clone(&service))], outcome: service.id })
+    let mut changes = vec![Change::remove(Service::clone(&service))];
+    changes.extend(weft_core::volumes::record_declared(state, service.id));
+    Ok(Decision { changes, outcome: service.id })
 }
 
 /// Lists one service, or all of them by name when `target` is empty, with task counts.

@@ -41,8 +41,8 @@ pub(crate) fn release_warnings(
             all.extend(image_volumes::warnings(before, service));
         }
         all.extend(data_check::warnings(before, after, service));
-        all.extend(earlier_data::warnings(before, after, scope, service));
     }
+    all.extend(earlier_data::of_all(before, after, scope, written.iter().copied()));
     all
 }
 

@@ -1,20 +1,86 @@
-//! Warns of what has happened to the data of a release's services: it was replaced after a migration
-//! had run, or the release has replaced a file in it. Pure.
+//! Warns of what a release or a restore does to data: a migration ran on other data, a file was
+//! replaced, or something has not come back. Pure.
 
+use crate::volume::removed;
 use std::collections::BTreeSet;
 use weft_core::caller::Scope;
 use weft_core::store::State;
-use weft_core::volumes::mounts_volume;
+use weft_core::volumes::{self, mounts_volume};
 use weft_proto::Name;
-use weft_proto::object::{JobPhase, ReleaseStep, StackRelease, Task, Volume, VolumeJob};
-use weft_proto::spec::stack_of;
+use weft_proto::object::{JobKind, JobPhase, ReleaseStep, StackRelease, Task, Volume, VolumeJob};
+use weft_proto::spec::{DUMP_LABEL, stack_of};
 
 /// Names the jobs that a release does not run again, although their data has been replaced since.
-pub(crate) fn outdated_jobs(state: &State, release: &StackRelease) -> Vec<String> {
-    let unchanged = release.services.iter().filter(|step| !step.has_acted());
-    unchanged
-        .filter_map(|step| state.volumes().find_map(|it| outdated(state, release, step, it)))
-        .collect()
+pub(crate) fn outdated_jobs(before: &State, after: &State, release: &StackRelease) -> Vec<String> {
+    let warning = |step| {
+        let replaced = after.volumes().find_map(|volume| outdated(after, release, step, volume));
+        replaced.or_else(|| outdated_by_mounts(before, after, release, step))
+    };
+    release.services.iter().filter(|step| !step.has_acted()).filter_map(warning).collect()
+}
+
+/// Names a job if the release itself gives one of its dependencies other data.
+fn outdated_by_mounts(
+    before: &State,
+    after: &State,
+    release: &StackRelease,
+    step: &ReleaseStep,
+) -> Option<String> {
+    let job = after.service(step.id).filter(|it| it.run.is_some() && it.spec.schedule.is_none())?;
+    let gets_other_data = |name: &&Name| {
+        let versions =
+            release.step(name).and_then(|it| before.service(it.id).zip(after.service(it.id)));
+        versions.is_some_and(|(old, new)| !volumes::data_changes(before, old, new).is_empty())
+    };
+    let service = reached_by(release, step).into_iter().find(gets_other_data)?;
+    Some(describe_outdated(&job.spec.name, &format!("service {service}")))
+}
+
+fn describe_outdated(job: &Name, holder: &str) -> String {
+    format!(
+        "job {job} has not run since {holder} got other data, which may lack its changes: \"weft \
+         service update --force {job}\" runs it again"
+    )
+}
+
+/// Names what a finished restore has not brought back: newer data, a mount, or a dump command.
+pub(crate) fn incomplete_restore(state: &State, scope: &Scope, job: &VolumeJob) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if job.phase != JobPhase::Done || !matches!(job.kind, JobKind::Restore | JobKind::Recover) {
+        return warnings;
+    }
+    for restored in job.volumes.iter().filter(|it| it.name == it.origin) {
+        let name = &restored.name;
+        let Some(volume) = state.volume_named(name) else { continue };
+        if job.kind == JobKind::Restore
+            && let Some(removed) = removed::latest(state, scope).get(name.as_str())
+            && restored.at < Some(removed.at)
+        {
+            let way_back = removed::way_back(removed);
+            warnings.push(format!("volume {name} was removed after this backup: {way_back}"));
+        }
+        // Nothing else concerns a volume that existed before.
+        if volume.meta.created_at < job.meta.created_at {
+            continue;
+        }
+        if volume.slot.is_some() && !volumes::users(state, |_| true).contains_key(name) {
+            warnings.push(format!(
+                "volume {name} was anonymous, so a new service gets it only by mounting that name"
+            ));
+        }
+        let had_dump = state.backup_repositories().any(|it| {
+            it.volume.as_ref() == Some(name)
+                && it.stack.as_deref() == stack_of(&volume.spec.labels)
+                && it.labels.contains_key(DUMP_LABEL)
+        });
+        if had_dump && !volume.spec.labels.contains_key(DUMP_LABEL) {
+            warnings.push(format!(
+                "volume {name} is back without its dump command: deploy the stack that sets it, or \
+                 run \"weft volume update {name} --label-add {DUMP_LABEL}=COMMAND\""
+            ));
+        }
+    }
+    warnings
 }
 
 /// Names the jobs whose work a finished restore may have undone.
@@ -59,13 +125,7 @@ fn outdated(
         .filter_map(|service| state.service(release.step(service)?.id))
         .flat_map(|service| Task::all_planned(service.id, &service.spec))
         .any(|task| mounts_volume(state, &task, name));
-    mounts_it.then(|| {
-        format!(
-            "job {0} has not run since volume {name} got other data, which may lack its changes: \
-             \"weft service update --force {0}\" runs it again",
-            job.spec.name
-        )
-    })
+    mounts_it.then(|| describe_outdated(&job.spec.name, &format!("volume {name}")))
 }
 
 /// Lists a job and what it depends on. One without `depends_on` may use any service of its stack.

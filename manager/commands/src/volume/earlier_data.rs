@@ -30,7 +30,7 @@ pub(crate) fn warnings(
     if service.spec.labels.contains_key(RUN_LABEL) || old.is_some() && empty.is_empty() {
         return Vec::new();
     }
-    let mut warnings = removed_warnings(state, scope, &empty);
+    let mut warnings = removed_warnings(state, scope, &empty, old.is_none().then_some(service));
     let mut earlier: Vec<&Volume> = used_volumes(state)
         .into_iter()
         .filter_map(|(name, users)| Some((&**state.volume_named(name)?, users)))
@@ -50,24 +50,32 @@ pub(crate) fn warnings(
     warnings
 }
 
-/// Names the volumes with data that no service mounts once this one is removed.
-pub fn left_by(state: &State, scope: &Scope, removed: ServiceId) -> Vec<String> {
-    let Some(service) = state.service(removed) else { return Vec::new() };
-    let name = &service.spec.name;
-    let mut left = used_volumes(state);
-    left.retain(|volume, services| {
-        services.contains(name.as_str())
-            && state.volume_named(volume).is_some_and(|it| scope.has(&it.spec.labels))
+/// As [`warnings`], for several services. Those that share a volume get one warning.
+pub(crate) fn of_all<'a>(
+    before: &State,
+    state: &State,
+    scope: &Scope,
+    services: impl IntoIterator<Item = &'a Service>,
+) -> BTreeSet<String> {
+    services.into_iter().flat_map(|service| warnings(before, state, scope, service)).collect()
+}
+
+/// Names the volumes with data that no service mounts after the removal of one.
+pub fn left_by(before: &State, after: &State, scope: &Scope, removed: ServiceId) -> Vec<String> {
+    let Some(service) = before.service(removed) else { return Vec::new() };
+    let mounted = mounted(service);
+    let mut left = used_volumes(after);
+    left.retain(|name, _| {
+        (mounted.contains_key(*name) || volumes::is_anonymous_of(before, name, removed))
+            && after.volume_named(name).is_some_and(|it| scope.has(&it.spec.labels))
     });
     if left.is_empty() {
         return Vec::new();
     }
-    let users = volumes::users(state, |_| true);
-    let is_other = |user: &VolumeUser| matches!(user, VolumeUser::Service(other) if other != name);
-    left.into_keys()
-        .filter(|volume| users.get(*volume).is_some_and(|users| !users.iter().any(is_other)))
-        .map(describe_unused)
-        .collect()
+    // Its tasks are still stopping.
+    let mut users = volumes::users(after, |_| true);
+    users.retain(|_, users| users.iter().any(|user| matches!(user, VolumeUser::Service(_))));
+    left.into_keys().filter(|name| !users.contains_key(*name)).map(describe_unused).collect()
 }
 
 fn mounted(service: &Service) -> Mounted {
@@ -80,15 +88,30 @@ fn mounted(service: &Service) -> Mounted {
     all
 }
 
-fn removed_warnings(state: &State, scope: &Scope, empty: &Mounted) -> Vec<String> {
-    let warning = |name: &String| {
-        let reference = removed::find(state, scope, name).ok()?.pop()?.copy.volume.reference();
-        Some(format!(
-            "volume {name} starts empty: \"weft volume restore {reference}\" brings back the data \
-             that was removed"
-        ))
-    };
-    empty.keys().filter_map(warning).collect()
+/// Names the removed volumes that these mounts had, or an earlier service with the name of a `new` one.
+fn removed_warnings(
+    state: &State,
+    scope: &Scope,
+    empty: &Mounted,
+    new: Option<&Service>,
+) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (name, removed) in removed::latest(state, scope) {
+        let way_back = removed::way_back(removed);
+        let former = volumes::slot_in_name(name).and_then(service_of_slot);
+        if empty.contains_key(name) {
+            warnings.push(format!("volume {name} starts empty: {way_back}"));
+        } else if let Some(service) = new.filter(|it| former == Some(it.spec.name.as_str())) {
+            let service = &service.spec.name;
+            warnings.push(format!("service {service} gets a new anonymous volume: {way_back}"));
+        }
+    }
+    warnings
+}
+
+/// Returns `db` for `db.1`.
+fn service_of_slot(slot: &str) -> Option<&str> {
+    slot.rsplit_once('.').map(|(service, _)| service)
 }
 
 /// Maps the volumes that have data to the names of the services that have used them.
@@ -112,7 +135,7 @@ fn was_used_by(
 ) -> bool {
     let name = service.spec.name.as_str();
     // Every new service gets new anonymous volumes, and only nodes know which its image declares.
-    let Some((former, _)) = volume.slot.as_ref().and_then(|slot| slot.rsplit_once('.')) else {
+    let Some(former) = volume.slot.as_deref().and_then(service_of_slot) else {
         return !empty.is_empty() && users.contains(name);
     };
     former == name
@@ -141,20 +164,31 @@ fn same_directory<'a>(volume: &'a Volume, empty: &Mounted) -> Option<&'a String>
 
 fn describe(volume: &Volume, service: &Service, empty: &Mounted) -> String {
     let name = &volume.spec.name;
-    let cure = match (stack_of(&service.spec.labels), same_directory(volume, empty)) {
-        (Some(stack), Some(source)) => format!(
-            "to use it for {source}, run \"weft volume update {name} --stack {stack}\", and deploy \
-             with --force"
-        ),
-        (Some(stack), None) => format!(
-            "to use it, run \"weft volume update {name} --stack {stack}\", mount a volume with \
-             \"name: {name}\", and deploy with --force"
-        ),
-        (None, _) => "to use it, mount it by that name".to_owned(),
+    let remove = format!("to remove it, run \"weft volume rm {name}\"");
+    let Some(stack) = stack_of(&service.spec.labels) else {
+        return format!(
+            "service {} starts without the data in the unused volume {name}: to use it, mount it \
+             by that name; {remove}",
+            service.spec.name
+        );
     };
-    format!(
-        "service {} starts without the data in the unused volume {name}: {cure}; to remove it, run \
-         \"weft volume rm {name}\"",
-        service.spec.name
-    )
+    let hand_over = format!("run \"weft volume update {name} --stack {stack}\"");
+    let mount = format!("mount a volume with \"name: {name}\"");
+    let former = stack_of(&volume.spec.labels).filter(|former| *former != stack);
+    let steps = match (same_directory(volume, empty), former) {
+        (Some(source), _) => format!("{hand_over} to use it for {source}"),
+        (None, Some(_)) => format!("{hand_over}, {mount}"),
+        (None, None) => mount,
+    };
+    match former {
+        // The two stacks may only have a key in common, so nobody is told to delete.
+        Some(former) => format!(
+            "stack {stack} starts without the data in the unused volume {name}: if it takes the \
+             place of stack {former}, {steps}, and deploy with --force"
+        ),
+        None => format!(
+            "stack {stack} starts without the data in the unused volume {name}: to get it back, \
+             {steps}, and deploy with --force; {remove}"
+        ),
+    }
 }

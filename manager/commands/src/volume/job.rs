@@ -111,7 +111,8 @@ fn plan(
     let job = match (request.action.as_str(), names.as_slice(), node) {
         ("move", [name], _) => volume_jobs::relocate(planner, name, from, node),
         ("promote", [name], _) => volume_jobs::promote(planner, name, request.force),
-        ("restore", ..) => volume_jobs::restore(planner, wanted, target),
+        ("restore", ..) => volume_jobs::restore(planner, wanted, target)
+            .map_err(|error| removed::with_way_back(state, scope, &names, error)),
         ("recover", _, Some(_)) => volume_jobs::recover(planner, wanted, None),
         ("backup", [name], _) => volume_jobs::backup(planner, name, target),
         ("verify", [name], _) => volume_jobs::verify(planner, name, target),
@@ -223,6 +224,7 @@ pub fn listing(state: &State, scope: &Scope, job: &VolumeJob, now: Timestamp) ->
             volume_jobs::warnings(state, job),
             restart.waiting,
             data_warnings::jobs_before_restore(state, scope, job),
+            data_warnings::incomplete_restore(state, scope, job),
             weft_core::volumes::generation::restore_warnings(state, job, |it| {
                 scope.has(&it.spec.labels)
             }),

@@ -273,7 +273,12 @@ pub(crate) fn unrestored(state: &State, scope: &Scope, service: &Service) -> Vec
     let warning = |name: &String| {
         let own = state.backup_repositories().filter(|it| it.volume.as_ref() == Some(name));
         let visible = own.filter(|it| job::sees(scope, it.stack.as_ref()));
-        let at = visible.filter_map(|it| Some(it.backups.last()?.at)).max()?.rfc3339();
+        let at = visible.filter_map(|it| Some(it.backups.last()?.at)).max()?;
+        // That data is the better way back, and has a warning of its own.
+        if removed::latest(state, scope).get(name.as_str()).is_some_and(|it| it.at > at) {
+            return None;
+        }
+        let at = at.rfc3339();
         let is_empty =
             volumes::current_copies(state, name).is_empty() && state.active_job(name).is_none();
         is_empty.then(|| {

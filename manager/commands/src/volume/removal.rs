@@ -64,11 +64,16 @@ impl Removed {
             .find(|it| Some(it) == self.kept_as.as_ref());
         match (node.volume_removals.get(&self.id), kept) {
             (Some(order), _) if data_copies::is_down(node) => {
-                let when = if order.keep.is_some() { "a day after" } else { "when" };
-                format!(
-                    "{name}: {host} is not responding; its {what} there is deleted {when} the node \
-                     is back"
-                )
+                let when = match &order.keep {
+                    Some(kept) => {
+                        format!(
+                            "a day after the node is back; on that day, {}",
+                            removed::way_back(kept)
+                        )
+                    }
+                    None => "when the node is back".to_owned(),
+                };
+                format!("{name}: {host} is not responding; its {what} there is deleted {when}")
             }
             (Some(_), _) => format!(
                 "{name}: {host} still has its {what}, and keeps trying to delete that; check that \

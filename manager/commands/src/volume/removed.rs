@@ -2,7 +2,7 @@
 
 use crate::error::ApiError;
 use crate::{feature_gate, node};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
@@ -35,6 +35,48 @@ pub(crate) fn visible<'a>(state: &'a State, scope: &Scope) -> Vec<Kept<'a>> {
     all
 }
 
+/// Lists the removals whose data a node is to keep, but has not reported yet, as while it is down.
+fn pending<'a>(
+    state: &'a State,
+    scope: &Scope,
+) -> impl Iterator<Item = (&'a Node, &'a RemovedVolume)> {
+    state
+        .nodes()
+        .flat_map(|node| node.volume_removals.values().map(move |order| (&**node, order)))
+        .filter_map(|(node, order)| Some((node, order.keep.as_ref()?)))
+        .filter(|(_, removed)| scope.has(&removed.labels))
+}
+
+/// Maps names to their last removal that can be undone.
+pub(crate) fn latest<'a>(state: &'a State, scope: &Scope) -> BTreeMap<&'a str, &'a RemovedVolume> {
+    let mut all: Vec<&RemovedVolume> =
+        visible(state, scope).into_iter().map(|kept| &kept.copy.volume).collect();
+    all.extend(pending(state, scope).map(|(_, removed)| removed));
+    all.sort_by_key(|removed| removed.at);
+    all.into_iter().map(|removed| (removed.name.as_str(), removed)).collect()
+}
+
+/// Says how to undo a removal.
+pub(crate) fn way_back(removed: &RemovedVolume) -> String {
+    format!("\"weft volume restore {}\" brings back the data that was removed", removed.reference())
+}
+
+/// Points to the data of removed volumes if a restore has found no backup of them.
+pub(super) fn with_way_back(
+    state: &State,
+    scope: &Scope,
+    names: &[String],
+    error: JobError,
+) -> JobError {
+    let latest = latest(state, scope);
+    match (error, names.iter().find_map(|name| latest.get(name.as_str()))) {
+        (JobError::NotFound(text), Some(removed)) => {
+            JobError::NotFound(format!("{text}; {}", way_back(removed)))
+        }
+        (error, _) => error,
+    }
+}
+
 /// Finds the copies of a removal by its reference, or of the last removal by the volume's name.
 pub(super) fn find<'a>(
     state: &'a State,
@@ -46,6 +88,14 @@ pub(super) fn find<'a>(
     let reference = last.map_or(target.to_owned(), |it| it.copy.volume.reference());
     all.retain(|it| it.copy.volume.reference() == reference);
     if all.is_empty() {
+        let is_target = |it: &RemovedVolume| it.reference() == target || it.name == target;
+        if let Some((node, _)) = pending(state, scope).find(|(_, it)| is_target(it)) {
+            return Err(JobError::Refused(format!(
+                "node {} has not carried out the removal of {target} yet: try again when \"weft \
+                 volume ls --removed\" lists it",
+                node.description.hostname
+            )));
+        }
         return Err(JobError::NotFound(format!(
             "no node keeps {target}: \"weft volume ls --removed\" lists the removed volumes that \
              can be restored"
@@ -71,7 +121,8 @@ pub(super) fn is_meant(
 ) -> bool {
     let is_removed = |name: &String| {
         RemovedVolume::is_reference(name)
-            || super::job::resolve(state, scope, name).is_err() && find(state, scope, name).is_ok()
+            || super::job::resolve(state, scope, name).is_err()
+                && latest(state, scope).contains_key(name.as_str())
     };
     matches!(request.action.as_str(), "restore" | "recover")
         && request.volumes.iter().any(is_removed)
@@ -163,7 +214,7 @@ fn record_again(planner: Planner<'_>, removed: &RemovedVolume) -> Result<Option<
         meta: Meta::default(),
         id: weft_core::volumes::derived_id(&planner.id.to_string(), name),
         spec: VolumeSpec { name: name.clone(), labels, ..VolumeSpec::default() },
-        slot: None,
+        slot: weft_core::volumes::slot_in_name(name).map(str::to_owned),
         copies: [].into(),
         dump_author: None,
         replaced_at: None,

@@ -46,9 +46,17 @@ pub(super) fn permitted_tasks(state: &State, name: &str) -> Result<Vec<TaskId>, 
     Ok(permitted.iter().map(|task| task.id).collect())
 }
 
-/// Checks whether the backups of a volume are refused because of its dump command.
+/// Checks whether the backups of a volume are refused because of its dump command, or will be once
+/// its stack mounts it.
 pub fn is_dump_refused(state: &State, name: &str) -> bool {
-    permitted_tasks(state, name).is_err()
+    let Some(volume) = state.volume_named(name).filter(|it| command(it).is_some()) else {
+        return false;
+    };
+    let has_access = rights(state, volume).is_some_and(|(scope, _)| scope.has(&volume.spec.labels));
+    match permitted_tasks(state, name) {
+        Ok(tasks) => tasks.is_empty() && !has_access,
+        Err(_) => true,
+    }
 }
 
 /// Names the volumes whose dump command a user has set, and may not run any more.

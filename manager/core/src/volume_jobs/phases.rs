@@ -274,7 +274,7 @@ fn complete(
                 meta: Meta::default(),
                 id: new_id(),
                 spec,
-                slot: None,
+                slot: volumes::slot_in_name(name).map(str::to_owned),
                 dump_author: None,
                 replaced_at: None,
                 defaults: state.defaults(),

@@ -4,9 +4,10 @@ use crate::store::{Claim, State};
 use aws_lc_rs::digest::{SHA256, digest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use weft_proto::command::Change;
 use weft_proto::object::{Feature, Meta, ObjectKey, Service, Volume, VolumeCopy};
 use weft_proto::spec::{Labels, STACK_LABEL, VolumeSpec, stack_of};
-use weft_proto::{Name, NodeId, VolumeId};
+use weft_proto::{Name, NodeId, ServiceId, VolumeId};
 
 /// Characters of a service's ID in the name of a slot's volume.
 const SHORT: usize = 12;
@@ -48,6 +49,27 @@ pub(super) fn adopt(state: &State, drafts: &mut BTreeMap<VolumeId, Volume>) {
             draft.copies.entry(node).or_default();
         }
     }
+}
+
+/// Records those of one service now. After its removal, nothing would say which stack they belong to.
+pub fn record_declared(state: &State, service: ServiceId) -> Vec<Change> {
+    let mut drafts = BTreeMap::new();
+    adopt(state, &mut drafts);
+    drafts
+        .into_values()
+        .filter(|volume| is_anonymous_of(state, &volume.spec.name, service))
+        .map(super::put)
+        .collect()
+}
+
+/// Checks whether a name is that of an anonymous volume of a service.
+pub fn is_anonymous_of(state: &State, name: &str, service: ServiceId) -> bool {
+    owner(state, name).is_some_and(|(owner, _)| owner.id == service)
+}
+
+/// Returns the slot, such as `db.1`, if a name is that of an anonymous volume.
+pub fn slot_in_name(name: &str) -> Option<&str> {
+    of_slot(name).map(|(slot, _)| slot)
 }
 
 /// Parses a name like `db.1.k2j4h5g6f7d8-var-lib-db` into the slot and the prefix of the service's

@@ -17,6 +17,7 @@ mod requests;
 mod rm;
 mod rm_volumes;
 mod unused_binds;
+mod unused_volumes;
 
 use crate::cli_context::CliContext;
 use crate::command::service::logs;

@@ -2,9 +2,11 @@
 
 use crate::cli_context::CliContext;
 use crate::command::stack::members;
+use crate::command::stack::requests::Requests;
+use crate::command::stack::unused_volumes::Before;
 use crate::convergence::release::{conclude, watch};
 use crate::convergence::wait::WaitArgs;
-use crate::fetch::cluster_name;
+use crate::fetch::{self, cluster_name};
 use crate::output::row_format::DisplayFields;
 use crate::output::{self, FormatArgs};
 use crate::render::release::{self as render, ChangeRow, ReleaseRow};
@@ -140,6 +142,8 @@ pub(super) async fn roll_back(context: &CliContext, args: RollbackArgs) -> anyho
     let client = context.connect().await?;
     print_cluster(context, &client, stack).await?;
     releases_of(&client, stack).await?;
+    let deployed = fetch::deployed(&client).await?;
+    let listings = members::volume_listings(&client).await?;
     let request = wire::RollbackStackRequest {
         stack: stack.to_string(),
         to: args.release.unwrap_or_default(),
@@ -164,7 +168,13 @@ pub(super) async fn roll_back(context: &CliContext, args: RollbackArgs) -> anyho
             &Vec::from_iter(changes.into_iter().map(ChangeRow::from)),
         ));
     }
-    conclude(&client, stack, &watch(context, &client, &args.wait, stack, number).await?).await
+    let listed = watch(context, &client, &args.wait, stack, number).await?;
+    let services = deployed.services.iter().map(|(service, _)| service);
+    let before = Before::of(stack, services, &listings, deployed.defaults);
+    // Without a file, only its mounts show what the stack has dropped.
+    let requests = Requests { context, client: &client };
+    before.leave_unused(requests, |name| !before.mounted(name)).await;
+    conclude(&client, stack, &listed).await
 }
 
 pub(super) async fn promote(context: &CliContext, args: OpenReleaseArgs) -> anyhow::Result<()> {

@@ -98,7 +98,7 @@ async fn find(client: &Client, stack: &Name, with_volumes: bool) -> anyhow::Resu
 async fn remove(
     requests: Requests<'_>,
     stack: &Name,
-    members: Members,
+    mut members: Members,
     args: &RmArgs,
 ) -> anyhow::Result<()> {
     let wait = &args.wait;
@@ -120,6 +120,7 @@ async fn remove(
     for (service, nodes) in &stopping {
         wait::removed_everywhere(requests.context, requests.client, wait, service, nodes).await?;
     }
+    members.volumes.add_anonymous(stack, &members::all_volumes(requests.client).await?);
     let files = members.files.into_iter().map(Object::File);
     let networks = members.networks.into_iter().map(Object::Network);
     let (mut objects, external): (Vec<Object>, Vec<Object>) = files
@@ -131,11 +132,11 @@ async fn remove(
     }
     let left = remove_objects(requests, objects, wait.limit()).await?;
     unused_binds::remove_volumes(requests, stack, !wait.limit().is_zero()).await?;
+    let volumes = members::all_volumes(requests.client).await?;
+    let mut kept: Vec<String> = external.iter().map(Object::describe_kept).collect();
+    kept.extend(members.volumes.describe_kept(stack, &volumes));
+    super::files::print_hints(&kept);
     if left.is_empty() {
-        let volumes = members::all_volumes(requests.client).await?;
-        let mut kept: Vec<String> = external.iter().map(Object::describe_kept).collect();
-        kept.extend(members.volumes.describe_kept(stack, &volumes));
-        super::files::print_hints(&kept);
         return Ok(());
     }
     let option = if args.volumes { "--volumes " } else { "" };

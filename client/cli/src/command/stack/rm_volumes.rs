@@ -61,6 +61,19 @@ impl StackVolumes {
         found
     }
 
+    /// Adds the volumes of images, which may have got their records only as their services were removed.
+    pub(super) fn add_anonymous(&mut self, stack: &Name, listed: &[ListedVolume]) {
+        for ListedVolume { volume, listing } in listed {
+            if volume.slot.is_some()
+                && recorded_owner(volume) == Some(stack.as_str())
+                && listing.services.is_empty()
+                && self.volumes.iter().all(|(known, _)| known.id != volume.id)
+            {
+                self.volumes.push((volume.clone(), Relation::Own));
+            }
+        }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.volumes.is_empty()
     }

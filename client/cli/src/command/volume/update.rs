@@ -4,8 +4,8 @@ use crate::cli_context::CliContext;
 use crate::output;
 use crate::value::label::Label;
 use clap::Args;
-use weft_client::Control;
-use weft_proto::spec::{DOCKER_STACK_LABEL, STACK_LABEL};
+use weft_client::{Client, Control};
+use weft_proto::spec::{DOCKER_STACK_LABEL, DUMP_LABEL, STACK_LABEL};
 use weft_proto::{Name, wire};
 
 const EXAMPLES: &str = "\
@@ -69,5 +69,24 @@ pub(super) async fn run(context: &CliContext, args: UpdateArgs) -> anyhow::Resul
     request.request_id = context.request_id();
     let sent = client.send(&request, Control::update_volume);
     let volume = sent.await?.volume.unwrap_or_default();
-    output::lines(&[volume.spec.unwrap_or_default().name])
+    let name = volume.spec.unwrap_or_default().name;
+    if args.stack.is_some() {
+        warn_of_refused_dump(&client, &name).await?;
+    }
+    output::lines(&[name])
+}
+
+/// The author of a dump command may have no rights in the volume's new stack.
+async fn warn_of_refused_dump(client: &Client, name: &str) -> anyhow::Result<()> {
+    let read = client.read_options();
+    let request = wire::ListVolumesRequest { target: name.to_owned(), all: false, read };
+    let listed = client.send(&request, Control::list_volumes).await?;
+    if listed.volumes.iter().any(|listing| listing.dump_refused) {
+        output::warnings(&[format!(
+            "volume {name} is not backed up until someone with access sets its dump command again: \
+             deploy the stack that sets it, or run \"weft volume update {name} --label-add \
+             {DUMP_LABEL}=COMMAND\""
+        )]);
+    }
+    Ok(())
 }

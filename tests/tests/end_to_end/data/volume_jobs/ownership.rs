@@ -60,6 +60,16 @@ impl Site<'_> {
         self.docker.volumes_dir().join(volume).join("_data/file")
     }
 
+    /// Waits until the node has reported that a task has written to an anonymous volume. Returns its name.
+    fn anonymous_volume(&self) -> anyhow::Result<String> {
+        self.cluster.wait("the anonymous volume to have data", || {
+            let names = run(self.cluster, "volume ls --all --quiet").ok()?;
+            let name = names.lines().find(|name| name.starts_with("shop_app.1."))?;
+            let shown = run(self.cluster, &format!("volume inspect --pretty {name}")).ok()?;
+            shown.contains("current").then(|| name.to_owned())
+        })
+    }
+
     /// The node reports a first write within a second.
     fn back_up(&self, volume: &str) -> anyhow::Result<()> {
         super::commands::retry(self.cluster, &format!("volume backup {volume} --to {TARGET}"))
@@ -148,10 +158,7 @@ fn a_removed_service_names_the_data_that_no_other_uses() -> anyhow::Result<()> {
             + "  other: {image: 'idle:1', pull_policy: never, volumes: ['db:/db']}\n";
         site.deploy("shop", &file)?;
         site.sh("shop", "echo row >/data/file; echo row >/db/file")?;
-        let anonymous = site.cluster.wait("the volume to be listed", || {
-            let names = run(site.cluster, "volume ls --quiet").ok()?;
-            names.lines().find(|name| *name != "shop_db").map(str::to_owned)
-        })?;
+        let anonymous = site.anonymous_volume()?;
         let first = site.weft("service rm shop_app")?;
         assert_eq!(advice(&first, "volume rm"), [format!("volume rm {anonymous}")]);
         let last = site.weft("service rm shop_other")?;
@@ -238,12 +245,12 @@ fn the_anonymous_volume_of_a_removed_stack_is_named_and_can_be_mounted() -> anyh
         let file = stack("", "").replace("idle:1", "idle:volume");
         site.deploy("shop", &file)?;
         site.sh("shop", "echo row >/data/file")?;
-        let name = site.cluster.wait("the volume to be listed", || {
-            Some(run(site.cluster, "volume ls --quiet").ok()?.lines().next()?.to_owned())
-        })?;
+        let name = site.anonymous_volume()?;
         let removed = site.weft("stack rm shop")?;
         assert!(removed.contains(&name), "{removed}");
-        site.follow(&site.deploy("shop", &file)?, "volume update")?;
+        site.follow(&site.weft("stack rm --volumes shop")?, "volume restore")?;
+        let deployed = site.deploy("shop", &file)?;
+        assert!(deployed.contains(&format!("\"name: {name}\"")), "{deployed}");
         let mounted = stack("'db:/data'", &format!("db: {{name: {name}}}"));
         site.deploy("shop --force", &mounted.replace("idle:1", "idle:volume"))?;
         assert_eq!(site.sh("shop", "cat /data/file")?, "row");
@@ -271,6 +278,50 @@ fn a_migration_that_a_restore_has_undone_is_named_until_it_has_run_again() -> an
         site.follow(&site.deploy("shop", &second)?, "service update")?;
         assert_eq!(site.sh("shop", "cat /data/file")?, "v2");
         assert_eq!(advice(&site.deploy("shop", &second)?, "service"), [""; 0]);
+        Ok(())
+    })
+}
+
+#[test]
+fn a_restore_from_a_backup_names_the_newer_data_and_the_dump_that_were_removed()
+-> anyhow::Result<()> {
+    with_site("vnewer", |site| {
+        add_directory_target(site.cluster)?;
+        let file = stack("'db:/data'", "db: {}");
+        site.deploy("shop", &file)?;
+        site.sh("shop", "echo early >/data/file")?;
+        site.back_up("shop_db")?;
+        site.weft("volume update shop_db --label-add weft.backup.dump=date")?;
+        site.sh("shop", "echo late >/data/file")?;
+        site.weft("stack rm --volumes shop")?;
+        let restored = site.weft("volume restore shop_db")?;
+        assert_eq!(fs::read_to_string(site.file("shop_db"))?, "early\n");
+        assert_eq!(advice(&restored, "volume update").len(), 1, "{restored}");
+        site.follow(&restored, "volume restore shop_db@")?;
+        assert_eq!(fs::read_to_string(site.file("shop_db"))?, "late\n");
+        Ok(())
+    })
+}
+
+#[test]
+fn another_volume_names_the_migration_and_a_rollback_gives_it_up() -> anyhow::Result<()> {
+    with_site("vexchange", |site| {
+        let file = |volume: &str| {
+            stack(&format!("'{volume}:/data'"), &format!("{volume}: {{}}"))
+                + "  migrate: {image: 'idle:1', pull_policy: never, depends_on: [app], \
+                   command: [sh, -c, 'exit 0']}\n  \
+                   web: {image: 'idle:1', pull_policy: never, \
+                   depends_on: {migrate: {condition: service_completed_successfully}}}\n"
+        };
+        site.deploy("shop", &file("old"))?;
+        site.sh("shop", "echo old >/data/file")?;
+        let deployed = site.deploy("shop --force", &file("new"))?;
+        assert_eq!(advice(&deployed, "service update"), ["service update --force shop_migrate"]);
+        site.sh("shop", "echo new >/data/file")?;
+        let back = site.weft("stack rollback --force shop")?;
+        assert_eq!(advice(&back, "volume rm"), ["volume rm shop_new"], "{back}");
+        site.weft("stack rm --volumes shop")?;
+        assert_eq!(["shop_old", "shop_new"].map(|it| site.file(it).exists()), [false, true]);
         Ok(())
     })
 }

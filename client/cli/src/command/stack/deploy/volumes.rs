@@ -1,16 +1,17 @@
 //! Records which volumes a stack owns, and gives them the labels that set up backups and standbys.
 
 use crate::command::stack::deploy::deployment::Deployment;
-use crate::command::stack::members::{self, ListedVolume};
+use crate::command::stack::members;
 use crate::command::stack::requests::Requests;
+use crate::command::stack::unused_volumes::Before;
 use crate::command::volume::owner_update;
 use crate::fetch::Deployed;
 use anyhow::anyhow;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_client::{Client, Control, RequestError};
-use weft_deploy::ownership::{Declarations, describe_unused, recorded_owner};
-use weft_proto::spec::{BIND_PATH_LABEL, DUMP_LABEL, Labels, is_protection_label};
+use weft_deploy::ownership::{Declarations, recorded_owner};
+use weft_proto::spec::{DUMP_LABEL, Labels, is_protection_label};
 use weft_proto::wire;
 use weft_stack::{Stack, Volume};
 
@@ -103,45 +104,10 @@ impl Deployment<'_> {
         Ok(())
     }
 
-    /// Gives up the volumes that the file has dropped, and names the data that is left unused. The
-    /// deployment does not fail for either.
     pub(super) async fn leave_unused_volumes(&self) {
-        if let Err(error) = self.try_leave_unused_volumes().await {
-            eprintln!("weft: cannot check for volumes that are no longer used: {error:#}");
-        }
-    }
-
-    async fn try_leave_unused_volumes(&self) -> anyhow::Result<()> {
-        let stack = self.stack.name.as_str();
-        for listed in members::all_volumes(self.requests.client).await? {
-            let ListedVolume { volume, listing } = &listed;
-            let name = &volume.spec.name;
-            if self.stack.declares(name) || self.mounts(listing) {
-                continue;
-            }
-            let is_dropped = recorded_owner(volume) == Some(stack)
-                && volume.slot.is_none()
-                && !volume.spec.labels.contains_key(BIND_PATH_LABEL)
-                && self.defaults.keeps_undeclared_volumes();
-            if is_dropped {
-                self.requests.update_volume(owner_update(name, stack, false)).await?;
-            }
-            let was_mounted = self.cluster.listing(name).is_some_and(|old| self.mounts(old));
-            let is_left_behind = listing.services.is_empty() && !listed.is_blank();
-            if is_left_behind && (is_dropped || was_mounted) {
-                eprintln!("weft: {}", describe_unused(name));
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks whether a service that the stack had before the deployment is among a volume's users.
-    fn mounts(&self, listing: &wire::VolumeListing) -> bool {
-        listing
-            .services
-            .iter()
-            .filter_map(|name| self.cluster.existing(name))
-            .any(|service| members::is_member(&service.spec.labels, &self.args.stack))
+        let services = self.cluster.services.iter().map(|(service, _)| service);
+        let before = Before::of(&self.args.stack, services, &self.cluster.listings, self.defaults);
+        before.leave_unused(self.requests, |name| self.stack.declares(name)).await;
     }
 }
 
