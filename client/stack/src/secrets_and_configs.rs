@@ -9,7 +9,7 @@ use crate::yaml::Content;
 use std::collections::BTreeMap;
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use weft_proto::object::Data;
-use weft_proto::spec::{SecretOrConfigKind, SecretOrConfigName};
+use weft_proto::spec::{BIND_PATH_LABEL, SecretOrConfigKind, SecretOrConfigName};
 use weft_proto::{defaults, wire};
 
 /// Declared secrets or configs, by their name in the file.
@@ -22,10 +22,17 @@ pub struct File {
     pub kind: SecretOrConfigKind,
     /// Spec, with the name in the cluster.
     pub spec: wire::MaterialSpec,
-    /// The data; `None` for an external secret or config.
+    /// The data; `None` if it is external, or has the files of a relative source that stay as they are.
     pub data: Option<Data>,
     /// Where it is declared.
     pub place: Place,
+}
+
+impl File {
+    /// Checks whether it is managed outside the stack.
+    pub fn is_external(&self) -> bool {
+        self.data.is_none() && self.spec.labels.iter().all(|label| label.key != BIND_PATH_LABEL)
+    }
 }
 
 /// Reads `secrets` or `configs` at the top level.

@@ -234,7 +234,8 @@ fn a_renamed_stack_is_told_of_its_directory_and_takes_it_over() -> anyhow::Resul
         site.follow(&deployed, "volume update")?;
         site.deploy("two --force", &file)?;
         assert_eq!(site.sh("two", "cat /up/file")?, "photo");
-        assert!(site.deploy("two", &file)?.contains("up to date"));
+        let again = site.deploy("two", &file)?;
+        assert!(again.contains("up to date"), "{again}");
         Ok(())
     })
 }

@@ -71,7 +71,7 @@ impl Deployment<'_> {
             let (kind, name) = (file.kind, &file.spec.name);
             let Some(existing) = self.cluster.file(kind, name) else { continue };
             let labels = &existing.spec.labels;
-            let Some(change) = OwnerChange::of(labels, stack, file.data.is_none()) else {
+            let Some(change) = OwnerChange::of(labels, stack, file.is_external()) else {
                 continue;
             };
             let labels = with_ownership(labels, change.owns());
