@@ -9,6 +9,7 @@ use crate::dns::{RESOLVER_ADDRESS, RESOLVER_PORT};
 use crate::error::NetworkError;
 use crate::node_networks::TaskNet;
 use crate::rules::{Ruleset, TableSync};
+use nix::errno::Errno;
 use weft_kernel::netns::Netns;
 use weft_kernel::nft::{Chain, ChainType, Expr, Family, Field, Hook, Source, Table, Target, Value};
 use weft_proto::convert::capability_name;
@@ -28,13 +29,17 @@ pub(crate) fn may_have_firewall(task: &Task) -> bool {
     task.standalone.is_some() || options.privileged || options.cap_add.iter().any(permits)
 }
 
-/// Installs the rules, unless the task may have a firewall.
+/// Installs the rules, unless the task may have a firewall or the kernel does not permit them.
 pub(super) async fn sync(netns: &Netns, net: &TaskNet) -> Result<(), NetworkError> {
     if net.own_firewall {
         return Ok(());
     }
-    let synced = TableSync::default().sync(netns, rules()).await;
-    synced.map(drop).map_err(|cause| NetworkError::Rules { of: format!("task {}", net.id), cause })
+    match TableSync::default().sync(netns, rules()).await {
+        Ok(_) => Ok(()),
+        // Linux 7.3 lets no rule rewrite a packet in an unprivileged container. NAT works there.
+        Err(refusal) if refusal.errno() == Some(Errno::EPERM) => Ok(()),
+        Err(cause) => Err(NetworkError::Rules { of: format!("task {}", net.id), cause }),
+    }
 }
 
 fn rules() -> Ruleset {
