@@ -218,17 +218,16 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
         eprintln!("weft: {note}");
     }
     vip_scheduler::warn_unsupported(&client, &service).await;
-    let converged = wait::converge(context, &client, &wait, &service).await;
-    if let Some(hint) = image_hint(&service.spec.task, converged.is_err()) {
+    if let Some(hint) = image_hint(&service.spec.task) {
         eprintln!("weft: {hint}");
     }
-    converged
+    wait::converge(context, &client, &wait, &service).await
 }
 
-/// Docker takes the first argument as the image. Says so if it has a tag, or has not started.
-fn image_hint(task: &TaskSpec, has_failed: bool) -> Option<String> {
+/// Docker takes the first argument as the image. Says so if that has a tag.
+fn image_hint(task: &TaskSpec) -> Option<String> {
     let program = task.command.first().filter(|_| task.image.is_none())?;
-    let may_be_image = !program.starts_with(['/', '.']) && (has_failed || program.contains(':'));
+    let may_be_image = !program.starts_with(['/', '.']) && program.contains(':');
     may_be_image.then(|| {
         format!(
             "{program} is taken for a program on the nodes: for an image, use --image {program}"

@@ -256,14 +256,9 @@ fn host_ports_and_health_checks_are_part_of_the_task_spec() {
 
 #[test]
 fn a_command_that_may_be_meant_as_an_image_gets_a_hint() {
-    for (program, has_failed, is_hinted) in [
-        ("web:1", false, true),
-        ("nginx", true, true),
-        ("nginx", false, false),
-        ("/usr/bin/api", true, false),
-    ] {
+    for (program, is_hinted) in [("web:1", true), ("nginx", false), ("/opt/a:b/api", false)] {
         let mut task = TaskSpec::clone(&weft_proto::fixture::service(1, 1).spec.task);
         task.command = vec![program.to_owned()];
-        assert_eq!(image_hint(&task, has_failed).is_some(), is_hinted, "{program}");
+        assert_eq!(image_hint(&task).is_some(), is_hinted, "{program}");
     }
 }
