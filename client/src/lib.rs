@@ -1,6 +1,8 @@
 //! Client library for the cluster's API: connections, contexts and retries. The command line, the
 //! Docker API server and the console are built on it. The feature `test-util` adds a fake cluster
 //! for their tests.
+//!
+//! Its public items are stable, except for that feature and for what is hidden from this documentation.
 #![forbid(unsafe_code)]
 
 mod connection;
@@ -16,6 +18,8 @@ pub mod registry_login;
 pub mod release;
 mod retry;
 pub mod service_change;
+#[doc(hidden)]
+pub mod settings;
 pub mod ssh;
 mod stale_reads;
 pub mod task_stream;

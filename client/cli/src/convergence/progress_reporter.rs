@@ -1,11 +1,11 @@
 //! Reports progress on standard error: as a bar on a terminal, otherwise as a few lines.
 
-use crate::render::unit::rounded_bytes;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::io::Write;
 use std::time::{Duration, Instant};
 use weft_client::terminal_text::one_line;
 use weft_deploy::progress::Progress;
+use weft_units::format::rounded_bytes;
 
 /// Minimum time between two lines on the progress of a service. The logs of pipelines would otherwise
 /// list every step of every task.

@@ -1,11 +1,11 @@
 //! Formats backups and their targets.
 
-use crate::render::unit::rounded_bytes;
 use crate::render::{table, time};
 use serde::Serialize;
 use weft_proto::object::TargetAccess;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
+use weft_units::format::rounded_bytes;
 
 /// Backup in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

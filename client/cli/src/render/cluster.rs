@@ -2,7 +2,7 @@
 
 use crate::render::host_certificate::CertificateSettingsRow;
 use crate::render::node::{Managers, QuorumRow};
-use crate::render::{table, time, unit};
+use crate::render::{table, time};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,6 +11,7 @@ use weft_proto::log_retention::LogRetention;
 use weft_proto::object::{DataPorts, IngressNodes, RouteSettings};
 use weft_proto::time::Timestamp;
 use weft_proto::{Generation, wire};
+use weft_units::format;
 
 /// Output of `weft cluster info`. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -252,7 +253,7 @@ pub(crate) fn info(
                 certificate_grace_period: period(settings.certificate_grace_ms),
                 reschedule_delay: period(settings.reschedule_delay_ms),
                 log_retention: settings.log_retention.map(LogRetention::from).map(|it| {
-                    let [service, node] = [it.service_bytes(), it.node_bytes()].map(unit::bytes);
+                    let [service, node] = [it.service_bytes(), it.node_bytes()].map(format::bytes);
                     format!("{}, {service} per service, {node} per node", time::span(it.max_age()))
                 }),
                 safe_deploys: settings.safe_deploys,

@@ -281,7 +281,7 @@ fn the_service_list_shows_replicas_and_ports() {
     assert_eq!((&json[0]["running"], &json[0]["replicas"]), (&2.into(), &3.into()));
     assert_eq!(json[0]["ports"][0]["published"], 8080);
     let networks = [(net().id, net())].into();
-    let text = service::inspect(&service, counts, UPDATED, &networks);
+    let text = super::service_details::inspect(&service, counts, UPDATED, &networks);
     assert_eq!(text, SERVICE);
 }
 

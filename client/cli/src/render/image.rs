@@ -1,12 +1,13 @@
 //! Formats the images that the managers store.
 
-use crate::render::{table, time, unit};
+use crate::render::{table, time};
 use serde::Serialize;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{ImageOrigin, StoredImage};
 use weft_proto::spec::{Digest, ImageRef};
 use weft_proto::time::Timestamp;
 use weft_proto::{ImageId, Name, wire};
+use weft_units::format;
 
 /// Image in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -62,7 +63,7 @@ pub(crate) fn table(rows: &[ImageRow], now: Timestamp, whole: bool) -> String {
             row.stack.as_ref().map(Name::to_string).unwrap_or_default(),
             if whole { row.digest.as_str() } else { row.digest.short() }.to_owned(),
             row.architectures.join(", "),
-            unit::rounded_bytes(row.size),
+            format::rounded_bytes(row.size),
             time::ago(now, row.created_at),
             match row.copies {
                 0 => "missing".to_owned(),

@@ -1,7 +1,7 @@
 //! Formats nodes.
 
 use crate::render::table::capitalize;
-use crate::render::{table, time, unit};
+use crate::render::{table, time};
 use ipnet::Ipv4Net;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -15,6 +15,7 @@ use weft_proto::quorum::Margin;
 use weft_proto::spec::{Availability, Labels};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, wire};
+use weft_units::format;
 
 /// Maximum number of lines about unreachable nodes. A port that is closed everywhere would make one
 /// for each node.
@@ -380,8 +381,8 @@ pub(crate) fn inspect(node: &Node, nodes: &[Node], managers: &Managers, now: Tim
         ),
         ("Labels", labels.collect::<Vec<_>>().join(", ")),
         ("Platform", format!("{}/{}", description.os, description.arch)),
-        ("CPUs", unit::cpus(description.resources.nano_cpus)),
-        ("Memory", unit::rounded_bytes(description.resources.memory_bytes)),
+        ("CPUs", format::cpus(description.resources.nano_cpus)),
+        ("Memory", format::rounded_bytes(description.resources.memory_bytes)),
         (
             "Encryption",
             match (description.encrypts, description.wireguard) {

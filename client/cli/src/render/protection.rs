@@ -1,12 +1,12 @@
 //! Formats how well a volume is protected: its backup, its spare copies, and its job.
 
 use crate::render::time;
-use crate::render::unit::rounded_bytes;
 use crate::render::volume_job::{JobRow, ListedJob};
 use serde::Serialize;
 use weft_proto::convert::ConvertError;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
+use weft_units::format::rounded_bytes;
 
 /// Part of a volume's row. The keys of its JSON are stable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

@@ -1,17 +1,13 @@
 //! Formats services.
 
 use crate::render::port::{host_ports, ports};
-use crate::render::{container, table, time, unit};
+use crate::render::{table, time};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
-use std::time::Duration;
 use weft_client::terminal_text::command_line;
 use weft_proto::object::{Network, Service, UpdateState};
-use weft_proto::spec::{
-    EndpointMode, FailureAction, HealthCheck, HostPort, ImageRef, Labels, Mode, Port, Ratio,
-    Resources, RestartCondition, Schedule, TaskSpec, UpdateConfig, UpdateOrder, VipScheduler,
-};
+use weft_proto::spec::{HostPort, ImageRef, Labels, Mode, Port, Schedule};
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, NetworkId, ServiceId};
 
@@ -237,56 +233,6 @@ pub(crate) fn all_ports(row: &ServiceRow) -> String {
     [mesh, hosts].into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join(", ")
 }
 
-fn health(check: Option<&HealthCheck>) -> String {
-    let Some(check) = check else {
-        return String::new();
-    };
-    let command = match check.command.as_slice() {
-        [shell, flag, script] if shell == "/bin/sh" && flag == "-c" => script.clone(),
-        words => command_line(words),
-    };
-    let mut start = match check.start_period {
-        Duration::ZERO => String::new(),
-        period => format!(", start period {}", time::span(period)),
-    };
-    start.extend(check.start_interval.map(|it| format!(", start interval {}", time::span(it))));
-    format!(
-        "{command}, interval {}, timeout {}, {} retries{start}",
-        time::span(check.interval),
-        time::span(check.timeout),
-        check.retries,
-    )
-}
-
-fn resources(resources: Resources) -> String {
-    let mut parts = Vec::new();
-    if resources.nano_cpus > 0 {
-        parts.push(format!("{} CPU", unit::cpus(resources.nano_cpus)));
-    }
-    if resources.memory_bytes > 0 {
-        parts.push(format!("{} memory", unit::bytes(resources.memory_bytes)));
-    }
-    if parts.is_empty() { "none".to_owned() } else { parts.join(", ") }
-}
-
-/// Lines that are omitted when empty.
-const OPTIONAL: [&str; 14] = [
-    "Image",
-    "Follow tag",
-    "Mounts",
-    "Options",
-    "Files",
-    "Prefer",
-    "Host ports",
-    "PROXY protocol",
-    "Health check",
-    "Placement",
-    "Schedule",
-    "Run",
-    "Update status",
-    "Previous command",
-];
-
 /// Networks by ID.
 pub(crate) type Networks = BTreeMap<NetworkId, Network>;
 
@@ -299,143 +245,8 @@ pub(crate) fn vips6(service: &Service, networks: &Networks) -> BTreeMap<NetworkI
         .collect()
 }
 
-/// Formats all details of a service.
-pub(crate) fn inspect(
-    service: &Service,
-    counts: Counts,
-    now: Timestamp,
-    networks: &Networks,
-) -> String {
-    let spec = &service.spec;
-    let task = &spec.task;
-    let labels = spec.labels.iter().map(|(key, value)| format!("{key}={value}"));
-    let vips6 = vips6(service, networks);
-    let attached = task.networks.iter().map(|attachment| {
-        let id = &attachment.id;
-        let name = networks
-            .get(id)
-            .map(|network| network.spec.name.to_string())
-            .unwrap_or_else(|| id.to_string());
-        match (service.vips.get(id), vips6.get(id)) {
-            (Some(vip), Some(vip6)) => format!("{name} ({vip}, {vip6})"),
-            (Some(vip), None) => format!("{name} ({vip})"),
-            (None, _) => name,
-        }
-    });
-    let introduced = task.proxy_protocol.iter().map(|port| format!("{port}/tcp"));
-    let constraints = task.constraints.iter().map(ToString::to_string);
-    let attempts = match task.restart.max_attempts {
-        0 => "unlimited attempts".to_owned(),
-        n => format!("at most {n} attempts"),
-    };
-    let condition = match task.restart.condition {
-        RestartCondition::None => "never".to_owned(),
-        RestartCondition::OnFailure => {
-            format!("on failure, delay {}, {attempts}", time::span(task.restart.delay))
-        }
-        RestartCondition::Any => {
-            format!("always, delay {}, {attempts}", time::span(task.restart.delay))
-        }
-    };
-    let endpoint = match spec.endpoint_mode {
-        EndpointMode::Vip if spec.vip_scheduler == VipScheduler::Rr => "vip".to_owned(),
-        EndpointMode::Vip => format!("vip, {}", spec.vip_scheduler),
-        EndpointMode::Dnsrr => "dnsrr".to_owned(),
-    };
-    let pairs = [
-        ("ID", service.id.to_string()),
-        ("Name", spec.name.to_string()),
-        ("Created", time::rfc3339(service.meta.created_at)),
-        ("Updated", time::rfc3339(service.meta.updated_at)),
-        ("Labels", labels.collect::<Vec<_>>().join(", ")),
-        ("Mode", mode(service, counts)),
-        ("Image", container::image(task.image.as_ref())),
-        ("Follow tag", container::followed_tag(service)),
-        ("Command", command_line(&task.command)),
-        ("Environment", task.env.join(" ")),
-        ("Runtime", task.runtime.name().to_owned()),
-        ("Networks", attached.collect::<Vec<_>>().join(", ")),
-        ("Files", files(task)),
-        ("Mounts", container::mounts(&task.mounts)),
-        ("Options", container::options(task)),
-        ("Endpoint mode", endpoint),
-        ("Prefer", if spec.prefer.is_none() { String::new() } else { spec.prefer.to_string() }),
-        ("Ports", ports(&service.ports)),
-        ("Host ports", host_ports(&task.host_ports)),
-        ("PROXY protocol", introduced.collect::<Vec<_>>().join(", ")),
-        ("Health check", health(task.health.as_ref())),
-        ("Constraints", constraints.collect::<Vec<_>>().join(", ")),
-        ("Placement", placement(task)),
-        ("Limits", resources(task.limits)),
-        ("Reservations", resources(task.reservations)),
-        ("Restart", condition),
-        ("Update", update_config(&spec.update)),
-        ("Rollback", update_config(&spec.rollback)),
-        ("Schedule", schedule(service, now)),
-        ("Run", run(service)),
-        ("Update status", update_status(service)),
-        (
-            "Previous command",
-            service
-                .previous
-                .as_deref()
-                .map(|previous| command_line(&previous.task.command))
-                .unwrap_or_default(),
-        ),
-        (
-            "Stop",
-            format!(
-                "{}, killed after {}",
-                task.stop_signal.as_deref().unwrap_or("the image's signal"),
-                time::span(task.stop_grace)
-            ),
-        ),
-    ];
-    // Only jobs have runs, and only updated services have an update status.
-    let present =
-        pairs.into_iter().filter(|(key, value)| !value.is_empty() || !OPTIONAL.contains(key));
-    table::pairs(&present.collect::<Vec<_>>())
-}
-
-/// Formats placement preferences and limits: `spread=node.labels.zone, at most 2 per node, gpu=1`.
-fn placement(task: &TaskSpec) -> String {
-    let preferences = task.preferences.iter().map(ToString::to_string);
-    let bound = task.max_per_node.map(|n| format!("at most {n} per node"));
-    let counted = task.reserved_generic.iter().map(|(name, count)| format!("{name}={count}"));
-    let parts: Vec<String> = preferences.chain(bound).chain(counted).collect();
-    parts.join(", ")
-}
-
-/// Formats an update config: `1 at a time, 10s delay, stop-first, monitored for 5s, pause on failure`.
-fn update_config(config: &UpdateConfig) -> String {
-    let parallelism = match config.parallelism {
-        0 => "all at once".to_owned(),
-        n => format!("{n} at a time"),
-    };
-    let delay = match config.delay {
-        Duration::ZERO => String::new(),
-        delay => format!(", {} delay", time::span(delay)),
-    };
-    let order = match config.order {
-        _ if config.automatic_order => "automatic order",
-        UpdateOrder::StopFirst => "stop-first",
-        UpdateOrder::StartFirst => "start-first",
-    };
-    let action = match config.failure_action {
-        FailureAction::Pause => "pause",
-        FailureAction::Continue => "continue",
-        FailureAction::Rollback => "rollback",
-    };
-    let limit = match config.max_failure_ratio {
-        Ratio::NONE => String::new(),
-        ratio => format!(" (max failure ratio {ratio})"),
-    };
-    let monitor = time::span(config.monitor);
-    format!("{parallelism}{delay}, {order}, monitored for {monitor}, {action} on failure{limit}")
-}
-
 /// Formats a job's schedule with its next run; empty if it has none.
-fn schedule(service: &Service, now: Timestamp) -> String {
+pub(super) fn schedule(service: &Service, now: Timestamp) -> String {
     let Some(schedule) = &service.spec.schedule else {
         return String::new();
     };
@@ -456,60 +267,4 @@ pub(crate) fn first_run(service: &Service, now: Timestamp) -> Option<String> {
         ),
         None => format!("{name} runs once now; its schedule ({schedule}) has no future run"),
     })
-}
-
-/// Formats the current run of a job.
-fn run(service: &Service) -> String {
-    let Some(run) = service.run else {
-        return String::new();
-    };
-    let since = match run.started.as_millis() {
-        0 => String::new(),
-        _ => format!(" since {}", time::rfc3339(run.started)),
-    };
-    let skipped = run.skipped.map(|at| {
-        format!(
-            "; the run at {} was skipped, because this one had not completed",
-            time::rfc3339(at)
-        )
-    });
-    format!("{}{since}{}", run.iteration, skipped.unwrap_or_default())
-}
-
-/// Formats the status of the last update.
-fn update_status(service: &Service) -> String {
-    let Some(status) = &service.update else {
-        return String::new();
-    };
-    let at = match (status.ended, status.started.as_millis()) {
-        (Some(ended), _) => format!(" at {}", time::rfc3339(ended)),
-        (None, 0) => String::new(),
-        (None, _) => format!(" since {}", time::rfc3339(status.started)),
-    };
-    match status.message.as_str() {
-        "" => format!("{}{at}", status.state),
-        message => format!("{}{at}: {message}", status.state),
-    }
-}
-
-fn mode(service: &Service, counts: Counts) -> String {
-    let mode = service.spec.mode;
-    let Counts { running, wanted, completed } = counts;
-    match (mode.is_job(), mode.slots()) {
-        (_, Some(slots)) if service.stopped => format!("{mode}, stopped; {slots} when started"),
-        (_, None) if service.stopped => format!("{mode}, stopped"),
-        (true, _) => format!("{mode}, {completed}/{wanted} completed, {running} running"),
-        (false, _) => format!("{mode}, {running}/{wanted} running"),
-    }
-}
-/// Formats secrets and configs, with their path and version.
-fn files(task: &TaskSpec) -> String {
-    task.files
-        .iter()
-        .map(|file| {
-            let (kind, name, version) = (file.kind, &file.name, file.version);
-            format!("{} ({kind} {name}, version {version})", file.target)
-        })
-        .collect::<Vec<_>>()
-        .join(", ")
 }

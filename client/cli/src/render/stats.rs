@@ -1,10 +1,11 @@
 //! Formats the use of CPU and memory, and the traffic of routes.
 
-use crate::render::{table, unit};
+use crate::render::table;
 use serde::Serialize;
 use std::cmp::Reverse;
 use weft_proto::spec::Resources;
 use weft_proto::wire;
+use weft_units::format;
 
 /// The use of a node, service or task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -61,7 +62,7 @@ impl UsageRow {
     }
 
     pub(crate) fn memory(&self) -> String {
-        or_dash(self.memory_bytes.map(unit::rounded_bytes))
+        or_dash(self.memory_bytes.map(format::rounded_bytes))
     }
 
     /// Formats the use, reservation and limit of CPU and then of memory.
@@ -70,11 +71,11 @@ impl UsageRow {
             |amount: u64, text: fn(u64) -> String| or_dash((amount > 0).then(|| text(amount)));
         [
             self.cpus(),
-            set(self.reserved.nano_cpus, unit::cpus),
-            set(self.limit.nano_cpus, unit::cpus),
+            set(self.reserved.nano_cpus, format::cpus),
+            set(self.limit.nano_cpus, format::cpus),
             self.memory(),
-            set(self.reserved.memory_bytes, unit::rounded_bytes),
-            set(self.limit.memory_bytes, unit::rounded_bytes),
+            set(self.reserved.memory_bytes, format::rounded_bytes),
+            set(self.limit.memory_bytes, format::rounded_bytes),
         ]
     }
 }
@@ -118,7 +119,7 @@ pub(crate) fn nodes(rows: &[UsageRow]) -> String {
     let cells = |row: &UsageRow| {
         let [a, b, c, d, e, f] = row.cells();
         let [disk, total] = [row.disk_bytes, row.disk_capacity_bytes]
-            .map(|bytes| or_dash(bytes.map(unit::rounded_bytes)));
+            .map(|bytes| or_dash(bytes.map(format::rounded_bytes)));
         [row.name.clone(), row.tasks.to_string(), a, b, c, d, e, f, disk, total]
     };
     let header = [

@@ -1,7 +1,7 @@
 //! Formats times and durations.
 
-use std::time::Duration;
 use weft_proto::time::Timestamp;
+pub(crate) use weft_units::format::span;
 
 const UNITS: [(u64, &str); 5] = [
     (365 * 86_400, "year"),
@@ -31,23 +31,6 @@ pub(crate) fn with_age(now: Timestamp, then: Timestamp) -> String {
     format!("{} ({})", rfc3339(then), ago(now, then))
 }
 
-/// Formats a duration as options accept it: `1m30s`, `500ms`.
-pub(crate) fn span(duration: Duration) -> String {
-    let millis = duration.as_millis();
-    let parts = [
-        (millis / 3_600_000, "h"),
-        (millis / 60_000 % 60, "m"),
-        (millis / 1_000 % 60, "s"),
-        (millis % 1_000, "ms"),
-    ];
-    let text: String = parts
-        .iter()
-        .filter(|(count, _)| *count > 0)
-        .map(|(count, unit)| format!("{count}{unit}"))
-        .collect();
-    if text.is_empty() { "0s".to_owned() } else { text }
-}
-
 /// Formats a time in RFC 3339, UTC, with milliseconds: `2026-11-20T15:04:05.678Z`.
 pub fn rfc3339(at: Timestamp) -> String {
     at.rfc3339()
@@ -56,6 +39,7 @@ pub fn rfc3339(at: Timestamp) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     #[test]
     fn elapsed_time_is_formatted_in_the_largest_useful_unit() {

@@ -1,10 +1,11 @@
 //! Formats the cluster for `weft top` as text for a pipe, with problems first.
 
-use crate::render::{table, time, unit};
+use crate::render::{table, time};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use weft_console::{Health, Managers, NodeRow, Overview, Problem, ServiceRow, TaskRow};
 use weft_proto::time::Timestamp;
+use weft_units::format;
 
 /// Formats everything, with a gap between the sections.
 pub(crate) fn text(overview: &Overview, now: Timestamp) -> String {
@@ -88,8 +89,8 @@ fn nodes(overview: &Overview) -> Vec<String> {
                 manager => table::capitalize(manager),
             },
             tasks.get(node.id.as_str()).unwrap_or(&0).to_string(),
-            unit::cpus(node.nano_cpus),
-            unit::rounded_bytes(node.memory),
+            format::cpus(node.nano_cpus),
+            format::rounded_bytes(node.memory),
         ]
     };
     table_lines(header, nodes.iter().map(row))

@@ -1,6 +1,5 @@
 //! Formats volume jobs: moves, backups and restores.
 
-use crate::render::unit::rounded_bytes;
 use crate::render::{table, time};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,6 +7,7 @@ use weft_proto::convert::ConvertError;
 use weft_proto::object::{CopyMode, JobKind, JobPhase, VolumeJob};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
+use weft_units::format::rounded_bytes;
 
 /// A job with the host names of its nodes, which are empty if it has no such node.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -53,7 +53,7 @@ fn task_spec() -> wire::TaskSpec {
     wire::TaskSpec {
         image: Some(wire::Image { reference: "nginx:1".to_owned(), ..wire::Image::default() }),
         networks: vec![wire::NetworkAttachment {
-            network_id: "net1".to_owned(),
+            network_id: "0000000000000000000000net".to_owned(),
             ..wire::NetworkAttachment::default()
         }],
         ..wire::TaskSpec::default()
@@ -111,7 +111,7 @@ pub(super) fn task(slot: u32) -> wire::Task {
         }),
         desired_state: DesiredState::Running.number(),
         addresses: vec![wire::TaskAddress {
-            network_id: "net1".to_owned(),
+            network_id: "0000000000000000000000net".to_owned(),
             addr: format!("10.0.{}.{}", slot / 250, slot % 250),
         }],
         ..wire::Task::default()
@@ -141,7 +141,7 @@ pub(super) fn tasks(tasks: Vec<wire::Task>) -> wire::ListTasksResponse {
 
 pub(super) fn networks() -> wire::ListNetworksResponse {
     let network = wire::Network {
-        id: "net1".to_owned(),
+        id: "0000000000000000000000net".to_owned(),
         subnet: "10.0.0.0/16".to_owned(),
         spec: Some(wire::NetworkSpec {
             name: "front".to_owned(),

@@ -177,7 +177,7 @@ async fn a_page_gets_a_snapshot_and_then_changes() {
         json!({
             "id": "t1", "name": "web.1", "service": "s1", "node": "n1", "health": "good",
             "state": "running", "since": null, "says": "", "wanted": true, "outdated": false,
-            "addresses": [{"network": "net1", "addr": "10.0.0.1"}],
+            "addresses": [{"network": "0000000000000000000000net", "addr": "10.0.0.1"}],
         })
     );
     let service = &first["services"]["put"][0];
@@ -189,7 +189,7 @@ async fn a_page_gets_a_snapshot_and_then_changes() {
         ("completed", json!(null)),
         ("runs", json!("nginx:1")),
         ("ports", json!(["8080->80/tcp"])),
-        ("networks", json!(["net1"])),
+        ("networks", json!(["0000000000000000000000net"])),
         ("update", json!(null)),
         ("has_previous", json!(false)),
     ] {

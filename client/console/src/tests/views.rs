@@ -49,12 +49,12 @@ async fn a_spec_links_to_its_objects_and_a_rollback_keeps_the_replicas() {
     let spec = browser.json("/api/services/s1/spec").await;
     let networks = json!({
         "group": "Network", "name": "Networks",
-        "values": [{"text": "front", "link": "networks/net1"}],
+        "values": [{"text": "front", "link": "networks/0000000000000000000000net"}],
     });
     assert!(spec["settings"].as_array().unwrap().contains(&networks), "{spec}");
     let changes = json!([
         {"name": "Image", "removed": ["nginx:2"], "added": ["nginx:1"]},
-        {"name": "Limits", "removed": ["CPUs 0.5", "memory 512 MiB"], "added": []},
+        {"name": "Limits", "removed": ["0.5 CPU", "512MiB memory"], "added": []},
     ]);
     assert_eq!(spec["rollback"], json!({"replaces_tasks": true, "changes": changes}));
     assert_eq!(spec["other_images"], json!({"t1": "nginx:1", "t2": "nginx:1"}));

@@ -6,7 +6,6 @@ mod releases;
 mod routes;
 mod secrets;
 mod service;
-mod settings;
 mod stats;
 mod volumes;
 

@@ -3,11 +3,12 @@
 use crate::error::{ApiError, Result};
 use crate::json::Json;
 use crate::state::User;
-use crate::views::settings::{NetworkNames, Setting, settings};
 use axum::extract::Path;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-use weft_client::STALE;
+use weft_client::settings::NetworkNames;
+use weft_client::{STALE, settings};
+use weft_proto::spec::ServiceSpec;
 use weft_proto::wire;
 
 #[derive(Debug, Serialize)]
@@ -21,6 +22,20 @@ pub(super) struct Spec {
     rollback: Option<Rollback>,
     /// By the ID of a task, its image, if that is not the service's.
     other_images: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Setting {
+    group: &'static str,
+    name: &'static str,
+    values: Vec<Value>,
+}
+
+#[derive(Debug, Serialize)]
+struct Value {
+    text: String,
+    /// The page of the object that it names, as in `volumes/db`; empty if there is none.
+    link: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -51,28 +66,27 @@ pub(super) async fn spec(user: User, Path(target): Path<String>) -> Result<Json<
     let request = wire::ListTasksRequest { service: target, read: STALE, ..Default::default() };
     let tasks = control.list_tasks(request).await?.into_inner().tasks;
     let names: NetworkNames =
-        networks.into_iter().map(|it| (it.id, it.spec.unwrap_or_default().name)).collect();
-    Ok(Json(describe(service, &tasks, &names)))
+        networks.into_iter().filter_map(|it| Some((it.id.parse().ok()?, it.spec?.name))).collect();
+    Ok(Json(describe(service, &tasks, &names)?))
 }
 
-fn describe(service: wire::Service, tasks: &[wire::Task], networks: &NetworkNames) -> Spec {
+fn describe(service: wire::Service, tasks: &[wire::Task], networks: &NetworkNames) -> Result<Spec> {
     let spec = service.spec.unwrap_or_default();
     let image = image_name(spec.task.as_ref());
-    let current = settings(&spec, networks);
-    let rollback = service.previous.map(|previous| {
+    let spec = ServiceSpec::try_from(spec)?;
+    let current = settings_of(&spec, networks);
+    let previous = service.previous.map(ServiceSpec::try_from).transpose()?;
+    let rollback = previous.map(|previous| {
         // As managers do, keep the number of replicas and the update settings.
-        let restored = wire::ServiceSpec {
-            replicated: spec.replicated,
-            global: spec.global,
-            replicated_job: spec.replicated_job,
-            global_job: spec.global_job,
+        let restored = ServiceSpec {
+            mode: spec.mode,
             update: spec.update,
             rollback: spec.rollback,
             ..previous
         };
         Rollback {
             replaces_tasks: restored.task != spec.task,
-            changes: changes(&current, &settings(&restored, networks)),
+            changes: changes(&current, &settings_of(&restored, networks)),
         }
     });
     let other_images = tasks
@@ -80,8 +94,18 @@ fn describe(service: wire::Service, tasks: &[wire::Task], networks: &NetworkName
         .map(|task| (task.id.clone(), image_name(task.spec.as_ref())))
         .filter(|(_, name)| *name != image)
         .collect();
-    let routed = spec.labels.iter().any(|label| weft_routes::is_route_label(&label.key));
-    Spec { image, routed, settings: current, rollback, other_images }
+    let routed = spec.labels.keys().any(|key| weft_routes::is_route_label(key));
+    Ok(Spec { image, routed, settings: current, rollback, other_images })
+}
+
+fn settings_of(spec: &ServiceSpec, networks: &NetworkNames) -> Vec<Setting> {
+    let value = |value: settings::Value| Value { text: value.in_full(), link: value.link };
+    let setting = |settings::Setting { group, name, values }| Setting {
+        group,
+        name,
+        values: values.into_iter().map(value).collect(),
+    };
+    settings::settings(spec, networks).into_iter().map(setting).collect()
 }
 
 fn image_name(task: Option<&wire::TaskSpec>) -> String {

@@ -6,7 +6,6 @@ use crate::command::image::archive::{self, PackedLayer, SavedImage, Section};
 use crate::convergence::progress_reporter::TransferReporter;
 use crate::error::is_transient;
 use crate::output;
-use crate::render::unit;
 use anyhow::{Context, bail};
 use futures::{StreamExt, stream};
 use std::collections::BTreeMap;
@@ -19,6 +18,7 @@ use weft_client::{Client, RequestError, Unreachable};
 use weft_proto::object::StoredImage;
 use weft_proto::spec::{Digest, ImageRef};
 use weft_proto::{Name, wire};
+use weft_units::format;
 
 /// Size of the chunks of an upload. Each is acknowledged, which keeps a slow connection alive.
 const CHUNK_BYTES: u64 = 32 << 10;
@@ -117,7 +117,7 @@ impl<'a> Push<'a> {
         ) {
             (0, true) => "the cluster has this image already".to_owned(),
             (sent, _) => {
-                let size = unit::rounded_bytes(self.sent_bytes);
+                let size = format::rounded_bytes(self.sent_bytes);
                 format!("pushed; {sent} of {} layers were new ({size})", self.layers.len())
             }
         });

@@ -63,7 +63,7 @@ pub(super) async fn run(context: &CliContext, args: &InspectArgs) -> anyhow::Res
         next_run: render::next_run(service, now),
     });
     args.details.print(&shown.collect::<Vec<_>>(), |shown| {
-        render::inspect(shown.service, shown.counts, now, &networks)
+        crate::render::service_details::inspect(shown.service, shown.counts, now, &networks)
     })?;
     missing
 }

@@ -2,12 +2,13 @@
 
 use crate::render::stats::UsageRow;
 use crate::render::table::capitalize;
-use crate::render::{stats, time, top, unit};
+use crate::render::{stats, time, top};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use weft_console::{Health, Overview, TaskRow};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
+use weft_units::format;
 
 /// One of the views.
 #[derive(Clone, Debug, Default)]
@@ -93,8 +94,8 @@ fn nodes(overview: &Overview, stats: &wire::GetStatsResponse) -> Table {
             status,
             if node.manager.is_empty() { "-".to_owned() } else { capitalize(node.manager) },
             counts.get(node.id.as_str()).unwrap_or(&0).to_string(),
-            format!("{}/{}", usage.cpus(), unit::cpus(node.nano_cpus)),
-            format!("{}/{}", usage.memory(), unit::rounded_bytes(node.memory)),
+            format!("{}/{}", usage.cpus(), format::cpus(node.nano_cpus)),
+            format!("{}/{}", usage.memory(), format::rounded_bytes(node.memory)),
         ];
         Row { id: node.id.clone(), cells, reason, details, usage }
     });

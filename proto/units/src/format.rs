@@ -1,7 +1,26 @@
-//! Formats amounts of memory and CPU.
+//! Formats durations, and amounts of memory and CPU.
+
+use std::time::Duration;
+
+/// Formats a duration as options accept it: `1m30s`, `500ms`.
+pub fn span(duration: Duration) -> String {
+    let millis = duration.as_millis();
+    let parts = [
+        (millis / 3_600_000, "h"),
+        (millis / 60_000 % 60, "m"),
+        (millis / 1_000 % 60, "s"),
+        (millis % 1_000, "ms"),
+    ];
+    let text: String = parts
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, unit)| format!("{count}{unit}"))
+        .collect();
+    if text.is_empty() { "0s".to_owned() } else { text }
+}
 
 /// Formats bytes in the largest unit that divides them: `64MiB`, `1536MiB`, `1000B`.
-pub(crate) fn bytes(count: u64) -> String {
+pub fn bytes(count: u64) -> String {
     const UNITS: [(u32, &str); 4] = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
     UNITS
         .iter()
@@ -10,7 +29,7 @@ pub(crate) fn bytes(count: u64) -> String {
 }
 
 /// Formats bytes rounded to a tenth of the largest unit: `7.6GiB`. For measured values.
-pub(crate) fn rounded_bytes(count: u64) -> String {
+pub fn rounded_bytes(count: u64) -> String {
     const UNITS: [(u32, &str); 4] = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
     match UNITS.iter().find(|(shift, _)| count >> shift > 0) {
         None => format!("{count}B"),
@@ -22,7 +41,7 @@ pub(crate) fn rounded_bytes(count: u64) -> String {
 }
 
 /// Formats billionths of a CPU: `0.5`.
-pub(crate) fn cpus(nano: u64) -> String {
+pub fn cpus(nano: u64) -> String {
     let text = format!("{}.{:09}", nano / 1_000_000_000, nano % 1_000_000_000);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
