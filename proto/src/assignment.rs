@@ -265,6 +265,8 @@ pub struct PeerRecord {
     pub down: bool,
     /// Only other nodes serve published ports and routes.
     pub no_ingress: bool,
+    /// That does not make its `/readyz` fail.
+    pub ready_without_ingress: bool,
     /// Its tasks that are gone for good and could not close their connections, each with the ingress
     /// address that it had.
     pub lost_tasks: BTreeMap<TaskId, Option<Ipv4Addr>>,
@@ -295,6 +297,7 @@ impl PeerRecord {
             mesh_ports: BTreeSet::new(),
             down: false,
             no_ingress: false,
+            ready_without_ingress: false,
             lost_tasks: BTreeMap::new(),
         }
     }

@@ -1,8 +1,7 @@
 //! Lists the features that older releases lack, one row each.
 //!
-//! The managers derive from a row which requests wait for an upgrade, which machines may join, and
-//! which releases may open their log. A new row also needs an arm in the managers' `State::uses`,
-//! and a line in `docs/reference/versions.md`, which the test below prints.
+//! Each stored value [says](crate::requirement) which of them it needs. A new row also needs a line in
+//! `docs/reference/versions.md`, which the test below prints.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

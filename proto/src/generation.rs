@@ -1,11 +1,12 @@
 //! Numbers the sets of defaults. An object keeps the set that it was created with, because defaults
 //! become part of users' data: RabbitMQ names its files after the host.
 
+use crate::behavior::Behavior;
 use crate::feature::Feature;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A generation of defaults. `docs/reference/versions.md` lists what each has changed.
+/// A generation of defaults. Each [`Behavior`] is something that one has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Generation(u32);
@@ -15,8 +16,10 @@ impl Generation {
     pub const FIRST: Self = Self(1);
     /// That of 0.5.0.
     pub const SECOND: Self = Self(2);
+    /// That of 0.6.0.
+    pub const THIRD: Self = Self(3);
     /// That of new clusters.
-    pub const LATEST: Self = Self(3);
+    pub const LATEST: Self = Self::THIRD;
 
     /// Returns the generation with this number, if this release has it.
     pub fn known(number: u32) -> Option<Self> {
@@ -43,30 +46,15 @@ impl Generation {
         (Self::FIRST.0..=self.0).rev().map(Self)
     }
 
-    /// Checks whether nodes keep the data of a removed volume for a day.
-    pub fn keeps_removed_data(self) -> bool {
-        self > Self::SECOND
+    /// Checks whether it has a behavior.
+    pub fn has(self, behavior: Behavior) -> bool {
+        self >= behavior.generation()
     }
 
-    /// Checks whether `weft stack rm --volumes` leaves what Docker Compose would: relative
-    /// directories, and volumes that are no longer in the file.
-    pub fn keeps_undeclared_volumes(self) -> bool {
-        self > Self::SECOND
-    }
-
-    /// Checks whether it is [`Generation::FIRST`].
+    /// Checks whether it is [`Generation::FIRST`], which is stored as no value. What a generation does
+    /// is asked with [`Generation::has`].
     pub fn is_first(&self) -> bool {
         *self == Self::FIRST
-    }
-
-    /// Checks whether names, networks and the order of starts follow Docker Compose.
-    pub fn follows_compose(self) -> bool {
-        self > Self::FIRST
-    }
-
-    /// Checks whether a TTL that the DNS provider would not serve is refused, instead of warned of.
-    pub fn refuses_unserved_ttls(self) -> bool {
-        self > Self::SECOND
     }
 }
 

@@ -9,6 +9,7 @@ pub mod attachment;
 pub mod audit;
 pub mod backoff;
 pub mod backup;
+mod behavior;
 mod codec;
 pub mod command;
 pub mod console_caller;
@@ -41,6 +42,7 @@ pub mod problem;
 pub mod quorum;
 pub mod reason;
 mod redacted;
+pub mod requirement;
 pub mod resumable;
 pub mod resume;
 mod role;
@@ -56,6 +58,7 @@ pub mod trace;
 pub mod wire;
 mod zeroized;
 
+pub use behavior::Behavior;
 pub use generation::Generation;
 pub use hex::Hex;
 pub use id::{

@@ -220,7 +220,7 @@ fn parse_bundle(text: &str) -> Result<Bundle, ContextError> {
     let bytes = Zeroizing::new(BASE64_STANDARD.decode(&*compact).unwrap_or_else(|_| text.into()));
     Bundle::from_text(&String::from_utf8_lossy(&bytes)).map_err(|error| {
         // That error would only repeat the advice.
-        ContextError::Variable(Some(error).filter(|it| !matches!(it, BundleError::Json)))
+        ContextError::Variable(Some(error).filter(|it| !matches!(it, BundleError::Json(_))))
     })
 }
 

@@ -34,7 +34,7 @@ const mute = ({ key, title, muted }) => confirm({
 /** @param {Problem} problem */
 const muteButton = (problem) => problem.key && hasQuorum() && !(problem.muted && !problem.muted_until) && buttons(problem, [[problem.muted ? 'Unmute' : 'Mute', mute]]);
 /** @param {Problem} problem */
-const mutedText = ({ muted, muted_until: until, muted_by: by, mute_reason: reason }) => muted && (until ? `by ${by} until ${clock(until)}${reason && `: ${reason}`}` : 'by the label weft.problems.mute');
+const mutedText = ({ muted, muted_until: until, muted_by: by, mute_reason: reason }) => muted && (until ? `by ${by} until ${clock(until)}${reason && `: ${reason}`}` : `by ${by || 'the label weft.problems.mute'}`);
 /** @param {Problem} problem */
 const remedy = (problem) => problem.remedy && h('p.remedy', {}, prose(problem.remedy), ' ', problem.command && command(problem.command));
 

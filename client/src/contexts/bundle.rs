@@ -61,9 +61,9 @@ impl Bundle {
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "the error messages document the variants")]
 pub enum BundleError {
-    // Without serde's error, which names Rust's types and may quote the key.
+    // serde's error is no source, since it names Rust's types and may quote the key.
     #[error("expected the whole file that \"weft user create NAME --out FILE\" has written")]
-    Json,
+    Json(serde_json::Error),
     #[error("unsupported layout version {0}: use a newer weft")]
     Layout(u32),
     #[error("expected 1 to {MAX_MANAGERS} managers")]
@@ -153,7 +153,7 @@ impl Bundle {
 
     /// Parses the output of [`Bundle::to_text`].
     pub fn from_text(text: &str) -> Result<Self, BundleError> {
-        let read: Read = serde_json::from_str(text).map_err(|_| BundleError::Json)?;
+        let read: Read = serde_json::from_str(text).map_err(BundleError::Json)?;
         let signs_in = read.layout == SIGN_IN_VERSION;
         if read.layout != FORMAT_VERSION && !signs_in {
             return Err(BundleError::Layout(read.layout));
@@ -271,7 +271,7 @@ pub(super) mod tests {
         let nowhere = text.replace("\"192.0.2.1:2377\"", "");
         assert!(matches!(Bundle::from_text(&nowhere), Err(BundleError::Managers)));
         for garbage in ["", "{}", "[]", "\u{0}"] {
-            assert!(matches!(Bundle::from_text(garbage), Err(BundleError::Json)), "{garbage:?}");
+            assert!(matches!(Bundle::from_text(garbage), Err(BundleError::Json(_))), "{garbage:?}");
         }
     }
 }

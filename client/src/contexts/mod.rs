@@ -87,7 +87,11 @@ pub enum ContextError {
         "invalid context {}: delete this file, and run \"weft context create\" again",
         path.display()
     )]
-    Ssh { path: PathBuf },
+    Ssh {
+        path: PathBuf,
+        #[source]
+        source: serde_json::Error,
+    },
 }
 
 impl Contexts {
@@ -167,7 +171,9 @@ impl Contexts {
         match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map(Remote::Ssh)
-                .map_err(|_| ContextError::Ssh { path }),
+                // serde's own message names Rust's types.
+                .map_err(|_| serde::de::Error::custom("the file is damaged"))
+                .map_err(|source| ContextError::Ssh { path, source }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Err(ContextError::Absent { name: name.clone() })
             }
@@ -243,8 +249,42 @@ pub fn read(path: &Path) -> Result<Bundle, ContextError> {
         .map_err(|source| ContextError::Bundle { path: path.to_owned(), source })
 }
 
+/// The key and certificate of a user, or a [`Bundle`] that may have them.
+pub trait HasCredentials {
+    /// Returns them; `None` until the user has signed in.
+    fn user_credentials(&self) -> Option<&UserCredentials>;
+}
+
+impl HasCredentials for UserCredentials {
+    fn user_credentials(&self) -> Option<&UserCredentials> {
+        Some(self)
+    }
+}
+
+impl HasCredentials for Bundle {
+    fn user_credentials(&self) -> Option<&UserCredentials> {
+        self.credentials.as_deref()
+    }
+}
+
+impl<T: HasCredentials> HasCredentials for &T {
+    fn user_credentials(&self) -> Option<&UserCredentials> {
+        T::user_credentials(self)
+    }
+}
+
+impl<T: HasCredentials> HasCredentials for std::sync::Arc<T> {
+    fn user_credentials(&self) -> Option<&UserCredentials> {
+        T::user_credentials(self)
+    }
+}
+
 /// Writes the key, certificate and roots under the file names that Docker's tools expect.
-pub fn write_for_docker(dir: &Path, credentials: &UserCredentials) -> Result<(), ContextError> {
+pub fn write_for_docker(dir: &Path, user: &impl HasCredentials) -> Result<(), ContextError> {
+    let credentials = user.user_credentials().ok_or_else(|| ContextError::File {
+        path: dir.to_owned(),
+        source: io::Error::other("the user has no key to write there: sign in first"),
+    })?;
     let roots: String = credentials.roots().iter().map(RootCert::to_pem).collect();
     let at = |path: &Path| {
         let path = path.to_owned();
@@ -336,7 +376,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("docker");
         for _ in ["new", "renewed"] {
-            write_for_docker(&dir, &bundle("alice").credentials.unwrap()).unwrap();
+            // As callers of 0.4.0 and of 0.5.0 do.
+            let alice = bundle("alice");
+            let credentials: &std::sync::Arc<UserCredentials> = alice.credentials.as_ref().unwrap();
+            write_for_docker(&dir, &alice).unwrap();
+            write_for_docker(&dir, credentials).unwrap();
+            write_for_docker(&dir, &**credentials).unwrap();
+            assert!(write_for_docker(&dir, &alice.signed_out()).is_err());
         }
         let key = dir.join("key.pem");
         assert_eq!(fs::metadata(&key).unwrap().permissions().mode() & 0o777, 0o600);

@@ -2,7 +2,7 @@
 
 use weft_client::{Client, STALE};
 use weft_proto::finding::Finding;
-use weft_proto::{Generation, wire};
+use weft_proto::{Behavior, Generation, wire};
 
 /// Reports the settings only where they are off.
 pub(super) fn evaluate(settings: &wire::ClusterSettings) -> Vec<Finding> {
@@ -30,7 +30,8 @@ pub(super) fn evaluate(settings: &wire::ClusterSettings) -> Vec<Finding> {
             "weft cluster update --safe-deploys=true",
         )
     });
-    let defaults = Generation::from_wire(settings.defaults).is_first().then(|| {
+    let generation = Generation::from_wire(settings.defaults);
+    let defaults = (!generation.has(Behavior::ComposeHostnames)).then(|| {
         Finding::warning(
             "defaults",
             "new services and networks get generation 1 of the defaults: many programs reject host \

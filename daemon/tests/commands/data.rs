@@ -151,11 +151,14 @@ fn the_volumes_of_other_programs_are_listed_on_request_and_never_dangling() {
 }
 
 #[test]
-fn strict_data_is_not_reported_as_on_by_a_manager_that_ignores_it() {
+fn nothing_is_sent_to_a_manager_that_would_ignore_one_of_the_options() {
     let fake = Fake::start();
-    assert!(fails(&fake, "cluster update --strict-data=true").contains("older release"));
-    let request: wire::UpdateClusterRequest = fake.cluster.requests("UpdateCluster").remove(0);
-    assert_eq!(request.strict_data, Some(true));
+    let update = "cluster update --cert-ttl 12h --strict-data=true";
+    assert!(fails(&fake, update).contains("n1 runs an older release"));
+    assert_eq!(fake.cluster.requests::<wire::UpdateClusterRequest>("UpdateCluster"), []);
+    ok(&fake, &["cluster", "update", "--strict-data=false"]);
+
+    fake.state.lock().unwrap().features = vec![weft_proto::object::Feature::DataIdentity];
     let settings = Some(wire::ClusterSettings { strict_data: true, ..Default::default() });
     fake.cluster
         .set_response("GetCluster", &wire::GetClusterResponse { settings, ..Default::default() });

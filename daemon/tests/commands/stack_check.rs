@@ -40,7 +40,7 @@ fn what_a_deployment_refuses_is_refused() {
         (service("ports: ['80:80'], deploy: {mode: global-job}"), "published port"),
         (service("ports: ['22:22']"), "SSH"),
         (service("ports: ['2377:80']"), "the cluster itself"),
-        (service("healthcheck: {test: a, start_interval: 50ms}"), " healthcheck.start_interval: "),
+        (service("healthcheck: {test: a, interval: 50ms}"), " healthcheck.interval: "),
         (service("networks: {default: {ipv4_address: 10.8.0.5}}") + subnet, "10.8.0.5"),
         (two_services("ports: ['81:80']", "ports: ['81:80']"), "81/tcp"),
         (two_services(&labels(ROUTE), &labels(ROUTE)), "belongs to service"),
@@ -105,4 +105,10 @@ fn without_paths_the_files_are_merged_as_for_a_deployment() {
         let run = weft(&dir.path().join("no.sock"), &args);
         assert_eq!(run.code, code, "{port}: {}", run.err);
     }
+}
+
+#[test]
+fn a_start_interval_that_an_earlier_release_ignored_is_raised_with_a_hint() {
+    let run = check(&service("healthcheck: {test: a, start_interval: 50ms}"));
+    assert!(run.code == 0 && format!("{run:?}").contains("so it is 100ms"), "{run:?}");
 }

@@ -33,6 +33,8 @@ pub(crate) struct State {
     pub(crate) secrets: Vec<(String, Vec<u8>)>,
     /// Its node runs a release that knows only one login for each registry.
     pub(crate) without_scoped_logins: bool,
+    /// Further features of the node.
+    pub(crate) features: Vec<weft_proto::object::Feature>,
     pub(crate) tokens: Vec<wire::JoinToken>,
     /// Number of join requests that are still to be told to wait for approval.
     pub(crate) pending_joins: u32,

@@ -9,8 +9,8 @@ use crate::volume::earlier_data;
 use crate::{network, secret_or_config, service};
 use weft_core::allocator::{network_demand, shortage};
 use weft_core::caller::Scope;
-use weft_core::store;
 use weft_core::store::State;
+use weft_core::{compat, store};
 use weft_proto::command::{Change, Command};
 use weft_proto::object::{Data, Service};
 use weft_proto::spec::{SecretOrConfigKind, SecretOrConfigSpec};
@@ -62,6 +62,7 @@ impl DryRun {
         written: Option<Service>,
         bits: u128,
     ) -> Result<(), ApiError> {
+        compat::check_changes(&self.state, &changes)?;
         let id = CommandId::from_entropy(bits);
         let command = Command { id, at: self.now, changes, actor: None };
         let applied = store::apply(&self.state, self.state.index() + 1, &command);

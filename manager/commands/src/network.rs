@@ -1,7 +1,7 @@
 //! Creates, extends, lists and removes networks.
 
 use crate::error::ApiError;
-use crate::{feature_gate, lookup};
+use crate::lookup;
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,11 +17,11 @@ use weft_proto::object::{Meta, Network, ObjectKey};
 use weft_proto::reason::UsedBy;
 use weft_proto::spec::NetworkSpec;
 use weft_proto::subnets::size;
-use weft_proto::{NetworkId, wire};
+use weft_proto::{Behavior, NetworkId, wire};
 
 /// Validates a spec. Older clients send an IPv6 subnet in the field for IPv4.
 pub fn read(state: &State, spec: wire::NetworkSpec) -> Result<NetworkSpec, ApiError> {
-    let ipv6_on_request = spec.default_ipv6 && state.defaults().follows_compose();
+    let ipv6_on_request = spec.default_ipv6 && state.defaults().has(Behavior::Ipv6OnRequest);
     let mut spec = NetworkSpec::try_from(spec).map_err(ApiError::Field)?;
     if let (Some(IpNet::V6(subnet)), None) = (spec.subnet, spec.subnet6) {
         spec.subnet = None;
@@ -46,7 +46,6 @@ pub fn create(
     if let Some(created) = state.network(id) {
         return Ok(Decision { changes: Vec::new(), outcome: Network::clone(created) });
     }
-    feature_gate::check_network(state, spec)?;
     let taken = state.holder(&Claim::NetworkName(spec.name.folded()));
     if let Some(ObjectKey::Network(other)) = taken {
         // Report the existing network's spelling, which may differ in case.

@@ -1,7 +1,6 @@
 //! Selects the problems and the history that a caller may see, and mutes problems. Pure.
 
 use crate::error::ApiError;
-use crate::feature_gate;
 use weft_core::caller::Scope;
 use weft_core::problems::{MAX_EFFECTS, Timeline};
 use weft_core::store::State;
@@ -88,12 +87,8 @@ pub fn mute(
     mut mute: Mute,
     now: Timestamp,
 ) -> Result<Decision<()>, ApiError> {
-    feature_gate::check(state, Feature::Problems)?;
     if mute.reason.len() > MAX_REASON {
         return Err(ConvertError::at("reason", format!("is longer than {MAX_REASON} bytes")).into());
-    }
-    if !mute.reason.is_empty() {
-        feature_gate::check(state, Feature::ProblemEffects)?;
     }
     if let Some((problem, _)) = timeline.listed().find(|(problem, _)| problem.key == key) {
         mute.object_name.clone_from(&problem.object.name);

@@ -23,6 +23,7 @@ use tonic::{Request, Status};
 use weft_commands::error::ApiError;
 use weft_commands::lookup;
 use weft_core::caller::Scope;
+use weft_core::compat;
 use weft_core::entropy::Entropy;
 use weft_core::store::{State, View};
 use weft_core::transaction::Decision;
@@ -123,7 +124,7 @@ impl ControlService {
         consistency: Consistency,
         decide: impl FnMut(&State) -> Result<Decision<T>, ApiError> + Send,
     ) -> Result<Idempotent<T>, ApiError> {
-        transact_idempotent(&*self.proposer, id, consistency, decide).await
+        transact_idempotent(&*self.proposer, id, consistency, with_older_nodes(decide)).await
     }
 
     /// The same, decided on a linearizable view.
@@ -140,7 +141,7 @@ impl ControlService {
         &self,
         decide: impl FnMut(&State) -> Result<Decision<T>, ApiError> + Send,
     ) -> Result<Committed<T>, ApiError> {
-        transact(&*self.proposer, decide).await
+        transact(&*self.proposer, with_older_nodes(decide)).await
     }
 
     /// Chooses the read consistency for a change of a service. A full name or ID refers to the same
@@ -179,6 +180,17 @@ impl ControlService {
 
     pub(super) fn leader(&self) -> String {
         self.members.leader().map(|node| node.to_string()).unwrap_or_default()
+    }
+}
+
+/// Makes a decision fail if it stores something that must wait for the upgrade of a node.
+fn with_older_nodes<T>(
+    mut decide: impl FnMut(&State) -> Result<Decision<T>, ApiError> + Send,
+) -> impl FnMut(&State) -> Result<Decision<T>, ApiError> + Send {
+    move |state: &State| {
+        let decision = decide(state)?;
+        compat::check_changes(state, &decision.changes)?;
+        Ok(decision)
     }
 }
 

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use weft_core::store::{ChangeSet, State};
+use weft_core::store::{ChangeSet, Item, State};
 use weft_proto::feature::Release;
 use weft_proto::object::{Feature, ObjectKey};
+use weft_proto::requirement::{Requirement, Requires};
 
 /// Minimum interval between checks.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -55,25 +56,27 @@ pub(super) async fn follow(store: Arc<Store>, dir: PathBuf, stop: CancellationTo
 }
 
 /// Returns the feature that needs the highest mark beyond `marked`. `changed`: the changes since a
-/// state without one. Most are of tasks, services and nodes, which need a feature by themselves or
-/// not at all, so the others are not scanned again.
+/// state without one, so that the other objects are not scanned again.
 fn newer_feature(
     state: &State,
     changed: Option<&[Arc<ChangeSet>]>,
     marked: Option<Release>,
 ) -> Option<Feature> {
-    let by_itself = |key: &ObjectKey| {
-        // What a removed node leaves behind may need a feature.
-        matches!(key, ObjectKey::Node(id) if state.node(*id).is_some())
-            || matches!(key, ObjectKey::Task(_) | ObjectKey::Service(_))
+    let items: Vec<Item> = match changed {
+        Some(sets) => {
+            let keys: BTreeSet<ObjectKey> =
+                sets.iter().flat_map(|set| &set.changed).copied().collect();
+            keys.into_iter().filter_map(|key| state.item(key)).collect()
+        }
+        None => state.items().collect(),
     };
-    let keys: Option<BTreeSet<ObjectKey>> =
-        changed.map(|sets| sets.iter().flat_map(|set| &set.changed).copied().collect());
-    let excerpt = keys
-        .filter(|keys| keys.iter().all(by_itself))
-        // The cluster's settings tell which ingress slices of a node are added ones.
-        .map(|keys| state.excerpt(keys.into_iter().chain([ObjectKey::Cluster])));
-    excerpt.as_ref().unwrap_or(state).newest_stored_feature(marked)
+    items
+        .iter()
+        .flat_map(Requires::requirements)
+        .filter(Requirement::marks_log)
+        .map(|requirement| requirement.feature)
+        .filter(|feature| Some(feature.release()) > marked)
+        .max_by_key(|feature| feature.release())
 }
 
 #[cfg(test)]
@@ -96,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn only_changed_services_are_checked_unless_something_else_changed() {
+    fn only_changed_objects_are_checked_if_the_changes_are_known() {
         let state = state(vec![upgraded().into(), stopped().into(), service(2, 1).into()]);
         let after = |key| {
             let set = ChangeSet { revision: 1, changed: vec![key] };
@@ -105,7 +108,7 @@ mod tests {
         let found = Some(Feature::StoppedServices);
         assert_eq!(after(ObjectKey::Service(service_id(2))), None);
         assert_eq!(after(ObjectKey::Service(service_id(1))), found);
-        assert_eq!(after(ObjectKey::Cluster), found);
+        assert_eq!(after(ObjectKey::Cluster), None);
         assert_eq!(newer_feature(&state, None, None), found);
     }
 

@@ -144,7 +144,7 @@ pub(super) fn user() -> impl Strategy<Value = User> {
     )
 }
 
-pub(super) fn object() -> impl Strategy<Value = Object> {
+pub(crate) fn object() -> impl Strategy<Value = Object> {
     prop_oneof![
         cluster().prop_map(Object::from),
         node().prop_map(Object::from),
@@ -355,6 +355,7 @@ fn peer_record() -> impl Strategy<Value = PeerRecord> {
             mesh_ports: [(crate::spec::Protocol::Udp, 53)].into(),
             down: addrs.0.is_empty(),
             no_ingress: addrs.1.is_empty(),
+            ready_without_ingress: addrs.0.is_empty(),
             lost_tasks: [(crate::TaskId::FIRST, addrs.1.first().copied())].into(),
             ipv6_addrs: addrs.0,
             ipv4_addrs: addrs.1,

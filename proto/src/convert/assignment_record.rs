@@ -211,6 +211,7 @@ impl From<&PeerRecord> for wire::PeerRecord {
             relays: record.relays,
             down: record.down,
             no_ingress: record.no_ingress,
+            ready_without_ingress: record.ready_without_ingress,
             lost_tasks: record
                 .lost_tasks
                 .iter()
@@ -264,6 +265,7 @@ pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertErr
         relays: wire.relays,
         down: wire.down,
         no_ingress: wire.no_ingress,
+        ready_without_ingress: wire.ready_without_ingress,
         lost_tasks: lost_tasks.into_iter().collect(),
         encrypts: wire.encrypts,
     })

@@ -14,7 +14,7 @@ pub const MAX_SPEC_BYTES: usize = 128 << 10;
 pub const MAX_STOP_GRACE: Duration = Duration::from_secs(24 * 3600);
 /// Range of health check durations: each check starts a process, so more than a few per second cost
 /// too much.
-pub(super) const HEALTH_TIMES: RangeInclusive<Duration> =
+pub(crate) const HEALTH_TIMES: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(24 * 3600);
 /// Maximum size of a secret or config, in bytes; the same as Swarm mode's. Each is sent in one
 /// message and kept in the memory of every manager.

@@ -63,7 +63,7 @@ mod arbitrary;
 #[cfg(test)]
 mod arbitrary_container;
 #[cfg(test)]
-mod arbitrary_log;
+pub(crate) mod arbitrary_log;
 #[cfg(test)]
 pub(crate) mod arbitrary_service;
 #[cfg(test)]
@@ -84,6 +84,7 @@ pub use cluster::read_ingress_range;
 pub use command::{decode_result, encode_changes, encode_result};
 pub use error::ConvertError;
 pub use field::labels;
+pub(crate) use limits::HEALTH_TIMES;
 pub use limits::{
     INGRESS_PREFIXES, KEY_ROTATIONS, MAX_REPLICAS, MAX_SECRET_OR_CONFIG_BYTES, MAX_SPEC_BYTES,
     MAX_STOP_GRACE, SUBNET_PREFIXES_V4, SUBNET_PREFIXES_V6,

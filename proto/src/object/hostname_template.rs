@@ -1,6 +1,7 @@
 //! Expands a task's templates. Its node sets its host name, and other tasks on its networks resolve
 //! that name.
 
+use crate::Behavior;
 use crate::id::NodeId;
 use crate::object::Task;
 use crate::spec::Digest;
@@ -37,7 +38,7 @@ impl Task {
     /// Returns the host name of a task whose spec has none, as in `shop-web-1`. In the first generation
     /// of defaults it is the task's name, or the short ID if that is too long for Linux.
     pub fn default_hostname(&self) -> String {
-        if self.defaults.follows_compose() {
+        if self.defaults.has(Behavior::ComposeHostnames) {
             return dns_label(self.service_name.as_str(), self.slot);
         }
         let name = self.name();

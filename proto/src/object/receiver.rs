@@ -64,15 +64,6 @@ pub struct Receiver {
     pub failure: Option<DeliveryFailure>,
 }
 
-impl Receiver {
-    /// Checks whether it needs [`Feature::ReceiverOptions`](crate::feature::Feature).
-    pub fn needs_options(&self) -> bool {
-        use MessageFormat::{Email, Teams, Telegram};
-        self.options != ReceiverOptions::default()
-            || matches!(self.format, Telegram | Teams | Email)
-    }
-}
-
 /// The settings of a receiver that 0.3.0 lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReceiverOptions {

@@ -1,10 +1,7 @@
-//! Finds the templates and links of a spec, and what of it needs
-//! [`Feature::ComposeOptions`](crate::object::Feature::ComposeOptions).
+//! Finds the templates and links of a spec.
 
 use crate::label::KnownLabel;
-use crate::spec::{Labels, MountSource, ServiceSpec, TaskSpec};
-use crate::template::{Template, TemplateContext};
-use std::collections::BTreeSet;
+use crate::spec::{Labels, MountSource, TaskSpec};
 use std::fmt;
 
 /// Prefix of the container labels `weft.link.ALIAS=NAME`. For these tasks alone, the alias resolves
@@ -71,29 +68,4 @@ impl TaskSpec {
             self.options.labels.iter().filter(|(key, _)| key.starts_with(LINK_LABEL_PREFIX));
         kept.chain(links).map(|(key, value)| (key.clone(), value.clone())).collect()
     }
-
-    /// Describes a setting that older releases would reject or ignore.
-    pub fn compose_option(&self) -> Option<String> {
-        if self.options.host_pid || self.options.host_ipc {
-            return Some("the PID or IPC namespace of the node".to_owned());
-        }
-        let ports = self.host_ports.iter().map(|port| (port.published, port.protocol));
-        let mut templates = self.templates().into_iter();
-        let program = templates.find(|(_, text)| Template::is_program(text, TemplateContext::Spec));
-        program.map(|(place, _)| format!("the template in the {place}")).or_else(|| repeated(ports))
-    }
-}
-
-impl ServiceSpec {
-    /// Describes a setting that older releases would reject or ignore.
-    pub fn compose_option(&self) -> Option<String> {
-        let ports = self.ports.iter().filter_map(|port| Some((port.published?, port.protocol)));
-        repeated(ports).or_else(|| self.task.compose_option())
-    }
-}
-
-fn repeated<P: Copy + Ord>(mut ports: impl Iterator<Item = (u16, P)>) -> Option<String> {
-    let mut seen = BTreeSet::new();
-    let (port, _) = ports.find(|port| !seen.insert(*port))?;
-    Some(format!("port {port} on several addresses"))
 }

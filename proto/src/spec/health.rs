@@ -1,5 +1,6 @@
 //! Defines health checks, which determine a task's readiness and liveness.
 
+use crate::convert::HEALTH_TIMES;
 use crate::defaults;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU32;
@@ -39,6 +40,17 @@ impl HealthCheck {
             start_period: Duration::ZERO,
             start_interval: None,
         }
+    }
+
+    /// Returns the nearest start interval that is allowed, in milliseconds; 0 stays the default. Weft
+    /// once ignored that setting of Compose files and of Docker's API, so no value of it is refused there.
+    pub fn nearest_start_interval(millis: u64) -> u64 {
+        if millis == 0 {
+            return 0;
+        }
+        let nearest =
+            Duration::from_millis(millis).clamp(*HEALTH_TIMES.start(), *HEALTH_TIMES.end());
+        u64::try_from(nearest.as_millis()).unwrap_or(millis)
     }
 
     /// Whether it disables the image's health check.

@@ -2,7 +2,7 @@
 
 use crate::defaults;
 use crate::id::NetworkId;
-use crate::name::{DnsName, PlainName};
+use crate::name::DnsName;
 use crate::spec::{
     Constraint, ContainerOptions, FileRef, HealthCheck, HostPort, Hostname, Image, Labels, Mount,
     SpreadPreference,
@@ -204,30 +204,5 @@ impl TaskSpec {
     /// Returns its image in the managers' store, if it is one of those.
     pub fn stored_image(&self) -> Option<crate::ImageId> {
         self.image.as_ref()?.stored
-    }
-
-    /// Whether it uses fields that the first release lacks, or generic resource names that it
-    /// rejects.
-    pub fn needs_task_options(&self) -> bool {
-        let mut generic = self.reserved_generic.keys();
-        self.image.is_some()
-            || !self.mounts.is_empty()
-            || !self.options.is_default()
-            || generic.any(|name| name.parse::<PlainName>().is_err())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn resource_names_that_the_first_release_rejects_count_as_new() {
-        let reserves = |name: &str| {
-            let mut spec = TaskSpec::of(["true"]);
-            spec.reserved_generic = [(name.to_owned(), 1)].into();
-            spec.needs_task_options()
-        };
-        assert!(reserves("NVIDIA-GPU") && !reserves("gpu"));
     }
 }

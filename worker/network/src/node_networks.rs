@@ -16,7 +16,7 @@ use weft_proto::addr::Vni;
 use weft_proto::assignment::NetworkRecord;
 use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::object::Task;
-use weft_proto::{NetworkId, NodeId, Shared, TaskId};
+use weft_proto::{Behavior, NetworkId, NodeId, Shared, TaskId};
 
 /// Largest number of other nodes that get a copy of a broadcast. The sender's node encrypts each.
 const FLOODED_NODES_MAX: usize = 64;
@@ -355,10 +355,11 @@ fn task_net(
         dns_servers: task.spec.options.dns.servers.clone(),
         standalone: task.standalone.is_some(),
         own_firewall: super::task::may_have_firewall(task),
-        forwards: super::task::may_have_firewall(task) && task.defaults.follows_compose(),
-        broadcasts: task.defaults.follows_compose() && task.standalone.is_none(),
+        forwards: super::task::may_have_firewall(task)
+            && task.defaults.has(Behavior::ForwardingWithNetAdmin),
+        broadcasts: task.defaults.has(Behavior::BroadcastAcrossNodes) && task.standalone.is_none(),
     };
-    if task.stack.is_none() || !task.defaults.follows_compose() {
+    if task.stack.is_none() || !task.defaults.has(Behavior::VipAsSource) {
         net.services.vips.callers = Arc::default();
     }
     net.services.names =

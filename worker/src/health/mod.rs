@@ -121,8 +121,10 @@ impl Health {
                 && task.is_wanted()
                 && !peers.news.dead_tasks.contains(&(self.me, task.id))
         });
-        if !has_own_ports && desired.peers.get(&self.me).is_some_and(|it| it.no_ingress) {
-            return Err(NotReady::NoIngress);
+        if !has_own_ports && let Some(this) = desired.peers.get(&self.me).filter(|it| it.no_ingress)
+        {
+            // What follows is about the backends of published ports, which it does not serve.
+            return if this.ready_without_ingress { Ok(()) } else { Err(NotReady::NoIngress) };
         }
         // A manager knows better than a peer, and replaces dead backends within seconds.
         if self.sessions.now() > 0 {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 use tokio::time::Instant;
-use weft_proto::Generation;
 use weft_proto::spec::HealthCheck;
+use weft_proto::{Behavior, Generation};
 
 /// Maximum interval of health checks until the first success, so that a task gets traffic as soon
 /// as it is ready; only failures at least a regular interval apart count.
@@ -98,7 +98,7 @@ impl HealthState {
             if healthy { now } else { started + check.start_period.max(check.interval) };
         let early = match check.start_interval {
             Some(_) => EarlyChecks::Off,
-            None if defaults.follows_compose() => EarlyChecks::AfterSetup,
+            None if defaults.has(Behavior::DelayedFirstCheck) => EarlyChecks::AfterSetup,
             None => EarlyChecks::On,
         };
         let first = if healthy || early == EarlyChecks::On {

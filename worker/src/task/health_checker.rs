@@ -8,9 +8,9 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
-use weft_proto::TaskId;
 use weft_proto::object::Task;
 use weft_proto::spec::HealthCheck;
+use weft_proto::{Behavior, TaskId};
 use weft_runtime::Runtime;
 
 /// Interval at which the ports of starting tasks are read.
@@ -55,7 +55,8 @@ impl HealthChecker {
 
     /// Returns how long the services that depend on a task still have to wait.
     pub fn dependents_delay(&self, task: &Task) -> Duration {
-        let checks = self.tasks.get(&task.id).filter(|_| task.defaults.follows_compose());
+        let checks =
+            self.tasks.get(&task.id).filter(|_| task.defaults.has(Behavior::DockerHealthTiming));
         checks.map(|checks| checks.dependents_delay(Instant::now())).unwrap_or_default()
     }
 

@@ -114,10 +114,17 @@ async fn mute(
     let wire::ListProblemsResponse { mut problems, idle_mutes, .. } = list(client, None).await?;
     problems
         .retain(|it| it.key == target || it.object.as_ref().is_some_and(|it| it.name == target));
+    let is_muted_for_good = |problem: &wire::Problem| problem.muted && problem.muted_until_ms == 0;
     ensure!(
-        !problems.iter().any(|problem| problem.muted && problem.muted_until_ms == 0),
+        !problems.iter().any(|it| is_muted_for_good(it) && it.muted_by.is_empty()),
         "{target} is muted by the label weft.problems.mute: remove that from the service"
     );
+    if let Some(problem) = problems.first().filter(|_| problems.iter().all(is_muted_for_good)) {
+        anyhow::bail!(
+            "{target} is muted by {}: \"weft cluster update --defaults\" changes that",
+            problem.muted_by
+        );
+    }
     let mut keys: Vec<String> = problems.into_iter().map(|problem| problem.key).collect();
     let idle = idle_mutes.into_iter().filter(|it| it.key == target || it.object_name == target);
     keys.extend(idle.filter(|_| duration_ms == 0).map(|mute| mute.key));

@@ -39,7 +39,7 @@ struct ProblemRow {
     command: String,
     since: Timestamp,
     muted: bool,
-    /// `None` also if a label mutes it.
+    /// `None` also if a label or the generation of defaults mutes it.
     muted_until: Option<Timestamp>,
     muted_by: String,
     mute_reason: String,
@@ -140,7 +140,8 @@ impl ProblemRow {
         lines.push(format!("Began {}. Key: {}", time::ago(now, self.since), self.key));
         lines.extend(self.muted.then(|| match &self.muted_until {
             Some(until) => format!("Muted by {} until {}.", self.muted_by, until.rfc3339()),
-            None => "Muted by the label weft.problems.mute.".to_owned(),
+            None if self.muted_by.is_empty() => "Muted by the label weft.problems.mute.".to_owned(),
+            None => format!("Muted by {}.", self.muted_by),
         }));
         lines.extend(
             (!self.mute_reason.is_empty()).then(|| format!("Reason: {}", self.mute_reason)),

@@ -6,7 +6,7 @@ use crate::service::command::{Operator, Split};
 use crate::service::{command, environment};
 use crate::yaml::Content;
 use weft_proto::convert::signal_name;
-use weft_proto::spec::Hostname;
+use weft_proto::spec::{HealthCheck, Hostname};
 use weft_proto::wire;
 
 /// No-break space. It looks like a space, but a shell would not split arguments at it.
@@ -79,7 +79,10 @@ fn health(field: Field<'_>) -> Option<wire::HealthCheck> {
         interval_ms: time("interval").unwrap_or_default(),
         timeout_ms: time("timeout").unwrap_or_default(),
         start_period_ms: time("start_period").unwrap_or_default(),
-        start_interval_ms: time("start_interval").unwrap_or_default(),
+        start_interval_ms: fields
+            .get("start_interval")
+            .and_then(start_interval)
+            .unwrap_or_default(),
         retries: fields
             .get("retries")
             .and_then(|field| field.parse(amount::count))
@@ -87,6 +90,16 @@ fn health(field: Field<'_>) -> Option<wire::HealthCheck> {
     };
     fields.finish();
     Some(check)
+}
+
+fn start_interval(field: Field<'_>) -> Option<u64> {
+    let written = field.parse(weft_units::millis)?;
+    let allowed = HealthCheck::nearest_start_interval(written);
+    if allowed != written {
+        let allowed = weft_units::format::span(std::time::Duration::from_millis(allowed));
+        field.hint(format!("start_interval is out of range, so it is {allowed}"));
+    }
+    Some(allowed)
 }
 
 /// Reads the command of a health check: a shell string, or a list that starts with its type.

@@ -1,7 +1,6 @@
 //! Adds ranges to the ingress pool, and removes unused ones.
 
 use crate::error::ApiError;
-use crate::feature_gate;
 use ipnet::Ipv4Net;
 use weft_core::store::State;
 use weft_proto::convert::{ConvertError, read_ingress_range};
@@ -29,7 +28,6 @@ pub(crate) fn update(
     if summary(request).is_none() {
         return Ok(());
     }
-    feature_gate::check_ingress_ranges(state)?;
     let refuse = |problem: String| Err(ConvertError::at(FIELD, problem).into());
     let (first, mut ranges) = (settings.ingress_pool, settings.ingress_ranges.clone());
     for range in &request.ingress_ranges_rm {
@@ -142,6 +140,12 @@ mod tests {
         let mut older = node(1);
         older.spec.role = Role::Manager;
         older.description.features.remove(&Feature::IngressGrowth);
-        assert!(changed(older, &["10.192.0.0/10"], &[]).unwrap_err().contains("n1"));
+        let request = wire::UpdateClusterRequest {
+            ingress_ranges_add: vec!["10.192.0.0/10".to_owned()],
+            ..Default::default()
+        };
+        let state = state(vec![cluster().into(), older.into()]);
+        let refused = crate::cluster::settings::update(&state, &request, |_, _| Ok(()));
+        assert!(refused.unwrap_err().to_string().contains("n1"));
     }
 }

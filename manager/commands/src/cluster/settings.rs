@@ -4,9 +4,10 @@ use crate::cluster::ingress_ranges;
 use crate::error::ApiError;
 use crate::http_routes::certificate_settings;
 use crate::user::sign_in::end_password_sessions;
-use crate::{cluster, feature_gate, http_routes};
+use crate::{cluster, http_routes};
 use ipnet::IpNet;
 use std::time::Duration;
+use weft_core::compat;
 use weft_core::network::nat;
 use weft_core::notifications::parse_console_url;
 use weft_core::store::State;
@@ -14,7 +15,8 @@ use weft_core::transaction::Decision;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{Cluster, ClusterSettings, Feature, IngressNodes};
-use weft_proto::{Generation, defaults, wire};
+use weft_proto::requirement::Requires;
+use weft_proto::{Behavior, Generation, defaults, wire};
 
 /// Maximum number of networks that may read metrics. Every node gets them with each of its peers.
 const MAX_METRICS_CLIENTS: usize = 32;
@@ -35,12 +37,16 @@ pub fn update(
             expected: request.version,
         });
     }
+    // A setting that gets another value gains no requirement, and an older manager would drop it too.
+    for requirement in request.requirements() {
+        compat::check(state, requirement)?;
+    }
     let mut cluster = Cluster::clone(&old);
     if let Some(name) = &request.name {
-        cluster.settings.name = read_text(state, "name", name, Cluster::parse_name)?;
+        cluster.settings.name = read_text("name", name, Cluster::parse_name)?;
     }
     if let Some(url) = &request.console_url {
-        cluster.settings.console_url = read_text(state, "console_url", url, parse_console_url)?;
+        cluster.settings.console_url = read_text("console_url", url, parse_console_url)?;
     }
     if let Some(millis) = request.certificate_ttl_ms {
         cluster.settings.certificate_ttl = read_ttl(millis, request.development)?;
@@ -53,18 +59,15 @@ pub fn update(
     }
     if let Some(labeled) = request.labeled_ingress {
         if labeled && !state.has_ingress_nodes() {
-            feature_gate::check(state, Feature::IngressNodes)?;
             state.ready_ingress_nodes().next().ok_or(ApiError::NoIngressNode)?;
         }
         cluster.settings.ingress_nodes = IngressNodes::labeled_if(labeled);
     }
     ingress_ranges::update(state, &mut cluster.settings, request)?;
     if let Some(strict) = request.strict_data {
-        feature_gate::check(state, Feature::DataIdentity)?;
         cluster.settings.strict_data = strict;
     }
     if changes_metrics_clients(request) {
-        feature_gate::check(state, Feature::StrictAccess)?;
         let clients = &mut cluster.settings.metrics_clients;
         let removed = read_networks(&request.metrics_clients_rm)?;
         clients.extend(read_networks(&request.metrics_clients_add)?);
@@ -79,38 +82,32 @@ pub fn update(
     }
     if let Some(change) = &request.routes {
         cluster.settings.routes =
-            http_routes::route_settings::change(state, &old.settings.routes, change)?;
+            http_routes::route_settings::change(&old.settings.routes, change)?;
     }
     if let Some(strict) = request.strict_access {
-        feature_gate::check(state, Feature::StrictAccess)?;
         cluster.settings.strict_access = strict;
     }
     if let Some(open) = request.node_access {
-        if open {
-            feature_gate::check_node_access(state)?;
-        }
         cluster.settings.node_access = open;
     }
     if let Some(change) = request.log_retention {
-        feature_gate::check(state, Feature::RetainedLogs)?;
         cluster.settings.log_retention = old.settings.log_retention.with(change);
     }
     if let Some(on) = request.image_cache {
-        feature_gate::check(state, Feature::StoredImages)?;
         cluster.settings.image_cache = on;
     }
     if let Some(millis) = request.reschedule_delay_ms {
         cluster.settings.reschedule_delay =
-            read_period(state, "reschedule_delay", millis, defaults::ORPHAN_AFTER)?;
+            read_period("reschedule_delay", millis, defaults::ORPHAN_AFTER)?;
     }
     if let Some(millis) = request.certificate_grace_ms {
         cluster.settings.certificate_grace =
-            read_period(state, "cert_grace_period", millis, defaults::CERTIFICATE_GRACE_MAX)?;
+            read_period("cert_grace_period", millis, defaults::CERTIFICATE_GRACE_MAX)?;
     }
-    update_releases(state, &mut cluster.settings, request)?;
+    update_releases(&mut cluster.settings, request)?;
     let sessions = update_passwords(state, &mut cluster.settings, request.passwords)?;
     if let Some(number) = request.defaults {
-        cluster.settings.defaults = read_defaults(state, number)?;
+        cluster.settings.defaults = read_defaults(number)?;
     }
     if let Some(http) = &request.http {
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
@@ -133,28 +130,19 @@ fn update_passwords(
     on: Option<bool>,
 ) -> Result<Vec<Change>, ApiError> {
     let Some(on) = on else { return Ok(Vec::new()) };
-    feature_gate::check(state, Feature::Issuers)?;
     settings.passwords_off = !on;
     Ok(if on { Vec::new() } else { end_password_sessions(state) })
 }
 
-fn read_defaults(state: &State, number: u32) -> Result<Generation, ApiError> {
+fn read_defaults(number: u32) -> Result<Generation, ApiError> {
     let problem = format!("is {number}: expected a generation from 1 to {}", Generation::LATEST);
-    let generation =
-        Generation::known(number).ok_or_else(|| ConvertError::at("defaults", problem))?;
-    feature_gate::check(state, generation.feature())?;
-    Ok(generation)
+    Ok(Generation::known(number).ok_or_else(|| ConvertError::at("defaults", problem))?)
 }
 
 fn update_releases(
-    state: &State,
     settings: &mut ClusterSettings,
     request: &wire::UpdateClusterRequest,
 ) -> Result<(), ApiError> {
-    if !changes_releases(request) {
-        return Ok(());
-    }
-    feature_gate::check(state, Feature::Releases)?;
     settings.safe_deploys = request.safe_deploys.unwrap_or(settings.safe_deploys);
     if let Some(count) = request.release_history {
         if !(2..=defaults::RELEASE_HISTORY_MAX).contains(&count) {
@@ -165,7 +153,7 @@ fn update_releases(
     }
     if let Some(millis) = request.release_monitor_ms {
         settings.release_monitor =
-            Some(read_period(state, "release_monitor", millis, defaults::RELEASE_MONITOR_MAX)?);
+            Some(read_period("release_monitor", millis, defaults::RELEASE_MONITOR_MAX)?);
     }
     Ok(())
 }
@@ -176,13 +164,7 @@ fn changes_releases(request: &wire::UpdateClusterRequest) -> bool {
         || request.release_monitor_ms.is_some()
 }
 
-fn read_period(
-    state: &State,
-    name: &str,
-    millis: u64,
-    max: Duration,
-) -> Result<Duration, ApiError> {
-    feature_gate::check(state, Feature::NodeHealth)?;
+fn read_period(name: &str, millis: u64, max: Duration) -> Result<Duration, ApiError> {
     let period = Duration::from_millis(millis);
     if period > max {
         let problem = format!("is too long: expected at most {}h", max.as_secs() / 3600);
@@ -193,7 +175,6 @@ fn read_period(
 
 /// Reads a setting that an empty text removes.
 fn read_text(
-    state: &State,
     field: &str,
     text: &str,
     parse: fn(&str) -> Result<String, &'static str>,
@@ -201,7 +182,6 @@ fn read_text(
     if text.is_empty() {
         return Ok(None);
     }
-    feature_gate::check(state, Feature::ReceiverOptions)?;
     Ok(Some(parse(text).map_err(|why| ConvertError::at(field, why))?))
 }
 
@@ -325,4 +305,18 @@ pub fn log_warning(before: &State, after: &State) -> Option<String> {
              removed services{hint}"
         )
     })
+}
+
+/// Warns that the new defaults promise to keep the data of removed volumes, which a node would delete.
+pub fn defaults_warning(before: &State, after: &State) -> Option<String> {
+    let keeps = |state: &State| state.defaults().has(Behavior::KeepsRemovedData);
+    if keeps(before) || !keeps(after) {
+        return None;
+    }
+    let older = after.node_without(Feature::RemovedVolumes)?;
+    Some(format!(
+        "{} runs an older release: such nodes still delete the data of a removed volume at once, \
+         until you upgrade them",
+        older.description.hostname
+    ))
 }

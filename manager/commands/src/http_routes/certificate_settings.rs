@@ -16,7 +16,7 @@ use weft_proto::object::{
     name_server_address,
 };
 use weft_proto::spec::{Labels, stack_of};
-use weft_proto::{SecretOrConfigId, wire};
+use weft_proto::{Behavior, SecretOrConfigId, wire};
 
 /// Checks that credentials have the form that a DNS provider needs.
 pub(crate) type CredentialCheck = fn(&DnsProvider, &Data) -> Result<(), DnsError>;
@@ -53,7 +53,7 @@ pub(crate) fn update(
     {
         return Err(NameError::ProviderInUse(name.clone()).into());
     }
-    if state.defaults().refuses_unserved_ttls() {
+    if state.defaults().has(Behavior::RefusesUnservedTtls) {
         ttl::check_new_provider(state, new.dns_provider.as_ref())?;
     }
     if let Some(text) = &update.dns_resolvers {

@@ -2,10 +2,8 @@
 
 use crate::error::ApiError;
 use crate::error_kind::{Classify, ErrorKind};
-use crate::feature_gate;
 use std::collections::BTreeSet;
-use weft_core::store::State;
-use weft_proto::object::{Feature, RouteSettings};
+use weft_proto::object::RouteSettings;
 use weft_proto::spec::Labels;
 use weft_proto::wire;
 use weft_routes::{EntryPoint, EntryPointError};
@@ -48,11 +46,9 @@ impl Classify for RouteSettingsError {
 
 /// Returns the settings after a change.
 pub(crate) fn change(
-    state: &State,
     old: &RouteSettings,
     change: &wire::RouteSettingsChange,
 ) -> Result<RouteSettings, ApiError> {
-    feature_gate::check(state, Feature::RouteGuards)?;
     Ok(RouteSettings {
         entry_points: entry_points(old.entry_points.clone(), change)?,
         middlewares: middlewares(old.middlewares.clone(), change)?,

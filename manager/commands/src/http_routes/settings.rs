@@ -2,12 +2,12 @@
 
 use crate::error::ApiError;
 use crate::error_kind::{Classify, ErrorKind};
-use crate::{feature_gate, port_validation};
+use crate::port_validation;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use weft_core::http_routing::publisher;
 use weft_core::store::State;
-use weft_proto::object::{Feature, HttpSettings};
+use weft_proto::object::HttpSettings;
 use weft_proto::{Name, wire};
 
 /// Why a setting is rejected.
@@ -44,7 +44,6 @@ pub(crate) fn read(
     if new == *old {
         return Ok(new);
     }
-    feature_gate::check(state, Feature::HttpRouting)?;
     // The router may always return to its usual ports, to wait behind the proxy that it replaces.
     let usual = HttpSettings::default();
     for port in [new.port, new.tls_port] {

@@ -175,7 +175,6 @@ impl Push {
         image: &StoredImage,
         now: Timestamp,
     ) -> Result<Decision<bool>, ApiError> {
-        feature_gate::check(state, Feature::StoredImages)?;
         let old = state.image(image.id);
         let unchanged = old.is_some_and(|old| old.is_current());
         let mut changes = Vec::new();

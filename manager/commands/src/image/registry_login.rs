@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_core::caller::Scope;
 use weft_core::compat;
-use weft_core::compat::Unsupported;
 use weft_core::images::registry_logins;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
@@ -113,7 +112,8 @@ pub fn not_stored_warning(state: &State) -> Option<String> {
 
 /// Returns the host name of a node that only knows one password for each registry.
 fn older_node(state: &State) -> Option<&str> {
-    compat::older_node(state, Feature::ScopedLogins).map(|node| node.description.hostname.as_str())
+    compat::older_node(state, &Feature::ScopedLogins.into())
+        .map(|node| node.description.hostname.as_str())
 }
 
 /// Stores the login that all services share for a registry or a path in it. `spelled` is its name
@@ -126,10 +126,7 @@ pub fn log_in(
     new_id: NewId<'_>,
 ) -> Result<Decision<()>, ApiError> {
     let mut names = BTreeSet::from([scope.secret()]);
-    if let Some(node) = compat::older_node(state, Feature::ScopedLogins) {
-        if !scope.is_registry() || credentials.helper.is_some() {
-            return Err(Unsupported::Login.on(node).into());
-        }
+    if older_node(state).is_some() {
         // That node looks for the spelling of the image's name.
         names.extend(login_secret(spelled));
     }

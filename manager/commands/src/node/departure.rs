@@ -32,8 +32,9 @@ pub fn plan_departure(
         let needed = (!loss.missed.is_empty()).then(|| {
             format!("the only data of volume {}, which its services need", loss.missed.join(", "))
         });
-        let unused = (!loss.unused.is_empty())
-            .then(|| format!("the only copy of {}", loss.unused.join(", ")));
+        let unused = loss.guarded_unused(state.defaults());
+        let unused =
+            (!unused.is_empty()).then(|| format!("the only copy of {}", unused.join(", ")));
         let only_here: Vec<String> = needed.into_iter().chain(unused).collect();
         if !only_here.is_empty() && !force {
             let message = format!("this node has {}", only_here.join(", and "));

@@ -195,12 +195,13 @@ pub fn remove(
         });
     }
     let loss = volumes::without_node(state, node.id);
-    if !(force || loss.missed.is_empty() && loss.unused.is_empty()) {
+    let unused = loss.guarded_unused(state.defaults()).to_vec();
+    if !(force || loss.missed.is_empty() && unused.is_empty()) {
         return Err(ApiError::NodeHasVolumes {
             node: node.description.hostname.clone(),
             volumes: loss.missed,
             ways_back: loss.ways_back,
-            unused: loss.unused,
+            unused,
         });
     }
     removal(state, node, loss, members)

@@ -20,7 +20,7 @@ use weft_core::transaction::Decision;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{Feature, PublicName};
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{Behavior, wire};
 
 /// Maximum number of names: each costs a few requests to the provider a minute.
 const MAX_NAMES: usize = 20;
@@ -64,7 +64,7 @@ impl Claim {
         feature_gate::check(state, Feature::PublicDns)?;
         // A stored TTL only gets a warning, so that its name can always be resumed.
         if let Some(seconds) = self.ttl
-            && state.defaults().refuses_unserved_ttls()
+            && state.defaults().has(Behavior::RefusesUnservedTtls)
         {
             ttl::check(ttl::provider(state), &self.name, seconds)?;
         }

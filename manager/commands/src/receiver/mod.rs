@@ -3,7 +3,6 @@
 mod options;
 
 use crate::error::ApiError;
-use crate::feature_gate;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -12,7 +11,7 @@ use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::{Feature, MessageFormat, Receiver, SecretOrConfig};
+use weft_proto::object::{MessageFormat, Receiver, SecretOrConfig};
 use weft_proto::{Name, SecretOrConfigId, wire};
 
 /// Maximum number of receivers: every problem is a write for each.
@@ -73,10 +72,6 @@ pub fn read(
 
 /// Adds a receiver.
 pub fn add(state: &State, secret: &SecretOrConfig) -> Result<Decision<()>, ApiError> {
-    feature_gate::check(state, Feature::Notifications)?;
-    if secret.receiver.as_deref().is_some_and(Receiver::needs_options) {
-        feature_gate::check(state, Feature::ReceiverOptions)?;
-    }
     // An earlier attempt of the same request has added it.
     if state.secret_or_config(secret.id).is_some() {
         return Ok(Decision { changes: Vec::new(), outcome: () });
@@ -129,6 +124,7 @@ mod tests {
     use super::*;
     use crate::lookup;
     use weft_core::caller::Scope;
+    use weft_core::compat::check_changes;
     use weft_core::fixture;
     use weft_proto::Role;
     use weft_proto::object::Feature;
@@ -161,7 +157,9 @@ mod tests {
     fn people_get_reminders_by_default_and_options_wait_for_older_managers() {
         let reminder = |state: &State, request: wire::AddReceiverRequest| {
             let secret = read(state, fixture::secret_or_config_id(1), &request).unwrap();
-            add(state, &secret).ok().map(|_| secret.receiver.unwrap().options.remind.is_some())
+            let added = add(state, &secret).unwrap();
+            check_changes(state, &added.changes).ok()?;
+            Some(secret.receiver.unwrap().options.remind.is_some())
         };
         let mail = || email("smtp://me@a.test:hunter2@a.test", "Ops <ops@a.test>");
         let new = State::default();
@@ -175,11 +173,13 @@ mod tests {
         let mut old = fixture::node(1);
         old.spec.role = Role::Manager;
         old.description.features.remove(&Feature::ReceiverOptions);
+        let known = old.description.features.clone();
         let mixed = fixture::state(vec![old.into()]);
         assert_eq!(reminder(&mixed, request("ops", URL)), Some(false));
         assert_eq!(reminder(&mixed, with_header("X-Key: 1")), None);
         assert_eq!(reminder(&mixed, mail()), None);
-        assert!(fixture::state(vec![ops(1).into()]).uses(Feature::ReceiverOptions));
+        let missing = fixture::state(vec![ops(1).into()]).missing_feature(&known, Role::Manager);
+        assert_eq!(missing, Some(Feature::ReceiverOptions));
     }
 
     #[test]
@@ -240,6 +240,6 @@ mod tests {
         let missing = used.missing_feature(&old.description.features, Role::Manager);
         assert_eq!(missing, Some(Feature::Notifications));
         let mixed = fixture::state(vec![old.into()]);
-        assert!(matches!(add(&mixed, &ops(1)), Err(ApiError::TooNew(_))));
+        assert!(check_changes(&mixed, &add(&mixed, &ops(1)).unwrap().changes).is_err());
     }
 }

@@ -70,7 +70,8 @@ pub(super) fn warnings(before: &State, after: &State, removed: &[Node]) -> Vec<S
          this state without a check"
             .to_owned()
     });
-    let of_dns = after.uses(Feature::PublicDns).then(|| {
+    let has_names = after.cluster().is_some_and(|it| !it.public_dns.names.is_empty());
+    let of_dns = has_names.then(|| {
         "public DNS names stay as they are for now, in case this is a rehearsal; to point them at \
          this cluster, run `weft dns resume`"
             .to_owned()

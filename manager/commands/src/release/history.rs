@@ -15,7 +15,7 @@ use weft_proto::object::{
 };
 use weft_proto::spec::{SecretOrConfigKind, ServiceSpec, stack_of};
 use weft_proto::time::Timestamp;
-use weft_proto::{Name, ReleaseId};
+use weft_proto::{Behavior, Name, ReleaseId};
 
 /// Changes to single services count as one if they are no further apart, as those of `docker stack
 /// deploy` are.
@@ -180,7 +180,7 @@ impl History {
             .map(|file| (file.secret_or_config, file.version))
             .collect();
         let mut releases = self.releases.clone();
-        if state.defaults().follows_compose() {
+        if state.defaults().has(Behavior::KeepsReplacedSecrets) {
             let steps = releases.iter_mut().flat_map(|it| &mut Arc::make_mut(it).services);
             for file in steps
                 .flat_map(|step| &mut step.spec.task.files)

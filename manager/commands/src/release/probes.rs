@@ -5,7 +5,7 @@ use weft_core::http_routing::{cluster_of_router, router_nodes};
 use weft_core::store::State;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::{Feature, Node, NodeState, ReleaseState, ReleaseStep, StackRelease};
-use weft_proto::{NodeId, wire};
+use weft_proto::{Behavior, NodeId, wire};
 use weft_routes::{Action, Forward, Route};
 
 const LABEL: &str = KnownLabel::Probe.key();
@@ -40,7 +40,7 @@ fn answers(node: &Node, feature: Feature) -> bool {
 pub(super) fn of_step(state: &State, step: &ReleaseStep) -> Option<Vec<(NodeId, wire::Probe)>> {
     let (service, http) = (state.service(step.id)?, &state.cluster()?.settings.http);
     let path = step.spec.labels.get(LABEL);
-    let is_on = path.map_or(service.defaults.follows_compose(), |it| it.starts_with('/'));
+    let is_on = path.map_or(service.defaults.has(Behavior::Probes), |it| it.starts_with('/'));
     if !is_on
         || step.before.is_none()
         || !state.tasks_of_service(step.id).any(|it| it.is_running())

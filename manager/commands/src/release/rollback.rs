@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_core::orchestrator;
 use weft_core::store::State;
-use weft_proto::defaults;
 use weft_proto::object::{
     ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, StackRelease, StepAction,
     StepDependency, StepGoal, StepState,
 };
 use weft_proto::spec::ServiceSpec;
+use weft_proto::{Behavior, defaults};
 
 /// Returns the release of this number, or with 0 the last good one before the current content.
 pub fn target(history: &History, number: u64) -> Result<&Arc<StackRelease>, ReleaseError> {
@@ -69,7 +69,7 @@ pub(super) fn obstacle(state: &State, release: &StackRelease, force: bool) -> Op
         if !release.started || !release.state.has_ended() {
             return Some("it has not been rolled out".to_owned());
         }
-        if state.defaults().is_first() && !force {
+        if !state.defaults().has(Behavior::RollbackToFailed) && !force {
             return Some("it has not succeeded, so that needs --force".to_owned());
         }
     }

@@ -7,7 +7,7 @@ use weft_core::store::State;
 use weft_deploy::plan::takes_over;
 use weft_proto::object::{ReleaseState, ReleaseStep, Service, StackRelease, StepGoal, StepState};
 use weft_proto::spec::RestartCondition;
-use weft_proto::wire;
+use weft_proto::{Behavior, wire};
 
 /// Maximum size of a release. It shares a log entry of 1 MiB with a service, which has two specs.
 const MAX_BYTES: usize = 700 << 10;
@@ -63,7 +63,7 @@ fn observe(
         !verdict::is_rolled_out(state, service) || earlier.is_some_and(has_failed);
     // A worker may exit with 0 some day, or in a release that fails for it.
     let is_meant_to = service.spec.task.restart.condition == RestartCondition::None
-        || service.defaults.is_first()
+        || !service.defaults.has(Behavior::ExitIsNotAwaited)
         || earlier.is_some_and(|it| it.has_run);
     let has_completed = is_meant_to
         && !step.unproven_before

@@ -9,7 +9,7 @@ use weft_core::caller::Scope;
 use weft_core::images::registry_logins;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
-use weft_core::{admission, orchestrator, store};
+use weft_core::{admission, compat, orchestrator, store};
 use weft_deploy::plan::{ended_in_failure, is_paused, is_repeated, is_replaced};
 use weft_proto::command::{Change, Command};
 use weft_proto::object::{
@@ -59,6 +59,7 @@ impl Writer<'_> {
                 (action, written.changes)
             }
         };
+        compat::check_changes(state, &changes)?;
         Ok(Decision { changes, outcome: ReleaseStep { action, ..taken } })
     }
 

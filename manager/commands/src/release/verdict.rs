@@ -24,7 +24,7 @@ use weft_proto::reason::TaskReason;
 use weft_proto::spec::{FailureAction, Protocol, RestartCondition};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, ServiceId, TaskId};
+use weft_proto::{Behavior, NodeId, ServiceId, TaskId};
 
 /// After this, a service that has not converged no longer keeps the next release waiting.
 const STALLED_AFTER: Duration = Duration::from_secs(60);
@@ -131,7 +131,7 @@ pub(super) fn judge(
     // Its dependents need not wait while the rolling update only monitors its last task.
     let is_replaced = goal.update == Some(UpdateState::Updating)
         && Progress { update_status: None, ..progress.clone() }.is_complete()
-        && service.defaults.follows_compose()
+        && service.defaults.has(Behavior::MonitorsFromFirstTask)
         && is_reversible(state, release);
     if !(holds || is_replaced || progress.is_complete()) || is_unfinished {
         return (unconverged(step, service, &tasks, seen.now), progress);
@@ -146,7 +146,8 @@ pub(super) fn judge(
     }
     let first = running.iter().map(|it| it.status.at).filter(|at| *at >= step.since).min();
     // The first new task proves the version, and the rolling update monitors each of the others.
-    let first = first.filter(|_| step.replaces_tasks() && service.defaults.follows_compose());
+    let first = first
+        .filter(|_| step.replaces_tasks() && service.defaults.has(Behavior::MonitorsFromFirstTask));
     let verdict = if !progress.unprogrammed.is_empty() {
         unconverged(step, service, &tasks, seen.now)
     } else if is_replaced
@@ -240,7 +241,7 @@ pub(super) fn has_completed(
 fn awaits_exit(step: &ReleaseStep, service: &Service) -> bool {
     step.one_shot
         && (step.spec.task.restart.condition == RestartCondition::None
-            || service.defaults.is_first())
+            || !service.defaults.has(Behavior::ExitIsNotAwaited))
 }
 
 /// Reports new tasks that have ended, also after the rolling update stopped monitoring them. A new

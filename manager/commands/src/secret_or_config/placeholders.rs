@@ -1,10 +1,10 @@
 //! Validates the placeholders in a spec, and in its secrets and configs.
 
 use crate::error::ApiError;
+use crate::secret_or_config;
 use crate::secret_or_config::SecretOrConfigError;
-use crate::{feature_gate, secret_or_config};
 use std::collections::BTreeSet;
-use weft_core::store::{Claim, State, is_template_program};
+use weft_core::store::{Claim, State};
 use weft_proto::object::{ObjectKey, SecretOrConfig, Task};
 use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec, TaskSpec, TemplatePlace};
 use weft_proto::template::{Field, Template, TemplateContext};
@@ -56,10 +56,6 @@ pub fn resolve_placeholders(
         };
         let template = secret_or_config::template(file.kind, &file.name, &version.data)?;
         check_placeholders(spec, file, &template)?;
-        if is_template_program(&version.data) {
-            let what = || Some(format!("the template in {} {}", file.kind, file.name));
-            feature_gate::check_compose_option(state, what)?;
-        }
         fields.extend(template.fields().cloned());
     }
     let pinned = if fields.contains(&Field::ServiceLabels) {

@@ -5,6 +5,7 @@ use weft_core::membership::recovery_check;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_core::volumes;
+use weft_proto::Behavior;
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, Object, Service, Task};
 use weft_proto::spec::ServiceSpec;
@@ -12,7 +13,8 @@ use weft_proto::spec::ServiceSpec;
 /// Maximum number of paths that a message names. Each replica may have its own volume.
 const MAX_LISTED: usize = 8;
 
-/// With safe deploys, refuses to replace `old` unless that keeps its data, or is forced.
+/// With safe deploys, refuses to replace `old` unless that keeps its data, or is forced. A generation
+/// that refuses nothing only gets the [`warnings`].
 pub fn check(
     state: &State,
     old: Option<&Service>,
@@ -20,17 +22,17 @@ pub fn check(
     force: bool,
 ) -> Result<(), ApiError> {
     let Some(old) = old.filter(|_| state.has_safe_deploys()) else { return Ok(()) };
-    if force {
-        // For the nodes, which check the image. An older manager would drop it.
-        if state.manager_without(Feature::DataPaths).is_none() {
-            mark_forced(written);
+    if !force {
+        let Some(changes) = changes(state, old, &written.outcome) else { return Ok(()) };
+        if state.defaults().has(Behavior::RefusesOtherData) {
+            return Err(ApiError::OtherData { service: old.spec.name.clone(), changes });
         }
-        return Ok(());
     }
-    match changes(state, old, &written.outcome) {
-        Some(changes) => Err(ApiError::OtherData { service: old.spec.name.clone(), changes }),
-        None => Ok(()),
+    // For the nodes, which check the image. An older manager would drop it.
+    if state.manager_without(Feature::DataPaths).is_none() {
+        mark_forced(written);
     }
+    Ok(())
 }
 
 /// As [`check`], for a request to update a service. Docker's clients and older ones express `--force`

@@ -1,7 +1,6 @@
 //! Decides the updates of services that follow the tag of their image.
 
 use crate::error::ApiError;
-use crate::feature_gate;
 use crate::image::digest::FoundImage;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +11,7 @@ use weft_core::images::registry_logins;
 use weft_core::store::State;
 use weft_proto::convert::ConvertError;
 use weft_proto::login::Login;
-use weft_proto::object::{FOLLOW_TAG_LABEL, Feature, ReleaseState, Service, StackRelease};
+use weft_proto::object::{FOLLOW_TAG_LABEL, ReleaseState, Service, StackRelease};
 use weft_proto::spec::{Digest, Image, ImageRef, PullPolicy, ServiceSpec, stack_of};
 
 /// Shortest interval between two checks of a tag.
@@ -22,11 +21,10 @@ const MIN_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_INTERVAL: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Rejects a label that would have no effect.
-pub(crate) fn check_label(state: &State, spec: &ServiceSpec) -> Result<(), ApiError> {
+pub(crate) fn check_label(spec: &ServiceSpec) -> Result<(), ApiError> {
     let Some(text) = spec.labels.get(FOLLOW_TAG_LABEL) else {
         return Ok(());
     };
-    feature_gate::check(state, Feature::StoredImages)?;
     let problem = if interval(spec).is_none() {
         format!("invalid interval {text:?}: expected 5s to 365d, e.g. 5m")
     } else if followable(spec).is_none() {

@@ -28,7 +28,7 @@ use weft_core::{admission, orchestrator, scheduler};
 use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::{ConvertError, resolve_networks};
 use weft_proto::label::KnownLabel;
-use weft_proto::object::{Feature, ObjectKey, Service, Task};
+use weft_proto::object::{ObjectKey, Service, Task};
 use weft_proto::spec::{HOST_NETWORK, NetworkRef, ServiceSpec, TaskSpec, stack_of};
 use weft_proto::time::Timestamp;
 use weft_proto::{NetworkId, ServiceId, wire};
@@ -51,7 +51,6 @@ pub fn create_stopped(
     id: ServiceId,
     spec: &wire::ServiceSpec,
 ) -> Result<Decision<Service>, ApiError> {
-    feature_gate::check(state, Feature::StoppedServices)?;
     create_as(state, scope, id, spec, true)
 }
 
@@ -156,7 +155,6 @@ pub(crate) fn restore(
     old: &Service,
     target: ServiceSpec,
 ) -> Result<Decision<Service>, ApiError> {
-    feature_gate::check_task_options(state, &target.task)?;
     let admitted = admission::rollback(state, scope, old, target)?;
     let service = orchestrator::rolled_back(state, old, admitted);
     let networks = &service.spec.task.networks;
@@ -174,9 +172,6 @@ pub fn switch(
     target: &str,
     stop: bool,
 ) -> Result<Decision<Service>, ApiError> {
-    if stop {
-        feature_gate::check(state, Feature::StoppedServices)?;
-    }
     let old = lookup::service(state, scope, target)?;
     let service = if stop { orchestrator::stopped(&old) } else { orchestrator::started(&old) };
     http_routes::router_ports::check(state, scope, Some(&old), &service)?;
@@ -305,9 +300,7 @@ pub(crate) fn read(
     update_order::drop_automatic_if_off(state, &mut spec);
     attached_run::drop_if_unsupported(state, &mut spec);
     feature_gate::drop_start_interval_if_unsupported(state, &mut spec);
-    feature_gate::check_task_options(state, &spec.task)?;
-    feature_gate::check_service(state, &spec)?;
-    follow_tag::check_label(state, &spec)?;
+    follow_tag::check_label(&spec)?;
     check_probe_label(&spec)?;
     orchestrator::reschedule_delay(&spec)?;
     weft_core::problems::is_muted_by_label(&spec)?;

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_core::compat;
-use weft_core::compat::Unsupported;
 use weft_core::store::{Claim, State};
 use weft_core::transaction::Decision;
+use weft_proto::requirement::{Part, Requirement};
 use weft_proto::time::Timestamp;
 
 use weft_proto::command::Change;
@@ -140,12 +140,10 @@ fn check_allowances(state: &State, user: &User) -> Result<(), UserError> {
     if allows && user.operated_stack().is_none() {
         return Err(UserError::NothingToAllow);
     }
-    let is_limited = allows || (state.strict_access() && user.role == UserRole::Operator);
-    if user.allow.iter().any(|allowance| !allowance.node_access().is_none()) {
-        compat::check_part(state, Feature::NodeAccess, || Some(Unsupported::NodeAccessAllowance))?;
+    if state.strict_access() && user.role == UserRole::Operator {
+        compat::check(state, Requirement::of(Feature::StrictAccess).naming(Part::Allowance))?;
     }
-    let part = || is_limited.then_some(Unsupported::Allowance);
-    Ok(compat::check_part(state, Feature::StrictAccess, part)?)
+    Ok(())
 }
 
 /// Records the stack that a user leaves, since the services that the user wrote stay. Forgets
@@ -169,12 +167,6 @@ fn check_limit(role: UserRole, stack: Option<&Name>) -> Result<(), UserError> {
     }
 }
 
-/// Rejects the name of a stack that nodes of the first release cannot read.
-fn check_stack_is_known(state: &State, stack: Option<&Name>) -> Result<(), UserError> {
-    let new = stack.filter(|stack| stack.as_str().parse::<PlainName>().is_err());
-    Ok(compat::check_part(state, Feature::Names, || new.cloned().map(Unsupported::StackName))?)
-}
-
 /// Creates a user; `certified` builds the object and its certificate.
 pub fn create(
     state: &State,
@@ -188,7 +180,6 @@ pub fn create(
     if state.users().count() >= MAX_USERS {
         return Err(UserError::TooMany);
     }
-    check_stack_is_known(state, user.stack.as_ref())?;
     check_allowances(state, &user)?;
     Ok(Decision { changes: vec![Change::create(user.clone())], outcome: (user, chain) })
 }
@@ -252,7 +243,6 @@ pub fn update(
     }
     check_limit(new.role, new.stack.as_ref())?;
     check_allowances(state, &new)?;
-    check_stack_is_known(state, new.stack.as_ref())?;
     let (new, chain) = rekeyed(&new)?.unwrap_or((new, None));
     let mut changes = if new == *old { Vec::new() } else { vec![Change::update(new.clone())] };
     if leaves {

@@ -7,14 +7,12 @@ use crate::user::change::find_by_name;
 use crate::user::error::UserError;
 use aws_lc_rs::digest::{SHA256, digest};
 use std::sync::Arc;
-use weft_core::compat;
-use weft_core::compat::Unsupported;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_proto::command::Change;
 use weft_proto::console_caller::SessionToken;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::{Feature, KeyDigest, User, UserSession};
+use weft_proto::object::{KeyDigest, User, UserSession};
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, wire};
 
@@ -53,7 +51,6 @@ pub(super) fn set_password(
     user: &mut User,
     password: Option<KeyDigest>,
 ) -> Result<(), UserError> {
-    compat::check_part(state, Feature::Passwords, || password.and(Some(Unsupported::Password)))?;
     if password.is_some() && !state.accepts_passwords() {
         return Err(UserError::PasswordsOff);
     }
@@ -226,9 +223,9 @@ mod tests {
     fn no_password_is_set_while_a_manager_would_drop_it() {
         let mut old = node(1);
         old.spec.role = weft_proto::Role::Manager;
-        old.description.features.remove(&Feature::Passwords);
+        old.description.features.remove(&weft_proto::object::Feature::Passwords);
         let state = state(vec![old.into(), node(2).into()]);
-        let refused = set_password(&state, &mut user(), user().password);
-        assert!(matches!(refused, Err(UserError::TooNew(_))));
+        let refused = weft_core::compat::check_changes(&state, &[Change::create(user())]);
+        assert!(refused.unwrap_err().to_string().contains("cannot store passwords"));
     }
 }

@@ -32,14 +32,10 @@ pub fn add(
     request: &wire::AddBackupTargetRequest,
 ) -> Result<Decision<SecretText>, ApiError> {
     let state = planner.state;
-    feature_gate::check_volume_jobs(state)?;
     if let Some(added) = state.backup_target(id) {
         return Ok(Decision { changes: Vec::new(), outcome: added.recovery_key.clone() });
     }
     let is_attached = !request.recovery_key.is_empty();
-    if is_attached || request.append_only {
-        feature_gate::check(state, Feature::DataHistory)?;
-    }
     let name = request.name.parse().map_err(|why| ConvertError::at("name", format!("{why}")))?;
     let location = read_location(state, &request.location, &request.endpoint)?;
     let key = if is_attached { request.recovery_key.as_str().into() } else { recovery_key.clone() };
@@ -95,8 +91,7 @@ pub fn update(
     now: Timestamp,
 ) -> Result<Decision<()>, ApiError> {
     let mut target = find(state, &request.target)?.clone();
-    let has_settings = request.read_only || request.append_only.or(request.is_default).is_some();
-    if has_settings || !request.location.is_empty() {
+    if !request.location.is_empty() {
         feature_gate::check(state, Feature::DataHistory)?;
     }
     if request.read_only {

@@ -38,7 +38,7 @@ pub fn start(
     request: &wire::StartVolumeJobRequest,
 ) -> Result<Decision<VolumeJob>, ApiError> {
     let state = planner.state;
-    feature_gate::check_volume_jobs(state)?;
+    feature_gate::check(state, Feature::VolumeJobs)?;
     if let Some(job) = state.volume_job(planner.id) {
         return Ok(Decision { changes: Vec::new(), outcome: VolumeJob::clone(job) });
     }

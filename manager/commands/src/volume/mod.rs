@@ -24,6 +24,7 @@ use weft_core::transaction::Decision;
 use weft_core::volumes::VolumeUser;
 use weft_core::{admission, volume_jobs, volumes};
 use weft_proto::command::Change;
+use weft_proto::feature::Feature;
 use weft_proto::object::{Meta, Service, Task, Volume};
 use weft_proto::spec::{
     DOCKER_STACK_LABEL, DataSource, Labels, MountSource, TaskSpec, VolumeSpec, is_protection_label,
@@ -40,7 +41,6 @@ pub fn create(
     spec: &VolumeSpec,
 ) -> Result<Decision<Volume>, ApiError> {
     admission::check_volume(state, scope, spec)?;
-    feature_gate::check_volumes(state)?;
     check_protection(state, &spec.labels)?;
     let same = |known: &VolumeSpec| {
         (known.driver(), &known.options) == (spec.driver(), &spec.options)
@@ -88,7 +88,7 @@ fn check_protection(state: &State, labels: &Labels) -> Result<(), ApiError> {
     let prefixes = ["weft.backup", "weft.copy", "weft.standby", "weft.failover"];
     let is_setting = |key: &str| prefixes.iter().any(|prefix| key.starts_with(prefix));
     if labels.keys().any(|key| is_setting(key)) {
-        feature_gate::check_volume_jobs(state)?;
+        feature_gate::check(state, Feature::VolumeJobs)?;
         volume_jobs::check_labels(state, labels, is_setting)?;
     }
     Ok(())
@@ -121,7 +121,7 @@ pub fn relabel(
     volume.dump_author = dump_author::of_volume(state, scope, (labels, added), old.dump_author);
     let mut changes = handover::follow(state, scope, &old, &volume)?;
     if added.keys().chain(removed).any(|key| is_protection_label(key)) {
-        feature_gate::check_volume_jobs(state)?;
+        feature_gate::check(state, Feature::VolumeJobs)?;
         admission::check_volume_access(state, scope, &volume.spec.name)?;
         volume_jobs::check_labels(state, labels, |key| added.contains_key(key))?;
     }

@@ -19,7 +19,7 @@ use weft_proto::object::{
 };
 use weft_proto::spec::{DataSource, VolumeSpec, stack_of};
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, VolumeId, wire};
+use weft_proto::{Behavior, NodeId, VolumeId, wire};
 
 /// What notes call the volume itself, as opposed to its spare copies.
 const DATA: &str = "data";
@@ -87,6 +87,10 @@ impl Removed {
             (None, None) if data.copies.contains_key(&DataSource::Volume(name.clone())) => {
                 format!("{name}: {host} has another volume of that name, which is kept")
             }
+            (None, None) if self.kept_as.is_some() && !keeps_removed_data(node) => format!(
+                "{name}: its {what} on {host} is deleted: that node runs an older release, which \
+                 cannot keep it for a day"
+            ),
             (None, None) => format!("{name}: its {what} on {host} is deleted"),
         }
     }
@@ -101,7 +105,7 @@ pub fn remove(
     request: &wire::RemoveVolumeRequest,
     now: Timestamp,
 ) -> Result<Decision<Removed>, ApiError> {
-    feature_gate::check_volumes(state)?;
+    feature_gate::check(state, Feature::Volumes)?;
     let target = request.target.as_str();
     if RemovedVolume::is_reference(target) {
         return purge_removed(state, scope, target);
@@ -209,7 +213,7 @@ fn kept_record(
     now: Timestamp,
 ) -> Option<RemovedVolume> {
     let is_plain = volume.is_kept_by_node() && volume.spec.options.is_empty();
-    let keeps = state.defaults().keeps_removed_data()
+    let keeps = state.defaults().has(Behavior::KeepsRemovedData)
         && state.manager_without(Feature::RemovedVolumes).is_none();
     (keeps && is_plain && !purge).then(|| RemovedVolume::of(volume, now))
 }
@@ -329,7 +333,7 @@ fn removal(state: &State, node: &Node, name: &str, keep: Option<&RemovedVolume>)
     let data = data.filter(|_| state.manager_without(Feature::DataPaths).is_none());
     let mut removal = VolumeRemoval { name: name.to_owned(), data, keep: None };
     if let Some(keep) = keep
-        && node.description.features.contains(&Feature::RemovedVolumes)
+        && keeps_removed_data(node)
     {
         let current = volumes::current_copies(state, name);
         // Its first write may not have been reported yet.
@@ -337,6 +341,10 @@ fn removal(state: &State, node: &Node, name: &str, keep: Option<&RemovedVolume>)
         removal.keep = Some(RemovedVolume { was_current, ..keep.clone() });
     }
     removal
+}
+
+fn keeps_removed_data(node: &Node) -> bool {
+    node.description.features.contains(&Feature::RemovedVolumes)
 }
 
 /// Says why a node does not delete the files of a removed volume.

@@ -6,7 +6,7 @@ use crate::notifications::escape::line;
 use http::{HeaderName, HeaderValue, Uri};
 use percent_encoding::percent_decode_str;
 use weft_proto::object::{MessageFormat, ReceiverOptions, SecretOrConfig};
-use weft_proto::{Generation, SecretText};
+use weft_proto::{Behavior, Generation, SecretText};
 
 /// Maximum length of a URL, in bytes.
 const MAX_URL: usize = 2_048;
@@ -31,7 +31,7 @@ pub fn usual_format(url: &str, defaults: Generation) -> MessageFormat {
         "api.telegram.org" => MessageFormat::Telegram,
         "ntfy.sh" => MessageFormat::Ntfy,
         // Other workflows have the same hosts as those of Teams, and read the JSON.
-        _ if defaults.is_first() => MessageFormat::Json,
+        _ if !defaults.has(Behavior::TeamsFormat) => MessageFormat::Json,
         host if TEAMS_DOMAINS.iter().any(|domain| host.ends_with(domain)) => MessageFormat::Teams,
         _ => MessageFormat::Json,
     }

@@ -1,7 +1,9 @@
 //! Plans global services: one task on every eligible node (a DaemonSet). The slot is the node's
 //! number.
 
-use crate::orchestrator::node_eligibility::{NodeEligibility, node_eligibility, outdated_hostname};
+use crate::orchestrator::node_eligibility::{
+    NodeEligibility, may_run_on, node_eligibility, outdated_hostname,
+};
 use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
 use crate::orchestrator::reconcile;
 use crate::orchestrator::replacement_order::supports_preparing;
@@ -13,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::object::{Node, NodeState, Service, UpdateState};
 use weft_proto::spec::TaskSpec;
-use weft_proto::task_state::DesiredState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::{NodeId, ServiceId, Shared};
 
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, selected: &Selection<'_>) {
@@ -42,6 +44,12 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, selected: &
                     builder.end(task, DesiredState::Shutdown, "its node takes no new tasks");
                 }
             }
+            NodeEligibility::OlderRelease => {
+                for task in history.wanted().filter(|task| task.status.state != TaskState::Running)
+                {
+                    builder.end(task, DesiredState::Shutdown, "its node runs an older release");
+                }
+            }
             NodeEligibility::Exclude(reason) => stop_excluded(builder, &history, &reason),
         }
     }
@@ -56,10 +64,8 @@ pub(super) fn placement_spec<'a>(state: &State, service: &'a Service) -> &'a Sha
     let update = service.update.as_ref().map(|status| status.state);
     let complete =
         matches!(update, None | Some(UpdateState::Completed | UpdateState::RollbackCompleted));
-    let excluded = |node: &Arc<Node>| {
-        matches!(node_eligibility(node, &service.spec.task), NodeEligibility::Exclude(_))
-    };
-    let nowhere = || state.nodes().all(excluded) && supports_preparing(state);
+    let is_eligible = |node: &Arc<Node>| may_run_on(node, &service.spec.task);
+    let nowhere = || !state.nodes().any(is_eligible) && supports_preparing(state);
     &service.fallback_spec().filter(|_| !complete && nowhere()).unwrap_or(&service.spec).task
 }
 

@@ -3,9 +3,7 @@
 use crate::orchestrator::cron::{Tick, tick};
 use crate::orchestrator::global::{histories_by_node, remove_tasks_of_removed_nodes, slot_key};
 use crate::orchestrator::in_place_update::update_in_place;
-use crate::orchestrator::node_eligibility::{
-    Eviction, NodeEligibility, eviction, is_up, node_eligibility,
-};
+use crate::orchestrator::node_eligibility::{Eviction, eviction, is_up, may_run_on};
 use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
 use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::slot_history::{SlotHistory, task_histories};
@@ -134,7 +132,7 @@ fn numbered_slots(
 /// then catches up when it returns; one that joined later takes no part.
 fn takes_part(node: &Node, service: &Service, run: JobRun) -> bool {
     let was_there = node.meta.created_at <= run.started;
-    was_there && !matches!(node_eligibility(node, &service.spec.task), NodeEligibility::Exclude(_))
+    was_there && may_run_on(node, &service.spec.task)
 }
 
 fn global_slots(builder: &mut PlanBuilder<'_>, service: &Service, run: JobRun) -> Vec<Slot> {

@@ -55,10 +55,7 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
                         Some(format!("its node {}", condition.summary()))
                     }
                 };
-                // It was downgraded, and would not route the added subnets.
-                let older = !node.description.features.contains(&Feature::NetworkGrowth)
-                    && task.status.state >= TaskState::Assigned
-                    && state.is_on_grown_network(&task.spec);
+                let older = is_too_old(state, node, task);
                 spec_mismatch(node, &task.spec)
                     .filter(|_| outdated_hostname(state, task).is_none())
                     .or_else(|| older.then(|| "its node runs an older release".to_owned()))
@@ -68,6 +65,16 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
             }
         },
     }
+}
+
+/// Checks whether a node was downgraded to a release that would not start its task as it is meant, or
+/// would not route the added subnets of its networks.
+fn is_too_old(state: &State, node: &Node, task: &Task) -> bool {
+    let cannot_start = task.status.state < TaskState::Running && node.lacks(&task.spec).is_some();
+    let cannot_route = !node.description.features.contains(&Feature::NetworkGrowth)
+        && task.status.state >= TaskState::Assigned
+        && state.is_on_grown_network(&task.spec);
+    cannot_start || cannot_route
 }
 
 /// Checks whether a volume job needs a task to stop. It waits for the tasks of jobs to finish.
@@ -88,16 +95,10 @@ pub fn outdated_hostname<'a>(state: &State, task: &'a Task) -> Option<&'a Constr
     (may_run_on(node, &rest) && volumes::exclusive_data(state, task).is_some()).then_some(unmet)
 }
 
-/// Returns what the node lacks for the spec, regardless of its load.
+/// Returns what the node lacks for the spec, regardless of its load and its release.
 pub(super) fn spec_mismatch(node: &Node, spec: &TaskSpec) -> Option<String> {
     if !node.description.runtimes.contains(&spec.runtime) {
         return Some("its node no longer has its runtime".to_owned());
-    }
-    if spec.needs_task_options() && !node.description.features.contains(&Feature::TaskOptions) {
-        return Some("its node runs an older release".to_owned());
-    }
-    if !node.description.features.contains(&Feature::StrictAccess) && spec.has_confined_image() {
-        return Some("its node runs an older release".to_owned());
     }
     if let Some(constraint) = spec.constraints.iter().find(|c| !node.meets(c)) {
         return Some(format!("its node does not meet {constraint}"));
@@ -117,13 +118,15 @@ pub(super) enum NodeEligibility {
     /// Keeps an existing task but gets no new one: the node is paused, down or has not connected
     /// yet.
     KeepRunning,
+    /// Its release cannot start a task with this spec. One that runs there stays until the upgrade.
+    OlderRelease,
     /// Must not run a task, with the reason.
     Exclude(String),
 }
 
 /// Checks whether a task could be placed on a node, now or once that is ready.
 pub fn may_run_on(node: &Node, spec: &TaskSpec) -> bool {
-    !matches!(node_eligibility(node, spec), NodeEligibility::Exclude(_))
+    matches!(node_eligibility(node, spec), NodeEligibility::Run | NodeEligibility::KeepRunning)
 }
 
 pub(super) fn node_eligibility(node: &Node, spec: &TaskSpec) -> NodeEligibility {
@@ -142,6 +145,7 @@ pub(super) fn node_eligibility(node: &Node, spec: &TaskSpec) -> NodeEligibility 
     };
     match (reason, node.status.state, node.spec.availability) {
         (Some(reason), _, _) => NodeEligibility::Exclude(reason),
+        (None, _, _) if node.lacks(spec).is_some() => NodeEligibility::OlderRelease,
         (None, NodeState::Ready, Availability::Active) => NodeEligibility::Run,
         (None, _, _) => NodeEligibility::KeepRunning,
     }

@@ -6,12 +6,12 @@ use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, SlotTasks};
 use crate::store::State;
 use crate::volumes;
 use std::sync::Arc;
-use weft_proto::TaskId;
 use weft_proto::object::{Feature, Node, Service, Task};
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::{HostPort, ServiceSpec, UpdateConfig, UpdateOrder};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
+use weft_proto::{Behavior, TaskId};
 
 /// How the replacement of a task begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub(super) fn requested(
     // As an application is behind its proxy.
     let has_clients = || {
         state.has_dependents(service)
-            && service.defaults.follows_compose()
+            && service.defaults.has(Behavior::DependenciesFirst)
             && state.tasks_of_service(service.id).any(|task| !task.status.listening.is_empty())
     };
     let starts_first = config.automatic_order

@@ -91,23 +91,10 @@ pub(super) fn filter_node(
     if image.any(|image| !image.runs_on(&node.description.arch)) {
         return Some(FilterFailure::Architecture);
     }
-    if spec.needs_file_trees() && !node.description.features.contains(&Feature::FileTrees) {
-        return Some(FilterFailure::Release);
-    }
-    if spec.needs_task_options() && !node.description.features.contains(&Feature::TaskOptions) {
-        return Some(FilterFailure::Release);
-    }
-    if !node.description.features.contains(&Feature::StrictAccess) && spec.has_confined_image() {
-        return Some(FilterFailure::Release);
-    }
-    if spec.stored_image().is_some() && !node.description.features.contains(&Feature::StoredImages)
-    {
-        return Some(FilterFailure::Release);
-    }
-    if !node.description.features.contains(&Feature::NodeAccess)
-        && !spec.options.requested_node_access().is_none()
-    {
-        return Some(FilterFailure::NodeAccess);
+    match node.lacks(spec) {
+        Some(Feature::NodeAccess) => return Some(FilterFailure::NodeAccess),
+        Some(_) => return Some(FilterFailure::Release),
+        None => {}
     }
     if encrypted && !node.description.encrypts {
         return Some(FilterFailure::Encryption);

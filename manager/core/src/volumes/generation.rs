@@ -5,7 +5,7 @@ use crate::store::State;
 use crate::volumes::mounts_volume;
 use weft_proto::object::{JobKind, JobPhase, Service, Task, VolumeJob};
 use weft_proto::spec::{RUN_LABEL, ServiceSpec};
-use weft_proto::{Generation, ServiceId};
+use weft_proto::{Behavior, Generation, ServiceId};
 
 /// Returns the defaults of a new service: the oldest of its volumes, or else the cluster's. A volume
 /// that does not exist may be about to be restored.
@@ -36,7 +36,8 @@ pub fn inherited_warning(state: &State, service: &Service) -> Option<String> {
         && state.tasks_of_service(service.id).all(|task| task.is_starting())
         && !service.spec.labels.contains_key(RUN_LABEL);
     let inherited = of_new_service(state, service.id, &service.spec);
-    let has_older_hostname = inherited.is_first() && state.defaults().follows_compose();
+    let has_older_hostname =
+        inherited < state.defaults() && has_other_hostnames(inherited, state.defaults());
     (is_new && inherited == service.defaults && has_older_hostname).then(|| {
         format!(
             "service {} keeps generation {inherited} of the defaults, under which its volumes were \
@@ -61,7 +62,7 @@ pub fn restore_warnings(
         let name = &volume.spec.name;
         let others = state
             .services()
-            .filter(|it| it.defaults.follows_compose() != volume.defaults.follows_compose())
+            .filter(|it| has_other_hostnames(it.defaults, volume.defaults))
             .filter(|it| it.spec.task.hostname.is_none());
         for service in others.filter(|it| visible(it)) {
             let [now, then] = [service.defaults, volume.defaults].map(|it| first_task(service, it));
@@ -76,6 +77,10 @@ pub fn restore_warnings(
         }
     }
     warnings
+}
+
+fn has_other_hostnames(one: Generation, other: Generation) -> bool {
+    one.has(Behavior::ComposeHostnames) != other.has(Behavior::ComposeHostnames)
 }
 
 fn first_task(service: &Service, defaults: Generation) -> Task {

@@ -12,7 +12,7 @@ use weft_proto::object::{
     BackupLocation, Content, DataChoice, Feature, LostCopy, Node, Object, Task, Volume,
 };
 use weft_proto::spec::{DataSource, is_protection_label};
-use weft_proto::{NodeId, ServiceId, VolumeId};
+use weft_proto::{Behavior, Generation, NodeId, ServiceId, VolumeId};
 
 /// What is lost with a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,6 +34,11 @@ pub struct Loss {
 }
 
 impl Loss {
+    /// Returns what no service needs now, and is given up only with force all the same.
+    pub fn guarded_unused(&self, defaults: Generation) -> &[String] {
+        if defaults.has(Behavior::RefusesLeavingUnusedData) { &self.unused } else { &[] }
+    }
+
     /// Returns the data that the removal gives up, and warnings about all else that goes with the node.
     pub fn effects(self) -> (Vec<String>, Vec<String>) {
         let Loss { mut lost, awaited, ways_back, spares, unused, .. } = self;

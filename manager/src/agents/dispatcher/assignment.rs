@@ -23,7 +23,7 @@ use weft_proto::object::{Feature, NodeState, ObjectKey, PortSource, Service, Tas
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::{Protocol, VipScheduler, is_only_of_stack, stack_of};
 use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId};
+use weft_proto::{Behavior, NetworkId, NodeId, SecretOrConfigId, ServiceId};
 
 /// Returns the assignments of `node`:
 ///
@@ -161,7 +161,7 @@ pub(super) fn task(view: &State, task: &Task) -> Assignment {
         task.spec.host_ports.clear();
     }
     // An older agent would choose another name, which would change with its upgrade.
-    if task.defaults.follows_compose()
+    if task.defaults.has(Behavior::ComposeHostnames)
         && task.spec.hostname.is_none()
         && !task.spec.options.host_network
         && !task.node.is_none_or(|node| knows_defaults(view, node))
@@ -338,6 +338,7 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
     let node = view.node(id)?;
     let settings = &view.cluster()?.settings;
     let (features, encrypts) = (&node.description.features, node.description.encrypts);
+    let no_ingress = !view.is_ingress_node(id);
     Some(Assignment::Peer(PeerRecord {
         node: node.id,
         hostname: node.description.hostname.clone(),
@@ -351,7 +352,8 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
         public_ports: public_ports::of_node(view, id),
         mesh_ports: public_ports::of_mesh(view, id),
         down: node.status.state == NodeState::Down,
-        no_ingress: !view.is_ingress_node(id),
+        no_ingress,
+        ready_without_ingress: no_ingress && !settings.defaults.has(Behavior::ReadyNeedsIngress),
         lost_tasks: view
             .tasks_of_node(id)
             .filter(|task| is_lost(view, task))

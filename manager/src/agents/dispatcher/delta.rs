@@ -20,7 +20,7 @@ use weft_core::store::State;
 use weft_proto::assignment::{Assignment, AssignmentKey};
 use weft_proto::object::{AcmeRecord, Node, NodeState, ObjectKey, Task};
 use weft_proto::spec::{LOGIN_PREFIX, Protocol, SecretOrConfigKind};
-use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
+use weft_proto::{Behavior, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
 
 /// An assignment to upsert, or to remove if `None`.
 pub(super) type AssignmentChange = (AssignmentKey, Option<Assignment>);
@@ -269,7 +269,10 @@ impl DeltaBuilder<'_> {
             self.delta.rescoped.insert(id);
         }
         if assignment::knows_defaults(self.old, id) != assignment::knows_defaults(self.new, id) {
-            let tasks = self.new.tasks_of_node(id).filter(|task| task.defaults.follows_compose());
+            let tasks = self
+                .new
+                .tasks_of_node(id)
+                .filter(|task| task.defaults.has(Behavior::ComposeHostnames));
             tasks.for_each(|task| self.task(task.id));
         }
         let seen = |node: &Node| {

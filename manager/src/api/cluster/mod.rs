@@ -59,6 +59,7 @@ pub(super) async fn update(
     let mut warnings = dependents::warnings(before.as_ref(), Some(&view), scope, None);
     if let Some(before) = before {
         warnings.extend(settings::log_warning(&before, &view));
+        warnings.extend(settings::defaults_warning(&before, &view));
         warnings.extend(ttl::new_provider_warning(&before, &view));
     }
     Ok(wire::UpdateClusterResponse { routes_applied: request.routes.is_some(), warnings })

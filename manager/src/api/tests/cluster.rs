@@ -132,6 +132,22 @@ async fn ingress_nodes_need_a_ready_one_and_no_older_node() {
     }
 }
 
+#[tokio::test]
+async fn generation_3_warns_of_a_node_that_would_delete_removed_data_at_once() {
+    let mut older = node(2);
+    older.description.features.remove(&Feature::RemovedVolumes);
+    for (second, is_warned) in [(older, true), (node(2), false)] {
+        let harness = harness(vec![node(1).into(), second.into()]);
+        let mut warnings = Vec::new();
+        for defaults in [Some(2), Some(3)] {
+            let request = wire::UpdateClusterRequest { defaults, ..Default::default() };
+            let updated = harness.control.update_cluster(rpc(request)).await.unwrap();
+            warnings.extend(updated.into_inner().warnings);
+        }
+        assert_eq!(warnings.concat().starts_with("n2 runs an older release"), is_warned);
+    }
+}
+
 /// Reports one manager as lagging.
 struct OneBehind;
 

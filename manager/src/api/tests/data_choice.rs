@@ -194,16 +194,18 @@ async fn choices_and_strict_data_wait_for_older_nodes() {
     let mut older = has(2, Content::Data, &[]);
     older.description.features.remove(&Feature::DataIdentity);
     let strict =
-        || rpc(wire::UpdateClusterRequest { strict_data: Some(false), ..Default::default() });
+        |on| rpc(wire::UpdateClusterRequest { strict_data: Some(on), ..Default::default() });
     let worker = harness(vec![older.clone().into(), mounting(1, 1, "db").into()]);
     refused(worker.choose("db n2").await, Code::FailedPrecondition, &["n2 runs release"]);
-    worker.control.update_cluster(strict()).await.unwrap();
+    worker.control.update_cluster(strict(false)).await.unwrap();
     assert!(!worker.fake.store().view().cluster().unwrap().settings.strict_data);
 
     older.manager = Some(ManagerStatus { raft_id: 2, addr: "192.0.2.2:2377".parse().unwrap() });
     let manager = harness(vec![older.into(), node(1).into(), mounting(1, 1, "db").into()]);
     refused(manager.choose("db n1 --empty").await, Code::FailedPrecondition, &["all managers"]);
-    refused(manager.control.update_cluster(strict()).await, Code::FailedPrecondition, &["n2"]);
+    refused(manager.control.update_cluster(strict(true)).await, Code::FailedPrecondition, &["n2"]);
+    // It is off there anyway.
+    manager.control.update_cluster(strict(false)).await.unwrap();
 }
 
 #[test]

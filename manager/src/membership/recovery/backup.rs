@@ -3,6 +3,7 @@
 use weft_core::store::State;
 use weft_proto::backup::Backup;
 use weft_proto::feature::Release;
+use weft_proto::requirement::Requires;
 use weft_proto::time::Timestamp;
 
 /// Creates a backup of a state; `None` if it has no cluster.
@@ -17,7 +18,10 @@ pub fn create_backup(state: &State, taken_at: Timestamp, release: &str) -> Optio
 /// backups of former data there, so that release must refuse a state of which it would drop a part.
 pub fn encode_for_target(state: &State, taken_at: Timestamp, release: &str) -> Option<Vec<u8>> {
     let backup = create_backup(state, taken_at, release)?;
-    let is_newer = state.newest_stored_feature(Some(Release::V0_3)).is_some();
+    let is_newer = state
+        .items()
+        .flat_map(|item| item.requirements())
+        .any(|it| it.marks_log() && it.feature.release() > Release::V0_3);
     Some(if is_newer { backup.encode_guarded() } else { backup.encode() })
 }
 

@@ -4,6 +4,7 @@ mod cloud_init;
 pub(crate) mod demo;
 pub(crate) mod examples;
 pub(crate) mod fetch_script;
+mod first_generation;
 pub(crate) mod install_script;
 pub(crate) mod package;
 pub(crate) mod released;

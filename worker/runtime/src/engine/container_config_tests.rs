@@ -16,6 +16,7 @@ fn container(mounts: Vec<Mount>) -> ImageLaunch {
         options: ContainerOptions::default(),
         logins: Vec::new(),
         data_check: None,
+        defaults: weft_proto::Generation::default(),
         service: None,
         labels: BTreeMap::from([("weft.service".to_owned(), "web".to_owned())]),
     }
@@ -186,4 +187,13 @@ fn a_container_whose_limit_the_engine_has_dropped_is_refused() {
     assert_eq!(check_limits(&limits(None, None), &limits(Some(0), Some(2048))), Ok(()));
     assert!(check_limits(&both, &limits(Some(0), Some(9))).unwrap_err().contains("memory limit"));
     assert!(check_limits(&both, &limits(both.memory, None)).unwrap_err().contains("pids limit"));
+}
+
+/// Otherwise a restarted daemon would refuse to prepare the same task again.
+#[test]
+fn a_launch_is_compared_without_what_is_not_stored() {
+    let image = ImageLaunch { defaults: weft_proto::Generation::LATEST, ..container(Vec::new()) };
+    let launch = TaskLaunch { image: Some(Box::new(image)), ..launch() }.without_files();
+    let stored = serde_json::to_string(&launch).unwrap();
+    assert_eq!(serde_json::from_str::<TaskLaunch>(&stored).unwrap(), launch);
 }

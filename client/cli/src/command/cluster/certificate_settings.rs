@@ -1,11 +1,10 @@
 //! The options of `weft cluster update` for the certificates of HTTP routes.
 
-use crate::fetch;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use weft_client::{Client, text_file};
+use weft_client::text_file;
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use weft_proto::object::DnsProvider;
 use weft_proto::wire;
@@ -68,9 +67,4 @@ fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
         "it exceeds {MAX_SECRET_OR_CONFIG_BYTES} bytes"
     );
     Ok(text_file::decode(&bytes)?.as_bytes().to_vec())
-}
-
-/// Checks that the manager knows the settings: an older one ignores them, and reports success.
-pub(super) async fn check_support(client: &Client) -> anyhow::Result<()> {
-    fetch::required_certificates(client).await.map(drop)
 }

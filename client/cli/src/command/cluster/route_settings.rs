@@ -1,12 +1,10 @@
 //! The options of `weft cluster update` for entry points and middlewares.
 
-use crate::cli_context::CliContext;
 use crate::command::stack::files;
 use crate::output;
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use clap::Args;
 use std::path::PathBuf;
-use weft_client::{Client, Control};
 use weft_proto::wire;
 use weft_routes::EntryPoint;
 use weft_stack::TraefikFile;
@@ -61,27 +59,6 @@ impl RouteSettingsArgs {
         };
         Ok(Some(change).filter(|change| *change != wire::RouteSettingsChange::default()))
     }
-}
-
-/// Sends a change to the cluster.
-pub(super) async fn apply(
-    context: &CliContext,
-    client: &Client,
-    change: wire::RouteSettingsChange,
-) -> anyhow::Result<()> {
-    let request = wire::UpdateClusterRequest {
-        routes: Some(change),
-        request_id: context.request_id(),
-        ..wire::UpdateClusterRequest::default()
-    };
-    let response = client.send(&request, Control::update_cluster).await?;
-    ensure!(
-        response.routes_applied,
-        "this manager runs an older release, which does not support entry points and middlewares: \
-         upgrade it first"
-    );
-    output::warnings(&response.warnings);
-    Ok(())
 }
 
 fn entry_point(text: &str) -> Result<wire::Label, String> {

@@ -3,12 +3,10 @@
 use crate::cli_context::CliContext;
 use crate::command::cluster::acme_settings::AcmeArgs;
 use crate::command::cluster::autolock::AutolockArgs;
-use crate::command::cluster::certificate_settings::{CertificateArgs, check_support};
-use crate::command::cluster::route_settings;
+use crate::command::cluster::certificate_settings::CertificateArgs;
 use crate::command::cluster::route_settings::RouteSettingsArgs;
 use crate::conflict_retry::retry_on_conflict;
-use crate::output;
-use anyhow::ensure;
+use crate::{older_nodes, output};
 use clap::{Args, ValueEnum};
 use ipnet::IpNet;
 use std::net::IpAddr;
@@ -280,24 +278,8 @@ async fn update(
 pub(super) async fn set_name(context: &CliContext, name: String) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let request = wire::UpdateClusterRequest { name: Some(name), ..Default::default() };
-    update(context, &client, request).await?;
-    confirm(&client, "--name", |it| it.name.is_some()).await
-}
-
-/// Checks that a setting is on: an older manager ignores it, and reports success.
-async fn confirm(
-    client: &Client,
-    flag: &str,
-    is_on: fn(wire::ClusterSettings) -> bool,
-) -> anyhow::Result<()> {
-    let get = |mut control: Control| async move {
-        control.get_cluster(wire::GetClusterRequest::default()).await
-    };
-    ensure!(
-        client.retry(get).await?.settings.is_some_and(is_on),
-        "this manager runs an older release, which does not support {flag}: upgrade it first"
-    );
-    Ok(())
+    older_nodes::check(&client, &request).await?;
+    update(context, &client, request).await
 }
 
 /// Applies the HTTP routing options to the cluster's current settings.
@@ -326,75 +308,34 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
     let routes = args.routes.change()?;
     if request.is_some() || args.http.is_given() || certificates.is_some() || routes.is_some() {
         let client = context.connect().await?;
-        if let Some(change) = routes {
-            route_settings::apply(context, &client, change).await?;
+        // The options are sent in several requests, and a refusal must not leave some applied.
+        let all = wire::UpdateClusterRequest {
+            routes: routes.clone(),
+            http: args.http.is_given().then(wire::HttpSettings::default),
+            certificates: certificates.clone(),
+            ..request.clone().unwrap_or_default()
+        };
+        older_nodes::check(&client, &all).await?;
+        if routes.is_some() {
+            let request = wire::UpdateClusterRequest { routes, ..Default::default() };
+            update(context, &client, request).await?;
         }
         if let Some(request) = request {
             update(context, &client, request).await?;
         }
         if !args.ingress_addr_pool_add.is_empty() {
-            let is_on = |settings: wire::ClusterSettings| !settings.ingress_ranges.is_empty();
-            confirm(&client, "--ingress-addr-pool-add", is_on).await?;
             eprintln!(
                 "Note: nodes in an added range send HTTP requests to tasks from there. Add it \
                  wherever applications trust the ingress pool as their proxy."
             );
         }
-        if args.name.as_ref().is_some_and(|name| !name.is_empty()) {
-            confirm(&client, "--name", |it| it.name.is_some()).await?;
-        }
-        if args.console_url.as_ref().is_some_and(|url| !url.is_empty()) {
-            confirm(&client, "--console-url", |it| it.console_url.is_some()).await?;
-        }
         if args.ingress_nodes == Some(IngressNodesArg::Labeled) {
-            confirm(&client, "--ingress-nodes", |it| it.labeled_ingress).await?;
             output::warnings(&[CLOSED_ON_OTHER_NODES.to_owned()]);
-        }
-        if args.strict_data == Some(true) {
-            confirm(&client, "--strict-data", |settings| settings.strict_data).await?;
-        }
-        if args.strict_access == Some(true) {
-            confirm(&client, "--strict-access", |settings| settings.strict_access).await?;
-        }
-        if !args.metrics_client_add.is_empty() && args.metrics_client_rm.is_empty() {
-            let is_on = |settings: wire::ClusterSettings| !settings.metrics_clients.is_empty();
-            confirm(&client, "--metrics-client-add", is_on).await?;
-        }
-        if args.node_access == Some(true) {
-            confirm(&client, "--node-access", |settings| settings.node_access).await?;
-        }
-        if args.image_cache == Some(true) {
-            confirm(&client, "--image-cache", |settings| settings.image_cache).await?;
-        }
-        if log_retention(args).is_some() {
-            confirm(&client, "--log-max-*", |it| it.log_retention.is_some()).await?;
-        }
-        if args.cert_grace_period > Some(0) {
-            confirm(&client, "--cert-grace-period", |it| it.certificate_grace_ms > 0).await?;
-        }
-        if args.reschedule_delay > Some(0) {
-            confirm(&client, "--reschedule-delay", |it| it.reschedule_delay_ms > 0).await?;
-        }
-        if args.defaults > Some(1) {
-            confirm(&client, "--defaults", |it| it.defaults > 1).await?;
-        }
-        if args.passwords == Some(false) {
-            confirm(&client, "--passwords", |it| it.passwords_off).await?;
-        }
-        if args.safe_deploys == Some(true) {
-            confirm(&client, "--safe-deploys", |it| it.safe_deploys).await?;
-        }
-        if args.release_history.is_some() {
-            confirm(&client, "--release-history", |it| it.release_history.is_some()).await?;
-        }
-        if args.release_monitor.is_some() {
-            confirm(&client, "--release-monitor", |it| it.release_monitor_ms.is_some()).await?;
         }
         if args.http.is_given() {
             update_http(context, &client, &args.http).await?;
         }
         if certificates.is_some() {
-            check_support(&client).await?;
             let request = wire::UpdateClusterRequest { certificates, ..Default::default() };
             update(context, &client, request).await?;
         }

@@ -9,7 +9,7 @@ use weft_proto::spec::{
     DataSource, Labels, Mode, RUN_LABEL, SecretOrConfigKind, ServiceSpec, VolumeSpec, stack_of,
 };
 use weft_proto::time::Timestamp;
-use weft_proto::{NetworkId, SecretOrConfigId, wire};
+use weft_proto::{Behavior, NetworkId, SecretOrConfigId, wire};
 use weft_stack::{Stack, changes, preserve_unmanaged_fields};
 
 /// Existing objects that the stack may use, regardless of their owner.
@@ -85,8 +85,9 @@ impl Cluster {
     pub(super) fn keep_scaling(&self, stack: &mut Stack) -> Vec<String> {
         let mut hints = Vec::new();
         for service in stack.services.iter_mut().filter(|it| !it.states_replicas) {
-            if let Some(old) =
-                self.existing(&service.spec.name).filter(|old| old.defaults.follows_compose())
+            if let Some(old) = self
+                .existing(&service.spec.name)
+                .filter(|old| old.defaults.has(Behavior::KeepsScaling))
                 && let (Mode::Replicated { replicas }, Some(new)) =
                     (old.spec.mode, &mut service.spec.replicated)
                 && new.replicas != replicas

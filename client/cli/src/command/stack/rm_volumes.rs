@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use weft_deploy::ownership::{Declarations, recorded_owner};
 use weft_proto::object::Volume;
 use weft_proto::spec::BIND_PATH_LABEL;
-use weft_proto::{Name, wire};
+use weft_proto::{Behavior, Name, wire};
 
 /// What a volume is to a stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl StackVolumes {
             } else if !others.is_empty() {
                 Relation::Shared(others)
             } else if let Some(source) = volume.spec.labels.get(BIND_PATH_LABEL)
-                && deployed.defaults.keeps_undeclared_volumes()
+                && deployed.defaults.has(Behavior::KeepsUndeclaredVolumes)
             {
                 Relation::Directory(source.clone())
             } else {

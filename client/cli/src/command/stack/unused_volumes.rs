@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use weft_deploy::ownership::{describe_unused, recorded_owner};
 use weft_proto::object::Service;
 use weft_proto::spec::BIND_PATH_LABEL;
-use weft_proto::{Generation, Name, wire};
+use weft_proto::{Behavior, Generation, Name, wire};
 
 /// A stack and the cluster's volumes before a change.
 #[derive(Debug)]
@@ -73,7 +73,7 @@ impl<'a> Before<'a> {
             let is_dropped = is_own
                 && volume.slot.is_none()
                 && !volume.spec.labels.contains_key(BIND_PATH_LABEL)
-                && self.defaults.keeps_undeclared_volumes();
+                && self.defaults.has(Behavior::KeepsUndeclaredVolumes);
             if is_dropped {
                 requests.update_volume(owner_update(name, stack, false)).await?;
             }

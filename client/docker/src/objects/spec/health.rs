@@ -105,7 +105,8 @@ impl Healthcheck {
                 self.start_interval,
                 shown.start_interval,
                 stored.start_interval_ms,
-            )?,
+            )
+            .map(weft_proto::spec::HealthCheck::nearest_start_interval)?,
             start_period_ms: time(
                 "StartPeriod",
                 self.start_period,
@@ -138,6 +139,12 @@ mod tests {
             assert_eq!(shown["Test"].to_string(), test);
         }
         assert!(read(r#"{"Test":["curl"]}"#).is_err());
+    }
+
+    #[test]
+    fn a_start_interval_below_the_minimum_is_raised() {
+        let check = read(r#"{"Test":["CMD","true"],"StartInterval":50000000}"#).unwrap().unwrap();
+        assert_eq!(check.start_interval_ms, 100);
     }
 
     #[test]

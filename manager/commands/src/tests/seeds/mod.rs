@@ -5,6 +5,7 @@
 //! and in snapshots.
 
 mod checks;
+mod older_manager;
 mod operations;
 mod owners;
 mod recovery;

@@ -36,8 +36,11 @@ pub(super) struct User {
 
 impl User {
     pub(super) fn new(seed: u64) -> Self {
-        let mut user =
-            User { world: World::with_machines(), promises: Promises::default(), random: seed };
+        User::of(World::with_machines(), seed)
+    }
+
+    pub(super) fn of(world: World, seed: u64) -> Self {
+        let mut user = User { world, promises: Promises::default(), random: seed };
         for name in TARGETS {
             let (view, number) = (user.world.view(), user.world.outside.number().into());
             let planner = Planner {

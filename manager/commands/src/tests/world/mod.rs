@@ -13,6 +13,7 @@ use crate::tests::world::machines::{Machine, Outside, Taken};
 use leader::Leader;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use weft_core::compat;
 use weft_core::fixture::{TestStore, cluster};
 use weft_core::store::View;
 use weft_core::transaction::Decision;
@@ -45,6 +46,8 @@ pub(super) struct World {
     /// For each restore by hand: the time and the target that its user has named.
     pub(super) asked: BTreeMap<String, (Option<Timestamp>, bool)>,
     pub(super) violations: Vec<String>,
+    /// What was stored although an older node lacks its feature.
+    pub(super) early_writes: Vec<String>,
 }
 
 impl World {
@@ -84,18 +87,22 @@ impl World {
         }
         self.outside.now = self.now().after(Duration::from_millis(1));
         let (before, id) = (self.view(), CommandId::from_entropy(self.outside.number().into()));
-        self.store
-            .apply(before.revision() + 1, &Command { id, at: self.now(), changes, actor: None })?;
+        let command = Command { id, at: self.now(), changes, actor: None };
+        self.store.apply(before.revision() + 1, &command)?;
+        if let Err(early) = compat::check_changes(&before, &command.changes) {
+            self.early_writes.push(early.to_string());
+        }
         invariants::check(self, &before);
         Ok(true)
     }
 
-    /// Commits what a command has decided.
+    /// Commits what a command has decided, unless the API would refuse it for an older node.
     pub(super) fn commit<T>(
         &mut self,
         decision: Result<Decision<T>, ApiError>,
     ) -> Result<T, ApiError> {
         let Decision { changes, outcome } = decision?;
+        compat::check_changes(&self.view(), &changes)?;
         self.write(changes);
         Ok(outcome)
     }

@@ -2,7 +2,6 @@
 
 use crate::error::ApiError;
 use crate::error_kind::{Classify, ErrorKind};
-use crate::feature_gate;
 use crate::user::change::find_by_name;
 use crate::user::oidc::error::{LoginError, shortened};
 use prost::Message;
@@ -13,7 +12,7 @@ use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::{ClaimRule, Data, Feature, Issuer, Meta, SecretOrConfig, User};
+use weft_proto::object::{ClaimRule, Data, Issuer, Meta, SecretOrConfig, User};
 use weft_proto::spec::{Labels, SecretOrConfigKind, SecretOrConfigSpec};
 use weft_proto::{Name, SecretOrConfigId, wire};
 
@@ -128,7 +127,6 @@ pub fn add(
     issuer: &Issuer,
     request: &wire::AddIssuerRequest,
 ) -> Result<Decision<()>, ApiError> {
-    feature_gate::check(state, Feature::Issuers)?;
     let mut changes = match find(state, issuer.name.as_str()) {
         Ok((old, known)) if request.replace && known.url == issuer.url => {
             // A forgotten option would lock everybody out.

@@ -5,7 +5,7 @@ use super::peers::NetworksByNode;
 use crate::store::item::Item;
 use rpds::RedBlackTreeSetSync;
 use std::sync::Arc;
-use weft_proto::object::{Network, ObjectKey, Service, Task};
+use weft_proto::object::{Network, Service, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::{NetworkId, ServiceId, TaskId};
 
@@ -64,15 +64,6 @@ impl State {
         self.lookups.replacements.range(all).filter_map(|(_, id)| self.tasks.get(id))
     }
 
-    /// Returns a state with only these objects, for checks that the others have passed before.
-    pub fn excerpt(&self, keys: impl IntoIterator<Item = ObjectKey>) -> State {
-        let mut excerpt = State::default();
-        for item in keys.into_iter().filter_map(|key| self.item(key)) {
-            excerpt.put_claiming(item, Vec::new());
-        }
-        excerpt
-    }
-
     /// Updates the indexes for an object that is about to be written, or to be deleted.
     pub(super) fn index_lookups(&mut self, item: &Item, stays: bool) {
         if let Item::Task(task) = item {
@@ -108,6 +99,7 @@ impl State {
 mod tests {
     use super::*;
     use crate::fixture::{network_id, service, service_id};
+    use weft_proto::object::ObjectKey;
     use weft_proto::spec::NetworkRef;
 
     #[test]

@@ -28,9 +28,6 @@ pub use data_sources::DataSources;
 pub use images::task_specs;
 pub use ingress_slices::{FreeNumbers, NoSlice};
 pub use peers::PeerScope;
-pub use required_features::{
-    address_constraint, is_template_program, new_name_of_network, new_name_of_service,
-};
 pub use service_routes::ServiceRoutes;
 
 use crate::store::item::Item;

@@ -52,16 +52,4 @@ impl State {
             .max()
             .unwrap_or_default()
     }
-
-    /// Checks whether an object has something about access to nodes that older managers cannot
-    /// read, or would drop.
-    pub(super) fn uses_node_access(&self) -> bool {
-        let specs = self.services().flat_map(|one| [Some(&one.spec), one.previous.as_deref()]);
-        let specs = specs.flatten().map(|spec| &spec.task);
-        let mut specs = specs.chain(self.tasks().map(|task| &task.spec));
-        let mut allowances = self.users().flat_map(|user| &user.allow);
-        self.opens_nodes()
-            || specs.any(|spec| !spec.options.requested_node_access().is_none())
-            || allowances.any(|allowance| !allowance.node_access().is_none())
-    }
 }

@@ -89,6 +89,11 @@ impl State {
         labeled.into_iter().flatten().chain(all.into_iter().flatten())
     }
 
+    /// Checks whether the release of some node lacks any feature.
+    pub fn has_older_nodes(&self) -> bool {
+        !self.node_index.older.is_empty()
+    }
+
     /// Returns a node whose release lacks a feature, if there is one.
     pub fn node_without(&self, feature: Feature) -> Option<&Arc<Node>> {
         let mut older = self.node_index.older.iter().filter_map(|id| self.node(*id));
@@ -99,7 +104,7 @@ impl State {
     /// what it does not know. One that was just promoted counts, since it is about to read
     /// everything.
     pub fn manager_without(&self, feature: Feature) -> Option<&Arc<Node>> {
-        if self.node_index.older.is_empty() {
+        if !self.has_older_nodes() {
             return None;
         }
         self.managers().find(|node| lacks(node, feature))

@@ -2,7 +2,7 @@
 
 use crate::store::state::State;
 use std::sync::Arc;
-use weft_proto::object::{BackupRecord, BackupRepository, BackupTarget, LostCopy, VolumeJob};
+use weft_proto::object::{BackupRepository, BackupTarget, LostCopy, VolumeJob};
 use weft_proto::{BackupTargetId, VolumeJobId};
 
 impl State {
@@ -59,23 +59,6 @@ impl State {
     /// Returns the copies that were lost with their nodes. Some may have been replaced since.
     pub fn lost_copies(&self) -> &[LostCopy] {
         self.cluster().map_or(&[], |cluster| &cluster.lost_copies)
-    }
-
-    /// Checks for what release 0.3.0 would drop. It would then write to targets that are not its own,
-    /// prune the last backups of former data, and start tasks without their data.
-    pub(super) fn uses_data_history(&self) -> bool {
-        let has_settings = |it: &Arc<BackupTarget>| {
-            !it.is_writable() || it.append_only || it.is_default || !it.confirmed_at.is_empty()
-        };
-        let is_identified = |it: &BackupRecord| it.data.is_some() || it.foreign;
-        let has_history = |it: &Arc<BackupRepository>| {
-            !it.missing.is_empty() || !it.labels.is_empty() || it.backups.iter().any(is_identified)
-        };
-        let is_new = |job: &Arc<VolumeJob>| job.newest || job.opened || job.is_listing();
-        !self.lost_copies().is_empty()
-            || self.backup_targets().any(has_settings)
-            || self.backup_repositories().any(has_history)
-            || self.volume_jobs().any(is_new)
     }
 
     pub(super) fn put_volume_job(&mut self, job: Arc<VolumeJob>) {

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use weft_client::{Client, RequestError, is_denied};
 use weft_proto::object::{Feature, Node, NodeState};
 use weft_proto::spec::{Constraint, DOCKER_STACK_LABEL, stack_of};
-use weft_proto::{Name, NodeId, wire};
+use weft_proto::{Behavior, Name, NodeId, wire};
 use weft_stack::{DataPlace, Here, NodeData, Placed, Stack, Surroundings};
 
 /// Decides what the bind mounts of a stack become in this cluster.
@@ -80,7 +80,7 @@ pub(super) async fn place(
             .any(|it| it.name == name && deployed.service(&stack.name, &it.spec.name).is_none())
     });
     anyhow::ensure!(
-        undecided.is_empty() || force || !deployed.defaults.follows_compose(),
+        undecided.is_empty() || force || !deployed.defaults.has(Behavior::AsksAboutIgnoredFiles),
         "{}\nnothing was deployed: to deploy without these files, use --force",
         undecided.join("\n")
     );

@@ -30,6 +30,7 @@ use crate::interrupt::Interrupt;
 use anyhow::ensure;
 use std::collections::BTreeSet;
 use weft_client::RequestError;
+use weft_proto::Behavior;
 use weft_proto::object::ReleaseState;
 use weft_stack::Placed;
 
@@ -49,17 +50,17 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     releases::print_cluster(context, &client, &args.stack).await?;
     let beginning = Beginning::now(&client, &stack, began).await?;
     let deployed = crate::fetch::deployed(&client).await?;
-    if deployed.defaults.follows_compose() {
+    if deployed.defaults.has(Behavior::ProtectedAddresses) {
         stack.protect_static_addresses();
     }
     stack.let_one_shots_complete(|it| match deployed.service(args.stack.as_str(), &it.spec.name) {
         // One that took the generation of an old volume keeps its policy too.
         Some((old, _)) => {
-            old.defaults.follows_compose()
+            old.defaults.has(Behavior::OneShotsComplete)
                 || old.spec.task.restart == weft_proto::defaults::JOB_RESTART
-                    && deployed.defaults.follows_compose()
+                    && deployed.defaults.has(Behavior::OneShotsComplete)
         }
-        None => deployed.defaults.follows_compose(),
+        None => deployed.defaults.has(Behavior::OneShotsComplete),
     });
     if !args.service.is_empty() {
         let exists = |it: &weft_stack::Service| {
