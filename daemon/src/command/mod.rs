@@ -7,6 +7,8 @@ mod dns_standby;
 mod doctor;
 mod http_router;
 mod man;
+#[cfg(test)]
+mod released_tests;
 mod units;
 
 use crate::logging::log_to_stderr;

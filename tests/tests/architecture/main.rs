@@ -8,6 +8,7 @@ mod cycles;
 mod deletions;
 mod files;
 mod imports;
+mod interfaces;
 mod labels;
 mod layers;
 mod links;
