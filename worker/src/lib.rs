@@ -14,7 +14,7 @@
 //!
 //! State of the node:
 //!
-//! - [`db`]: the last assignments on disk, for a start without managers.
+//! - [`storage`]: what survives a restart. [`db`] has the last assignments, for a start without managers.
 //! - [`keys`]: WireGuard keys.
 //! - [`describe`]: the node's resources, platform and addresses.
 //!
@@ -25,12 +25,15 @@
 //! - [`stats`]: the use of CPU, memory and disk in the last week, for `weft stats`.
 //! - [`trace`]: traces a connection through the kernel, for `weft explain`.
 //!
-//! [`run`] wires these together for any data plane, and [`node`] does so for the kernel's.
+//! [`assembly`] wires the parts that decide, for the daemon and the simulation. [`run`] adds the rest for
+//! any data plane, and [`node`] does so for the kernel's.
 #![forbid(unsafe_code)]
 
 pub mod agent;
+pub mod assembly;
 pub mod attachments;
 mod cluster_images;
+pub mod components;
 pub mod db;
 pub mod describe;
 #[cfg(test)]
@@ -45,6 +48,7 @@ pub mod observed;
 pub mod reconciler;
 pub mod run;
 pub mod stats;
+pub mod storage;
 pub mod task;
 pub mod trace;
 mod volume_jobs;

@@ -1,6 +1,6 @@
 //! Connects the node to the managers: receives assignments and reports task statuses.
 //!
-//! [`Agent`] holds one session at a time with any manager, and fails over to another one when it
+//! The agent holds one session at a time with any manager, and fails over to another one when it
 //! closes. Alongside it run [`persist_assignments`], which writes the assignments to disk,
 //! [`keep_outbox`], which holds status reports until the cluster has recorded them, and
 //! [`Renewal`], which renews the node's certificate.
@@ -9,9 +9,11 @@ mod access;
 mod certificate_renewal;
 mod completed_tasks;
 mod description;
+mod diagnostics;
 mod disk_report;
 #[cfg(test)]
 pub(crate) mod fake_manager;
+mod findings;
 mod log_query;
 mod logs;
 mod manager_selection;
@@ -26,13 +28,16 @@ mod trace;
 
 pub use crate::agent::status_outbox::{Outbox, keep_outbox};
 pub use certificate_renewal::Renewal;
-pub use completed_tasks::CompletedTasks;
+pub use completed_tasks::{persist_completed_tasks, restore_completed_tasks};
+pub use diagnostics::Diagnostics;
 pub use disk_report::{DiskReport, watch_disk};
+pub use findings::{Addresses, Findings, ListAddresses};
 pub use manager_selection::Managers;
 pub use node_role::{Membership, NodeAssignment};
 pub use persist::persist_assignments;
 pub use revision_check::{RevisionCheck, check_revision};
-pub use session_loop::{Agent, CertificateValidity, Conditions, Dial, Hello};
+pub(crate) use session_loop::Agent;
+pub use session_loop::{AgentConfig, CertificateValidity, Dial, Hello};
 pub use trace::{NodeSnapshot, Tracer};
 
 use weft_proto::error_chain::with_sources;

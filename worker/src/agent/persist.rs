@@ -1,6 +1,6 @@
 //! Persists the latest assignments to disk, debounced.
 
-use crate::db::Db;
+use crate::storage::Storage;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 use weft_desired::Desired;
+use weft_proto::error_chain::error_chain;
 
 /// Changes within this period are written together: an fsync takes milliseconds, and after a lost
 /// write the cluster simply resends the assignments.
@@ -21,7 +22,7 @@ const REVISION_ONLY_INTERVAL: Duration = Duration::from_secs(30);
 /// Saves every change of `desired`, and a last time at `shutdown`. `saved` is the state already on
 /// disk, with revision 0 if there is none.
 pub async fn persist_assignments(
-    db: Db,
+    storage: Arc<dyn Storage>,
     mut desired: watch::Receiver<Arc<Desired>>,
     mut saved: Arc<Desired>,
     shutdown: CancellationToken,
@@ -48,14 +49,14 @@ pub async fn persist_assignments(
             trouble = None;
             continue;
         }
-        save(&db, &mut desired, &mut saved, &mut trouble).await;
+        save(&*storage, &mut desired, &mut saved, &mut trouble).await;
         written = Instant::now();
     }
-    save(&db, &mut desired, &mut saved, &mut trouble).await;
+    save(&*storage, &mut desired, &mut saved, &mut trouble).await;
 }
 
 async fn save(
-    db: &Db,
+    storage: &dyn Storage,
     desired: &mut watch::Receiver<Arc<Desired>>,
     saved: &mut Arc<Desired>,
     trouble: &mut Option<String>,
@@ -64,16 +65,9 @@ async fn save(
     if now.revision == saved.revision {
         return;
     }
-    let (revision, db, told) = (now.revision, db.clone(), Arc::clone(&now));
-    let outcome = tokio::task::spawn_blocking(move || db.save(told)).await;
-    let problem = match outcome {
-        Ok(Ok(())) => None,
-        Ok(Err(error)) => Some(match std::error::Error::source(&error) {
-            Some(cause) => format!("{error}: {cause}"),
-            None => error.to_string(),
-        }),
-        Err(error) => Some(error.to_string()),
-    };
+    let revision = now.revision;
+    let outcome = storage.save_assignments(Arc::clone(&now)).await;
+    let problem = outcome.err().map(|error| error_chain(&error));
     match &problem {
         None => {
             *saved = now;
@@ -93,36 +87,41 @@ async fn save(
 mod tests {
     use super::*;
     use crate::fixture::{desired, task};
+    use crate::storage::StateDir;
 
     #[tokio::test]
     async fn the_last_change_is_saved_on_graceful_shutdown() {
         let dir = tempfile::tempdir().unwrap();
-        let db = Db::new(dir.path());
+        let storage = Arc::new(StateDir::new(dir.path(), None));
         let (sender, receiver) = watch::channel(Arc::default());
         let stop = CancellationToken::new();
-        let keeper =
-            tokio::spawn(persist_assignments(db.clone(), receiver, Arc::default(), stop.clone()));
+        let keeper = tokio::spawn(persist_assignments(
+            storage.clone(),
+            receiver,
+            Arc::default(),
+            stop.clone(),
+        ));
         sender.send_replace(Arc::new(desired(1, [])));
         sender.send_replace(Arc::new(desired(2, [task(1)])));
         stop.cancel();
         keeper.await.unwrap();
-        assert_eq!(db.load().unwrap(), Some(desired(2, [task(1)])));
+        assert_eq!(storage.assignments(), desired(2, [task(1)]));
     }
 
     #[tokio::test]
     async fn changes_are_on_disk_soon() {
         let dir = tempfile::tempdir().unwrap();
-        let db = Db::new(dir.path());
+        let storage = Arc::new(StateDir::new(dir.path(), None));
         let (sender, receiver) = watch::channel(Arc::default());
         let keeper = tokio::spawn(persist_assignments(
-            db.clone(),
+            storage.clone(),
             receiver,
             Arc::default(),
             CancellationToken::new(),
         ));
         sender.send_replace(Arc::new(desired(3, [task(1)])));
         let saved = async {
-            while db.load().unwrap() != Some(desired(3, [task(1)])) {
+            while storage.assignments() != desired(3, [task(1)]) {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
@@ -133,20 +132,20 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_change_of_the_revision_alone_is_not_written_immediately() {
         let dir = tempfile::tempdir().unwrap();
-        let db = Db::new(dir.path());
+        let storage = Arc::new(StateDir::new(dir.path(), None));
         let first = Arc::new(desired(1, [task(1)]));
-        db.save(Arc::clone(&first)).unwrap();
+        storage.save_assignments(Arc::clone(&first)).await.unwrap();
         let (sender, receiver) = watch::channel(Arc::clone(&first));
         let stop = CancellationToken::new();
-        let keeper = tokio::spawn(persist_assignments(db.clone(), receiver, first, stop.clone()));
+        let keeper =
+            tokio::spawn(persist_assignments(storage.clone(), receiver, first, stop.clone()));
         for revision in 2..20 {
             sender.send_replace(Arc::new(desired(revision, [task(1)])));
             tokio::time::sleep(DEBOUNCE * 2).await;
         }
-        assert_eq!(db.load().unwrap(), Some(desired(1, [task(1)])));
+        assert_eq!(storage.assignments(), desired(1, [task(1)]));
         stop.cancel();
         keeper.await.unwrap();
-        let last = db.load().unwrap();
-        assert_eq!(last, Some(desired(19, [task(1)])), "the end tells it");
+        assert_eq!(storage.assignments(), desired(19, [task(1)]), "the end tells it");
     }
 }

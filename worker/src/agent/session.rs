@@ -3,8 +3,7 @@
 use crate::agent::access::AccessStreams;
 use crate::agent::certificate_renewal::learn;
 use crate::agent::description::Description;
-use crate::agent::logs::LogSubscriptions;
-use crate::agent::trace::RunningTraces;
+use crate::agent::diagnostics::DiagnosticRequests;
 use crate::agent::{Agent, NodeAssignment, Outbox, RevisionCheck, check_revision, status_message};
 use crate::volumes::VolumeRemovals;
 use std::net::SocketAddr;
@@ -20,6 +19,7 @@ use weft_desired::{Desired, KeyTable};
 use weft_pki::renewal::Policy;
 use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
 use weft_proto::convert::ConvertError;
+use weft_proto::metrics::Open;
 use weft_proto::object::NodeCertificate;
 use weft_proto::resume::Offer;
 use weft_proto::wire;
@@ -111,6 +111,10 @@ pub(super) struct Session<'a> {
     held: u64,
     /// What the hello offered to resume from, until the snapshot.
     offer: Offer,
+    /// Held while the session keeps the assignments up to date.
+    in_touch: Option<Open>,
+    /// The revision at which the manager asked the agent to move.
+    sent_away_at: Option<u64>,
 }
 
 /// Lets the agent close a session, and a session request a handover.
@@ -162,6 +166,8 @@ impl<'a> Session<'a> {
             sent: Outbox::new(),
             held: 0,
             offer: Offer::default(),
+            in_touch: None,
+            sent_away_at: None,
         }
     }
 
@@ -177,9 +183,9 @@ impl<'a> Session<'a> {
         let (up, queue) = mpsc::channel(QUEUE);
         let mut description = Description::new(self.agent);
         send(&up, Up::Hello(self.first_hello(description.hello()))).await?;
-        let mut node_certificate = self.agent.certificate.clone();
+        let mut node_certificate = self.agent.config.certificate.clone();
         send(&up, certificate(&mut node_certificate)).await?;
-        let channel = (self.agent.dial)(addr);
+        let channel = (self.agent.config.dial)(addr);
         let mut client = DispatcherClient::new(channel).max_decoding_message_size(MAX_MESSAGE);
         let begin = async {
             let response = client.session(ReceiverStream::new(queue)).await?;
@@ -193,17 +199,15 @@ impl<'a> Session<'a> {
         let period = heartbeat_period(&welcome);
         info!(manager = %addr, ?period, "session with manager established");
         let _open = self.agent.sessions.open();
-        let (mut synced, mut sent_away_at) = (None, None);
         // The manager sends pending volume removals only if there are any, and those of an earlier
         // manager may be outdated.
-        let removals = &self.agent.volumes.removals;
+        let removals = &self.agent.config.volumes.removals;
         removals.send_if_modified(|known| known.take().is_some());
 
         let agent = self.agent;
-        let mut logs = LogSubscriptions::new(agent.hello.node, Arc::clone(&agent.logs), up.clone());
-        let mut traces = RunningTraces::new(Arc::clone(&agent.tracer), up.clone());
+        let mut diagnostics = DiagnosticRequests::new(agent, &up);
         let (mut outbox, mut applied) = (agent.outbox.clone(), agent.applied.clone());
-        let mut image_questions = agent.images.question.subscribe();
+        let mut image_questions = agent.config.images.question.subscribe();
         // The previous manager may not have responded to the last query.
         image_questions.mark_changed();
         outbox.mark_changed();
@@ -226,46 +230,45 @@ impl<'a> Session<'a> {
             };
             // Every arm is cancel-safe, and its body runs to completion.
             tokio::select! {
-                            message = down.message() => {
-                                heard = Instant::now();
-                                let message = message?.ok_or(SessionEnd::Closed)?;
-                                if let Some(Down::Access(request)) = message.kind {
-                                    self.control.access.begin(addr, request);
-                                    continue;
-                                }
-                                let revision = || agent.desired.borrow().revision;
-            if let Some(Down::Move(_)) = message.kind { (synced, sent_away_at) = (None, self.synced.then(revision)); }
-                                let has_assignments = matches!(message.kind, Some(Down::Assignments(_)));
-                                self.handle(message, &mut logs, &mut traces)?;
-                                // A manager without a leader still answers heartbeats, with its last revision.
-            if has_assignments && self.synced && Some(revision()) > sent_away_at {
-                                    synced.get_or_insert_with(|| agent.synced_sessions.open());
-                                }
-                                self.report_keys_held(&up).await?;
-                            }
-                            _ = beat.tick() => send(&up, heartbeat(agent)).await?,
-                            Ok(()) = applied.changed() => {
-                                applied.mark_unchanged();
-                                send(&up, heartbeat(agent)).await?;
-                            }
-                            Ok(()) = outbox.changed() => {
-                                outbox.mark_unchanged();
-                                self.report(&outbox, &up).await?;
-                            }
-                            () = description.changed() => send(&up, Up::Hello(description.hello())).await?,
-                            Ok(()) = image_questions.changed() => send_image_query(&up, &mut image_questions).await?,
-                            Ok(()) = node_certificate.changed() => send(&up, certificate(&mut node_certificate)).await?,
-                            _ = resend.tick() => {
-                                self.sent.clear();
-                                self.report(&outbox, &up).await?;
-                            }
-                            () = silence => return Err(SessionEnd::Silent(silence_timeout)),
-                            () = sleep_until(late_at), if self.successor.is_some() => return Err(SessionEnd::Late),
-                            () = self.control.leave.cancelled() => break,
-                        }
+                message = down.message() => {
+                    heard = Instant::now();
+                    let message = message?.ok_or(SessionEnd::Closed)?.kind;
+                    let message = match &mut diagnostics {
+                        Some(diagnostics) => message.and_then(|it| diagnostics.handle(it)),
+                        None => message,
+                    };
+                    if let Some(message) = message {
+                        self.handle(message, addr)?;
+                        self.report_keys_held(&up).await?;
+                    }
+                }
+                _ = beat.tick() => send(&up, heartbeat(agent)).await?,
+                Ok(()) = applied.changed() => {
+                    applied.mark_unchanged();
+                    send(&up, heartbeat(agent)).await?;
+                }
+                Ok(()) = outbox.changed() => {
+                    outbox.mark_unchanged();
+                    self.report(&outbox, &up).await?;
+                }
+                () = description.changed() => send(&up, Up::Hello(description.hello())).await?,
+                Ok(()) = image_questions.changed() => {
+                    send_image_query(&up, &mut image_questions).await?;
+                }
+                Ok(()) = node_certificate.changed() => {
+                    send(&up, certificate(&mut node_certificate)).await?;
+                }
+                _ = resend.tick() => {
+                    self.sent.clear();
+                    self.report(&outbox, &up).await?;
+                }
+                () = silence => return Err(SessionEnd::Silent(silence_timeout)),
+                () = sleep_until(late_at), if self.successor.is_some() => return Err(SessionEnd::Late),
+                () = self.control.leave.cancelled() => break,
+            }
         }
         // A graceful close shows the manager that the node has not failed.
-        drop((up, logs, traces));
+        drop((up, diagnostics));
         let end = async { while let Ok(Some(_)) = down.message().await {} };
         drop(timeout(CLOSE_TIMEOUT, end).await);
         Err(SessionEnd::Left)
@@ -273,7 +276,7 @@ impl<'a> Session<'a> {
 
     fn first_hello(&mut self, hello: wire::Hello) -> wire::Hello {
         let desired = Arc::clone(&self.agent.desired.borrow());
-        let keys = Arc::clone(&self.agent.keys.borrow());
+        let keys = Arc::clone(&self.agent.config.keys.borrow());
         let tunnels = keys.peers.values().cloned().map(Assignment::Tunnel);
         let (offer, mut resume) =
             Offer::new(desired.to_snapshot().upserts.into_iter().chain(tunnels), &keys.epochs);
@@ -282,63 +285,38 @@ impl<'a> Session<'a> {
         wire::Hello { is_handover: Some(self.successor.is_some()), resume: Some(resume), ..hello }
     }
 
-    fn handle(
-        &mut self,
-        message: wire::ManagerMessage,
-        logs: &mut LogSubscriptions,
-        traces: &mut RunningTraces,
-    ) -> Result<(), SessionEnd> {
-        match message.kind {
-            Some(Down::Assignments(wire)) => self.handle_assignments(wire),
-            Some(Down::LogRequest(request)) => {
-                let desired = Arc::clone(&self.agent.desired.borrow());
-                logs.open(request, desired);
-                Ok(())
-            }
-            Some(Down::LogCancel(cancel)) => {
-                logs.cancel(cancel.subscription);
-                Ok(())
-            }
-            Some(Down::LogRetention(retention)) => {
-                self.agent.logs.set_retention(retention.into());
-                Ok(())
-            }
-            Some(Down::LogCredit(credit)) => {
-                logs.grant(credit.subscription, credit.chunks);
-                Ok(())
-            }
-            Some(Down::Trace(request)) => {
-                traces.begin(request, self.agent);
-                Ok(())
-            }
-            Some(Down::Welcome(welcome)) => {
-                self.named = addresses(&welcome.manager_addrs);
-                Ok(())
-            }
-            Some(Down::Standing(standing)) => {
-                if let Some(standing) = NodeAssignment::read(standing) {
-                    self.agent.membership.send_if_modified(|known| known.learn(standing));
+    /// Handles a message of the manager at `addr`.
+    fn handle(&mut self, message: Down, addr: SocketAddr) -> Result<(), SessionEnd> {
+        let agent = self.agent;
+        let revision = || agent.desired.borrow().revision;
+        match message {
+            Down::Assignments(update) => {
+                self.handle_assignments(update)?;
+                // A manager without a leader still answers heartbeats, with its last revision.
+                if self.synced && Some(revision()) > self.sent_away_at {
+                    self.in_touch.get_or_insert_with(|| agent.synced_sessions.open());
                 }
-                Ok(())
             }
-            Some(Down::Certificates(policy)) => {
-                match Policy::read(policy) {
-                    Ok(policy) => {
-                        let policies = &self.agent.policy;
-                        policies.send_if_modified(|known| learn(known, policy));
-                    }
-                    Err(error) => {
-                        warn!(%error, "invalid certificate policy from the manager")
-                    }
-                }
-                Ok(())
-            }
-            Some(Down::Move(order)) => {
+            Down::Move(order) => {
+                self.in_touch = None;
+                self.sent_away_at = self.synced.then(revision);
                 // Ignored while another handover is in progress.
                 let _ = self.control.moves.try_send(order);
-                Ok(())
             }
-            Some(Down::VolumeRemovals(removals)) => {
+            Down::Welcome(welcome) => self.named = addresses(&welcome.manager_addrs),
+            Down::Access(request) => self.control.access.begin(addr, request),
+            Down::Standing(standing) => {
+                if let Some(standing) = NodeAssignment::read(standing) {
+                    agent.config.membership.send_if_modified(|known| known.learn(standing));
+                }
+            }
+            Down::Certificates(policy) => match Policy::read(policy) {
+                Ok(policy) => {
+                    _ = agent.config.policy.send_if_modified(|known| learn(known, policy))
+                }
+                Err(error) => warn!(%error, "invalid certificate policy from the manager"),
+            },
+            Down::VolumeRemovals(removals) => {
                 let removals: Option<VolumeRemovals> = Some(
                     removals
                         .volumes
@@ -346,28 +324,31 @@ impl<'a> Session<'a> {
                         .filter_map(|one| Some((one.volume_id.parse().ok()?, one.into())))
                         .collect(),
                 );
-                self.agent.volumes.removals.send_if_modified(|known| {
+                agent.config.volumes.removals.send_if_modified(|known| {
                     let changed = *known != removals;
                     *known = removals;
                     changed
                 });
-                Ok(())
             }
-            Some(Down::DataRequests(requests)) => {
-                self.agent.volumes.requests.send_replace(Some(requests.into()));
-                Ok(())
+            Down::DataRequests(requests) => {
+                agent.config.volumes.requests.send_replace(Some(requests.into()));
             }
-            Some(Down::ImageAnswer(answer)) => {
+            Down::ImageAnswer(answer) => {
                 let needed = answer.needed.into_iter().collect();
-                let number = answer.number;
-                let answer = ImageAnswer { number, needed };
-                self.agent.images.answer.send_replace(answer);
-                Ok(())
+                agent
+                    .config
+                    .images
+                    .answer
+                    .send_replace(ImageAnswer { number: answer.number, needed });
             }
-            // Handled where the manager's address is known, or a newer manager's message that this
-            // version does not know.
-            Some(Down::Access(_)) | None => Ok(()),
+            // Only an agent without diagnostics gets here.
+            Down::LogRequest(_)
+            | Down::LogCancel(_)
+            | Down::LogCredit(_)
+            | Down::LogRetention(_)
+            | Down::Trace(_) => {}
         }
+        Ok(())
     }
 
     fn handle_assignments(&mut self, update: wire::Assignments) -> Result<(), SessionEnd> {
@@ -397,8 +378,8 @@ impl<'a> Session<'a> {
         }
         self.synced = true;
         // Publish keys first: consumers of the assignments need them.
-        if keys != **self.agent.keys.borrow() {
-            self.agent.keys.send_replace(Arc::new(keys));
+        if keys != **self.agent.config.keys.borrow() {
+            self.agent.config.keys.send_replace(Arc::new(keys));
         }
         if known != **self.agent.desired.borrow() {
             self.agent.desired.send_replace(Arc::new(known));
@@ -427,9 +408,9 @@ impl<'a> Session<'a> {
             RevisionCheck::Accept => {
                 self.synced = true;
                 // Publish keys first: consumers of the assignments need them.
-                let known = Arc::clone(&self.agent.keys.borrow());
+                let known = Arc::clone(&self.agent.config.keys.borrow());
                 if let Some(next) = known.after(&step) {
-                    self.agent.keys.send_replace(Arc::new(next));
+                    self.agent.config.keys.send_replace(Arc::new(next));
                 }
                 let delta = !step.snapshot;
                 let next = present.after(step);
@@ -451,7 +432,7 @@ impl<'a> Session<'a> {
         &mut self,
         up: &mpsc::Sender<wire::AgentMessage>,
     ) -> Result<(), SessionEnd> {
-        let epoch = self.agent.keys.borrow().epochs.newest;
+        let epoch = self.agent.config.keys.borrow().epochs.newest;
         if self.synced && epoch != self.held {
             self.held = epoch;
             send(up, Up::KeysHeld(wire::KeysHeld { epoch })).await?;
@@ -537,7 +518,14 @@ async fn send_image_query(
 fn heartbeat(agent: &Agent) -> Up {
     Up::Heartbeat(wire::Heartbeat {
         applied_revision: *agent.applied.borrow(),
-        conditions: (agent.conditions)().iter().map(ToString::to_string).collect(),
+        conditions: agent
+            .config
+            .findings
+            .borrow()
+            .conditions
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
         sent_at_ms: agent.clock.timestamp().as_millis(),
     })
 }

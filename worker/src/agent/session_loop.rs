@@ -3,13 +3,12 @@
 
 use crate::agent::access::AccessStreams;
 use crate::agent::session::{Session, SessionControl, SessionEnd, Successor};
-use crate::agent::{Managers, Membership, Outbox, Tracer};
-use crate::stats::Sampler;
+use crate::agent::{Diagnostics, Findings, ListAddresses, Managers, Membership, Outbox};
 use crate::volumes::VolumeLink;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -23,12 +22,11 @@ use weft_desired::{Desired, KeyTable};
 use weft_pki::renewal::Policy;
 use weft_proto::key::TunnelKey;
 use weft_proto::metrics::OpenCount;
-use weft_proto::object::{NodeCertificate, NodeCondition, NodeDescription, PeerPaths};
+use weft_proto::object::{NodeCertificate, NodeDescription};
 use weft_proto::time::Clock;
 use weft_proto::{NodeId, wire};
 use weft_runtime::Runtime;
-use weft_runtime::engine::{ImageLink, ImageSupport};
-use weft_runtime::log::store::LogStore;
+use weft_runtime::engine::ImageLink;
 
 /// Minimum duration of a successful session. A shorter one counts as a failed attempt, so that a
 /// manager whose sessions all fail immediately is not retried ten times a second.
@@ -52,9 +50,6 @@ pub type Dial = Arc<dyn Fn(SocketAddr) -> Channel + Send + Sync>;
 /// Returns the remaining validity of the node's certificate; zero when it has expired.
 pub type CertificateValidity = Arc<dyn Fn() -> Duration + Send + Sync>;
 
-/// Returns the conditions that a node finds in itself.
-pub type Conditions = Arc<dyn Fn() -> BTreeSet<NodeCondition> + Send + Sync>;
-
 /// How long managers must have refused this machine as a copy before it stops its tasks. A restarted
 /// daemon may be refused once, while its old session still seems alive.
 const COPY_AFTER: Duration = Duration::from_secs(10);
@@ -75,34 +70,20 @@ pub struct Hello {
     pub instance: u64,
 }
 
-/// Holds one session at a time with a manager; two only during a handover.
-pub struct Agent {
+/// What connects an agent to its cluster and to its machine.
+pub struct AgentConfig {
     /// The node's first message in a session.
     pub hello: Hello,
     /// Chooses the manager to connect to.
     pub managers: Managers,
     /// Connects to a manager.
     pub dial: Dial,
-    /// The desired state of this node; only the agent writes it.
-    pub desired: watch::Sender<Arc<Desired>>,
     /// Keys shared with other nodes; only the agent writes them.
     pub keys: watch::Sender<Arc<KeyTable>>,
-    /// Status reports that the cluster has not acknowledged yet.
-    pub outbox: watch::Receiver<Outbox>,
-    /// The revision of the desired state that has been applied.
-    pub applied: watch::Receiver<u64>,
-    /// Number of repairs of network configuration that other programs deleted.
-    pub repairs: watch::Receiver<u64>,
-    /// True when the MTU between nodes is too small for IPv6.
-    pub ipv4_only: watch::Receiver<bool>,
-    /// True while the disk of the state directory is nearly full.
-    pub disk_nearly_full: watch::Receiver<bool>,
-    /// Returns what is wrong with this node.
-    pub conditions: Conditions,
-    /// The paths to other nodes.
-    pub paths: watch::Receiver<PeerPaths>,
-    /// Whether this node runs container images.
-    pub containers: watch::Receiver<ImageSupport>,
+    /// What the node finds out about itself.
+    pub findings: watch::Receiver<Findings>,
+    /// Lists the node's addresses.
+    pub addresses: ListAddresses,
     /// Queries whether unused images may be removed.
     pub images: ImageLink,
     /// The node's volumes, and the removals that managers request.
@@ -115,28 +96,36 @@ pub struct Agent {
     pub certificate_validity: CertificateValidity,
     /// The certificate policy of the cluster.
     pub policy: watch::Sender<Option<Policy>>,
-    /// Counts sessions.
-    pub sessions: OpenCount,
-    /// Counts those that keep the assignments up to date. A manager that has lost the leader asks its
-    /// agents to move, and keeps those that cannot. A machine that may be a clone gets no assignments.
-    pub synced_sessions: OpenCount,
-    /// Provides the logs of tasks.
-    pub runtime: Arc<dyn Runtime>,
-    /// The output of tasks.
-    pub logs: Arc<LogStore>,
-    /// Traces connections of tasks, for `weft explain`.
-    pub tracer: Arc<dyn Tracer>,
-    /// Measures the use of resources, for `weft stats`.
-    pub sampler: Arc<Sampler>,
-    /// Provides timestamps for reports.
-    pub clock: Arc<dyn Clock>,
+    /// Answers requests for logs, traces and the use of resources.
+    pub diagnostics: Option<Diagnostics>,
     /// Seed for the order of managers and for jitter.
     pub seed: u64,
 }
 
-impl fmt::Debug for Agent {
+/// Holds one session at a time with a manager; two only during a handover.
+#[derive(Debug)]
+pub(crate) struct Agent {
+    pub(crate) config: AgentConfig,
+    /// The desired state of this node; only the agent writes it.
+    pub(crate) desired: watch::Sender<Arc<Desired>>,
+    /// Status reports that the cluster has not acknowledged yet.
+    pub(crate) outbox: watch::Receiver<Outbox>,
+    /// The revision of the desired state that has been applied.
+    pub(crate) applied: watch::Receiver<u64>,
+    /// Counts sessions.
+    pub(crate) sessions: OpenCount,
+    /// Counts those that keep the assignments up to date. A manager that has lost the leader asks its
+    /// agents to move, and keeps those that cannot. A machine that may be a clone gets no assignments.
+    pub(crate) synced_sessions: OpenCount,
+    /// Gives access to tasks.
+    pub(crate) runtime: Arc<dyn Runtime>,
+    /// Provides timestamps for reports.
+    pub(crate) clock: Arc<dyn Clock>,
+}
+
+impl fmt::Debug for AgentConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Agent")
+        f.debug_struct("AgentConfig")
             .field("hello", &self.hello)
             .field("managers", &self.managers)
             .finish_non_exhaustive()
@@ -145,16 +134,16 @@ impl fmt::Debug for Agent {
 
 impl Agent {
     /// Runs sessions until `shutdown`.
-    pub async fn run(mut self, shutdown: CancellationToken) {
-        let mut rng = StdRng::seed_from_u64(self.seed);
+    pub(crate) async fn run(mut self, shutdown: CancellationToken) {
+        let mut rng = StdRng::seed_from_u64(self.config.seed);
         let mut told = BTreeMap::new();
         let mut refused_since = None;
-        let access = AccessStreams::new(Arc::clone(&self.runtime), Arc::clone(&self.dial));
+        let access = AccessStreams::new(Arc::clone(&self.runtime), Arc::clone(&self.config.dial));
         let access = Arc::new(access);
         while !shutdown.is_cancelled() {
             let known = self.desired.borrow().managers.clone();
-            self.managers.learn(&known);
-            let Some(addr) = self.managers.next(&mut rng) else {
+            self.config.managers.learn(&known);
+            let Some(addr) = self.config.managers.next(&mut rng) else {
                 warn!("no manager is known; nothing to do");
                 shutdown.cancelled().await;
                 return;
@@ -164,9 +153,9 @@ impl Agent {
                 past = self.hold(addr, &access, &mut rng) => past,
             };
             let EndedSession { addr, synced, begun_at, named, ended } = past;
-            self.managers.learn(&named);
+            self.config.managers.learn(&named);
             if let SessionEnd::Removed(why) = &ended {
-                self.membership.send_replace(Membership::Removed(why.clone()));
+                self.config.membership.send_replace(Membership::Removed(why.clone()));
             }
             refused_since = refused_since.filter(|_| !synced);
             if matches!(ended, SessionEnd::Duplicate(_))
@@ -188,9 +177,9 @@ impl Agent {
                 told.insert(addr, reason);
             }
             let pause = if synced && begun_at.elapsed() >= STEADY_SESSION {
-                self.managers.lost(addr, &mut rng)
+                self.config.managers.lost(addr, &mut rng)
             } else {
-                self.managers.failed(&mut rng)
+                self.config.managers.failed(&mut rng)
             };
             tokio::select! {
                 () = shutdown.cancelled() => return,
@@ -214,7 +203,10 @@ impl Agent {
     /// Checks whether the saved assignments were made for a machine with another address.
     fn is_elsewhere(&self) -> bool {
         let desired = self.desired.borrow();
-        desired.peers.get(&self.hello.node).is_some_and(|it| it.data_addr != self.hello.data_addr)
+        desired
+            .peers
+            .get(&self.config.hello.node)
+            .is_some_and(|it| it.data_addr != self.config.hello.data_addr)
     }
 
     /// Runs a session and its successors until one closes without a handover.
@@ -239,7 +231,7 @@ impl Agent {
                 () = sleep_until(reopen_at) => {
                     reopen_at = Instant::now() + REOPEN_INTERVAL_MIN;
                     // No manager accepts a session with an expired certificate.
-                    if (self.certificate_validity)().is_zero() {
+                    if (self.config.certificate_validity)().is_zero() {
                         continue;
                     }
                     addr
@@ -289,7 +281,7 @@ impl Agent {
 
     /// Returns when to reopen a session that begins now.
     fn reopen_at(&self, rng: &mut impl Rng) -> Instant {
-        let part = (self.certificate_validity)() / REOPEN_FRACTION;
+        let part = (self.config.certificate_validity)() / REOPEN_FRACTION;
         Instant::now() + part.mul_f64(rng.random_range(0.5..0.9)).max(REOPEN_INTERVAL_MIN)
     }
 

@@ -1,6 +1,6 @@
 use super::*;
 use crate::agent::fake_manager::{FakeManager, ManagerSession, TEST_TIMEOUT};
-use crate::agent::{Hello, Managers, Membership, NodeSnapshot, Tracer};
+use crate::agent::{AgentConfig, Diagnostics, Hello, Managers, Membership, NodeSnapshot, Tracer};
 use crate::fixture::{desired, node_id, status, task, task_id, tunnel_key};
 use crate::volumes::VolumeLink;
 use bytes::Bytes;
@@ -17,7 +17,7 @@ use weft_proto::spec::Protocol;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Clock;
 use weft_proto::trace::{ConnectionQuery, NameAnswer, PortQuery, PortTrace, Trace};
-use weft_runtime::engine::{ImageLink, ImageQuestion, ImageSupport};
+use weft_runtime::engine::{ImageLink, ImageQuestion};
 use weft_runtime::fake::FakeRuntime;
 use weft_runtime::log::store::LogStore;
 use weft_runtime::{Runtime, TaskLaunch};
@@ -99,8 +99,27 @@ impl Node {
         let runtime = Arc::new(FakeRuntime::new());
         let volumes = VolumeLink::default();
         let images = ImageLink::default();
-        let agent = Agent {
-            paths: watch::channel(Default::default()).1,
+        let diagnostics = Diagnostics {
+            // Not run, so it writes nothing.
+            logs: LogStore::open(
+                "/nonexistent/logs".into(),
+                runtime.clone(),
+                Arc::new(weft_proto::time::SystemClock),
+                None,
+            ),
+            tracer: Arc::new(FakeTracer),
+            sampler: Arc::new(crate::stats::Sampler::new(crate::stats::SamplerConfig {
+                router_dir: None,
+                router: tokio::sync::watch::channel(Default::default()).1,
+                runtime: runtime.clone(),
+                metrics: Default::default(),
+                nano_cpus: 0,
+                data_dirs: Vec::new(),
+                dir: Default::default(),
+                clock: Arc::new(FrozenClock),
+            })),
+        };
+        let config = AgentConfig {
             keys: keys.clone(),
             hello: Hello {
                 node: node_id(),
@@ -114,43 +133,26 @@ impl Node {
                 let uri = format!("http://{addr}");
                 Endpoint::from_shared(uri).unwrap().connect_lazy()
             }),
-            desired: desired_tx,
-            outbox: outbox_rx,
-            applied: applied_rx,
-            repairs: watch::channel(0).1,
-            ipv4_only: watch::channel(false).1,
-            disk_nearly_full: watch::channel(false).1,
-            conditions: Arc::new(Default::default),
-            containers: watch::channel(ImageSupport::default()).1,
+            findings: watch::channel(Default::default()).1,
+            addresses: Arc::new(Default::default),
             images: images.clone(),
             volumes: volumes.clone(),
             membership: membership.clone(),
             certificate: watch::channel(certificate(1)).1,
             certificate_validity: Arc::new(move || certificate_validity),
             policy: watch::Sender::new(None),
+            diagnostics: Some(diagnostics),
+            seed: 1,
+        };
+        let agent = Agent {
+            config,
+            desired: desired_tx,
+            outbox: outbox_rx,
+            applied: applied_rx,
             sessions: OpenCount::default(),
             synced_sessions: OpenCount::default(),
-            // Not run, so it writes nothing.
-            logs: LogStore::open(
-                "/nonexistent/logs".into(),
-                runtime.clone(),
-                Arc::new(weft_proto::time::SystemClock),
-                None,
-            ),
             runtime: runtime.clone(),
-            tracer: Arc::new(FakeTracer),
-            sampler: Arc::new(crate::stats::Sampler::new(crate::stats::SamplerConfig {
-                router_dir: None,
-                router: tokio::sync::watch::channel(Default::default()).1,
-                runtime: runtime.clone(),
-                metrics: Default::default(),
-                nano_cpus: 0,
-                data_dirs: Vec::new(),
-                dir: Default::default(),
-                clock: Arc::new(FrozenClock),
-            })),
             clock: Arc::new(FrozenClock),
-            seed: 1,
         };
         let end = CancellationToken::new();
         tokio::spawn(agent.run(end.clone()));

@@ -1,7 +1,8 @@
 //! Runs the connectivity traces that a manager asks for (`weft explain`), and answers its
 //! requests for the use of resources (`weft stats`).
 
-use crate::agent::Agent;
+use crate::agent::{Agent, Diagnostics};
+use crate::stats::Sampler;
 use async_trait::async_trait;
 use std::fmt;
 use std::sync::Arc;
@@ -46,6 +47,7 @@ pub trait Tracer: Send + Sync + fmt::Debug {
 #[derive(Debug)]
 pub(super) struct RunningTraces {
     tracer: Arc<dyn Tracer>,
+    sampler: Arc<Sampler>,
     up: mpsc::Sender<wire::AgentMessage>,
     running: JoinSet<()>,
     /// Apart from the traces, so that viewers cannot crowd those out.
@@ -53,8 +55,14 @@ pub(super) struct RunningTraces {
 }
 
 impl RunningTraces {
-    pub(super) fn new(tracer: Arc<dyn Tracer>, up: mpsc::Sender<wire::AgentMessage>) -> Self {
-        RunningTraces { tracer, up, running: JoinSet::new(), measuring: JoinSet::new() }
+    pub(super) fn new(sources: &Diagnostics, up: mpsc::Sender<wire::AgentMessage>) -> Self {
+        RunningTraces {
+            tracer: Arc::clone(&sources.tracer),
+            sampler: Arc::clone(&sources.sampler),
+            up,
+            running: JoinSet::new(),
+            measuring: JoinSet::new(),
+        }
     }
 
     /// Starts a trace. A refused request gets no reply: the manager times out.
@@ -71,7 +79,7 @@ impl RunningTraces {
         };
         let known = NodeSnapshot {
             desired: Arc::clone(&agent.desired.borrow()),
-            keys: Arc::clone(&agent.keys.borrow()),
+            keys: Arc::clone(&agent.config.keys.borrow()),
             applied: *agent.applied.borrow(),
         };
         let (tracer, up) = (Arc::clone(&self.tracer), self.up.clone());
@@ -93,7 +101,7 @@ impl RunningTraces {
             return warn!("request for the use of resources rejected: too many are running");
         }
         let desired = Arc::clone(&agent.desired.borrow());
-        let (sampler, up) = (Arc::clone(&agent.sampler), self.up.clone());
+        let (sampler, up) = (Arc::clone(&self.sampler), self.up.clone());
         self.measuring.spawn(async move {
             let stats = Some(sampler.report(request, &desired).await);
             let trace = Some(wire::Trace { stats, ..wire::Trace::default() });

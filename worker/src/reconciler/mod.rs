@@ -5,19 +5,20 @@
 //! trigger a round; a missed one costs time, not correctness.
 
 mod active_tasks;
+mod advance;
+mod config;
 mod local_restart;
 mod machine_stop;
 mod problems;
 mod round_counts;
+mod task_record;
 
+pub use config::{DRAIN_TIMEOUT, LISTEN_TIMEOUT, NETWORK_TIMEOUT, ReconcilerConfig};
 pub use machine_stop::MachineStop;
 pub use round_counts::RoundCounts;
 
 use crate::observed::TaskReport;
-use crate::task::{
-    Controller, DataGuard, HealthChecker, Job, NodeFacts, PortReadiness, TaskHealth, TaskStep,
-    TaskView, add_hosts, launch, missing_file, next_step, rejected, set_dns_options, stop_policy,
-};
+use crate::task::{Controller, HealthChecker, Job, PortReadiness, TaskHealth};
 use futures::FutureExt;
 use local_restart::LocalRestarts;
 use problems::Problems;
@@ -25,23 +26,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use task_record::TaskRecord;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::warn;
 use weft_desired::Desired;
-use weft_proto::metrics::OpenCount;
-use weft_proto::object::{Task, TaskStatus};
-use weft_proto::reason::TaskReason;
-use weft_proto::spec::{FileRef, HealthCheck};
-use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::time::Clock;
+use weft_proto::object::Task;
+use weft_proto::spec::HealthCheck;
+use weft_proto::task_state::TaskState;
 use weft_proto::{TaskId, defaults};
-use weft_runtime::log::store::LogStore;
-use weft_runtime::{Runtime, StopPolicy, TaskLaunch, TaskObservation};
+use weft_runtime::{Runtime, StopPolicy, TaskObservation};
 use weft_worker_network::dataplane::{Network, ReconcileOutcome};
-use weft_worker_network::dns::ResolvConf;
-use weft_worker_network::task_files;
 
 /// Number of SIGTERM, the stop signal of a task whose spec is unknown.
 const SIGTERM: i32 = 15;
@@ -49,59 +44,9 @@ const SIGTERM: i32 = 15;
 /// Network namespace of this node.
 const HOST_NETNS: &str = "/proc/self/ns/net";
 
-/// Time that a task waits for a network that cannot be configured, before it fails and the cluster
-/// may reschedule it: several retries, so that a transient error is not a failure.
-pub const NETWORK_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Maximum time that a task to be stopped waits for the cluster to confirm that no node sends to it
-/// anymore (connection draining). Usually that takes a fraction of a second; an unresponsive node
-/// counts as down after five, or after fifteen if only its daemon is gone.
-pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(16);
-
-/// Timeout for a task without a health check to listen on its published ports, after which it
-/// counts as running anyway. Long enough for slow programs on small machines.
-pub const LISTEN_TIMEOUT: Duration = Duration::from_secs(30);
-
 /// After this time, any round reconfigures the networks. This picks up changes that cause no
 /// notification, such as new addresses of the node.
 const SETTLED_FOR: Duration = Duration::from_secs(5);
-
-/// The configuration of a reconciler.
-#[derive(Debug)]
-pub struct ReconcilerConfig<N> {
-    /// The desired state. At revision 0 it is unknown, and nothing is changed.
-    pub desired: watch::Receiver<Arc<Desired>>,
-    /// Facts about the node, for the tasks' environment.
-    pub node: NodeFacts,
-    /// The node's resolv.conf; tasks inherit its search domains if they have outbound connectivity.
-    pub resolv_conf: watch::Receiver<ResolvConf>,
-    /// Runs the tasks.
-    pub runtime: Arc<dyn Runtime>,
-    /// Checks the data of tasks before they start.
-    pub data_guard: Option<Arc<dyn DataGuard>>,
-    /// Keeps the output of tasks that are removed.
-    pub logs: Option<Arc<LogStore>>,
-    /// Manages the networks.
-    pub network: N,
-    /// Receives status reports of tasks.
-    pub reports: mpsc::Sender<TaskReport>,
-    /// The revision applied to the node's networks.
-    pub applied: watch::Sender<u64>,
-    /// Stops all tasks before the machine shuts down.
-    pub machine_stop: MachineStop,
-    /// The sessions in which a manager has confirmed the assignments.
-    pub sessions: OpenCount,
-    /// Counts rounds and terminated tasks.
-    pub counts: RoundCounts,
-    /// Provides timestamps for reports.
-    pub clock: Arc<dyn Clock>,
-    /// See [`NETWORK_TIMEOUT`].
-    pub network_timeout: Duration,
-    /// See [`DRAIN_TIMEOUT`].
-    pub drain_timeout: Duration,
-    /// See [`LISTEN_TIMEOUT`].
-    pub listen_timeout: Duration,
-}
 
 /// Reconciles tasks and networks with the desired state.
 #[derive(Debug)]
@@ -128,36 +73,6 @@ struct SettledNetworks {
     active: BTreeSet<TaskId>,
     outcome: ReconcileOutcome,
     at: Instant,
-}
-
-/// The state kept for a task between rounds.
-#[derive(Clone, Copy, Debug)]
-struct TaskRecord {
-    reported: TaskState,
-    /// The state that the cluster has shown last.
-    shown: TaskState,
-    stop: StopPolicy,
-    network_failing_since: Option<Instant>,
-    /// When the task was first due to stop.
-    stopping_since: Option<Instant>,
-    /// True once it was reported that the task waits for a secret or config.
-    waits_for_file: bool,
-    /// It was reported that its process has exited, although its engine says that it runs.
-    exit_reported: bool,
-}
-
-impl TaskRecord {
-    fn of(task: &Task) -> Self {
-        TaskRecord {
-            reported: task.status.state,
-            shown: task.status.state,
-            stop: stop_policy(task),
-            network_failing_since: None,
-            stopping_since: None,
-            waits_for_file: false,
-            exit_reported: false,
-        }
-    }
 }
 
 impl<N: Network> Reconciler<N> {
@@ -291,7 +206,7 @@ impl<N: Network> Reconciler<N> {
                 self.controller.begin(id, Job::Remove(record.stop));
             } else if !self.controller.is_busy(id) {
                 warn!(task = %id, name = %task.name(), "no manager replaces the task; restarting it in place");
-                *record = TaskRecord { reported: TaskState::Accepted, ..TaskRecord::of(task) };
+                record.restart(task);
                 self.controller.retain(|other| other != id);
                 self.config.machine_stop.resume(id);
                 self.local_restarts.restarted(task, now);
@@ -395,137 +310,10 @@ impl<N: Network> Reconciler<N> {
         });
         let tasks = &mut self.tasks;
         for task in desired.tasks.values() {
-            let fresh = TaskRecord::of(task);
-            let record = tasks.entry(task.id).or_insert(fresh);
-            // A cluster that was restored from a backup has to hear the rest again. The task is never
-            // started again, since it still counts as having been started.
-            if task.status.state < record.shown {
-                record.reported = record.reported.min(TaskState::Starting);
-            }
-            // Only when it is news, since a task that restarts in place goes through its states again.
-            if std::mem::replace(&mut record.shown, task.status.state) != record.shown {
-                record.reported = record.reported.max(task.status.state);
-            }
-            record.stop = fresh.stop;
-            record.stopping_since = match task.desired {
-                DesiredState::Running => None,
-                DesiredState::Shutdown | DesiredState::Remove => {
-                    record.stopping_since.or_else(|| Some(Instant::now()))
-                }
-            };
+            tasks.entry(task.id).or_insert_with(|| TaskRecord::of(task)).update(task);
         }
         self.controller.retain(|task| tasks.contains_key(&task));
         self.progress.retain(|task, _| tasks.contains_key(task));
-    }
-
-    /// Takes steps of one task until it has to wait, and returns the status reports.
-    fn advance(
-        &mut self,
-        task: &Task,
-        netns: Option<&Result<PathBuf, String>>,
-        seen: Option<&TaskObservation>,
-        desired: &Desired,
-    ) -> Vec<TaskReport> {
-        let mut reports = Vec::new();
-        let checked = self.health_check(task).is_some();
-        let Some(record) = self.tasks.get_mut(&task.id) else {
-            return reports;
-        };
-        record.network_failing_since = match netns {
-            Some(Err(_)) => record.network_failing_since.or_else(|| Some(Instant::now())),
-            Some(Ok(_)) => None,
-            None => record.network_failing_since,
-        };
-        let drain_timed_out = has_passed(record.stopping_since, self.config.drain_timeout);
-        let network_timed_out =
-            has_passed(record.network_failing_since, self.config.network_timeout);
-        loop {
-            let by_check = checked.then(|| self.health_checker.health(task.id));
-            let health = TaskHealth::combined(by_check, self.port_readiness.health(task.id));
-            let step = next_step(&TaskView {
-                task,
-                reported: record.reported,
-                netns,
-                network_timed_out,
-                drain_timed_out,
-                seen,
-                health,
-                ports_reported: self.port_readiness.is_reported(task.id),
-                busy: self.controller.is_busy(task.id),
-                pulls: self.config.runtime.progress(task.id).is_some(),
-                abandoned: is_abandoned(&*self.config.runtime, task),
-                vanished: self.config.runtime.has_vanished(task.id),
-                exit_reported: record.exit_reported,
-                failure: self.controller.start_failure(task.id),
-                now: self.config.clock.timestamp(),
-            });
-            match step {
-                TaskStep::Prepare(netns) | TaskStep::Start(netns)
-                    if !self.controller.is_busy(task.id) =>
-                {
-                    let starts = task.replaces.is_none();
-                    let lookup = |file: &FileRef| desired.secret_or_config(file);
-                    if let Some(what) = missing_file(task, &lookup) {
-                        let status = waits_for_file(record.reported, &what, &*self.config.clock);
-                        reports.extend(report_once(&mut record.waits_for_file, task, status));
-                        return reports;
-                    }
-                    record.waits_for_file = false;
-                    let mut launch = match launch(task, netns, &self.config.node, &lookup) {
-                        Ok(launch) => launch,
-                        Err(problem) => {
-                            let now = self.config.clock.timestamp();
-                            let status = rejected(problem, record.reported, now);
-                            info!(task = %task.id, name = %task.name(), error = %status.error, "task rejected");
-                            record.reported = status.state;
-                            let task = task.id;
-                            reports.push(TaskReport { task, status });
-                            return reports;
-                        }
-                    };
-                    let node = self.config.resolv_conf.borrow();
-                    complete(&mut launch, task, desired, &node);
-                    let launch = Box::new(launch);
-                    let job = if starts { Job::Start(launch) } else { Job::Prepare(launch) };
-                    self.controller.begin(task.id, job);
-                    return reports;
-                }
-                TaskStep::Wait | TaskStep::Prepare(_) | TaskStep::Start(_) => {
-                    let progress = self.config.runtime.progress(task.id).map(Into::into);
-                    let progress = progress.or_else(|| self.controller.data_wait(task.id));
-                    let now = self.config.clock.timestamp();
-                    let progress =
-                        progress.map(|message| TaskStatus::new(record.reported, now, message));
-                    reports.extend(progress_report(&mut self.progress, task.id, progress));
-                    return reports;
-                }
-                TaskStep::Stop => {
-                    let drains = drain_timed_out && record.reported == TaskState::Running;
-                    if drains && !task.released && !self.controller.is_busy(task.id) {
-                        warn!(
-                            task = %task.id, name = %task.name(), waited = ?self.config.drain_timeout,
-                            "stopping the task although not all nodes confirmed that they no \
-                             longer send to it"
-                        );
-                    }
-                    self.controller.begin(task.id, Job::Stop(record.stop));
-                    return reports;
-                }
-                TaskStep::Report(mut status) => {
-                    if status.state != record.reported || !status.error.is_empty() {
-                        info!(
-                            task = %task.id, name = %task.name(), from = %record.reported,
-                            to = %status.state, error = %status.error, "task state changed"
-                        );
-                    }
-                    record.reported = status.state;
-                    status.listening = self.port_readiness.report(task.id);
-                    status.dependents_delay = self.health_checker.dependents_delay(task);
-                    record.exit_reported |= status.reason == Some(TaskReason::ExitUnreported);
-                    reports.push(TaskReport { task: task.id, status });
-                }
-            }
-        }
     }
 
     /// Returns the time when the next connection draining times out.
@@ -558,65 +346,10 @@ impl<N: Network> Reconciler<N> {
     }
 }
 
-/// Checks whether the task of a `weft run` has no client.
-fn is_abandoned(runtime: &dyn Runtime, task: &Task) -> bool {
-    task.spec.options.attached.is_some()
-        && runtime.access(task.id).is_some_and(|access| access.is_abandoned(task.id))
-}
-
-fn has_passed(since: Option<Instant>, timeout: Duration) -> bool {
-    since.is_some_and(|since| since.elapsed() >= timeout)
-}
-
 /// Returns true if a task uses the host network.
 fn uses_host_network(desired: &Desired, task: TaskId) -> bool {
     let task = desired.tasks.get(&task);
     task.is_some_and(|task| task.spec.options.host_network)
-}
-
-/// Adds what depends on the cluster's state: name resolution files, and the registry credentials
-/// for the task's image.
-fn complete(launch: &mut TaskLaunch, task: &Task, desired: &Desired, node: &ResolvConf) {
-    if let Some(files) = task_files(desired, task.id, &launch.hostname, node) {
-        (launch.hosts, launch.resolv_conf) = (files.hosts, files.resolv_conf);
-    }
-    let this = task.node.and_then(|id| desired.peers.get(&id));
-    add_hosts(&mut launch.hosts, task, this.and_then(|this| this.slices().next()));
-    set_dns_options(&mut launch.resolv_conf, task);
-    if let Some(container) = &mut launch.image {
-        container.logins = desired.registry_logins(task.service, &container.image);
-    }
-}
-
-/// Reports the progress of an image pull, or what else the start waits for, since it may take
-/// minutes. `reported` holds the previous reports.
-fn progress_report(
-    reported: &mut BTreeMap<TaskId, String>,
-    task: TaskId,
-    progress: Option<TaskStatus>,
-) -> Option<TaskReport> {
-    let status = progress.filter(|status| {
-        matches!(status.state, TaskState::Preparing | TaskState::Starting)
-            && reported.get(&task) != Some(&status.message)
-    })?;
-    reported.insert(task, status.message.clone());
-    Some(TaskReport { task, status })
-}
-
-/// Reports what a task waits for, unless `reported` shows that it was already reported.
-fn report_once(reported: &mut bool, task: &Task, status: TaskStatus) -> Option<TaskReport> {
-    if std::mem::replace(reported, true) {
-        return None;
-    }
-    info!(task = %task.id, name = %task.name(), "{}", status.message);
-    Some(TaskReport { task: task.id, status })
-}
-
-/// Builds the status of a task that waits for a secret or config, which only managers have.
-fn waits_for_file(reported: TaskState, what: &str, clock: &dyn Clock) -> TaskStatus {
-    let message =
-        format!("waiting for {what}: this node keeps no secrets on disk, a manager sends them");
-    TaskStatus::new(reported, clock.timestamp(), message)
 }
 
 /// Stop policy of a task whose spec is unknown.
