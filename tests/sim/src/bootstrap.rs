@@ -4,9 +4,9 @@
     reason = "fields that are added to messages later get their defaults here"
 )]
 
-use crate::agent::description;
 use crate::manager::{addr, cluster_id, node_id};
 use crate::net::SimAddr;
+use crate::worker::description;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{Cluster, Node};

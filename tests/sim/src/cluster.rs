@@ -1,14 +1,13 @@
 //! Manages all simulated machines of a run.
 
-use crate::InjectedBug;
-use crate::agent::{Agent, AgentBehavior};
 use crate::bootstrap::bootstrap_changes;
-use crate::manager::{ManagerHost, RunningManager, SimEnv};
+use crate::manager::{DiskImage, ManagerHost, RunningManager, SimEnv};
 use crate::net::SimAddr;
 use crate::rng::SimRng;
+use crate::worker::{Process, TaskBehavior, WorkerHost};
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -23,12 +22,13 @@ const SYNCS_TO_FORM: u32 = 60;
 pub struct Cluster {
     /// Shared environment.
     pub env: SimEnv,
-    /// Behavior of agents.
-    pub behavior: Arc<AgentBehavior>,
+    /// Behavior of tasks.
+    pub behavior: Arc<TaskBehavior>,
     hosts: Arc<Vec<tokio::sync::Mutex<ManagerHost>>>,
     running: Arc<Vec<Mutex<Option<RunningManager>>>>,
-    agents: Arc<Vec<Mutex<Agent>>>,
+    workers: Arc<Vec<Mutex<WorkerHost>>>,
     places: Vec<SimAddr>,
+    retired: Arc<Mutex<BTreeSet<usize>>>,
 }
 
 impl Cluster {
@@ -37,18 +37,17 @@ impl Cluster {
         let places: Vec<SimAddr> = (1..=managers).map(SimAddr).collect();
         let hosts =
             places.iter().map(|place| tokio::sync::Mutex::new(ManagerHost::new(*place, &env, rng)));
-        let behavior = Arc::new(AgentBehavior::default());
-        behavior.ignores_moves.store(env.bug == InjectedBug::AgentsIgnoreMoves, Ordering::Relaxed);
-        let agent = |number| {
-            let (behavior, net) = (Arc::clone(&behavior), env.net.clone());
-            Agent::new(SimAddr(100 + number), places.clone(), behavior, net, rng)
+        let behavior = Arc::new(TaskBehavior::default());
+        let worker = |number| {
+            WorkerHost::new(SimAddr(100 + number), places.clone(), Arc::clone(&behavior), &env, rng)
         };
         Cluster {
             hosts: Arc::new(hosts.collect()),
             running: Arc::new(places.iter().map(|_| Mutex::default()).collect()),
-            agents: Arc::new((1..=workers).map(|n| Mutex::new(agent(n))).collect()),
+            workers: Arc::new((1..=workers).map(|n| Mutex::new(worker(n))).collect()),
             behavior,
             places,
+            retired: Arc::default(),
             env,
         }
     }
@@ -58,14 +57,9 @@ impl Cluster {
         &self.places
     }
 
-    /// Number of agents.
-    pub fn agents(&self) -> usize {
-        self.agents.len()
-    }
-
-    /// One of the agents.
-    pub fn agent(&self, number: usize) -> Option<&Mutex<Agent>> {
-        self.agents.get(number)
+    /// The machines of the workers.
+    pub fn workers(&self) -> &[Mutex<WorkerHost>] {
+        &self.workers
     }
 
     /// Bootstraps the cluster on the first manager, and joins the others.
@@ -76,15 +70,15 @@ impl Cluster {
         self.start(0).await;
         let first = self.running(0).ok_or("the first manager does not run")?;
         first.raft.bootstrap().await.map_err(|e| e.to_string())?;
-        let workers: Vec<SimAddr> = self.agents.iter().map(|agent| agent.lock().place).collect();
+        let workers: Vec<SimAddr> = self.workers.iter().map(|worker| worker.lock().place).collect();
         let mut changes = bootstrap_changes(&self.places, &workers).map_err(|e| e.to_string())?;
         self.env.bug.bootstrap(&mut changes);
         first.proposer.propose(changes).await.map_err(|error| error.to_string())?;
         for number in 1..self.places.len() {
             self.start(number).await;
         }
-        for agent in self.agents.iter() {
-            agent.lock().start();
+        for worker in self.workers() {
+            worker.lock().start();
         }
         let everybody = self.places.len();
         let mut status = first.raft.status();
@@ -143,6 +137,42 @@ impl Cluster {
         if let Some(host) = self.hosts.get(number) {
             what(&*host.lock().await);
         }
+    }
+
+    /// Copies the disks of all managers at one instant.
+    pub async fn take_images(&self) -> Vec<DiskImage> {
+        let mut images = Vec::new();
+        for host in self.hosts.iter() {
+            images.push(host.lock().await.take_image());
+        }
+        images
+    }
+
+    /// Kills all managers, and puts these copies of their disks back.
+    pub async fn put_back(&self, images: &[DiskImage]) {
+        for (number, (host, image)) in self.hosts.iter().zip(images).enumerate() {
+            self.kill(number).await;
+            host.lock().await.put_back(image);
+        }
+        self.retired.lock().clear();
+        self.env.replica_check.forget();
+    }
+
+    /// Stops a manager for good, as its daemon does once it is no longer a member.
+    pub async fn retire(&self, number: usize) {
+        self.retired.lock().insert(number);
+        self.kill(number).await;
+    }
+
+    /// The numbers of the managers that have not retired.
+    pub fn members(&self) -> Vec<usize> {
+        let retired = self.retired.lock();
+        (0..self.places.len()).filter(|number| !retired.contains(number)).collect()
+    }
+
+    /// The processes on all workers.
+    pub fn processes(&self) -> BTreeSet<Process> {
+        self.workers.iter().flat_map(|worker| worker.lock().processes()).collect()
     }
 
     /// Restarts managers with a fatal error, as their main function and an init system would.

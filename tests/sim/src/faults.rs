@@ -259,9 +259,7 @@ impl FaultInjector {
     }
 
     async fn agent(&self, fault: Fault) {
-        let agents = self.cluster.agents() as u64;
-        let number = usize::try_from(self.rng.below(agents)).unwrap_or(0);
-        let Some(agent) = self.cluster.agent(number) else {
+        let Some(agent) = self.rng.pick(self.cluster.workers()) else {
             return;
         };
         let place = agent.lock().place;
@@ -286,7 +284,7 @@ impl FaultInjector {
     }
 
     fn everybody(&self) -> Vec<SimAddr> {
-        let agents = (1..=self.cluster.agents() as u64).map(|n| SimAddr(100 + n));
+        let agents = self.cluster.workers().iter().map(|worker| worker.lock().place);
         self.cluster.places().iter().copied().chain(agents).collect()
     }
 
@@ -297,10 +295,8 @@ impl FaultInjector {
             self.cluster.with_host(number, ManagerHost::restore_disk).await;
             self.cluster.start(number).await;
         }
-        for number in 0..self.cluster.agents() {
-            if let Some(agent) = self.cluster.agent(number) {
-                agent.lock().start();
-            }
+        for worker in self.cluster.workers() {
+            worker.lock().start();
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::manager::node_id;
+use crate::worker::WorkerHost;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 use weft_core::store::State;
@@ -95,7 +96,7 @@ pub fn disagreement(cluster: &Cluster) -> Option<String> {
 /// The first difference from the desired state (I8).
 pub fn unconverged(cluster: &Cluster) -> Option<String> {
     let all = cluster.all_running();
-    if all.len() < cluster.places().len() {
+    if all.len() < cluster.members().len() {
         return Some("not all managers run".to_owned());
     }
     let views: Vec<_> = all.iter().map(|running| running.store.view()).collect();
@@ -105,8 +106,8 @@ pub fn unconverged(cluster: &Cluster) -> Option<String> {
         let (one, other) = (first.revision(), behind.revision());
         return Some(format!("managers are at revisions {one} and {other}"));
     }
-    for number in 0..cluster.agents() {
-        let place = cluster.agent(number)?.lock().place;
+    for worker in cluster.workers() {
+        let place = worker.lock().place;
         let node = first.node(node_id(place))?;
         if node.status.state != NodeState::Ready {
             return Some(format!("node {} is {}", place.0, node.status.state));
@@ -135,4 +136,26 @@ pub fn unconverged(cluster: &Cluster) -> Option<String> {
             format!("{name} has {slots} of {replicas} replicas, {live} live tasks: {states:?}")
         })
     })
+}
+
+/// A task that runs without being shown so, or the reverse (S3).
+pub fn untruth(cluster: &Cluster) -> Option<String> {
+    let view = cluster.all_running().first()?.store.view();
+    cluster.workers().iter().find_map(|worker| untruth_about(&view, &worker.lock()))
+}
+
+/// The same for one worker.
+pub fn untruth_about(state: &State, worker: &WorkerHost) -> Option<String> {
+    let shown: BTreeSet<_> = state
+        .tasks_of_node(node_id(worker.place))
+        .filter(|task| task.status.state == TaskState::Running)
+        .map(|task| (task.id, task.service_name.to_string()))
+        .collect();
+    let running = worker.processes().into_iter().map(|it| (it.task, it.service)).collect();
+    let differs @ (task, service) = shown.symmetric_difference(&running).next()?;
+    let what = match shown.contains(differs) {
+        true => "is shown as running, and does not run",
+        false => "runs, and is not shown as running",
+    };
+    Some(format!("task {task} of {service} on worker {} {what} (S3)", worker.place.0))
 }

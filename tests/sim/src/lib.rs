@@ -1,11 +1,11 @@
-//! Simulates a whole cluster in one thread, deterministically: real managers on simulated machines,
-//! disks, clocks and networks.
+//! Simulates a whole cluster in one thread, deterministically: real managers and workers on simulated
+//! machines, disks, clocks and networks.
 //!
 //! A seed determines each run: a few managers with their logs, stores, control loops and
-//! dispatchers, agents, clients, an operator and watchers, on an in-memory network, disks and
+//! dispatchers, workers with their agents and reconcilers, clients, an operator and watchers, on an in-memory network, disks and
 //! clocks with injected faults. Invariants are checked at every step; when the faults end, the
-//! cluster must converge to the desired state within a time limit. Runs of another kind check what
-//! [sick machines](sickness) cost the services.
+//! cluster must converge to the desired state within a time limit. Runs of other kinds check what
+//! [sick machines](sickness) cost the services, and what holds while [outages] stay.
 //!
 //! # Determinism
 //!
@@ -24,17 +24,16 @@
 //! those). The tokio tasks of a killed member linger for a moment, disconnected from everything.
 #![forbid(unsafe_code)]
 
-pub mod agent;
 mod bootstrap;
 pub mod client;
 pub mod cluster;
 pub mod faults;
 mod injected_bug;
 pub mod invariants;
-mod local_task;
 pub mod manager;
 pub mod net;
 pub mod operator;
+pub mod outages;
 mod panics;
 pub mod replica_check;
 pub mod rng;
@@ -43,6 +42,7 @@ pub mod sickness;
 mod summary;
 pub mod violations;
 pub mod watcher;
+pub mod worker;
 
 pub use injected_bug::InjectedBug;
 pub use run::{Plan, Report, simulate};

@@ -7,11 +7,14 @@
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use weft_sim::outages::Outage;
 use weft_sim::sickness::Sickness;
 use weft_sim::{Plan, Summary, simulate};
 
 /// The seeds that are multiples of this run with sick machines, which takes several times as long.
 const SICK_EVERY: u64 = 10;
+/// The seeds that are multiples of this, and not of that, run with outages.
+const OUTAGES_EVERY: u64 = 2;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -48,7 +51,9 @@ fn run(next: &AtomicU64, end: u64, slowest_sync: Option<Duration>, summary: &Sum
         }
         let sicknesses: &[Sickness] =
             if seed.is_multiple_of(SICK_EVERY) { &Sickness::ALL } else { &[] };
-        let usual = Plan { sicknesses, ..Plan::of(seed) };
+        let has_outages = sicknesses.is_empty() && seed.is_multiple_of(OUTAGES_EVERY);
+        let outages: &[Outage] = if has_outages { &Outage::ALL } else { &[] };
+        let usual = Plan { sicknesses, outages, ..Plan::of(seed) };
         let plan = Plan { slowest_sync: slowest_sync.unwrap_or(usual.slowest_sync), ..usual };
         match simulate(plan) {
             Ok(report) => {

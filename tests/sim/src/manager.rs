@@ -47,7 +47,7 @@ pub fn node_id(place: SimAddr) -> NodeId {
 
 /// Socket address that stands for a machine.
 pub fn addr(place: SimAddr) -> SocketAddr {
-    SocketAddr::from(([192, 0, 2, u8::try_from(place.0).unwrap_or(255)], 2377))
+    SocketAddr::from((place.first_ip(), 2377))
 }
 
 /// The inverse of [`addr`].
@@ -133,6 +133,8 @@ pub struct RunningManager {
     pub dead: CancellationToken,
     /// Name of this process, with its number of restarts.
     pub who: String,
+    /// Its handle for using the network.
+    pub life: Incarnation,
     tasks: Arc<parking_lot::Mutex<JoinSet<()>>>,
 }
 
@@ -140,6 +142,13 @@ impl std::fmt::Debug for RunningManager {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Running").field("who", &self.who).finish_non_exhaustive()
     }
+}
+
+/// What a manager had on its disk at some time.
+#[derive(Debug)]
+pub struct DiskImage {
+    log: SimDisk,
+    snapshot: Option<Vec<u8>>,
 }
 
 /// Environment shared by all machines of a run.
@@ -197,6 +206,32 @@ impl ManagerHost {
         self.slow_disk(self.slowest_sync);
     }
 
+    /// Copies its disk.
+    pub fn take_image(&self) -> DiskImage {
+        DiskImage { log: self.disk.copy(), snapshot: fs::read(snapshot_in(&self.last_dir())).ok() }
+    }
+
+    /// Kills the manager, and puts an earlier copy of its disk back.
+    pub fn put_back(&mut self, image: &DiskImage) {
+        self.kill();
+        self.disk = image.log.copy();
+        self.restore_disk();
+        // The killed process may still write to its own directory.
+        self.started += 1;
+        if let Some(snapshot) = &image.snapshot {
+            let dir = self.last_dir();
+            let written = fs::create_dir_all(dir.join("snapshot"))
+                .and_then(|()| fs::write(snapshot_in(&dir), snapshot));
+            if let Err(error) = written {
+                self.violations.add(format!("the snapshot was not put back: {error}"));
+            }
+        }
+    }
+
+    fn last_dir(&self) -> PathBuf {
+        self.dir.join(self.started.to_string())
+    }
+
     /// Starts the manager with what is on the disk.
     pub async fn start(&mut self) {
         self.kill();
@@ -226,7 +261,7 @@ impl ManagerHost {
             node_id: node_id(self.place),
             addr: addr(self.place),
         };
-        let dir = self.dir.join(self.started.to_string());
+        let dir = self.last_dir();
         let before = self.dir.join((self.started - 1).to_string());
         // A killed process may still finish a snapshot, which must not disturb this one.
         copy_snapshot(&before, &dir);
@@ -247,8 +282,9 @@ impl ManagerHost {
         if self.bug == InjectedBug::ReadsWithoutReadIndex {
             proposer = Arc::new(BuggyProposer { inner: proposer, store: store.clone() });
         }
+        let net = self.net.clone();
         let serving = Server::builder()
-            .layer(InterceptorLayer::new(identified))
+            .layer(InterceptorLayer::new(move |request| Ok(identified(request, &net))))
             .add_routes(services)
             .serve_with_incoming(UnboundedReceiverStream::new(life.listen()));
         tasks.spawn(async move { drop(serving.await) });
@@ -259,6 +295,7 @@ impl ManagerHost {
             control,
             dead,
             who,
+            life,
             tasks: Arc::new(parking_lot::Mutex::new(tasks)),
         })
     }
@@ -284,24 +321,26 @@ impl ManagerHost {
     }
 }
 
+fn snapshot_in(dir: &Path) -> PathBuf {
+    dir.join("snapshot").join("current")
+}
+
 fn copy_snapshot(from: &Path, to: &Path) {
-    let name = Path::new("snapshot").join("current");
     let copied = fs::create_dir_all(to.join("snapshot"))
-        .and_then(|()| fs::copy(from.join(&name), to.join(&name)));
+        .and_then(|()| fs::copy(snapshot_in(from), snapshot_in(to)));
     // There may be no snapshot yet.
     drop(copied);
 }
 
 /// Adds the caller's identity to the request, in place of the TLS listener.
-#[expect(clippy::unnecessary_wraps, reason = "the signature of an interceptor")]
-fn identified(mut request: Request<()>) -> Result<Request<()>, tonic::Status> {
+fn identified(mut request: Request<()>, net: &Net) -> Request<()> {
     let place = request.extensions().get::<SimAddr>().copied();
     let node = place.map(|place| NodeIdentity {
         cluster: cluster_id(),
         role: Role::Worker,
         node: node_id(place.original()),
     });
-    let remote = addr(place.unwrap_or(SimAddr(0)));
+    let remote = SocketAddr::from((net.ip(place.unwrap_or(SimAddr(0))), 2377));
     request.extensions_mut().insert(PeerIdentity { node, user: None, remote, revoked: false });
-    Ok(request)
+    request
 }

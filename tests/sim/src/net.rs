@@ -16,6 +16,7 @@ use crate::rng::SimRng;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::net::Ipv4Addr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use stream::Connection;
@@ -30,6 +31,11 @@ use tower::service_fn;
 pub struct SimAddr(pub u64);
 
 impl SimAddr {
+    /// Returns the IP address that it has at first.
+    pub fn first_ip(self) -> Ipv4Addr {
+        Ipv4Addr::new(192, 0, 2, u8::try_from(self.0).unwrap_or(255))
+    }
+
     /// Returns the address of a copy of this worker.
     pub fn of_copy(self) -> SimAddr {
         SimAddr(self.0 + 100)
@@ -69,6 +75,8 @@ struct State {
     rng: SimRng,
     link_quality: LinkQuality,
     cut: BTreeSet<(SimAddr, SimAddr)>,
+    /// The addresses of machines that have been given another one.
+    ips: BTreeMap<SimAddr, Ipv4Addr>,
     /// Current incarnation of each process.
     lives: BTreeMap<SimAddr, u64>,
     listeners: BTreeMap<SimAddr, mpsc::UnboundedSender<io::Result<SimStream>>>,
@@ -93,6 +101,7 @@ impl Net {
             rng,
             link_quality: HEALTHY,
             cut: BTreeSet::new(),
+            ips: BTreeMap::new(),
             lives: BTreeMap::new(),
             listeners: BTreeMap::new(),
             lines: Vec::new(),
@@ -117,6 +126,27 @@ impl Net {
         for line in state.lines() {
             line.die(place);
         }
+    }
+
+    /// Returns the IP address of a machine.
+    pub fn ip(&self, place: SimAddr) -> Ipv4Addr {
+        self.0.lock().ips.get(&place).copied().unwrap_or(place.first_ip())
+    }
+
+    /// Gives a worker another IP address.
+    pub fn set_ip(&self, place: SimAddr, ip: Ipv4Addr) {
+        self.0.lock().ips.insert(place, ip);
+    }
+
+    /// Checks whether packets pass in both directions.
+    pub fn connects(&self, one: SimAddr, other: SimAddr) -> bool {
+        !self.is_cut(one, other) && !self.is_cut(other, one)
+    }
+
+    /// Blocks all traffic between two machines.
+    pub fn cut_both_ways(&self, one: SimAddr, other: SimAddr) {
+        self.cut(one, other);
+        self.cut(other, one);
     }
 
     /// Blocks all traffic from one machine to another.

@@ -38,6 +38,12 @@ impl ReplicaCheck {
         ReplicaCheck { known: Arc::default(), violations }
     }
 
+    /// Forgets all entries, when the managers go back to an earlier state.
+    pub fn forget(&self) {
+        let mut known = self.known.lock();
+        *known = ReplicaLog { applied: known.applied, ..ReplicaLog::default() };
+    }
+
     /// The changes of all revisions, for checking watch streams.
     pub fn change_log(&self) -> ChangeLog {
         self.known.lock().change_log.clone()

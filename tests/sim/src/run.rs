@@ -8,6 +8,7 @@ use crate::injected_bug::InjectedBug;
 use crate::manager::SimEnv;
 use crate::net::Net;
 use crate::operator::Operator;
+use crate::outages::{Outage, Outages};
 use crate::replica_check::ReplicaCheck;
 use crate::rng::SimRng;
 use crate::sickness::{SickMachines, Sickness};
@@ -58,6 +59,8 @@ pub struct Plan {
     pub slowest_sync: Duration,
     /// Sicknesses to inflict one by one, in place of the faults and the load.
     pub sicknesses: &'static [Sickness],
+    /// Kinds of outages to combine, in place of the faults and the load.
+    pub outages: &'static [Outage],
 }
 
 impl Plan {
@@ -70,6 +73,7 @@ impl Plan {
             faults: None,
             slowest_sync: Duration::from_millis(3),
             sicknesses: &[],
+            outages: &[],
         }
     }
 }
@@ -183,7 +187,8 @@ impl Simulation {
             slowest_sync: u64::try_from(plan.slowest_sync.as_millis()).unwrap_or(u64::MAX),
             begun: Instant::now(),
         };
-        let managers = if rng.per_mille(250) { 5 } else { 3 };
+        let unusual = if plan.outages.is_empty() { 5 } else { 1 };
+        let managers = if rng.per_mille(250) { unusual } else { 3 };
         let cluster = Cluster::new(managers, 3, env, &rng);
         Simulation {
             plan,
@@ -203,10 +208,17 @@ impl Simulation {
         let operator = Operator::new(self.cluster.clone(), self.rng.fork());
         let watcher = |n| Watcher::new(n, self.cluster.clone(), self.rng.fork());
         let watchers: Vec<Watcher> = (0..WATCHERS).map(watcher).collect();
-        let (mut converged, sick_log) = (Duration::ZERO, Mutex::default());
+        let (mut converged, log) = (Duration::ZERO, Mutex::default());
         match self.cluster.form().await {
             Err(problem) => self.violations.add(problem),
-            Ok(()) if !self.plan.sicknesses.is_empty() => self.sicken(&sick_log).await,
+            Ok(()) if !self.plan.sicknesses.is_empty() => {
+                let sick = SickMachines { cluster: &self.cluster, rng: self.rng.fork(), log: &log };
+                self.checking_invariants(sick.run(self.plan.sicknesses)).await;
+            }
+            Ok(()) if !self.plan.outages.is_empty() => {
+                let outages = Outages::new(&self.cluster, self.rng.fork(), &log);
+                self.checking_invariants(outages.run(self.plan.outages)).await;
+            }
             Ok(()) => {
                 converged = self.live(&injector, &operator, &watchers).await;
                 self.check_results(&operator, &watchers);
@@ -219,7 +231,7 @@ impl Simulation {
         let term = |running: &crate::manager::RunningManager| running.raft.status().borrow().term;
         Report {
             violations: self.violations.all(),
-            log: [injector.log(), sick_log.into_inner()].concat(),
+            log: [injector.log(), log.into_inner()].concat(),
             faults: injector.counts(),
             operations: (history.len(), history.answered()),
             calls: (calls.done, calls.refused, calls.unknown),
@@ -289,9 +301,8 @@ impl Simulation {
         took
     }
 
-    /// Inflicts the sicknesses, while the invariants are checked.
-    async fn sicken(&self, log: &Mutex<Vec<String>>) {
-        let sick = SickMachines { cluster: &self.cluster, rng: self.rng.fork(), log };
+    /// Runs a `trial`, while the invariants are checked.
+    async fn checking_invariants(&self, trial: impl Future<Output = Result<(), String>>) {
         let check = async {
             while !self.violations.any() {
                 sleep(CHECK_INTERVAL).await;
@@ -301,7 +312,7 @@ impl Simulation {
         tokio::select! {
             biased;
             () = check => {}
-            outcome = sick.run(self.plan.sicknesses) => {
+            outcome = trial => {
                 if let Err(what) = outcome {
                     self.violations.add(what);
                 }

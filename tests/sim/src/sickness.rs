@@ -6,20 +6,18 @@
 //! - S3: once all is well, exactly the tasks that are shown as running do run.
 //! - S4: a copy of a machine runs nothing.
 
-use crate::agent::Agent;
 use crate::cluster::Cluster;
-use crate::invariants::unconverged;
+use crate::invariants::{unconverged, untruth};
 use crate::manager::{ManagerHost, RunningManager};
 use crate::operator::as_root;
 use crate::rng::SimRng;
+use crate::worker::hostname;
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
-use weft_proto::task_state::TaskState;
+use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
-use weft_proto::{TaskId, wire};
 
 /// Time limit for the tasks of a new service, while a machine is sick.
 const STARTS_WITHIN: Duration = Duration::from_secs(20);
@@ -76,8 +74,8 @@ impl SickMachines<'_> {
     /// Inflicts each sickness once, in a random order. Returns the first violation.
     pub(crate) async fn run(&self, kinds: &[Sickness]) -> Result<(), String> {
         self.create(0, MOVABLE, REPLICAS, None).await?;
-        for agent in self.agents() {
-            let host = format!("n{}", agent.lock().place.0);
+        for worker in self.cluster.workers() {
+            let host = hostname(worker.lock().place);
             self.create(0, &format!("db-{host}"), 1, Some(&host)).await?;
         }
         self.come_to_rest().await?;
@@ -94,14 +92,14 @@ impl SickMachines<'_> {
         let cluster = self.cluster;
         let (net, managers) = (&cluster.env.net, cluster.places());
         let manager = self.pick(managers.len());
-        let worker = cluster.agent(self.pick(cluster.agents())).ok_or("no worker")?;
+        let worker = self.rng.pick(cluster.workers()).ok_or("no worker")?;
         let (place, at) = (worker.lock().place, cluster.env.begun.elapsed());
         self.log.lock().push(format!(
             "{at:.3?}: {sickness:?} (manager {}, worker {})",
             manager + 1,
             place.0
         ));
-        let (mut protected, mut copy) = (self.processes(), None);
+        let (mut protected, mut copy) = (self.cluster.processes(), None);
         let end = Instant::now() + self.rng.millis(8_000, 20_000);
         match sickness {
             Sickness::CutOffManager => {
@@ -124,8 +122,9 @@ impl SickMachines<'_> {
                     net.cut(*other, place);
                 }
                 let paused = worker.lock().processes();
-                protected
-                    .retain(|process| process.1.starts_with("db-") || !paused.contains(process));
+                protected.retain(|process| {
+                    process.service.starts_with("db-") || !paused.contains(process)
+                });
             }
             Sickness::FullWorkerDisk => worker.lock().set_disk_full(true),
             Sickness::CopiedWorker => copy.insert(worker.lock().copy()).start(),
@@ -137,7 +136,8 @@ impl SickMachines<'_> {
         }
         self.create((manager + 1) % managers.len(), new_service, REPLICAS, None).await?;
         let is_short = |_: &Cluster| {
-            let runs = self.processes().iter().filter(|(_, name)| name == new_service).count();
+            let runs =
+                self.cluster.processes().iter().filter(|it| it.service == new_service).count();
             (runs < REPLICAS as usize).then(|| format!("{runs} tasks of a new service run (S2)"))
         };
         cluster.within(STARTS_WITHIN, is_short).await?;
@@ -154,7 +154,7 @@ impl SickMachines<'_> {
             sleep(Duration::from_millis(STALLED_SYNC_MS)).await;
         }
         self.come_to_rest().await?;
-        match protected.difference(&self.processes()).next() {
+        match protected.difference(&self.cluster.processes()).next() {
             Some(process) => Err(format!("{process:?} was stopped (S1)")),
             None => Ok(()),
         }
@@ -162,7 +162,7 @@ impl SickMachines<'_> {
 
     async fn cut_power(&self) {
         let (cluster, managers) = (self.cluster, self.cluster.places().len());
-        self.agents().for_each(|agent| agent.lock().power_off());
+        cluster.workers().iter().for_each(|worker| worker.lock().power_off());
         let off_for = i64::try_from(self.rng.below(48 * 3_600_000)).unwrap_or(0);
         for number in 0..managers {
             cluster.kill(number).await;
@@ -172,11 +172,11 @@ impl SickMachines<'_> {
                 })
                 .await;
         }
-        let mut off: Vec<usize> = (0..managers + cluster.agents()).collect();
+        let mut off: Vec<usize> = (0..managers + cluster.workers().len()).collect();
         while !off.is_empty() {
             sleep(self.rng.millis(0, 4_000)).await;
             let number = off.swap_remove(self.pick(off.len()));
-            match number.checked_sub(managers).and_then(|number| cluster.agent(number)) {
+            match number.checked_sub(managers).and_then(|number| cluster.workers().get(number)) {
                 Some(agent) => agent.lock().start(),
                 None => cluster.start(number).await,
             }
@@ -184,21 +184,10 @@ impl SickMachines<'_> {
     }
 
     async fn come_to_rest(&self) -> Result<(), String> {
-        let unmet = |cluster: &Cluster| unconverged(cluster).or_else(|| self.untruth());
+        let unmet = |cluster: &Cluster| unconverged(cluster).or_else(|| untruth(cluster));
         self.cluster.within(RECOVERS_WITHIN, unmet).await?;
         sleep(AFTERMATH).await;
         Ok(())
-    }
-
-    /// Returns a task that runs without being shown so, or the reverse.
-    fn untruth(&self) -> Option<String> {
-        let view = self.cluster.running(0)?.store.view();
-        let shown = view.tasks().filter(|task| task.status.state == TaskState::Running);
-        let shown: BTreeSet<_> =
-            shown.map(|task| (task.id, task.service_name.to_string())).collect();
-        let running = self.processes();
-        let differs = shown.symmetric_difference(&running).next()?;
-        Some(format!("{differs:?} is shown as running, or runs, but not both (S3)"))
     }
 
     /// Creates a service through a manager, and retries while that has no leader.
@@ -234,14 +223,6 @@ impl SickMachines<'_> {
                 Ok(_) => return Ok(()),
             }
         }
-    }
-
-    fn agents(&self) -> impl Iterator<Item = &Mutex<Agent>> {
-        (0..self.cluster.agents()).filter_map(|number| self.cluster.agent(number))
-    }
-
-    fn processes(&self) -> BTreeSet<(TaskId, String)> {
-        self.agents().flat_map(|agent| agent.lock().processes()).collect()
     }
 
     fn pick(&self, count: usize) -> usize {

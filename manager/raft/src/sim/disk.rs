@@ -99,6 +99,23 @@ impl SimDisk {
         }
     }
 
+    /// Returns another disk with what this one has synced, as a snapshot of a virtual machine has it.
+    #[must_use]
+    pub fn copy(&self) -> SimDisk {
+        let disk = self.0.lock();
+        let synced = |file: &Pages| Pages {
+            cached: file.synced.clone(),
+            synced: file.synced.clone(),
+            dirty: Vec::new(),
+        };
+        let files = disk.files.iter().map(synced).collect();
+        SimDisk(Arc::new(Mutex::new(Files {
+            names: disk.names.clone(),
+            files,
+            ..Files::default()
+        })))
+    }
+
     /// Returns the number of syncs.
     pub fn syncs(&self) -> u64 {
         self.0.lock().syncs
