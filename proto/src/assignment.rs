@@ -461,4 +461,6 @@ pub struct Assignments {
     pub removals: Vec<AssignmentKey>,
     /// Addresses of the managers.
     pub managers: Vec<SocketAddr>,
+    /// Proves to managers that the cluster had this revision. Empty: the last one stays.
+    pub receipt: Vec<u8>,
 }

@@ -263,6 +263,10 @@ features! {
     /// Data that outlasts its volume by a day, and the time at which a volume's data was replaced.
     RemovedVolumes = "removed-volumes", V0_6, ManagersAndItsNodes,
         "keeping the data of removed volumes for a day";
+    /// The [history](crate::object::History) of the state.
+    History = "history", V0_6, Managers,
+        "noticing that the managers' disks were put back",
+        harmless: "the history starts again after the next upgrade";
 }
 
 impl Feature {

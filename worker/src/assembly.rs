@@ -105,10 +105,12 @@ impl Assembly {
             "worker starts with its last assignments"
         );
         let end = components.end();
+        let (confirm, confirmed) = watch::channel(false);
         if let Some(config) = parts.agent {
             let agent = Agent {
                 config,
                 desired: desired.clone(),
+                confirmed: confirm,
                 outbox: outbox.subscribe(),
                 applied: parts.applied,
                 sessions,
@@ -140,6 +142,7 @@ impl Assembly {
             applied: parts.applied_by_network,
             machine_stop: parts.machine_stop,
             sessions: synced_sessions,
+            confirmed,
             counts,
             clock: parts.clock,
             network_timeout: NETWORK_TIMEOUT,

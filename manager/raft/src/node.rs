@@ -205,6 +205,7 @@ impl RaftNode {
         inner.tasks.lock().spawn(async move { pause.run().await });
         let watchdog = watchdog::run(Arc::downgrade(&inner), config.slow_disk, config.dead_disk);
         inner.tasks.lock().spawn(watchdog);
+        inner.tasks.lock().spawn(inner.writer.clone().sync_when_idle());
         let compaction = compaction::run(Arc::downgrade(&inner));
         inner.tasks.lock().spawn(compaction);
         let heartbeat_timer = heartbeat_timer::run(

@@ -9,6 +9,7 @@ use weft_commands::idempotency::RequestId;
 use weft_commands::node;
 use weft_commands::node::join_token;
 use weft_core::caller::Scope;
+use weft_core::membership::quorum::{BrokenLinks, Managers};
 use weft_core::store::State;
 use weft_core::volumes;
 use weft_proto::wire;
@@ -50,6 +51,10 @@ pub(super) async fn update(
     {
         blobs.check_departure(node.id).await?;
     }
+    let broken_links = match request.role() == wire::NodeRole::Worker {
+        true => probe_links(api, &request.target).await,
+        false => BrokenLinks::new(),
+    };
     // Several nodes may share a host name, which only a linearizable read shows.
     let mut notes = Vec::new();
     let mut volumes_can_move = false;
@@ -62,7 +67,7 @@ pub(super) async fn update(
             if request.role() == wire::NodeRole::Manager {
                 notes.extend(node::promotion_note(&node));
             }
-            node::update(state, &node, &edit, &api.members.members())
+            node::update(state, &node, &edit, &managers(api, &broken_links))
         })
         .await?;
     let (decided, view) = done.parts();
@@ -83,11 +88,12 @@ pub(super) async fn remove(
 ) -> RpcResult<wire::RemoveNodeResponse> {
     let this = api.members.this_node();
     let id = RequestId::read(&request.request_id)?.command("remove node");
+    let broken_links = probe_links(api, &request.target).await;
     let mut loss = volumes::Loss::default();
     let remove = |state: &State| {
         let node = node::find(state, &request.target, this)?;
         loss = volumes::without_node(state, node.id);
-        let members = api.members.members();
+        let members = managers(api, &broken_links);
         if request.revoke {
             request_context::set_summary(format!("revoked node {}", node.description.hostname));
             return node::revoke(state, &node, this, &members);
@@ -101,4 +107,17 @@ pub(super) async fn remove(
         lost_volumes,
         warnings,
     })
+}
+
+/// Probes the links between the managers, if the `target` of a removal is one of them.
+async fn probe_links(api: &ControlService, target: &str) -> BrokenLinks {
+    let node = node::find(&api.proposer.local_view(), target, api.members.this_node());
+    match node.is_ok_and(|node| node.manager.is_some()) {
+        true => api.members.broken_links().await,
+        false => BrokenLinks::new(),
+    }
+}
+
+fn managers(api: &ControlService, broken_links: &BrokenLinks) -> Managers {
+    Managers { members: api.members.members(), broken_links: broken_links.clone() }
 }

@@ -119,6 +119,7 @@ pub fn bootstrap(params: BootstrapParams) -> Result<BootstrappedCluster, Bootstr
         keys_wanted: 0,
         former_stacks: Default::default(),
         recovering: false,
+        history: Default::default(),
         lost_copies: Vec::new(),
         mutes: Default::default(),
         public_dns: Default::default(),

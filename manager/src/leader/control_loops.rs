@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use weft_commands::controller::Controller;
 use weft_core::entropy::Entropy;
+use weft_core::membership::history;
 use weft_core::store::ChangeSet;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
@@ -91,9 +92,15 @@ impl ControlLoops {
             let running = async {
                 // Earlier loops, here or on another leader, may have left proposals that are in the
                 // log but not applied yet. Without the barrier, the loops would make the same
-                // decisions again.
-                leader_term.barrier().await;
+                // decisions again. Any transaction of this term serves as one.
+                let has_epoch = leader_term.begin_epoch().await;
+                if !has_epoch {
+                    leader_term.barrier().await;
+                }
                 loops = leader_term.spawn();
+                if !has_epoch {
+                    loops.spawn(leader_term.clone().begin_epoch_later());
+                }
                 loops.join_next().await
             };
             tokio::select! {
@@ -172,6 +179,26 @@ impl LeaderTerm {
         loops.spawn(self.clone().order_certificates());
         loops.spawn(self.clone().follow_nodes_in_dns());
         loops
+    }
+
+    /// Records in the state's history that this leader has taken office. Returns whether that was committed.
+    async fn begin_epoch(&self) -> bool {
+        let view = self.loops.store.view();
+        match history::begin_epoch(&view, history::epoch_id(&*self.loops.entropy)) {
+            Some(change) => self.commit("history", &view, vec![change].into()).await,
+            None => false,
+        }
+    }
+
+    /// Does that once there is a cluster whose managers all keep a history. Never returns.
+    async fn begin_epoch_later(self) {
+        let mut views = self.loops.store.subscribe();
+        while !self.begin_epoch().await {
+            sleep(RETRY).await;
+            // The store owns the sender.
+            _ = views.changed().await;
+        }
+        std::future::pending().await
     }
 
     async fn detect_down_nodes(mut self) {

@@ -1,11 +1,12 @@
 //! Describes the managers and their Raft roles to the API.
 
+use crate::consensus::propose::BoxFuture;
 use std::collections::BTreeMap;
+use weft_core::membership::quorum::BrokenLinks;
 use weft_proto::NodeId;
 use weft_proto::wire::ManagerMember;
 
-/// Reports what this manager currently knows about its peers, from memory, without blocking or
-/// network calls.
+/// Reports what this manager currently knows about its peers.
 pub trait Members: Send + Sync {
     /// Returns the node of this manager.
     fn this_node(&self) -> NodeId;
@@ -15,6 +16,11 @@ pub trait Members: Send + Sync {
 
     /// Returns all members, voters and learners.
     fn members(&self) -> Vec<ManagerMember>;
+
+    /// Asks the reachable members which of them they do not reach. All other methods answer from memory.
+    fn broken_links(&self) -> BoxFuture<'_, BrokenLinks> {
+        Box::pin(async { BrokenLinks::new() })
+    }
 
     /// Returns the revision that each node's kernel has applied, as last reported; `None` while
     /// that is not known here.

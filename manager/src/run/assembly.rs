@@ -147,7 +147,12 @@ impl Assembly {
             entropy.clone(),
         );
         let liveness = Arc::new(Liveness::default());
-        let peers = Arc::new(ManagerPeers::new(raft.clone(), store.clone(), liveness.clone()));
+        let peers = Arc::new(ManagerPeers::new(
+            raft.clone(),
+            store.clone(),
+            liveness.clone(),
+            proposer.clone(),
+        ));
         let channels = Arc::new(BulkChannels::new(raft.clone(), dialer.clone()));
 
         let sessions = Arc::new(SessionRegistry::default());
@@ -168,6 +173,7 @@ impl Assembly {
             store: store.clone(),
             proposer: proposer.clone(),
             clock: clock.clone(),
+            entropy: entropy.clone(),
             logs: logs.clone(),
             traces: traces.clone(),
             access: access.clone(),

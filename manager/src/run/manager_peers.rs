@@ -1,12 +1,18 @@
 //! Reports the managers' status to the API.
 
+use crate::consensus::ClusterProposer;
+use crate::consensus::propose::BoxFuture;
 use crate::leader::{Liveness, REACHABLE_WITHIN, answering, current_leader};
 use crate::membership::members::Members;
+use crate::peer::PROBE_TIMEOUT;
+use crate::run::partial_partition::probe_from;
 use crate::store::Store;
+use futures::future::join_all;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
+use weft_core::membership::quorum::BrokenLinks;
 use weft_proto::NodeId;
 use weft_proto::object::NodeState;
 use weft_proto::wire::{ManagerMember, PresenceResponse};
@@ -16,12 +22,18 @@ pub(super) struct ManagerPeers {
     raft: RaftNode,
     store: Arc<Store>,
     liveness: Arc<Liveness>,
+    proposer: Arc<ClusterProposer>,
     last_report: Mutex<LeaderReport>,
 }
 
 impl ManagerPeers {
-    pub(super) fn new(raft: RaftNode, store: Arc<Store>, liveness: Arc<Liveness>) -> Self {
-        ManagerPeers { raft, store, liveness, last_report: Mutex::default() }
+    pub(super) fn new(
+        raft: RaftNode,
+        store: Arc<Store>,
+        liveness: Arc<Liveness>,
+        proposer: Arc<ClusterProposer>,
+    ) -> Self {
+        ManagerPeers { raft, store, liveness, proposer, last_report: Mutex::default() }
     }
 }
 
@@ -58,6 +70,25 @@ impl ManagerPeers {
         let fresh = |at| now.saturating_duration_since(at) < REACHABLE_WITHIN;
         reported.filter(|(at, _)| fresh(*at)).map(|(_, heard)| heard)
     }
+
+    async fn probe_links(&self) -> BrokenLinks {
+        let status = self.raft.status().borrow().clone();
+        let reachable = self.members().into_iter().filter(|member| member.reachable);
+        let up: Vec<u64> = reachable.map(|member| member.raft_id).collect();
+        let ask = |member: Member| async move {
+            let reached = match member == status.me {
+                true => self.proposer.answering(PROBE_TIMEOUT).await,
+                false => probe_from(&self.proposer, member).await?,
+            };
+            Some((member.raft_id.0, reached))
+        };
+        let asked = status.members.values().filter(|member| up.contains(&member.raft_id.0));
+        let mut broken = BrokenLinks::new();
+        for (from, reached) in join_all(asked.copied().map(ask)).await.into_iter().flatten() {
+            broken.extend(up.iter().filter(|to| !reached.contains(to)).map(|to| (from, *to)));
+        }
+        broken
+    }
 }
 
 impl Members for ManagerPeers {
@@ -93,6 +124,14 @@ impl Members for ManagerPeers {
             agents: agents(member.node_id),
         };
         status.members.values().map(member).collect()
+    }
+
+    fn broken_links(&self) -> BoxFuture<'_, BrokenLinks> {
+        Box::pin(async {
+            let first = self.probe_links().await;
+            // A busy machine may miss one probe.
+            if first.is_empty() { first } else { &first & &self.probe_links().await }
+        })
     }
 
     fn applied(&self) -> Option<BTreeMap<NodeId, u64>> {

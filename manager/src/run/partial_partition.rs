@@ -4,6 +4,7 @@
 //! would get no entries and fail every command, for as long as the link is down.
 
 use crate::consensus::ClusterProposer;
+use crate::consensus::propose::Proposer;
 use crate::leader::answering;
 use crate::peer::PROBE_TIMEOUT;
 use futures::future::{join, join_all};
@@ -11,6 +12,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
+use weft_proto::Role;
 use weft_proto::wire::ProbeMembersRequest;
 use weft_raft::{Member, RaftId, RaftNode};
 
@@ -49,17 +51,25 @@ async fn find_successor(raft: &RaftNode, proposer: &ClusterProposer) -> Option<R
     if !status.holds_lease(now) || following == status.voters {
         return None;
     }
-    // Managers of 0.4.0 lack the call, and are never chosen.
     let ask = |member: Member| async move {
-        let mut peer = proposer.peer(member);
-        let response = timeout(2 * PROBE_TIMEOUT, peer.probe_members(ProbeMembersRequest {})).await;
-        Some((member.raft_id, voters_among(response.ok()?.ok()?.into_inner().answering)))
+        Some((member.raft_id, voters_among(probe_from(proposer, member).await?)))
     };
-    let others = status.members.values().copied().filter(|member| *member != status.me);
+    // One that is demoted would hand leadership back.
+    let view = proposer.local_view();
+    let stays =
+        |it: &Member| view.node(it.node_id).is_some_and(|node| node.spec.role == Role::Manager);
+    let others = status.members.values().copied().filter(|it| *it != status.me && stays(it));
     let asked = join_all(others.filter(|member| following.contains(&member.raft_id)).map(ask));
     // A voter that answers probes but not Raft would follow no other leader either.
     let (probed, reports) = join(proposer.answering(PROBE_TIMEOUT), asked).await;
     best_connected(&(&following | &voters_among(probed)), reports.into_iter().flatten())
+}
+
+/// Asks another member which members it reaches. Managers of 0.4.0 lack the call.
+pub(super) async fn probe_from(proposer: &ClusterProposer, member: Member) -> Option<Vec<u64>> {
+    let mut peer = proposer.peer(member);
+    let response = timeout(2 * PROBE_TIMEOUT, peer.probe_members(ProbeMembersRequest {})).await;
+    Some(response.ok()?.ok()?.into_inner().answering)
 }
 
 /// Chooses a voter that reaches all that the leader reaches, and more. So a transfer cuts off no

@@ -237,6 +237,10 @@ pub(super) fn cluster() -> impl Strategy<Value = Cluster> {
             keys_wanted,
             former_stacks: "shop".parse().into_iter().filter(|_| keys_wanted % 2 == 0).collect(),
             recovering: keys_wanted % 2 == 1,
+            history: crate::object::History {
+                epochs: vec![crate::object::HistoryEpoch { id: keys_wanted, after: Some(7) }],
+                setbacks: next_raft_id,
+            },
             lost_copies: super::arbitrary_volume_job::lost_copies(keys_wanted),
             public_dns: public_dns(),
             mutes: [(

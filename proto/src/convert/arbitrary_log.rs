@@ -489,7 +489,8 @@ pub(super) fn assignments() -> impl Strategy<Value = Assignments> {
     let head = (any::<u64>(), any::<bool>());
     (head, upserts, removals, vec(socket(), 0..3)).prop_map(
         |((revision, snapshot), upserts, removals, managers): (_, _, Vec<AssignmentKey>, _)| {
-            Assignments { revision, snapshot, upserts, removals, managers }
+            let receipt = revision.to_be_bytes().to_vec();
+            Assignments { revision, snapshot, upserts, removals, managers, receipt }
         },
     )
 }

@@ -19,6 +19,7 @@ impl From<&Assignments> for wire::Assignments {
             upserts: step.upserts.iter().map(Into::into).collect(),
             removals: step.removals.iter().map(Into::into).collect(),
             manager_addrs: step.managers.iter().map(ToString::to_string).collect(),
+            receipt: step.receipt.clone(),
             ..wire::Assignments::default()
         }
     }
@@ -28,6 +29,7 @@ fn read(wire: wire::Assignments) -> Result<Assignments, ConvertError> {
     Ok(Assignments {
         revision: wire.revision,
         snapshot: wire.snapshot,
+        receipt: wire.receipt,
         upserts: field::list("upserts", wire.upserts, read_one)?,
         removals: field::list("removals", wire.removals, read_key)?,
         managers: field::list("manager_addrs", wire.manager_addrs, |addr| {

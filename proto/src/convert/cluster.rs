@@ -3,7 +3,9 @@
 use crate::convert::limits::{INGRESS_PREFIXES, KEY_ROTATIONS, SUBNET_PREFIXES_V6};
 use crate::convert::{ConvertError, certificate, data, field, try_from_wire};
 use crate::defaults::AUTO_PORTS;
-use crate::object::{Cluster, ClusterSettings, DataPorts, HttpSettings, IngressNodes, PublicDns};
+use crate::object::{
+    Cluster, ClusterSettings, DataPorts, History, HttpSettings, IngressNodes, PublicDns,
+};
 use crate::problem::Mute;
 use crate::{Generation, defaults, wire};
 use ipnet::{IpNet, Ipv4Net};
@@ -27,6 +29,7 @@ impl From<&Cluster> for wire::Cluster {
             keys_wanted: cluster.keys_wanted,
             former_stacks: cluster.former_stacks.iter().map(ToString::to_string).collect(),
             recovering: cluster.recovering,
+            history: (cluster.history != History::default()).then(|| (&cluster.history).into()),
             lost_copies: cluster.lost_copies.iter().map(Into::into).collect(),
             mutes: cluster.mutes.iter().map(|(key, mute)| mute.to_wire(key)).collect(),
             public_dns: (cluster.public_dns != PublicDns::default())
@@ -62,6 +65,7 @@ pub(super) fn read(mut wire: wire::Cluster) -> Result<Cluster, ConvertError> {
             .map(|stack| field::parse("former_stacks", stack))
             .collect::<Result<_, _>>()?,
         recovering: wire.recovering,
+        history: wire.history.take().unwrap_or_default().into(),
         lost_copies: field::list("lost_copies", take(&mut wire.lost_copies), data::read_lost)?,
         mutes: take(&mut wire.mutes)
             .into_iter()

@@ -53,6 +53,8 @@ pub struct Cluster {
     pub mutes: std::collections::BTreeMap<String, crate::problem::Mute>,
     /// The public DNS names that follow its nodes.
     pub public_dns: crate::object::PublicDns,
+    /// Tells its state from that of a copy which was put back.
+    pub history: crate::object::History,
 }
 
 impl Cluster {

@@ -12,6 +12,7 @@ mod cluster;
 mod connectivity;
 mod data;
 mod data_paths;
+mod history;
 mod hostname_template;
 mod issuer;
 mod join_token;
@@ -63,6 +64,7 @@ pub use data::{
     ReplacedFile, Replica, SpareCopy, SpareRole,
 };
 pub use data_paths::{DataChange, DataPaths, ImageDataCheck, Location};
+pub use history::{History, HistoryEpoch};
 pub use hostname_template::HOSTNAME_MAX;
 pub use issuer::{ClaimRule, Issuer, ParseClaimError, RequiredClaim, SessionHolder};
 pub use join_token::{IssuedToken, PendingNode};

@@ -78,6 +78,6 @@ impl wire::Workload {
                 program_digest: task.spec.program_digest(),
                 has_ended: task.status.state.is_terminal(),
             });
-        wire::Workload { revision, tasks: tasks.collect() }
+        wire::Workload { revision, tasks: tasks.collect(), receipt: Vec::new() }
     }
 }

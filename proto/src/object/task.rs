@@ -210,9 +210,10 @@ impl TaskStatus {
     }
 
     /// Checks whether this takes back an `earlier` report of the task's end, since no manager has
-    /// recorded that and the node restarts the task in place.
+    /// recorded that and the node has restarted the task in place. The end stands until the task runs
+    /// again: the cluster, which shows it as running, would drop the states before that.
     pub fn withdraws(&self, earlier: &TaskStatus) -> bool {
-        earlier.state.is_terminal() && !self.state.is_terminal()
+        earlier.state.is_terminal() && self.state == TaskState::Running
     }
 
     /// Checks whether this says something new about the ports of a task that keeps running.

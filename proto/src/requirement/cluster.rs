@@ -23,6 +23,7 @@ impl Requires for Cluster {
             former_stacks,
             lost_copies,
             recovering: _,
+            history: _,
             mutes,
             public_dns,
         } = self;

@@ -113,6 +113,7 @@ const MAY_BE_LOST: &[(&str, &[&str])] = &[
         "a recovery sets it, and leaves one manager of this release",
         &["Cluster.recovering", "Node.recovery"],
     ),
+    ("without it, nodes are taken at their word until the next election", &["Cluster.history"]),
 ];
 
 /// The protocol of each release, by its number. Today's is the last.

@@ -118,7 +118,14 @@ mod tests {
     }
 
     fn step(snapshot: bool, upserts: Vec<Assignment>, removals: Vec<AssignmentKey>) -> Assignments {
-        Assignments { revision: 1, snapshot, upserts, removals, managers: Vec::new() }
+        Assignments {
+            revision: 1,
+            snapshot,
+            upserts,
+            removals,
+            receipt: Vec::new(),
+            managers: Vec::new(),
+        }
     }
 
     #[test]

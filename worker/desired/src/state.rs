@@ -46,6 +46,8 @@ pub struct Desired {
     pub http_services: BTreeMap<ServiceId, Arc<HttpServiceRecord>>,
     /// Addresses of the managers.
     pub managers: Vec<SocketAddr>,
+    /// Proves to managers that the cluster had this revision.
+    pub receipt: Vec<u8>,
 }
 
 /// Lets the rest of the daemon read the desired state of whichever worker is running.
@@ -85,6 +87,9 @@ impl Desired {
     pub fn apply(&mut self, delta: Assignments) {
         self.revision = delta.revision;
         self.managers = delta.managers;
+        if !delta.receipt.is_empty() {
+            self.receipt = delta.receipt;
+        }
         for key in delta.removals {
             self.remove(key);
         }
@@ -97,6 +102,7 @@ impl Desired {
     pub fn is_like(&self, other: &Desired) -> bool {
         let Desired {
             revision: _,
+            receipt: _,
             tasks,
             attachments,
             networks,
@@ -176,6 +182,7 @@ impl Desired {
             upserts: Vec::new(),
             removals: Vec::new(),
             managers: self.managers.clone(),
+            receipt: self.receipt.clone(),
         };
         let task = |task| Assignment::Task(Box::new(task));
         compare(&mut delta, &earlier.tasks, &self.tasks, task);
@@ -369,7 +376,14 @@ mod tests {
     }
 
     fn step(revision: u64, snapshot: bool, upserts: Vec<Assignment>) -> Assignments {
-        Assignments { revision, snapshot, upserts, removals: Vec::new(), managers: Vec::new() }
+        Assignments {
+            revision,
+            snapshot,
+            upserts,
+            removals: Vec::new(),
+            receipt: Vec::new(),
+            managers: Vec::new(),
+        }
     }
 
     #[test]

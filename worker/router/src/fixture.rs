@@ -69,5 +69,12 @@ pub(crate) fn update(
     upserts: Vec<Assignment>,
     removals: Vec<AssignmentKey>,
 ) -> Assignments {
-    Assignments { revision: 7, snapshot, upserts, removals, managers: Vec::new() }
+    Assignments {
+        revision: 7,
+        snapshot,
+        upserts,
+        removals,
+        receipt: Vec::new(),
+        managers: Vec::new(),
+    }
 }

@@ -147,6 +147,7 @@ impl Services {
             snapshot: false,
             upserts: Vec::new(),
             removals: Vec::new(),
+            receipt: Vec::new(),
             managers: Vec::new(),
         };
         if self.served.values().any(|served| served.pending) {

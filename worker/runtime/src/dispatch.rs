@@ -104,6 +104,10 @@ impl Runtime for Runtimes {
         self.containers.has_vanished(task)
     }
 
+    fn predates_boot(&self, task: TaskId) -> bool {
+        self.of(task).predates_boot(task)
+    }
+
     async fn image_volumes(&self, task: TaskId) -> Option<Vec<String>> {
         self.containers.image_volumes(task).await
     }

@@ -90,6 +90,11 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Checks whether a task that it has was prepared before the machine's last boot.
+    fn predates_boot(&self, _task: TaskId) -> bool {
+        false
+    }
+
     /// Returns the health check that the task's image defines, if any.
     fn image_health(&self, _task: TaskId) -> Option<HealthCheck> {
         None

@@ -166,6 +166,8 @@ impl ManagerSession {
         };
         assert_eq!(hello.data_addr, "192.0.2.7");
         self.send_down(Down::Welcome(wire::Welcome {
+            unconfirmed: false,
+            set_back: false,
             heartbeat_period_ms: 100,
             manager_addrs: Vec::new(),
         }))

@@ -44,6 +44,13 @@ impl NodeAssignment {
 }
 
 impl Membership {
+    /// Lets any assignment count as newer, since the managers' versions were set back.
+    pub fn forget_version(&mut self) {
+        if let Membership::Member(known) = self {
+            known.version = 0;
+        }
+    }
+
     /// Applies a newer assignment, and returns true if it was one. A removal is final.
     pub fn learn(&mut self, standing: NodeAssignment) -> bool {
         match self {

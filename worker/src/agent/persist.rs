@@ -62,7 +62,8 @@ async fn save(
     trouble: &mut Option<String>,
 ) {
     let now = Arc::clone(&desired.borrow_and_update());
-    if now.revision == saved.revision {
+    // After a setback of the managers, revisions repeat.
+    if (now.revision, &now.receipt) == (saved.revision, &saved.receipt) {
         return;
     }
     let revision = now.revision;

@@ -44,6 +44,7 @@ mod tests {
                 snapshot,
                 upserts: vec![],
                 removals: vec![],
+                receipt: Vec::new(),
                 managers: vec![],
             };
             super::check_revision(&present, &step, begun)

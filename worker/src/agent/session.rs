@@ -115,6 +115,10 @@ pub(super) struct Session<'a> {
     in_touch: Option<Open>,
     /// The revision at which the manager asked the agent to move.
     sent_away_at: Option<u64>,
+    /// The manager has a quorum, and has sent all that was committed when the session began.
+    is_confirmed: bool,
+    /// The managers were set back, so their snapshot counts even if its revision is lower.
+    is_set_back: bool,
 }
 
 /// Lets the agent close a session, and a session request a handover.
@@ -168,6 +172,8 @@ impl<'a> Session<'a> {
             offer: Offer::default(),
             in_touch: None,
             sent_away_at: None,
+            is_confirmed: false,
+            is_set_back: false,
         }
     }
 
@@ -195,7 +201,7 @@ impl<'a> Session<'a> {
         };
         let (mut down, welcome) =
             timeout(WELCOME_TIMEOUT, begin).await.map_err(|_| SessionEnd::NoWelcome)??;
-        self.named = addresses(&welcome.manager_addrs);
+        self.take_welcome(&welcome);
         let period = heartbeat_period(&welcome);
         info!(manager = %addr, ?period, "session with manager established");
         let _open = self.agent.sessions.open();
@@ -281,8 +287,25 @@ impl<'a> Session<'a> {
         let (offer, mut resume) =
             Offer::new(desired.to_snapshot().upserts.into_iter().chain(tunnels), &keys.epochs);
         self.offer = offer;
-        resume.workload = Some(wire::Workload::new(desired.revision, desired.tasks.values()));
+        resume.workload = Some(wire::Workload {
+            receipt: desired.receipt.clone(),
+            ..wire::Workload::new(desired.revision, desired.tasks.values())
+        });
+        resume.wants_confirmation = !*self.agent.confirmed.borrow();
         wire::Hello { is_handover: Some(self.successor.is_some()), resume: Some(resume), ..hello }
+    }
+
+    fn take_welcome(&mut self, welcome: &wire::Welcome) {
+        self.named = addresses(&welcome.manager_addrs);
+        self.is_confirmed = !welcome.unconfirmed;
+        if welcome.set_back {
+            warn!("the managers do not have the state that this node has followed");
+            self.is_set_back = true;
+            self.agent.config.membership.send_if_modified(|known| {
+                known.forget_version();
+                false
+            });
+        }
     }
 
     /// Handles a message of the manager at `addr`.
@@ -303,7 +326,7 @@ impl<'a> Session<'a> {
                 // Ignored while another handover is in progress.
                 let _ = self.control.moves.try_send(order);
             }
-            Down::Welcome(welcome) => self.named = addresses(&welcome.manager_addrs),
+            Down::Welcome(welcome) => self.take_welcome(&welcome),
             Down::Access(request) => self.control.access.begin(addr, request),
             Down::Standing(standing) => {
                 if let Some(standing) = NodeAssignment::read(standing) {
@@ -348,6 +371,9 @@ impl<'a> Session<'a> {
             | Down::LogRetention(_)
             | Down::Trace(_) => {}
         }
+        if self.synced && self.is_confirmed {
+            agent.confirmed.send_if_modified(|confirmed| !std::mem::replace(confirmed, true));
+        }
         Ok(())
     }
 
@@ -372,7 +398,7 @@ impl<'a> Session<'a> {
                 known.after(step)
             }
         };
-        if known.revision < self.agent.desired.borrow().revision {
+        if known.revision < self.agent.desired.borrow().revision && !self.is_set_back {
             self.successor = Some(Successor { known: Some(known), keys, ..successor });
             return Ok(());
         }
@@ -392,7 +418,7 @@ impl<'a> Session<'a> {
     fn apply(&mut self, step: Assignments) -> Result<(), SessionEnd> {
         let present = Arc::clone(&self.agent.desired.borrow());
         match check_revision(&present, &step, self.synced) {
-            RevisionCheck::ManagerBehind => {
+            RevisionCheck::ManagerBehind if !self.is_set_back => {
                 Err(SessionEnd::Behind { theirs: step.revision, ours: present.revision })
             }
             RevisionCheck::NoSnapshot => Err(SessionEnd::OutOfOrder),
@@ -405,7 +431,7 @@ impl<'a> Session<'a> {
                 self.answers = true;
                 Ok(())
             }
-            RevisionCheck::Accept => {
+            RevisionCheck::Accept | RevisionCheck::ManagerBehind => {
                 self.synced = true;
                 // Publish keys first: consumers of the assignments need them.
                 let known = Arc::clone(&self.agent.config.keys.borrow());

@@ -108,6 +108,8 @@ pub(crate) struct Agent {
     pub(crate) config: AgentConfig,
     /// The desired state of this node; only the agent writes it.
     pub(crate) desired: watch::Sender<Arc<Desired>>,
+    /// Set once a manager with a quorum has confirmed that state.
+    pub(crate) confirmed: watch::Sender<bool>,
     /// Status reports that the cluster has not acknowledged yet.
     pub(crate) outbox: watch::Receiver<Outbox>,
     /// The revision of the desired state that has been applied.

@@ -102,6 +102,7 @@ async fn keys_received_during_a_handover_are_kept() {
             snapshot,
             upserts: vec![Assignment::Epochs(record)],
             removals: Vec::new(),
+            receipt: Vec::new(),
             managers: Vec::new(),
         };
         Down::Assignments((&step).into())

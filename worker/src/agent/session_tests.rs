@@ -147,6 +147,7 @@ impl Node {
         let agent = Agent {
             config,
             desired: desired_tx,
+            confirmed: watch::Sender::new(false),
             outbox: outbox_rx,
             applied: applied_rx,
             sessions: OpenCount::default(),
@@ -195,6 +196,7 @@ async fn snapshot_and_deltas_update_the_desired_state() {
 fn keys(snapshot: bool, active: u64, newest: u64) -> Assignments {
     let key = |epoch| (epoch, SecretKey::new([0xc0; 32]));
     Assignments {
+        receipt: Vec::new(),
         snapshot,
         upserts: vec![
             Assignment::Epochs(EpochsRecord { active, newest, ..EpochsRecord::default() }),

@@ -103,6 +103,19 @@ mod tests {
     }
 
     #[test]
+    fn an_end_stands_until_the_task_runs_again() {
+        let outbox = watch::Sender::new(Outbox::new());
+        let after = |state| {
+            add(&outbox, TaskReport { task: task_id(1), status: status(state) });
+            outbox.borrow()[&task_id(1)].state
+        };
+        for state in [TaskState::Failed, TaskState::Preparing, TaskState::Starting] {
+            assert_eq!(after(state), TaskState::Failed);
+        }
+        assert_eq!(after(TaskState::Running), TaskState::Running);
+    }
+
+    #[test]
     fn a_later_state_replaces_an_earlier_one_but_not_vice_versa() {
         let outbox = watch::Sender::new(Outbox::new());
         for state in [TaskState::Preparing, TaskState::Running, TaskState::Starting] {

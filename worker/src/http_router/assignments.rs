@@ -13,6 +13,7 @@ pub(super) fn delta(earlier: &Desired, now: &Desired) -> Assignments {
         snapshot: false,
         upserts: Vec::new(),
         removals: Vec::new(),
+        receipt: Vec::new(),
         managers: Vec::new(),
     };
     now.compare_http(earlier, &mut delta);

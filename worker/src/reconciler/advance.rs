@@ -69,31 +69,7 @@ impl<N: Network> Reconciler<N> {
                 TaskStep::Prepare(netns) | TaskStep::Start(netns)
                     if !self.controller.is_busy(task.id) =>
                 {
-                    let starts = task.replaces.is_none();
-                    let lookup = |file: &FileRef| desired.secret_or_config(file);
-                    if let Some(what) = missing_file(task, &lookup) {
-                        let status = waits_for_file(record.reported, &what, &*self.config.clock);
-                        reports.extend(report_once(&mut record.waits_for_file, task, status));
-                        return reports;
-                    }
-                    record.waits_for_file = false;
-                    let mut launch = match launch(task, netns, &self.config.node, &lookup) {
-                        Ok(launch) => launch,
-                        Err(problem) => {
-                            let now = self.config.clock.timestamp();
-                            let status = rejected(problem, record.reported, now);
-                            info!(task = %task.id, name = %task.name(), error = %status.error, "task rejected");
-                            record.reported = status.state;
-                            let task = task.id;
-                            reports.push(TaskReport { task, status });
-                            return reports;
-                        }
-                    };
-                    let node = self.config.resolv_conf.borrow();
-                    complete(&mut launch, task, desired, &node);
-                    let launch = Box::new(launch);
-                    let job = if starts { Job::Start(launch) } else { Job::Prepare(launch) };
-                    self.controller.begin(task.id, job);
+                    reports.extend(self.begin_start(task, netns, desired));
                     return reports;
                 }
                 TaskStep::Wait | TaskStep::Prepare(_) | TaskStep::Start(_) => {
@@ -132,6 +108,43 @@ impl<N: Network> Reconciler<N> {
                 }
             }
         }
+    }
+
+    /// Prepares a task, and starts it unless it waits for the one that it replaces. Returns a report if
+    /// that is not possible.
+    fn begin_start(
+        &mut self,
+        task: &Task,
+        netns: PathBuf,
+        desired: &Desired,
+    ) -> Option<TaskReport> {
+        let record = self.tasks.get_mut(&task.id)?;
+        if !self.is_confirmed && record.needs_quorum(task) {
+            if !std::mem::replace(&mut record.waits_for_quorum, true) {
+                info!(task = %task.id, name = %task.name(), "the task writes data: waiting for a manager with a quorum");
+            }
+            return None;
+        }
+        let lookup = |file: &FileRef| desired.secret_or_config(file);
+        if let Some(what) = missing_file(task, &lookup) {
+            let status = waits_for_file(record.reported, &what, &*self.config.clock);
+            return report_once(&mut record.waits_for_file, task, status);
+        }
+        record.waits_for_file = false;
+        let mut launch = match launch(task, netns, &self.config.node, &lookup) {
+            Ok(launch) => launch,
+            Err(problem) => {
+                let status = rejected(problem, record.reported, self.config.clock.timestamp());
+                info!(task = %task.id, name = %task.name(), error = %status.error, "task rejected");
+                record.reported = status.state;
+                return Some(TaskReport { task: task.id, status });
+            }
+        };
+        complete(&mut launch, task, desired, &self.config.resolv_conf.borrow());
+        let launch = Box::new(launch);
+        let job = if task.replaces.is_none() { Job::Start(launch) } else { Job::Prepare(launch) };
+        self.controller.begin(task.id, job);
+        None
     }
 }
 

@@ -49,8 +49,10 @@ pub struct ReconcilerConfig<N> {
     pub applied: watch::Sender<u64>,
     /// Stops all tasks before the machine shuts down.
     pub machine_stop: MachineStop,
-    /// The sessions in which a manager has confirmed the assignments.
+    /// The sessions in which a manager has sent the assignments.
     pub sessions: OpenCount,
+    /// Whether a manager with a quorum has confirmed them since the daemon started.
+    pub confirmed: watch::Receiver<bool>,
     /// Counts rounds and terminated tasks.
     pub counts: RoundCounts,
     /// Provides timestamps for reports.

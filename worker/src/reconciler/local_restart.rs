@@ -4,6 +4,7 @@
 //! and that nothing else changes either. To the cluster, the restarted task has been running all along,
 //! so it is nothing that the managers do not already allow for on a node that is cut off.
 
+use super::task_record::TaskRecord;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -57,13 +58,13 @@ impl Plan {
 }
 
 impl LocalRestarts {
-    /// Compares the `assigned` tasks with the states that this node has `reported`. `is_confirmed`: a manager
-    /// has sent them since the daemon started.
+    /// Compares the `assigned` tasks with this node's `records` of them. `has_met_manager`: a manager, with
+    /// or without a quorum, has sent them since the daemon started.
     pub(super) fn plan(
         &mut self,
         assigned: &Desired,
-        reported: impl Fn(TaskId) -> Option<TaskState>,
-        is_confirmed: bool,
+        records: &BTreeMap<TaskId, TaskRecord>,
+        has_met_manager: bool,
         now: Instant,
     ) -> Plan {
         let has_changed =
@@ -71,7 +72,8 @@ impl LocalRestarts {
         self.tasks.retain(|id, _| assigned.tasks.get(id).is_some_and(is_running_replica));
         let mut plan = Plan::default();
         for task in assigned.tasks.values().filter(|task| is_running_replica(task)) {
-            let Some(state) = reported(task.id).filter(|state| *state != TaskState::Running) else {
+            let Some(record) = records.get(&task.id).filter(|it| it.reported != TaskState::Running)
+            else {
                 self.tasks.entry(task.id).and_modify(|history| history.dead_since = None);
                 continue;
             };
@@ -84,11 +86,11 @@ impl LocalRestarts {
             if plan.is_due(*history.dead_since.get_or_insert(now) + WITHDRAW_AFTER, now) {
                 plan.dead.insert(task.id);
             }
-            if !may_restart(task, state, &history.attempts) {
+            if !may_restart(task, record.reported, &history.attempts) || record.needs_quorum(task) {
                 continue;
             }
             // The saved assignments may be weeks old, or those of a machine that was cloned.
-            if ended_with_node(state) && !is_confirmed {
+            if !record.is_of_this_boot && !has_met_manager {
                 history.ignored_since = None;
                 plan.is_due(now + SESSION_POLL, now);
                 continue;
@@ -96,7 +98,7 @@ impl LocalRestarts {
             let since = history.ignored_since.filter(|_| !has_changed).unwrap_or(now);
             history.ignored_since = Some(since);
             let delay =
-                if ended_with_node(state) { Duration::ZERO } else { task.spec.restart.delay };
+                if record.is_of_this_boot { task.spec.restart.delay } else { Duration::ZERO };
             if since.checked_add(delay.max(RESTART_AFTER)).is_some_and(|at| plan.is_due(at, now)) {
                 plan.restart.push(task.id);
             }
@@ -121,10 +123,6 @@ fn is_running_replica(task: &Task) -> bool {
         && task.spec.options.attached.is_none()
 }
 
-fn ended_with_node(state: TaskState) -> bool {
-    matches!(state, TaskState::Orphaned | TaskState::Shutdown)
-}
-
 fn may_restart(task: &Task, state: TaskState, attempts: &[Instant]) -> bool {
     let policy = &task.spec.restart;
     let by_policy = match policy.condition {
@@ -132,13 +130,9 @@ fn may_restart(task: &Task, state: TaskState, attempts: &[Instant]) -> bool {
         RestartCondition::OnFailure => state != TaskState::Complete,
         RestartCondition::Any => true,
     };
-    // While the machine was off, the data may have been restored or promoted elsewhere.
-    let may_be_stale =
-        || ended_with_node(state) && task.data_mounts(None).iter().any(|mount| mount.writable);
     state.is_terminal()
         && by_policy
         && (policy.max_attempts == 0 || attempts.len() < policy.max_attempts as usize)
-        && !may_be_stale()
 }
 
 #[cfg(test)]
@@ -152,18 +146,22 @@ mod tests {
     fn restarts(
         change: fn(&mut Task),
         state: TaskState,
-        is_confirmed: bool,
+        is_of_this_boot: bool,
+        has_met_manager: bool,
         revision: fn(u64) -> u64,
     ) -> Vec<u64> {
         let mut task = task(1);
         (task.status.state, task.spec.restart) = (Running, weft_proto::defaults::RESTART);
         change(&mut task);
+        let mut record = TaskRecord::of(&task);
+        (record.reported, record.is_of_this_boot) = (state, is_of_this_boot);
+        let records = BTreeMap::from([(task.id, record)]);
         let (mut restarts, start, mut seconds) =
             (LocalRestarts::default(), Instant::now(), Vec::new());
         for second in 0..30 {
             let now = start + Duration::from_secs(second);
             let assigned = desired(revision(second), [task.clone()]);
-            if !restarts.plan(&assigned, |_| Some(state), is_confirmed, now).restart.is_empty() {
+            if !restarts.plan(&assigned, &records, has_met_manager, now).restart.is_empty() {
                 restarts.restarted(&task, now);
                 seconds.push(second);
             }
@@ -173,7 +171,7 @@ mod tests {
 
     #[test]
     fn a_task_is_restarted_by_its_policy() {
-        let of = |change: fn(&mut Task), state| restarts(change, state, false, |_| 1);
+        let of = |change: fn(&mut Task), state| restarts(change, state, true, false, |_| 1);
         assert_eq!(of(|_| {}, Complete), [5, 11, 17, 23, 29]);
         assert_eq!(of(|it| it.spec.restart.max_attempts = 2, Failed), [5, 11]);
         assert_eq!(of(|it| it.spec.restart.delay = Duration::from_secs(20), Failed), [20]);
@@ -187,12 +185,14 @@ mod tests {
 
     #[test]
     fn slow_managers_are_waited_for() {
-        assert!(restarts(|_| {}, Failed, true, |second| 1 + second / 4).is_empty());
+        assert!(restarts(|_| {}, Failed, true, true, |second| 1 + second / 4).is_empty());
     }
 
     #[test]
-    fn after_a_reboot_a_restart_needs_a_manager() {
-        assert!(restarts(|_| {}, Orphaned, false, |_| 1).is_empty());
-        assert_eq!(restarts(|_| {}, Orphaned, true, |_| 1)[0], 5);
+    fn after_a_reboot_a_restart_needs_a_manager_however_the_task_ended() {
+        for state in [Orphaned, Failed, Complete] {
+            assert!(restarts(|_| {}, state, false, false, |_| 1).is_empty());
+            assert_eq!(restarts(|_| {}, state, false, true, |_| 1)[0], 5);
+        }
     }
 }

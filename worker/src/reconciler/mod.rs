@@ -64,6 +64,8 @@ pub struct Reconciler<N> {
     progress: BTreeMap<TaskId, String>,
     /// The networks as they were configured last; `None` when they may have to change.
     settled: Option<SettledNetworks>,
+    /// Whether a manager with a quorum had confirmed the assignments when this round began.
+    is_confirmed: bool,
 }
 
 /// Successfully configured networks, and the state they were configured for.
@@ -93,6 +95,7 @@ impl<N: Network> Reconciler<N> {
             problems: Problems::default(),
             progress: BTreeMap::new(),
             settled: None,
+            is_confirmed: false,
         }
     }
 
@@ -102,6 +105,8 @@ impl<N: Network> Reconciler<N> {
         let mut hints = self.config.runtime.changes();
         while !shutdown.is_cancelled() {
             hints.mark_unchanged();
+            // Read first, so that it never vouches for older assignments.
+            self.is_confirmed = *self.config.confirmed.borrow_and_update();
             let assigned = Arc::clone(&self.config.desired.borrow_and_update());
             let machine_stops = self.config.machine_stop.is_requested();
             let desired = self.config.machine_stop.apply(Arc::clone(&assigned));
@@ -121,6 +126,7 @@ impl<N: Network> Reconciler<N> {
                 changed = self.config.desired.changed() => if changed.is_err() { break },
                 changed = hints.changed() => if changed.is_err() { break },
                 () = self.config.machine_stop.requested(), if !machine_stops => {}
+                Ok(()) = self.config.confirmed.changed() => {}
                 () = self.controller.finished() => {}
                 () = self.health_checker.changed() => {}
                 () = self.port_readiness.changed() => {}
@@ -187,9 +193,8 @@ impl<N: Network> Reconciler<N> {
 
     /// Withdraws and restarts the tasks whose end no manager records. Returns the time of the next round.
     fn repair_locally(&mut self, assigned: &Desired) -> Option<Instant> {
-        let (now, is_confirmed) = (Instant::now(), self.config.sessions.ever() > 0);
-        let reported = |task| self.tasks.get(&task).map(|record| record.reported);
-        let mut plan = self.local_restarts.plan(assigned, reported, is_confirmed, now);
+        let (now, has_met_manager) = (Instant::now(), self.config.sessions.ever() > 0);
+        let mut plan = self.local_restarts.plan(assigned, &self.tasks, has_met_manager, now);
         if plan.dead != self.dead {
             self.config.network.set_dead_tasks(plan.dead.clone());
             (self.dead, self.settled, plan.next) = (plan.dead, None, Some(now));
@@ -310,7 +315,10 @@ impl<N: Network> Reconciler<N> {
         });
         let tasks = &mut self.tasks;
         for task in desired.tasks.values() {
-            tasks.entry(task.id).or_insert_with(|| TaskRecord::of(task)).update(task);
+            let record = tasks.entry(task.id).or_insert_with(|| TaskRecord::of(task));
+            record.update(task);
+            record.is_of_this_boot = record.is_of_this_boot
+                || seen.contains_key(&task.id) && !self.config.runtime.predates_boot(task.id);
         }
         self.controller.retain(|task| tasks.contains_key(&task));
         self.progress.retain(|task, _| tasks.contains_key(task));

@@ -18,6 +18,10 @@ pub(super) struct TaskRecord {
     pub(super) stopping_since: Option<Instant>,
     /// True once it was reported that the task waits for a secret or config.
     pub(super) waits_for_file: bool,
+    /// It was logged that the task waits for a manager with a quorum.
+    pub(super) waits_for_quorum: bool,
+    /// The runtime has prepared it since the machine booted.
+    pub(super) is_of_this_boot: bool,
     /// It was reported that its process has exited, although its engine says that it runs.
     pub(super) exit_reported: bool,
 }
@@ -31,13 +35,25 @@ impl TaskRecord {
             network_failing_since: None,
             stopping_since: None,
             waits_for_file: false,
+            waits_for_quorum: false,
+            is_of_this_boot: false,
             exit_reported: false,
         }
     }
 
     /// Starts over, for a restart in place.
     pub(super) fn restart(&mut self, task: &Task) {
-        *self = TaskRecord { reported: TaskState::Accepted, ..TaskRecord::of(task) };
+        *self = TaskRecord {
+            reported: TaskState::Accepted,
+            is_of_this_boot: self.is_of_this_boot,
+            ..TaskRecord::of(task)
+        };
+    }
+
+    /// Checks whether only a quorum can tell that the task may start. While the machine was off, the data
+    /// that it writes may have been restored or promoted elsewhere.
+    pub(super) fn needs_quorum(&self, task: &Task) -> bool {
+        !self.is_of_this_boot && task.data_mounts(None).iter().any(|mount| mount.writable)
     }
 
     /// Takes in the task as it is assigned now.

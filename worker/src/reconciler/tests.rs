@@ -1,16 +1,20 @@
 use super::*;
 use crate::fixture::{desired, node_facts, task, task_id};
+use crate::task::stop_policy;
 use parking_lot::Mutex;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use weft_proto::SecretOrConfigId;
 use weft_proto::assignment::SecretOrConfigRecord;
 use weft_proto::object::{Data, PortSource, TaskPort, TaskStatus};
-use weft_proto::spec::{HostPort, Protocol, SecretOrConfigKind};
+use weft_proto::reason::TaskReason;
+use weft_proto::spec::{FileRef, HostPort, Protocol, SecretOrConfigKind};
 use weft_proto::task_state::DesiredState;
 use weft_proto::time::SystemClock;
 use weft_runtime::fake::{Call, FakeRuntime};
 use weft_runtime::{ExitReason, LogLines, LogQuery, Port, RuntimeError, TaskLaunch};
 use weft_worker_network::dataplane::ReconcileOutcome;
+use weft_worker_network::dns::ResolvConf;
 
 #[derive(Clone, Debug, Default)]
 struct FakeNetwork(Arc<Mutex<NetworkState>>);
@@ -125,6 +129,7 @@ impl<R: Runtime + 'static> World<R> {
         let watched = desired_rx.clone();
         tokio::spawn(machine_stop.clone().watch(runtime.clone(), watched, stop.clone()));
         let reconciler = Reconciler::new(ReconcilerConfig {
+            confirmed: watch::channel(true).1,
             sessions: Default::default(),
             desired: desired_rx,
             node: node_facts(),

@@ -1,15 +1,21 @@
 use super::*;
 use crate::agent::fake_manager::FakeManager;
 use crate::fixture::{desired, node_id, task, task_id};
+use crate::reconciler::MachineStop;
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
-use weft_pki::{Credentials, NodeIdentity, PrivateKey, Root};
+use weft_pki::{Credentials, Keystore, NodeIdentity, PrivateKey, Root};
+use weft_proto::metrics::Registry;
 use weft_proto::task_state::TaskState;
-use weft_proto::time::SystemClock;
-use weft_proto::{ClusterId, Role, TaskId};
+use weft_proto::time::{Clock, SystemClock};
+use weft_proto::{ClusterId, NodeId, Role, TaskId};
 use weft_runtime::TaskObservation;
+use weft_runtime::engine::{ImageLink, ImageSupport};
 use weft_runtime::fake::FakeRuntime;
 use weft_worker_network::dataplane::ReconcileOutcome;
+use weft_worker_network::dns::NodeResolvers;
+use weft_worker_network::peers::PeerHealth;
 
 #[derive(Debug)]
 struct AnyNetwork;

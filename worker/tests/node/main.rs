@@ -138,6 +138,7 @@ impl Node {
         let (applied, _) = watch::channel(0);
         let stop = CancellationToken::new();
         let reconciler = Reconciler::new(ReconcilerConfig {
+            confirmed: watch::channel(true).1,
             sessions: Default::default(),
             desired: desired_rx,
             node: NodeFacts {

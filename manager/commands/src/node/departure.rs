@@ -2,20 +2,20 @@
 
 use crate::error::ApiError;
 use crate::error_kind::ErrorKind;
-use weft_core::membership::quorum;
+use weft_core::membership::quorum::{self, Managers};
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_core::volumes;
+use weft_proto::NodeId;
 use weft_proto::command::Change;
 use weft_proto::object::Node;
-use weft_proto::{NodeId, wire};
 
 /// Removes a node at its own request. The outcome is the warnings about lost data.
 pub fn plan_departure(
     state: &State,
     id: NodeId,
     force: bool,
-    members: &[wire::ManagerMember],
+    members: &Managers,
 ) -> Result<Decision<Vec<String>>, ApiError> {
     let (mut changes, mut warnings) = (Vec::new(), Vec::new());
     if let Some(node) = state.node(id) {

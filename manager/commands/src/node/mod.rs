@@ -6,7 +6,9 @@ pub mod join_token;
 use crate::error::ApiError;
 use crate::{feature_gate, lookup, size_limit};
 use std::sync::Arc;
-use weft_core::membership::quorum::{check_removal, departing_managers, serialize_removals};
+use weft_core::membership::quorum::{
+    Managers, check_removal, departing_managers, serialize_removals,
+};
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_core::volumes;
@@ -102,7 +104,7 @@ pub fn update(
     state: &State,
     node: &Node,
     edit: &NodeEdit,
-    members: &[wire::ManagerMember],
+    members: &Managers,
 ) -> Result<Decision<Node>, ApiError> {
     let mut new = node.clone();
     let mut changes = Vec::new();
@@ -130,7 +132,7 @@ fn change_role(
     state: &State,
     node: &Node,
     role: Role,
-    members: &[wire::ManagerMember],
+    members: &Managers,
 ) -> Result<Option<Change>, ApiError> {
     let name = node.description.hostname.clone();
     match (role, node.manager) {
@@ -152,7 +154,7 @@ pub fn revoke(
     state: &State,
     node: &Node,
     this: NodeId,
-    members: &[wire::ManagerMember],
+    members: &Managers,
 ) -> Result<Decision<NodeId>, ApiError> {
     if node.id == this {
         return Err(ApiError::RevokesItself { node: node.description.hostname.clone() });
@@ -164,7 +166,7 @@ fn removal(
     state: &State,
     node: &Node,
     loss: volumes::Loss,
-    members: &[wire::ManagerMember],
+    members: &Managers,
 ) -> Result<Decision<NodeId>, ApiError> {
     if node.manager.is_some() {
         let name = &node.description.hostname;
@@ -181,7 +183,7 @@ pub fn remove(
     state: &State,
     node: &Node,
     force: bool,
-    members: &[wire::ManagerMember],
+    members: &Managers,
 ) -> Result<Decision<NodeId>, ApiError> {
     let down = node.status.state == NodeState::Down;
     let manages = node.manager.is_some() || node.spec.role == Role::Manager;

@@ -109,6 +109,7 @@ fn cluster() -> Cluster {
         keys_wanted: 0,
         former_stacks: Default::default(),
         recovering: false,
+        history: Default::default(),
         lost_copies: Vec::new(),
         mutes: Default::default(),
         public_dns: Default::default(),

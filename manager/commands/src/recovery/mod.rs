@@ -1,4 +1,5 @@
-//! Turns the state of a lost cluster into that of a cluster with one manager.
+//! Continues from an older state: that of a lost cluster, or of disks that were put back.
 
+pub mod setback;
 pub mod takeover;
 mod warnings;

@@ -130,15 +130,7 @@ fn take_over_without(
     let age = recovering.at.since(cluster.meta.created_at).as_secs();
     let index = state.revision().saturating_add(INDEX_JUMP + age.min(MAX_AGE) * JUMP_PER_SECOND);
     let mut changes: Vec<Change> = fenced.iter().cloned().map(Change::remove).collect();
-    // The state may be old, and the next step of a release long outdated.
-    let open = state.releases().filter(|release| !release.state.has_ended());
-    changes.extend(open.map(|release| {
-        Change::update(StackRelease {
-            closing: Some(ReleaseState::Paused),
-            reason: "the cluster was recovered while it ran".to_owned(),
-            ..StackRelease::clone(release)
-        })
-    }));
+    changes.extend(pause_releases(state));
     // Nobody has given the data of these nodes up, so its tasks wait.
     let (lost, records) = volumes::lost_with(state, &Vec::from_iter(fenced.iter().map(|it| it.id)));
     cluster.lost_copies.extend(lost);
@@ -148,8 +140,10 @@ fn take_over_without(
         cluster.lost_copies.extend(volumes::possibly_lost(state, &cluster.lost_copies));
     }
     cluster.recovering = true;
+    // After the jump of the index, whatever the nodes have followed comes before the first epoch.
+    cluster.history.epochs.clear();
     for node in state.nodes().filter(|node| node.id != recovering.node && !is_fenced(node)) {
-        let mut node = to_be_checked(state, node, recovering);
+        let mut node = to_be_checked(state, node, recovering.at);
         if is_backup {
             // It may have been revoked since. Without this record, an expired certificate needs a token.
             node.certificate = None;
@@ -190,11 +184,22 @@ fn take_over_without(
     })
 }
 
+/// Pauses the open releases: the state may be old, and their next steps long outdated.
+pub(super) fn pause_releases(state: &State) -> impl Iterator<Item = Change> {
+    state.releases().filter(|release| !release.state.has_ended()).map(|release| {
+        Change::update(StackRelease {
+            closing: Some(ReleaseState::Paused),
+            reason: "the cluster was recovered while it ran".to_owned(),
+            ..StackRelease::clone(release)
+        })
+    })
+}
+
 /// Marks a node whose agent may have had a newer state from the lost managers.
-fn to_be_checked(state: &State, node: &Node, recovering: &RecoveringNode) -> Node {
+pub(super) fn to_be_checked(state: &State, node: &Node, at: Timestamp) -> Node {
     // It has had no assignments since an earlier recovery that has marked it.
     let revision = node.recovery.as_ref().map_or(state.revision(), |check| check.revision);
-    let check = RecoveryCheck { revision, at: recovering.at, differences: None };
+    let check = RecoveryCheck { revision, at, differences: None };
     Node { recovery: Some(Box::new(check)), ..node.clone() }
 }
 
@@ -217,7 +222,7 @@ fn node(state: &State, recovering: &RecoveringNode, raft_id: u64) -> Result<Node
         }
         return Ok(node);
     };
-    let mut node = to_be_checked(state, known, recovering);
+    let mut node = to_be_checked(state, known, recovering.at);
     node.spec.role = Role::Manager;
     node.manager = manager;
     node.data_addr = recovering.data_addr;

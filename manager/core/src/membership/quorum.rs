@@ -35,6 +35,45 @@ pub enum QuorumLoss {
         /// After the removal.
         after: Margin,
     },
+    /// The remaining managers reach this one, but not each other.
+    #[error(
+        "without {node} there is no quorum: the other managers do not reach each other; repair the \
+         network between them first (weft doctor)"
+    )]
+    Bridge {
+        /// The manager.
+        node: String,
+    },
+}
+
+/// Pairs of Raft IDs, where the first member does not reach the second.
+pub type BrokenLinks = BTreeSet<(u64, u64)>;
+
+/// The members, and who reaches whom.
+#[derive(Clone, Debug, Default)]
+pub struct Managers {
+    /// As the leader sees them.
+    pub members: Vec<ManagerMember>,
+    /// As far as they are known.
+    pub broken_links: BrokenLinks,
+}
+
+impl From<Vec<ManagerMember>> for Managers {
+    fn from(members: Vec<ManagerMember>) -> Self {
+        Managers { members, broken_links: BrokenLinks::new() }
+    }
+}
+
+impl Managers {
+    /// Counts those of `rest` that the best connected of them reaches, as a leader would have to.
+    fn margin_among(&self, rest: &[ManagerMember]) -> Margin {
+        let up = || rest.iter().filter(|it| it.voter && it.reachable).map(|it| it.raft_id);
+        let is_broken = |one, other| {
+            self.broken_links.contains(&(one, other)) || self.broken_links.contains(&(other, one))
+        };
+        let reached_by = |leader| up().filter(|other| !is_broken(leader, *other)).count();
+        Margin { answering: up().map(reached_by).max().unwrap_or(0), ..Margin::of(rest) }
+    }
 }
 
 /// Checks that the quorum survives the removal of manager `id`, called `name`, and of all `leaving`
@@ -43,11 +82,12 @@ pub enum QuorumLoss {
 /// # Errors
 /// The quorum would be lost.
 pub fn check_removal(
-    members: &[ManagerMember],
+    managers: &Managers,
     id: &str,
     name: &str,
     leaving: &BTreeSet<String>,
 ) -> Result<Margin, QuorumLoss> {
+    let members = &managers.members;
     let before = Margin::of(members);
     let rest: Vec<ManagerMember> = members
         .iter()
@@ -62,16 +102,20 @@ pub fn check_removal(
     if after.spare().is_none() {
         return Err(QuorumLoss::Needed { node, before, after });
     }
+    if managers.margin_among(&rest).spare().is_none() {
+        return Err(QuorumLoss::Bridge { node });
+    }
     Ok(after)
 }
 
 /// Lists the members that are being removed already.
-pub fn departing_managers(state: &State, members: &[ManagerMember]) -> BTreeSet<String> {
+pub fn departing_managers(state: &State, managers: &Managers) -> BTreeSet<String> {
     let goes = |id: &str| {
         let node = id.parse().ok().and_then(|id| state.node(id));
         node.is_none_or(|node| node.spec.role == Role::Worker)
     };
-    members
+    managers
+        .members
         .iter()
         .filter(|member| goes(&member.node_id))
         .map(|member| member.node_id.clone())
@@ -88,15 +132,16 @@ pub fn serialize_removals(state: &State) -> Option<Change> {
 mod tests {
     use super::*;
 
-    fn members(answering: &[bool]) -> Vec<ManagerMember> {
+    fn members(answering: &[bool]) -> Managers {
         let member = |(n, responses): (usize, &bool)| ManagerMember {
             node_id: format!("m{}", n + 1),
+            raft_id: n as u64 + 1,
             voter: true,
             reachable: *responses,
             agents: 0,
             ..ManagerMember::default()
         };
-        answering.iter().enumerate().map(member).collect()
+        Vec::from_iter(answering.iter().enumerate().map(member)).into()
     }
 
     fn go(answering: &[bool], id: &str) -> Result<Margin, String> {
@@ -139,12 +184,24 @@ mod tests {
     }
 
     #[test]
+    fn a_manager_stays_if_no_other_reaches_a_majority_of_the_rest() {
+        let without = |id, count, broken: &[(u64, u64)]| {
+            let broken_links = broken.iter().copied().collect();
+            let managers = Managers { broken_links, ..members(&vec![true; count]) };
+            check_removal(&managers, id, id, &BTreeSet::new()).map(drop)
+        };
+        assert_eq!(without("m3", 3, &[(1, 2)]), Err(QuorumLoss::Bridge { node: "m3".to_owned() }));
+        assert_eq!(without("m2", 3, &[(1, 2)]), Ok(()));
+        assert_eq!(without("m4", 4, &[(1, 2)]), Ok(()));
+    }
+
+    #[test]
     fn those_that_are_leaving_already_and_learners_do_not_count() {
         let leaving = BTreeSet::from(["m2".to_owned()]);
         let three = members(&[true; 3]);
         assert_eq!(check_removal(&three, "m3", "m3", &leaving).unwrap().voters, 1);
         let mut learner = members(&[true, true]);
-        learner[1].voter = false;
+        learner.members[1].voter = false;
         assert!(check_removal(&learner, "m1", "m1", &BTreeSet::new()).is_err());
     }
 }

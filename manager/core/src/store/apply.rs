@@ -79,7 +79,8 @@ impl State {
         let revision = self.next_revision(index);
         let mut steps = Vec::with_capacity(changes.len());
         let mut updated = Vec::new();
-        for change in changes {
+        for mut change in changes {
+            date_new_epoch(&mut change, last);
             let old = match &change {
                 Change::Put { object, .. } => self.item(object.key()),
                 Change::Delete { .. } | Change::Guard { .. } => None,
@@ -181,6 +182,15 @@ fn apply_change(
             state.put_claiming(item.clone(), claims);
             Ok(Some(Step::Put(item)))
         }
+    }
+}
+
+/// Notes the `last` revision before a new epoch of the history, which its proposer cannot know.
+fn date_new_epoch(change: &mut Change, last: u64) {
+    if let Change::Put { object: Object::Cluster(cluster), .. } = change
+        && let Some(epoch) = cluster.history.epochs.last_mut()
+    {
+        epoch.after.get_or_insert(last);
     }
 }
 

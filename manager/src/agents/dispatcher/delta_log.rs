@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
+use weft_core::membership::history;
 use weft_core::store::View;
 use weft_proto::assignment::AssignmentKey;
 use weft_proto::object::ObjectKey;
@@ -56,6 +57,7 @@ pub(super) struct DeltaEntry {
     pub(super) networks: BTreeMap<NetworkId, Changes>,
     /// Those of the new state.
     peers: OnceLock<PeerRecords>,
+    receipt: OnceLock<Vec<u8>>,
     audience: Audience,
     /// Number of changed objects, whose old versions it keeps in memory, and assignments.
     size: usize,
@@ -73,6 +75,7 @@ impl DeltaEntry {
         DeltaEntry {
             networks: networks.map(|(id, changes)| (*id, Changes::of(changes))).collect(),
             peers: OnceLock::new(),
+            receipt: OnceLock::new(),
             size: changed.map_or(0, BTreeSet::len) + delta.as_ref().map_or(0, AssignmentDelta::len),
             audience,
             old,
@@ -86,6 +89,11 @@ impl DeltaEntry {
         let key = AssignmentKey::Peer(id);
         let shared = self.peers.get().and_then(|peers| peers.upsert(&self.new, id));
         shared.map_or_else(|| encode(&(key, peer(&self.new, id))), |record| (key, record))
+    }
+
+    /// Returns the receipt for the new state.
+    pub(super) fn receipt(&self) -> &[u8] {
+        self.receipt.get_or_init(|| history::receipt(&self.new))
     }
 
     /// Returns true if the session of this node must be woken.

@@ -43,6 +43,8 @@ pub(super) struct Update {
     pub(super) revision: u64,
     pub(super) snapshot: bool,
     pub(super) managers: Vec<SocketAddr>,
+    /// Empty if the revision is not new.
+    pub(super) receipt: Vec<u8>,
     /// Its upserts and removals.
     pub(super) parts: Vec<Bytes>,
 }
@@ -52,6 +54,7 @@ impl From<Update> for Encoded {
         let fields = wire::Assignments {
             revision: update.revision,
             snapshot: update.snapshot,
+            receipt: update.receipt,
             manager_addrs: update.managers.iter().map(ToString::to_string).collect(),
             ..wire::Assignments::default()
         }

@@ -15,6 +15,7 @@ mod delta_log;
 mod duplicate_identity;
 mod encoded;
 mod feed;
+mod history_check;
 mod http_routes;
 mod log_retention;
 mod membership;

@@ -54,6 +54,8 @@ pub(super) struct NodeHello {
     pub(super) offered: Option<Digests>,
     /// What it ran when the session began; `None` if its release does not say.
     pub(super) workload: Option<wire::Workload>,
+    /// It wants to hear when a quorum has confirmed its assignments.
+    pub(super) wants_confirmation: bool,
 }
 
 impl NodeHello {
@@ -119,6 +121,7 @@ impl NodeHello {
             instance: hello.instance,
             is_handover: hello.is_handover,
             workload: hello.resume.as_mut().and_then(|resume| resume.workload.take()),
+            wants_confirmation: hello.resume.as_ref().is_some_and(|it| it.wants_confirmation),
             offered: hello.resume.map(Digests::from),
         })
     }
@@ -167,6 +170,9 @@ impl NodeHello {
             tracing::warn!(node = %node.id, "node reported the tunnel key of another node; ignoring it");
         }
         let data_addr = self.address(view, node);
+        if data_addr != self.data_addr {
+            tracing::warn!(node = %node.id, addr = %self.data_addr, "node reported an address of another node or of tasks; keeping the old one");
+        }
         let mut description = self.description.clone();
         (description.external, description.peer_paths) = self.connectivity(view, node);
         if let (Some(addr), None) = (self.description.external.public, description.external.public)
@@ -247,20 +253,26 @@ impl NodeHello {
         }
         let external = self.external(view, node);
         let theirs = view.nodes().find(|other| {
-            let lives = other.status.state != NodeState::Down;
-            other.id != node.id && nat::is_same_place(other, addr, external) && lives
+            // Two nodes that have exchanged their addresses would wait for each other.
+            let holds_it = other.status.state != NodeState::Down && !other.lacks_data_addr();
+            other.id != node.id && nat::is_same_place(other, addr, external) && holds_it
         });
         let of_tasks = view.ingress_overlap(addr.into()).is_some()
             || view
                 .networks()
                 .flat_map(|network| network.subnets().all())
                 .any(|subnet| subnet.contains(&addr));
-        if theirs.is_some() || of_tasks {
-            let holder = theirs.map(|other| other.id);
-            tracing::warn!(node = %node.id, %addr, ?holder, "node reported an address that cannot be its own; keeping the old one");
-            return node.data_addr;
-        }
-        addr
+        if theirs.is_some() || of_tasks { node.data_addr } else { addr }
+    }
+
+    /// Checks whether the state lacks something that it would take from this hello now.
+    fn is_overdue(&self, view: &State, node: NodeId) -> bool {
+        view.node(node).is_some_and(|it| it.is_awaited() || self.address(view, it) != it.data_addr)
+    }
+
+    /// Checks whether the state has another address of the node.
+    fn awaits_address(&self, view: &State, node: NodeId) -> bool {
+        view.node(node).is_some_and(|node| node.data_addr != self.data_addr)
     }
 
     /// Writes the description to the state, retrying until it succeeds; with `force`, even if it is
@@ -352,7 +364,7 @@ pub(super) async fn record(
 }
 
 /// Returns when the node's description in the state changes, or the [`connectivity`] to write is no
-/// longer the `recorded` one. Returns true if there was an `older` manager and none is left.
+/// longer the `recorded` one, or the hello is overdue. Returns true if there was an `older` manager and none is left.
 async fn overwritten(
     hello: &NodeHello,
     recorded: Option<(ExternalAddrs, PeerPaths)>,
@@ -369,13 +381,16 @@ async fn overwritten(
     let before = reported();
     while reported() == before {
         // Tasks on unencrypted networks may be waiting for the path to a new node.
-        let soon = hello.awaits_peer(&proposer.local_view());
+        let view = proposer.local_view();
+        let soon = hello.awaits_peer(&view) || hello.awaits_address(&view, node);
+        drop(view);
         tokio::time::sleep(if soon { timings.retry } else { timings.probation }).await;
         if *older && !has_older_manager(&proposer.local_view()) {
             *older = false;
             return true;
         }
-        if connectivity(hello, &proposer.local_view(), node) != recorded {
+        let view = proposer.local_view();
+        if connectivity(hello, &view, node) != recorded || hello.is_overdue(&view, node) {
             break;
         }
     }
@@ -440,6 +455,7 @@ mod tests {
                 is_handover: None,
                 offered: None,
                 workload: None,
+                wants_confirmation: false,
                 description: two.description.clone(),
                 data_addr: addr,
                 tunnel_key: None,

@@ -19,6 +19,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
+use weft_core::entropy::Entropy;
 use weft_proto::time::Clock;
 use weft_proto::wire::dispatcher_server;
 use weft_proto::{NodeId, wire};
@@ -37,6 +38,8 @@ pub struct DispatcherConfig {
     pub proposer: Arc<dyn Proposer>,
     /// Limits the times that agents report.
     pub clock: Arc<dyn Clock>,
+    /// Identifies the history after a setback.
+    pub entropy: Arc<dyn Entropy>,
     /// Requests task logs.
     pub logs: Arc<LogBroker>,
     /// Requests connection traces.
@@ -61,6 +64,7 @@ pub(super) struct Shared {
     pub(super) store: Arc<Store>,
     pub(super) proposer: Arc<dyn Proposer>,
     pub(super) clock: Arc<dyn Clock>,
+    pub(super) entropy: Arc<dyn Entropy>,
     pub(super) logs: Arc<LogBroker>,
     pub(super) traces: TraceBroker,
     pub(super) access: AccessBroker,
@@ -106,6 +110,7 @@ impl Dispatcher {
                 store: config.store,
                 proposer: config.proposer,
                 clock: config.clock,
+                entropy: config.entropy,
                 logs: config.logs,
                 traces: config.traces,
                 access: config.access,

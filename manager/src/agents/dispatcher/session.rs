@@ -7,8 +7,11 @@ use crate::agents::dispatcher::feed::Feed;
 use crate::agents::dispatcher::node_hello::NodeHello;
 use crate::agents::dispatcher::response_body::Outbound;
 use crate::agents::dispatcher::server::Shared;
-use crate::agents::dispatcher::{certificates, needed_images, node_hello, task_status};
+use crate::agents::dispatcher::{
+    certificates, history_check, needed_images, node_hello, task_status,
+};
 use crate::agents::sessions::SessionHandle;
+use futures::future::OptionFuture;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -87,8 +90,9 @@ async fn run_session(
     }
     tracing::info!(%node, session = handle.session, "session started");
     // First, so that the agent knows which managers there are.
-    if outbound.send(Ok(welcome(shared).into())).await.is_err() {
-        return gone();
+    let unconfirmed = hello.wants_confirmation;
+    if let Err(gone) = greet(outbound, wire::Welcome { unconfirmed, ..welcome(shared) }).await {
+        return gone;
     }
     let (sent, certificate) = (watch::Sender::default(), watch::Sender::default());
     let idle = AtomicBool::new(false);
@@ -105,16 +109,19 @@ async fn run_session(
     };
     let mut hello = hello;
     let offered = hello.offered.take();
-    // It would take memory for as long as the session lasts.
-    hello
-        .workload
-        .take_if(|_| shared.store.view().node(node).is_some_and(|it| it.recovery.is_none()));
     if on_probation {
         if let Err(refused) = session.probation(&mut inbound, &mut hello).await {
             return refused;
         }
         node_hello::withdraw_features(&hello, &*shared.proposer, node, &shared.timings).await;
     }
+    if let Err(refused) = session.check_history(&mut hello).await {
+        return refused;
+    }
+    // It would take memory for as long as the session lasts.
+    hello
+        .workload
+        .take_if(|_| shared.store.view().node(node).is_some_and(|it| it.recovery.is_none()));
     session.run(inbound, hello, offered).await
 }
 
@@ -198,6 +205,19 @@ impl Session<'_> {
         Ok(())
     }
 
+    /// Tells an agent if it has followed a history that the cluster lacks.
+    async fn check_history(&self, hello: &mut NodeHello) -> Result<(), Status> {
+        let Some(workload) = &mut hello.workload else { return Ok(()) };
+        if !history_check::is_set_back(self.shared, self.node, workload).await? {
+            return Ok(());
+        }
+        // Its number says nothing in this history: it counts as newer than any.
+        workload.revision = u64::MAX;
+        let unconfirmed = hello.wants_confirmation;
+        greet(self.outbound, wire::Welcome { unconfirmed, set_back: true, ..welcome(self.shared) })
+            .await
+    }
+
     async fn run(
         mut self,
         mut inbound: Streaming<wire::AgentMessage>,
@@ -207,6 +227,8 @@ impl Session<'_> {
         let Session { shared, node, sent, idle, certificate, outbound, .. } = self;
         let period = shared.timings.heartbeat;
         let silence = period * MAX_MISSED_HEARTBEATS;
+        let mut confirmation =
+            hello.wants_confirmation.then(|| Box::pin(confirm(shared, sent, outbound)));
         let (introduced, itself) = watch::channel(hello);
         let recording = node_hello::record(itself, &*shared.proposer, node, &shared.timings);
         let mut recording = Box::pin(recording);
@@ -237,6 +259,7 @@ impl Session<'_> {
                     }
                     silent_at = Instant::now() + period;
                 }
+                Some(()) = OptionFuture::from(confirmation.as_mut()) => confirmation = None,
                 never = &mut recording => match never {},
                 never = &mut certificate => match never {},
                 Err(ended) = &mut feed => return ended,
@@ -346,14 +369,34 @@ fn conditions(beat: &wire::Heartbeat) -> BTreeSet<NodeCondition> {
     reported.filter(|condition: &NodeCondition| condition.is_reported_by_node()).collect()
 }
 
-fn welcome(shared: &Shared) -> wire::ManagerMessage {
+/// Tells an agent once it has been sent a state that a quorum has confirmed.
+async fn confirm(shared: &Shared, sent: &watch::Sender<Option<Update>>, outbound: &Outbound) {
+    let confirmed = loop {
+        match shared.proposer.fresh_view().await {
+            Ok(view) => break view.revision(),
+            Err(_) => tokio::time::sleep(shared.timings.retry).await,
+        }
+    };
+    let is_sent = |sent: &Option<Update>| sent.as_ref().is_some_and(|it| it.revision >= confirmed);
+    drop(sent.subscribe().wait_for(is_sent).await);
+    // The session notices an agent that is gone.
+    drop(greet(outbound, welcome(shared)).await);
+}
+
+fn welcome(shared: &Shared) -> wire::Welcome {
     let managers = managers(&shared.store.view());
-    let welcome = wire::Welcome {
+    wire::Welcome {
         heartbeat_period_ms: u64::try_from(shared.timings.heartbeat.as_millis())
             .unwrap_or(u64::MAX),
         manager_addrs: managers.iter().map(ToString::to_string).collect(),
-    };
-    wire::ManagerMessage { kind: Some(ToAgent::Welcome(welcome)) }
+        unconfirmed: false,
+        set_back: false,
+    }
+}
+
+async fn greet(outbound: &Outbound, welcome: wire::Welcome) -> Result<(), Status> {
+    let message = wire::ManagerMessage { kind: Some(ToAgent::Welcome(welcome)) };
+    outbound.send(Ok(message.into())).await.map_err(|_| gone())
 }
 
 fn replaced() -> Status {

@@ -14,6 +14,7 @@ use crate::agents::dispatcher::snapshot::{Snapshot, SnapshotParts};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use weft_core::membership::history;
 use weft_core::network::keys::Tunnels;
 use weft_core::store::{State, View};
 use weft_proto::assignment::{Assignment, AssignmentKey};
@@ -66,6 +67,7 @@ impl AgentSyncState {
             revision: view.revision(),
             snapshot: true,
             managers: managers.clone(),
+            receipt: history::receipt(&view),
             parts: out.into_parts(),
         };
         let sent = view.revision();
@@ -108,7 +110,13 @@ impl AgentSyncState {
     /// unresponsive manager.
     pub(super) fn empty_delta(&self) -> Update {
         let managers = self.managers.clone();
-        Update { revision: self.sent, snapshot: false, managers, parts: Vec::new() }
+        Update {
+            revision: self.sent,
+            snapshot: false,
+            managers,
+            receipt: Vec::new(),
+            parts: Vec::new(),
+        }
     }
 
     /// Returns the delta to a newer state, if there is anything to send. `steps` lead there from
@@ -137,7 +145,9 @@ impl AgentSyncState {
             return None;
         }
         self.sent = revision;
-        Some(Update { parts: pending.into_parts(), ..self.empty_delta() })
+        let shared = steps.and_then(<[_]>::last).map(|step| step.receipt().to_vec());
+        let receipt = shared.unwrap_or_else(|| history::receipt(&self.seen));
+        Some(Update { receipt, parts: pending.into_parts(), ..self.empty_delta() })
     }
 
     fn take(&mut self, step: &DeltaEntry, pending: &mut Changes) {

@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 use tonic::{Request, Response, Status};
 use weft_commands::enrollment::addr::check_advertise;
 use weft_commands::node::departure::plan_departure;
+use weft_core::membership::quorum::{BrokenLinks, Managers};
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_pki::{peer_of, removed_status};
@@ -59,11 +60,16 @@ impl MembershipService {
             blobs.check_departure(id).await?;
         }
         let members = || self.members.members();
+        let name = id.to_string();
+        let broken_links = match members().iter().any(|member| member.node_id == name) {
+            true => self.members.broken_links().await,
+            false => BrokenLinks::new(),
+        };
+        let managers = || Managers { members: members(), broken_links: broken_links.clone() };
         let removed =
-            transact(&*self.proposer, |state| plan_departure(state, id, force, &members()))
+            transact(&*self.proposer, |state| plan_departure(state, id, force, &managers()))
                 .await
                 .map_err(status)?;
-        let name = id.to_string();
         let gone = async {
             while members().iter().any(|member| member.node_id == name) {
                 sleep(POLL_INTERVAL).await;

@@ -205,6 +205,7 @@ fn dispatcher(replicas: &Arc<Replicas>) -> Dispatcher {
         store: Arc::clone(store),
         proposer: replicas.clone(),
         clock: Arc::new(SystemClock),
+        entropy: Arc::new(|| 1),
         logs: Arc::new(LogBroker::new(Arc::clone(store), Arc::clone(&sessions))),
         traces: TraceBroker::new(Arc::clone(&sessions)),
         access: AccessBroker::new(Arc::clone(&sessions)),

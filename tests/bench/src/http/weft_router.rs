@@ -125,6 +125,7 @@ fn assignments(
         snapshot: true,
         upserts,
         removals: Vec::new(),
+        receipt: Vec::new(),
         managers: Vec::new(),
     })
 }

@@ -80,9 +80,14 @@ struct Entry {
     /// `None` if it was stopped before it was prepared.
     process: Option<Process>,
     seen: TaskObservation,
+    predates_boot: bool,
 }
 
 impl Entry {
+    fn prepared(process: Option<Process>) -> Self {
+        Entry { process, seen: TaskObservation::Prepared, predates_boot: false }
+    }
+
     fn runs(&self) -> bool {
         matches!(self.seen, TaskObservation::Running { .. })
     }
@@ -112,6 +117,7 @@ impl Processes {
         let mut state = self.state.lock();
         state.boot += 1;
         state.tasks.retain(|_, entry| entry.seen != TaskObservation::Prepared);
+        state.tasks.values_mut().for_each(|entry| entry.predates_boot = true);
         for entry in state.tasks.values_mut().filter(|entry| entry.runs()) {
             entry.seen = self.exited(ExitReason::Rebooted);
         }
@@ -211,9 +217,7 @@ impl Runtime for Processes {
                 let mut state = self.state.lock();
                 if !state.is_disk_full || state.tasks.contains_key(&id) {
                     state.waiting.remove(&id);
-                    let prepared =
-                        Entry { process: Some(process), seen: TaskObservation::Prepared };
-                    state.tasks.entry(id).or_insert(prepared);
+                    state.tasks.entry(id).or_insert(Entry::prepared(Some(process)));
                     break;
                 }
                 state.waiting.insert(id);
@@ -247,7 +251,7 @@ impl Runtime for Processes {
         self.take_time().await;
         let mut state = self.state.lock();
         if state.waiting.remove(&task) {
-            state.tasks.insert(task, Entry { process: None, seen: TaskObservation::Prepared });
+            state.tasks.insert(task, Entry::prepared(None));
         }
         let entry = state.tasks.get_mut(&task).ok_or(RuntimeError::UnknownTask(task))?;
         if entry.runs() {
@@ -272,6 +276,10 @@ impl Runtime for Processes {
 
     fn progress(&self, task: TaskId) -> Option<String> {
         self.state.lock().waiting.contains(&task).then(|| "waiting for free space".to_owned())
+    }
+
+    fn predates_boot(&self, task: TaskId) -> bool {
+        self.state.lock().tasks.get(&task).is_none_or(|entry| entry.predates_boot)
     }
 
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {

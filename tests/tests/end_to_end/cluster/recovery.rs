@@ -263,3 +263,25 @@ fn a_backup_is_restored_on_new_machines_and_services_run_there() -> anyhow::Resu
     assert_eq!(networks(&new).unwrap_or_default(), ["demo"]);
     cluster.down()
 }
+
+#[test]
+fn workers_that_reboot_with_each_others_address_are_reached_again() -> anyhow::Result<()> {
+    let cluster = Cluster::start("exchanged", 1, 2)?;
+    let (one, other) = (&cluster.workers[0], &cluster.workers[1]);
+    for (worker, port) in [(one, 8001), (other, 8002)] {
+        let name = worker.name();
+        let place = format!("--constraint node.hostname=={name} -p {port}:8000");
+        cluster.command(&format!("service create --name on-{name} {place} -- weft whoami"), "")?;
+    }
+    cluster.workers.iter().try_for_each(|worker| cluster.power_off(worker))?;
+    for (worker, new) in [(one, other.addr()), (other, one.addr())] {
+        let old = worker.addr();
+        let dhcp = format!("ip addr del {old}/24 dev eth0; ip addr add {new}/24 dev eth0");
+        worker.sh_ok(&["sh", "-ec", &dhcp])?;
+    }
+    cluster.workers.iter().try_for_each(|worker| cluster.power_on(worker))?;
+    for port in [8001, 8002] {
+        cluster.wait_for_responses(cluster.managers.iter(), port)?;
+    }
+    cluster.down()
+}

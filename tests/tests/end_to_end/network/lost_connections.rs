@@ -22,9 +22,9 @@ struct Clients {
 }
 
 impl Clients {
-    /// Connects in every way to a server that has to stay on the worker.
-    fn connect(name: &str) -> anyhow::Result<Self> {
-        let (cluster, dir) = (Cluster::start(name, 1, 1)?, tempfile::tempdir()?);
+    /// Connects in every way to a server that has to stay on the second node.
+    fn connect(cluster: Cluster) -> anyhow::Result<Self> {
+        let dir = tempfile::tempdir()?;
         let create =
             "service create --network net --update-monitor 1ms --stop-grace-period 1ms --name";
         cluster.command("network create --ipv6 net", "")?;
@@ -38,7 +38,7 @@ impl Clients {
         )?;
         let inside = ["-4 slow", "-6 slow", "-4 tasks.slow", "-6 tasks.slow"].map(str::to_owned);
         cluster.command(
-            &format!("{create} caller --constraint node.role==manager -- sh -c"),
+            &format!("{create} caller --constraint node.hostname==n1 -- sh -c"),
             &clients("/tmp", &inside),
         )?;
         let (ipv4, ipv6) = (cluster.first_manager().addr(), cluster.first_manager().addr6());
@@ -71,7 +71,7 @@ impl Clients {
 
 #[test]
 fn connections_survive_a_pause_and_are_reset_once_their_task_is_replaced() -> anyhow::Result<()> {
-    let clients = Clients::connect("replaced")?;
+    let clients = Clients::connect(Cluster::start("replaced", 1, 1)?)?;
     let (cluster, worker) = (&clients.cluster, &clients.cluster.workers[0]);
     worker.cut()?;
     cluster.wait_running("slow", 0)?;
@@ -87,10 +87,21 @@ fn connections_survive_a_pause_and_are_reset_once_their_task_is_replaced() -> an
 
 #[test]
 fn connections_are_reset_after_a_reboot_of_their_server() -> anyhow::Result<()> {
-    let clients = Clients::connect("rebooted")?;
+    let clients = Clients::connect(Cluster::start("rebooted", 1, 1)?)?;
     let (cluster, worker) = (&clients.cluster, &clients.cluster.workers[0]);
     cluster.power_off(worker)?;
     cluster.power_on(worker)?;
+    clients.wait_for("hello-ended")?;
+    clients.cluster.down()
+}
+
+#[test]
+fn connections_to_a_lost_manager_are_reset_when_a_new_cluster_is_forced() -> anyhow::Result<()> {
+    let clients = Clients::connect(Cluster::start("forced", 2, 0)?)?;
+    let cluster = &clients.cluster;
+    cluster.power_off(&cluster.managers[1])?;
+    cluster.wait("the loss of the quorum", || cluster.command("service ls", "").err())?;
+    cluster.command("cluster init --force-new-cluster", "")?;
     clients.wait_for("hello-ended")?;
     clients.cluster.down()
 }

@@ -2,7 +2,8 @@
 
 use anyhow::{Context, ensure};
 use std::process::Command;
-use weft_rig::contract;
+use std::time::Duration;
+use weft_rig::{contract, poll};
 use weft_tests::Cluster;
 
 /// Counts its starts in its volume and its output, and fails on request.
@@ -62,5 +63,49 @@ fn crashed_and_unhealthy_tasks_restart_in_place_and_stay_when_the_managers_retur
         Vec::from_iter(log.lines().filter(|it| it.starts_with("start "))),
         ["start 1", "start 2", "start 3"]
     );
+    cluster.down()
+}
+
+#[test]
+fn after_a_blackout_one_manager_of_three_starts_its_tasks() -> anyhow::Result<()> {
+    let cluster = Cluster::start("blackout", 3, 0)?;
+    let node = cluster.first_manager();
+    let create = "service create --name web -p 8000:8000 --constraint node.hostname==n1";
+    cluster.command(&format!("{create} -- weft whoami"), "")?;
+    // The managers sync the commit index once the log is idle.
+    std::thread::sleep(Duration::from_secs(2));
+    cluster.managers.iter().try_for_each(|manager| cluster.power_off(manager))?;
+    cluster.power_on(node)?;
+    cluster.wait_for_responses([node].into_iter(), 8000)?;
+    cluster.down()
+}
+
+#[test]
+fn a_task_with_data_that_crashed_before_a_reboot_waits_for_a_quorum() -> anyhow::Result<()> {
+    let cluster = Cluster::start("bootguard", 1, 1)?;
+    let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
+    let data = tempfile::tempdir()?;
+    let starts = || std::fs::read_to_string(data.path().join("starts")).unwrap_or_default();
+    let create = format!(
+        "service create --name db --mount type=bind,source={},target=/data \
+         --constraint node.role==worker -- sh -c",
+        data.path().display()
+    );
+    cluster.command(&create, SERVER)?;
+    let tasks = cluster.query_json(&["service", "ps", "db", "--format", "json"])?;
+    let id = contract::task_id(&tasks, "db.1").context("no task")?;
+
+    manager.kill_daemon()?;
+    worker.kill_daemon()?;
+    std::fs::write(data.path().join("crash"), "")?;
+    let has_ended = || worker.run_in_task(&id, Command::new("true")).is_ok_and(|it| it.is_none());
+    cluster.wait("the crash", || has_ended().then_some(()))?;
+    cluster.power_off(worker)?;
+    cluster.power_on(worker)?;
+    let restarted = poll::until(Duration::from_secs(12), || (starts() != "x\n").then(starts));
+    assert_eq!(restarted, None);
+
+    manager.start_daemon()?;
+    cluster.wait("the second start", || (starts() == "x\nx\n").then_some(()))?;
     cluster.down()
 }

@@ -58,7 +58,7 @@ impl Reset {
 
 impl PendingResets {
     /// Takes in the tasks of other nodes that the managers have given up between two states, or whose
-    /// node they have removed while it was down. Returns what to reset now.
+    /// node is no longer a peer, so that no packet reaches them. Returns what to reset now.
     pub(crate) fn update(
         &mut self,
         before: &Desired,
@@ -71,7 +71,8 @@ impl PendingResets {
             for was in before.peers.values().filter(|peer| peer.node != me) {
                 if let Some(peer) = after.peers.get(&was.node) {
                     self.add(before, was, peer, now);
-                } else if was.down {
+                } else {
+                    // Without a quorum, nobody has marked it as down before.
                     due.ingress.extend(was.slices().map(|slice| slice.net()));
                     for endpoint in before.endpoints.values().filter(|it| it.node == was.node) {
                         due.add_endpoint(before, endpoint);
@@ -232,11 +233,12 @@ mod tests {
     }
 
     #[test]
-    fn all_tasks_of_a_node_are_lost_if_it_is_removed_while_down() {
-        let remove = |it: &mut Node| it.cluster.desired.peers.remove(&node(2));
-        assert_eq!(Node::new().after(remove), None);
-        let mut node = Node::new();
-        node.peer().down = true;
-        assert_eq!(node.after(remove).unwrap().addresses, [ip("10.5.1.4"), ip("10.5.1.5")].into());
+    fn all_tasks_of_a_removed_node_are_lost_whether_or_not_it_was_down() {
+        for is_down in [false, true] {
+            let mut it = Node::new();
+            it.peer().down = is_down;
+            let lost = it.after(|it| it.cluster.desired.peers.remove(&node(2))).unwrap();
+            assert_eq!(lost.addresses, [ip("10.5.1.4"), ip("10.5.1.5")].into());
+        }
     }
 }

@@ -125,6 +125,7 @@ impl TestRouter {
             snapshot,
             upserts,
             removals,
+            receipt: Vec::new(),
             managers: Vec::new(),
         };
         let bytes = wire::Assignments::from(&update).encode_length_delimited_to_vec();

@@ -495,6 +495,10 @@ impl Runtime for EngineRuntime {
         self.shared.vanished.lock().contains(&task)
     }
 
+    fn predates_boot(&self, task: TaskId) -> bool {
+        self.shared.tasks.with_entry(task, |entry| entry.launch.is_none()).unwrap_or(true)
+    }
+
     async fn image_volumes(&self, task: TaskId) -> Option<Vec<String>> {
         volume::declared(&self.shared, &self.shared.tasks.get(task).ok()?.container).await
     }

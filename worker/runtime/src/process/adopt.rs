@@ -117,6 +117,7 @@ impl Shared {
             }
             return Ok(false);
         }
+        let predates_boot = record.is_none();
         // After a reboot only the exit of a task still matters.
         let launch = record.map_or_else(|| TaskLaunch::new(task, Vec::new()), |it| it.launch);
         let alive = || -> io::Result<TaskObservation> {
@@ -139,7 +140,9 @@ impl Shared {
         };
         let living =
             matches!(observation, TaskObservation::Starting | TaskObservation::Running { .. });
-        self.tasks.insert(task, Entry::new(dir, Arc::new(launch), observation));
+        let mut entry = Entry::new(dir, Arc::new(launch), observation);
+        entry.predates_boot = predates_boot;
+        self.tasks.insert(task, entry);
         Ok(living)
     }
 

@@ -204,6 +204,10 @@ impl Runtime for ProcessRuntime {
         }
     }
 
+    fn predates_boot(&self, task: TaskId) -> bool {
+        self.shared.tasks.with_entry(task, |entry| entry.predates_boot).unwrap_or(true)
+    }
+
     fn observe(&self) -> BTreeMap<TaskId, TaskObservation> {
         self.shared.tasks.observe()
     }

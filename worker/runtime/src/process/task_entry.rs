@@ -15,11 +15,13 @@ pub(super) struct Entry {
     observation: TaskObservation,
     /// Secrets and configs, held from preparation to start.
     files: Vec<TaskFile>,
+    /// Its launch record was lost in a reboot.
+    pub(super) predates_boot: bool,
 }
 
 impl Entry {
     pub(super) fn new(dir: TaskDir, launch: Arc<TaskLaunch>, observation: TaskObservation) -> Self {
-        Self { dir, launch, observation, files: Vec::new() }
+        Self { dir, launch, observation, files: Vec::new(), predates_boot: false }
     }
 }
 

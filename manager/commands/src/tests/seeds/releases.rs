@@ -133,7 +133,7 @@ impl User {
         let is_worker = |id: &_| view.node(*id).is_some_and(|node| node.manager.is_none());
         let Some(gone) = self.any_node(false).filter(is_worker) else { return };
         self.say(format!("{} leaves", self.host(gone)));
-        let Ok(departure) = plan_departure(&view, gone, false, &[]) else { return };
+        let Ok(departure) = plan_departure(&view, gone, false, &Default::default()) else { return };
         let left = on_nodes(&self.world, |node, _, _| node == gone);
         for (name, disk) in self.world.machines.remove(&gone).unwrap().volumes {
             let records = disk.files.records;

@@ -279,7 +279,7 @@ impl User {
         let gone = self.pick(&workers);
         self.say(format!("node rm --force {}", gone.description.hostname));
         let (lost, _) = weft_core::volumes::without_node(&view, gone.id).effects();
-        self.apply(node::remove(&view, gone, true, &[])).unwrap();
+        self.apply(node::remove(&view, gone, true, &Default::default())).unwrap();
         self.world.machines.remove(&gone.id);
         self.promises.give_up(&self.world, |_, _, _| false);
         for name in lost {

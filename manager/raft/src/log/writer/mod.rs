@@ -11,7 +11,7 @@ use std::io;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use weft_proto::metrics::Histogram;
 
@@ -22,6 +22,9 @@ const BATCH_REQUESTS: usize = 512;
 
 /// Approximate maximum size of a batch, in bytes: one batch must not take seconds.
 const BATCH_BYTES: usize = 8 << 20;
+
+/// Time without a write after which lazy requests are synced.
+const IDLE_AFTER: Duration = Duration::from_millis(250);
 
 /// Histogram buckets for write latency, from a fast disk to a hung one.
 const WRITE_TIMES: &[Duration] = &[
@@ -45,7 +48,7 @@ pub(crate) enum Completion {
     /// Replies to the caller.
     Reply(oneshot::Sender<io::Result<()>>),
     /// Notifies nobody. Losing the write in a crash is harmless, so it is written with the next
-    /// request that a caller waits for.
+    /// request that a caller waits for, or when the log falls idle.
     Lazy,
 }
 
@@ -85,6 +88,8 @@ enum Request {
 struct Queue {
     requests: mpsc::Sender<Request>,
     lazy: Vec<Op>,
+    /// Counts the other requests.
+    sent: u64,
 }
 
 impl Queue {
@@ -94,6 +99,7 @@ impl Queue {
             self.lazy.append(&mut ops);
             return Ok(());
         }
+        self.sent += 1;
         if !self.lazy.is_empty() {
             let later = std::mem::replace(&mut ops, std::mem::take(&mut self.lazy));
             ops.extend(later);
@@ -122,12 +128,13 @@ impl Queue {
 #[derive(Clone, Debug)]
 pub(crate) struct Writer {
     queue: Arc<Mutex<Queue>>,
+    lazy_queued: Arc<Notify>,
     busy_since: Arc<Mutex<Option<Instant>>>,
     latency: DiskLatency,
     times: Histogram,
     /// Wakes a simulated writer, which is a task and cannot block on its inbox.
     #[cfg(feature = "sim")]
-    wakeup: Arc<tokio::sync::Notify>,
+    wakeup: Arc<Notify>,
 }
 
 impl Writer {
@@ -150,10 +157,11 @@ impl Writer {
             fault,
         };
         #[cfg(feature = "sim")]
-        let wakeup = Arc::new(tokio::sync::Notify::new());
+        let wakeup = Arc::new(Notify::new());
         let lazy = Vec::new();
         let writer = Writer {
-            queue: Arc::new(Mutex::new(Queue { requests, lazy })),
+            queue: Arc::new(Mutex::new(Queue { requests, lazy, sent: 0 })),
+            lazy_queued: Arc::default(),
             busy_since,
             latency,
             times,
@@ -172,7 +180,11 @@ impl Writer {
 
     /// Queues `ops`.
     pub(crate) fn submit(&self, ops: Vec<Op>, done: Completion) {
+        let is_lazy = !done.needs_sync();
         let queued = self.queue.lock().write(ops, done);
+        if is_lazy {
+            self.lazy_queued.notify_one();
+        }
         if let Err(done) = queued {
             done.finish(Err(&stopped()));
         }
@@ -185,6 +197,23 @@ impl Writer {
         let (reply, result) = oneshot::channel();
         self.submit(ops, Completion::Reply(reply));
         result.await.unwrap_or_else(|_| Err(stopped()))
+    }
+
+    /// Syncs lazy requests whenever the log falls idle, until the writer stops. The commit index is one:
+    /// a member that restarts without a quorum applies only that far, and would be behind its agents.
+    pub(crate) async fn sync_when_idle(self) {
+        loop {
+            self.lazy_queued.notified().await;
+            let before = self.queue.lock().sent;
+            tokio::time::sleep(IDLE_AFTER).await;
+            let is_due = {
+                let queue = self.queue.lock();
+                queue.sent == before && !queue.lazy.is_empty()
+            };
+            if is_due && self.write(Vec::new()).await.is_err() {
+                return;
+            }
+        }
     }
 
     /// Returns the start of the write in progress, if there is one.
@@ -263,7 +292,7 @@ impl Worker {
     /// As [`Worker::run`], in a task: data is written at once, and synced after the simulated
     /// duration.
     #[cfg(feature = "sim")]
-    async fn run_simulated(mut self, wakeup: Arc<tokio::sync::Notify>) {
+    async fn run_simulated(mut self, wakeup: Arc<Notify>) {
         let mut failed: Option<io::Error> = None;
         loop {
             let first = match self.inbox.try_recv() {

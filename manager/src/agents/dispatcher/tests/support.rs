@@ -62,6 +62,7 @@ impl TestBed {
             store: Arc::clone(&fake.store),
             proposer: fake.clone(),
             clock: Arc::new(SystemClock),
+            entropy: Arc::new(|| 1),
             logs: Arc::clone(&logs),
             traces: traces.clone(),
             access: AccessBroker::new(Arc::clone(&sessions)),

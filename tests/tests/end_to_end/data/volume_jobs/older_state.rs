@@ -1,7 +1,9 @@
 //! A state that is older than what the nodes run starts and stops nothing unasked. The tasks are the
 //! judge: each notes its version in its volume when it starts.
 
-use super::commands::{files, power_off, retry, run, said, start_daemon, wait_for_spare, words};
+use super::commands::{
+    files, power_off, power_on, retry, run, said, start_daemon, wait_for_spare, words,
+};
 use std::fs;
 use std::time::Duration;
 use weft_rig::{Host, poll};
@@ -98,6 +100,43 @@ fn an_older_state_names_what_differs_and_waits_for_a_newer_one_or_the_user() -> 
 
     restore(&cluster, "old --stopped")?;
     wait_for_log(&cluster, "same", "start 1;stop;")?;
+    cluster.down()
+}
+
+#[test]
+fn a_manager_whose_disk_is_put_back_waits_for_the_user() -> anyhow::Result<()> {
+    let cluster = Cluster::start("vputback", 1, 1)?;
+    let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
+    let (disk, copy) = (manager.state_dir(), cluster.client.dir().join("disk"));
+    let while_off = |script: String| {
+        power_off(&cluster, manager)?;
+        weft_rig::mounts::unmount_below(&disk)?;
+        cluster.client.sh_ok(&["sh", "-ec", &script])?;
+        power_on(&cluster, manager)
+    };
+    ["db", "same"].into_iter().try_for_each(|name| create(&cluster, name))?;
+    while_off(format!("cp -a {} {}", disk.display(), copy.display()))?;
+    retry(&cluster, "service update db --env-add VERSION=2")?;
+    create(&cluster, "late")?;
+    let upgraded = "start 1;stop;start 2;";
+
+    while_off(format!("rm -r {0}; cp -a {1} {0}", disk.display(), copy.display()))?;
+    // These lift the revision past the one that the worker has followed.
+    for round in 0..40 {
+        retry(&cluster, &format!("node update --label-add round={round} n1"))?;
+    }
+    assert_stays(worker, &[("db", upgraded), ("same", "start 1;"), ("late", "start 1;")]);
+    let status = manager.weft(&["status"])?.stdout;
+    for text in ["n2 runs db with another", "n2 runs late,", "weft cluster resume"] {
+        assert!(status.contains(text), "{status}");
+    }
+
+    said(&cluster, "cluster resume", "weft service start db")?;
+    wait_for_log(&cluster, "late", "start 1;stop;")?;
+    run(&cluster, "service update db --env-add VERSION=2")?;
+    run(&cluster, "service start db")?;
+    wait_for_log(&cluster, "db", &format!("{upgraded}stop;start 2;"))?;
+    assert_eq!(log(worker, "same"), "start 1;");
     cluster.down()
 }
 
