@@ -91,15 +91,14 @@ fn a_task_with_data_that_crashed_before_a_reboot_waits_for_a_quorum() -> anyhow:
          --constraint node.role==worker -- sh -c",
         data.path().display()
     );
-    cluster.command(&create, SERVER)?;
-    let tasks = cluster.query_json(&["service", "ps", "db", "--format", "json"])?;
-    let id = contract::task_id(&tasks, "db.1").context("no task")?;
+    cluster.command(&create, &format!("trap 'touch /data/crashed' EXIT; {SERVER}"))?;
 
     manager.kill_daemon()?;
     worker.kill_daemon()?;
     std::fs::write(data.path().join("crash"), "")?;
-    let has_ended = || worker.run_in_task(&id, Command::new("true")).is_ok_and(|it| it.is_none());
-    cluster.wait("the crash", || has_ended().then_some(()))?;
+    cluster.wait("the crash", || data.path().join("crashed").exists().then_some(()))?;
+    // The runtime records the exit.
+    std::thread::sleep(Duration::from_secs(1));
     cluster.power_off(worker)?;
     cluster.power_on(worker)?;
     let restarted = poll::until(Duration::from_secs(12), || (starts() != "x\n").then(starts));

@@ -16,6 +16,7 @@ mod applied;
 mod apply_routes;
 mod devices;
 mod error;
+mod former_slices;
 mod host_ports;
 mod host_rules;
 mod mesh;
@@ -64,6 +65,7 @@ use applied::{Applied, Paths};
 use apply_routes::Forwarding;
 use devices::VxlanUnderlay;
 use error::MeshError;
+use former_slices::FormerSlices;
 use host_ports::HostPorts;
 use mesh::Mesh;
 use names::{WEFT0, netns_path};
@@ -97,6 +99,7 @@ pub struct Ingress {
     host_rules: TableSync,
     host_ports: HostPorts,
     port_conflicts: PortConflicts,
+    former_slices: FormerSlices,
     /// What the tracked flows were last checked against; `None` if they have to be checked.
     flow_targets: Option<FlowTargets>,
     /// `None` if the kernel may differ from what was applied last.
@@ -140,6 +143,7 @@ impl Ingress {
             host_rules: TableSync::default(),
             host_ports: HostPorts::default(),
             port_conflicts: PortConflicts::default(),
+            former_slices: FormerSlices::default(),
             flow_targets: None,
             applied: None,
             inner: None,
@@ -175,6 +179,8 @@ impl Ingress {
                  gets no new connections while it stays published"
             );
         }
+        let former = self.former_slices.update(&mesh.slices, tokio::time::Instant::now());
+        mesh.slices.extend(former);
         mesh.reserve_router_ports(desired, &router);
         mesh.publish_host_ports(desired, &active, &taken);
         let underlay = self.underlay(underlay_kind, mesh.vxlan_port).await?;
@@ -330,6 +336,7 @@ impl Ingress {
         (self.inner, self.applied) = (None, None);
         self.need.send_replace(Need::Machine);
         self.host_rules = TableSync::default();
+        self.former_slices = FormerSlices::default();
         self.flow_targets = None;
         let mut failures = Vec::new();
         failures.extend(self.remove_from_host().await.err());

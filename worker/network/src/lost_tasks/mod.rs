@@ -32,6 +32,8 @@ const MARK: u32 = 0x5740_0000;
 /// socket answers only two in a second.
 const CHALLENGES: usize = 3;
 const CHALLENGE_INTERVAL: Duration = Duration::from_millis(600);
+/// Time that the challenges and their answers may take on a busy machine.
+pub(crate) const RESET_WITHIN: Duration = Duration::from_secs(5);
 
 /// Returns the rule that resets marked connections. It lets challenges and the reset itself pass.
 pub(crate) fn reset_rule() -> Vec<Expr> {
