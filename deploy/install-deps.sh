@@ -67,6 +67,7 @@ podman        podman
 faketime      faketime
 pebble        pebble
 unbound       unbound
+named         bind9
 chromedriver  chromium-driver
 /usr/lib/python3/dist-packages/selenium python3-selenium
 npm           npm
@@ -174,6 +175,7 @@ Run it as root, or: apt-get install $missing"
             knot) systemctl disable -q knot ;;
             keepalived) systemctl disable -q keepalived ;;
             unbound) systemctl disable -q unbound ;;
+            bind9) systemctl disable -q named ;;
             docker.io) systemctl disable -q docker.service docker.socket containerd ;;
             glewlwyd) systemctl disable -q glewlwyd ;;
             ufw) systemctl disable -q ufw ;;

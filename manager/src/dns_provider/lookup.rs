@@ -157,7 +157,7 @@ impl Resolver {
     }
 }
 
-fn is_answer(response: &Message) -> bool {
+pub(super) fn is_answer(response: &Message) -> bool {
     matches!(response.metadata.response_code, ResponseCode::NoError | ResponseCode::NXDomain)
 }
 

@@ -2,7 +2,7 @@
 
 use super::Operation;
 use super::credentials::Credentials;
-use super::lookup::Resolver;
+use super::lookup::{Resolver, is_answer};
 use super::transport::{name, over_tcp};
 use crate::dns_provider::addresses::ask_records;
 use aws_lc_rs::hmac;
@@ -91,17 +91,40 @@ impl Server {
         clock: &dyn Clock,
     ) -> Result<Records, DnsError> {
         let zone = self.zone(&format!("{public}.")).await?;
-        // Queries need no key. An update without changes shows whether it is still accepted.
+        // An update without changes shows whether the key is still accepted.
         self.send(&zone, Vec::new(), Vec::new(), clock).await?;
-        let primary = &Resolver::of(zone.1);
+        let primary = &zone.1;
         let ask = |owner: String, kind| async move {
-            let response = primary.ask(&name(&owner)?, kind).await?;
+            let response = self.ask(primary, name(&owner)?, kind, clock).await?;
             if !response.metadata.authoritative {
                 return Err(self.failed(format!("has delegated {owner} to other servers")));
             }
             Ok(vec![response])
         };
         ask_records(public, ask).await
+    }
+
+    /// Asks with the key, which may select the view that updates go to. Knot refuses a key that has no
+    /// permission for queries, and is then asked without.
+    async fn ask(
+        &self,
+        addresses: &[SocketAddr],
+        owner: Name,
+        kind: RecordType,
+        clock: &dyn Clock,
+    ) -> Result<Message, DnsError> {
+        let mut query = Message::query();
+        query.add_query(Query::query(owner.clone(), kind));
+        self.sign(&mut query, clock.timestamp())?;
+        let mut error = self.failed("has no address".to_owned());
+        for address in addresses {
+            match over_tcp(*address, &query).await {
+                Ok(response) if is_answer(&response) => return Ok(response),
+                Ok(_) => return Resolver::of(addresses.to_vec()).ask(&owner, kind).await,
+                Err(cause) => error = self.failed(format!("is not responding: {cause}")),
+            }
+        }
+        Err(error)
     }
 
     /// Replaces the addresses and the mark at once, if the mark is still the one that was found.
@@ -171,7 +194,7 @@ impl Server {
         let (time, id) = (now.since(Timestamp::default()).as_secs(), message.metadata.id);
         let tsig = TSIG::new(self.algorithm.clone(), time, FUDGE, Vec::new(), id, None, Vec::new());
         let signed = message_tbs(message, &tsig, &self.key_name)
-            .map_err(|error| DnsError::new(format!("cannot sign the update: {error}")))?;
+            .map_err(|error| DnsError::new(format!("cannot sign the request: {error}")))?;
         let mac = hmac::sign(&self.key, &signed).as_ref().to_vec();
         message.signature =
             Some(Box::new(make_tsig_record(self.key_name.clone(), tsig.set_mac(mac))));

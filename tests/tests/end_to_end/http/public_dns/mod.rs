@@ -2,6 +2,7 @@
 
 mod cloudflare;
 mod site;
+mod views;
 
 use anyhow::ensure;
 use site::{ADD, NAME, Site, block, refuses, weft};
