@@ -161,6 +161,10 @@ behaviors! {
          stack rm --volumes`",
         "Are removed",
         "Stay, as with Docker Compose";
+    FirstStartNeedsQuorum = THIRD,
+        "A task with data that had not started yet when its node rebooted",
+        "Starts at once",
+        "Waits for a manager with a quorum";
 }
 
 #[cfg(test)]

@@ -12,12 +12,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{info, warn};
 use weft_desired::Desired;
-use weft_proto::TaskId;
 use weft_proto::object::{Task, TaskStatus};
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::FileRef;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Clock;
+use weft_proto::{Behavior, TaskId};
 use weft_runtime::{Runtime, TaskLaunch, TaskObservation};
 use weft_worker_network::dataplane::Network;
 use weft_worker_network::dns::ResolvConf;
@@ -119,7 +119,8 @@ impl<N: Network> Reconciler<N> {
         desired: &Desired,
     ) -> Option<TaskReport> {
         let record = self.tasks.get_mut(&task.id)?;
-        if !self.is_confirmed && record.needs_quorum(task) {
+        let is_guarded = task.defaults.has(Behavior::FirstStartNeedsQuorum);
+        if is_guarded && !self.is_confirmed && record.needs_quorum(task) {
             if !std::mem::replace(&mut record.waits_for_quorum, true) {
                 info!(task = %task.id, name = %task.name(), "the task writes data: waiting for a manager with a quorum");
             }

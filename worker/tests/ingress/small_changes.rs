@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::thread;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use weft_kernel::monitor::{KernelEvent, KernelObject, Monitor};
 use weft_proto::spec::Protocol;
@@ -27,6 +28,9 @@ async fn make_small_changes(world: &mut World, mut check: impl AsyncFnMut(&mut W
     world.hosts[A].tasks.remove(&a.id);
     let gone = world.hosts.pop().unwrap();
     let peer = world.desired.peers.remove(&gone.id).unwrap();
+    world.settle().await;
+    // The route to its slice stays while connections are reset.
+    tokio::time::sleep(Duration::from_secs(5)).await;
     world.settle().await;
     check(world).await;
     world.desired.peers.insert(gone.id, peer);

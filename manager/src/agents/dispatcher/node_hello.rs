@@ -128,7 +128,9 @@ impl NodeHello {
 
     /// Takes over a later hello of the same session.
     pub(super) fn update(&mut self, next: NodeHello) {
-        *self = NodeHello { workload: self.workload.take(), ..next };
+        // Only the first one has these.
+        let (workload, wants_confirmation) = (self.workload.take(), self.wants_confirmation);
+        *self = NodeHello { workload, wants_confirmation, ..next };
     }
 
     /// Rejects a downgraded agent that would send connections to slices which it does not route, or
