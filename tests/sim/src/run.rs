@@ -61,6 +61,8 @@ pub struct Plan {
     pub sicknesses: &'static [Sickness],
     /// Kinds of outages to combine, in place of the faults and the load.
     pub outages: &'static [Outage],
+    /// Each of those happens once, in this order, and where it does the most harm.
+    pub in_order: bool,
 }
 
 impl Plan {
@@ -74,6 +76,7 @@ impl Plan {
             slowest_sync: Duration::from_millis(3),
             sicknesses: &[],
             outages: &[],
+            in_order: false,
         }
     }
 }
@@ -217,7 +220,7 @@ impl Simulation {
             }
             Ok(()) if !self.plan.outages.is_empty() => {
                 let outages = Outages::new(&self.cluster, self.rng.fork(), &log);
-                self.checking_invariants(outages.run(self.plan.outages)).await;
+                self.checking_invariants(outages.run(self.plan.outages, self.plan.in_order)).await;
             }
             Ok(()) => {
                 converged = self.live(&injector, &operator, &watchers).await;

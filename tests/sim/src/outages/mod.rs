@@ -25,6 +25,8 @@ const RECOVERS_WITHIN: Duration = Duration::from_secs(120);
 const OUTAGES: (u64, u64) = (2, 6);
 /// Maximum number of their kinds in a run.
 const KINDS: u64 = 3;
+/// Share of the outages that strike where they do the most harm, in thousandths.
+const AIMED: u64 = 500;
 
 /// Something that happens to a cluster, and stays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,8 +35,10 @@ pub enum Outage {
     Blackout,
     /// A majority of the managers, or all, are switched off.
     ManagersOff,
-    /// A process crashes. If it has data, its disk may be missing from now on.
+    /// A process crashes.
     CrashedTask,
+    /// The database crashes, and its data is missing from now on.
+    MissingData,
     /// A worker loses power, and returns.
     WorkerReboot,
     /// A worker no longer reaches any manager.
@@ -55,10 +59,11 @@ pub enum Outage {
 
 impl Outage {
     /// All of them.
-    pub const ALL: [Outage; 11] = [
+    pub const ALL: [Outage; 12] = [
         Self::Blackout,
         Self::ManagersOff,
         Self::CrashedTask,
+        Self::MissingData,
         Self::WorkerReboot,
         Self::CutOffWorker,
         Self::BrokenLink,
@@ -87,28 +92,25 @@ impl<'a> Outages<'a> {
         Outages { cluster, commands, truth: Truth::new(cluster), rng, log }
     }
 
-    /// Causes outages of some of these `kinds`. Returns the first violation.
-    pub(crate) async fn run(&self, kinds: &[Outage]) -> Result<(), String> {
+    /// Causes outages of some of these `kinds`, or of all `in_order`. Returns the first violation.
+    pub(crate) async fn run(&self, kinds: &[Outage], in_order: bool) -> Result<(), String> {
         tokio::select! {
             biased;
             violation = self.truth.watch() => Err(violation),
-            outcome = self.live(kinds) => outcome,
+            outcome = self.live(kinds, in_order) => outcome,
         }
     }
 
-    async fn live(&self, kinds: &[Outage]) -> Result<(), String> {
+    async fn live(&self, kinds: &[Outage], in_order: bool) -> Result<(), String> {
         self.commands.create_services().await?;
         self.come_to_rest().await?;
         let images = self.cluster.take_images().await;
-        let mut kinds = self.shuffled(kinds.to_vec());
-        kinds.truncate(usize::try_from(self.rng.between(2, KINDS)).unwrap_or(1));
-        for _ in 0..self.rng.between(OUTAGES.0, OUTAGES.1) {
-            let outage = *self.rng.pick(&kinds).ok_or("no kind of outage")?;
+        for outage in if in_order { kinds.to_vec() } else { self.draw(kinds) } {
             self.truth.sample().await?;
-            self.cause(outage, &images).await?;
+            self.cause(outage, in_order || self.rng.per_mille(AIMED), &images).await?;
             let longest_ms = if self.rng.per_mille(300) { 300 } else { 15_000 };
             sleep(self.rng.millis(20, longest_ms)).await;
-            if self.rng.per_mille(200) {
+            if !in_order && self.rng.per_mille(200) {
                 self.switch_on(500).await;
             }
         }
@@ -126,10 +128,28 @@ impl<'a> Outages<'a> {
         self.come_to_rest().await
     }
 
-    async fn cause(&self, outage: Outage, images: &[DiskImage]) -> Result<(), String> {
+    fn draw(&self, kinds: &[Outage]) -> Vec<Outage> {
+        let mut kinds = self.shuffled(kinds.to_vec());
+        kinds.truncate(usize::try_from(self.rng.between(2, KINDS)).unwrap_or(1));
+        let count = self.rng.between(OUTAGES.0, OUTAGES.1);
+        (0..count).filter_map(|_| self.rng.pick(&kinds).copied()).collect()
+    }
+
+    /// An outage that `is_aimed` prefers the database, its worker, and a manager without a broken link.
+    async fn cause(
+        &self,
+        outage: Outage,
+        is_aimed: bool,
+        images: &[DiskImage],
+    ) -> Result<(), String> {
         let (cluster, net) = (self.cluster, &self.cluster.env.net);
-        let managers = self.shuffled(cluster.members());
-        let workers = self.shuffled(cluster.workers().iter().collect());
+        let mut managers = self.shuffled(cluster.members());
+        let mut workers = Vec::from_iter(cluster.workers());
+        if is_aimed {
+            managers.sort_by_key(|manager| self.has_broken_link(*manager));
+        } else {
+            workers = self.shuffled(workers);
+        }
         let (&[manager, ..], &[worker, other, ..]) = (&managers[..], &workers[..]) else {
             return Err("too few machines".to_owned());
         };
@@ -139,13 +159,22 @@ impl<'a> Outages<'a> {
             Outage::Blackout => {
                 workers.iter().for_each(|worker| worker.lock().power_off());
                 self.switch_off(&managers).await;
-                self.switch_on(600).await;
+                if is_aimed {
+                    cluster.start(manager).await;
+                    workers.iter().for_each(|worker| worker.lock().start());
+                } else {
+                    self.switch_on(600).await;
+                }
             }
             Outage::ManagersOff => {
                 let left = usize::from(managers.len() > 1 && self.rng.per_mille(500));
                 self.switch_off(&managers[left..]).await;
             }
-            Outage::CrashedTask => self.crash_task(),
+            Outage::CrashedTask => self.crash_task(is_aimed),
+            Outage::MissingData => {
+                workers.iter().for_each(|worker| worker.lock().set_data_missing(true));
+                self.crash_task(true);
+            }
             Outage::WorkerReboot => {
                 worker.lock().power_off();
                 sleep(self.rng.millis(0, 8_000)).await;
@@ -165,7 +194,8 @@ impl<'a> Outages<'a> {
             Outage::RestoredManagers => {
                 // Otherwise there would be little to lose.
                 self.commands.release().await;
-                sleep(self.rng.millis(0, 10_000)).await;
+                let shortest_ms = if is_aimed { 20_000 } else { 0 };
+                sleep(self.rng.millis(shortest_ms, 30_000)).await;
                 self.note("the disks are put back");
                 cluster.put_back(images).await;
                 self.truth.expect_nothing();
@@ -186,19 +216,17 @@ impl<'a> Outages<'a> {
         Ok(())
     }
 
-    fn crash_task(&self) {
+    fn has_broken_link(&self, manager: usize) -> bool {
+        let places = self.cluster.places();
+        places.iter().any(|peer| !self.cluster.env.net.connects(places[manager], *peer))
+    }
+
+    fn crash_task(&self, is_aimed: bool) {
         let all = Vec::from_iter(self.cluster.processes());
-        let database = all.iter().find(|it| it.has_data).filter(|_| self.rng.per_mille(600));
+        let database = all.iter().find(|it| it.has_data).filter(|_| is_aimed);
         let Some(process) = database.or_else(|| self.rng.pick(&all)) else { return };
-        let loses_data = process.has_data && self.rng.per_mille(500);
-        self.note(&format!("{} crashes; data missing: {loses_data}", process.service));
-        for worker in self.cluster.workers() {
-            let worker = worker.lock();
-            if loses_data {
-                worker.set_data_missing(true);
-            }
-            worker.crash(process.task);
-        }
+        self.note(&format!("{} crashes", process.service));
+        self.cluster.workers().iter().for_each(|worker| worker.lock().crash(process.task));
     }
 
     fn exchange_addresses(&self, one: &mut WorkerHost, other: &mut WorkerHost) {
