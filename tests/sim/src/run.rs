@@ -35,6 +35,8 @@ const FAULT_PHASE: Duration = Duration::from_secs(6);
 /// Time limit for convergence after the faults. A disconnected worker is down for some seconds, its
 /// tasks are replaced after a delay, and slots are updated one by one.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Added after a clock fault: a delay that seems to begin in the future starts over within a minute.
+const CLOCK_WAIT: Duration = Duration::from_secs(60);
 /// Maximum number of sequential syncs until the cluster has converged: a task takes several changes
 /// to run, and slots are updated one by one.
 const SYNCS_TO_CONVERGE: u32 = 240;
@@ -287,7 +289,10 @@ impl Simulation {
             return Duration::ZERO;
         }
         let cluster = self.cluster.clone();
-        let limit = CONVERGENCE_TIMEOUT + self.plan.slowest_sync * SYNCS_TO_CONVERGE;
+        let mut limit = CONVERGENCE_TIMEOUT + self.plan.slowest_sync * SYNCS_TO_CONVERGE;
+        if injector.counts().contains_key(&Fault::Clock) {
+            limit += CLOCK_WAIT;
+        }
         let converged = cluster.within(limit, |cluster| {
             self.check_invariants();
             invariants::unconverged(cluster)
