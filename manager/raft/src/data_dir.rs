@@ -47,12 +47,8 @@ pub(crate) fn owner(config: &RaftConfig) -> wire::RaftIdentity {
 pub(crate) fn open_dir(config: &RaftConfig) -> Result<OpenedDir, StartError> {
     let dir = &config.dir;
     let lock = lock(dir).map_err(|source| StartError::OpenLog { dir: dir.clone(), source })?;
-    if reversion::is_marked_reverted(dir) {
-        return Err(StartError::Damaged {
-            file: WAL_DIR.to_owned(),
-            at: 0,
-            source: Damage::LogReverted,
-        });
+    if let Some(source) = reversion::marked(dir) {
+        return Err(StartError::Damaged { file: WAL_DIR.to_owned(), at: 0, source });
     }
     let owner = owner(config);
     let sealing = config.sealing.of(&owner);

@@ -179,6 +179,12 @@ pub enum Damage {
     /// The disk was rolled back to an earlier state (log reversion), which another member noticed.
     #[error("this manager's disk was rolled back: acknowledged log entries are missing")]
     LogReverted,
+    /// The leader lacks entries that this member has committed, so a rolled-back disk has helped to elect it.
+    #[error(
+        "the other managers have gone on without changes that this one has committed, as after one of \
+         their disks was rolled back"
+    )]
+    LogDiverged,
     /// A record cannot be decoded.
     #[error("the record is invalid")]
     Record(#[source] RecordError),
@@ -192,6 +198,7 @@ impl Damage {
             | Damage::Order
             | Damage::MissingFile
             | Damage::OtherLog
+            | Damage::LogDiverged
             | Damage::LogReverted => true,
         }
     }

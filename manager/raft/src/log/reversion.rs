@@ -13,18 +13,24 @@
 //! A member whose log is shorter stops permanently, as with any disk damage: it must not vote again
 //! under its old ID. The only undetected case is the loss of the very last entries, newer than the
 //! watermarks in the last command, when that command's leader was restarted too.
+//!
+//! Nobody can tell while all members that know those entries are off. The rest may then elect a leader
+//! without them. A member that returns and has committed them stops too, since its state is another one.
 
+use crate::error::Damage;
 use crate::member::RaftId;
 use crate::types::{LogId, Vote};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
 /// Name of the file that marks a directory whose member must never participate again.
 const MARK: &str = "set-back";
+/// Its content if the log has diverged. It is empty if the disk was rolled back.
+const DIVERGED: &[u8] = b"diverged\n";
 
 /// Durable watermarks: for each member, the index of a committed entry that it has had on its disk.
 /// A correct disk never loses such an entry.
@@ -111,14 +117,27 @@ pub(crate) fn has_reverted(
     acknowledged.is_some_and(|index| current && last.is_none_or(|last| last.index < index))
 }
 
+/// Checks whether an entry of the current leader's log shows that it lacks the `committed` one.
+pub(crate) fn contradicts(entry: LogId, committed: LogId) -> bool {
+    entry.index <= committed.index && entry.leader_id > committed.leader_id
+        || entry.index >= committed.index && entry.leader_id < committed.leader_id
+}
+
 /// Marks the directory so that it is never used again.
-pub(crate) fn mark_reverted(dir: &Path) -> io::Result<()> {
-    File::create(dir.join(MARK))?.sync_all()?;
+pub(crate) fn mark(dir: &Path, damage: &Damage) -> io::Result<()> {
+    let mut file = File::create(dir.join(MARK))?;
+    if matches!(damage, Damage::LogDiverged) {
+        file.write_all(DIVERGED)?;
+    }
+    file.sync_all()?;
     File::open(dir)?.sync_all()
 }
 
-pub(crate) fn is_marked_reverted(dir: &Path) -> bool {
-    dir.join(MARK).exists()
+/// Returns why the directory was marked, if it was.
+pub(crate) fn marked(dir: &Path) -> Option<Damage> {
+    let path = dir.join(MARK);
+    let has_diverged = || std::fs::read(&path).is_ok_and(|text| text == DIVERGED);
+    path.exists().then(|| if has_diverged() { Damage::LogDiverged } else { Damage::LogReverted })
 }
 
 #[cfg(test)]

@@ -78,6 +78,12 @@ impl LogReader {
         (memory.vote, last)
     }
 
+    /// Returns the last entry that is known to be committed.
+    pub(crate) fn committed(&self) -> Option<LogId> {
+        let memory = self.memory.read();
+        memory.committed.max(memory.purged)
+    }
+
     /// Returns the approximate bytes of entries appended after the snapshot that this member
     /// started with. Never decreases.
     pub(crate) fn appended_bytes(&self) -> u64 {

@@ -343,6 +343,46 @@ async fn a_disk_that_was_rolled_back_is_detected_though_every_member_was_restart
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_member_stops_if_a_rolled_back_one_and_a_lagging_one_have_gone_on_without_its_entries() {
+    let mut cluster = Cluster::of_three(10_000).await;
+    cluster.write("old", "1").await;
+    cluster.settle().await;
+    cluster.stop(3).await;
+    let (dir, copy) = (cluster.host_dir(3), cluster.host_dir(99));
+    copy_all(&dir, &copy).unwrap();
+    cluster.stop(2).await;
+    cluster.start(3).await.unwrap();
+    for i in 0..20 {
+        cluster.write(&format!("lost-{i}"), "1").await;
+    }
+    cluster.settle().await;
+    cluster.stop(1).await;
+    cluster.stop(3).await;
+
+    std::fs::remove_dir_all(&dir).unwrap();
+    copy_all(&copy, &dir).unwrap();
+    // Each restart begins a term, so that their log ends up newer than that of the first member.
+    for _ in 0..4 {
+        cluster.start(2).await.unwrap();
+        cluster.start(3).await.unwrap();
+        cluster.write("forked", "1").await;
+        cluster.stop(cluster.leader().await).await;
+        cluster.stop(cluster.alive()[0]).await;
+    }
+    cluster.start(2).await.unwrap();
+    cluster.start(3).await.unwrap();
+    cluster.write("forked", "2").await;
+    // It would tell the rolled-back member to stop.
+    cluster.cut(1, true, false);
+    cluster.start(1).await.unwrap();
+    let why = tokio::time::timeout(TIMEOUT, cluster.node(1).failed()).await.expect("it stops");
+    assert!(why.contains("have gone on without"), "{why}");
+    cluster.kill(1);
+    let again = cluster.start(1).await.unwrap_err();
+    assert!(again.is_damage() && format!("{again:?}").contains("LogDiverged"), "{again:?}");
+}
+
 fn copy_all(from: &std::path::Path, to: &std::path::Path) -> std::io::Result<()> {
     std::fs::create_dir_all(to)?;
     for entry in std::fs::read_dir(from)? {

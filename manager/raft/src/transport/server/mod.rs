@@ -22,6 +22,7 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft_rt::BoxStream;
+use std::future::ready;
 use std::io::Write;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -79,7 +80,7 @@ impl ReversionCheck {
     fn check_watermark(&self, mark: Option<u64>) -> Result<(), Status> {
         let last = || self.last().map_or(0, |last| last.index);
         match mark {
-            Some(mark) if last() < mark => Err(self.stop_member()),
+            Some(mark) if last() < mark => Err(self.stop_member(&Damage::LogReverted)),
             Some(_) | None => Ok(()),
         }
     }
@@ -103,12 +104,25 @@ impl ReversionCheck {
         if !has_reverted(vote, self.last(), leader_vote, acknowledged) {
             return Ok(());
         }
-        Err(self.stop_member())
+        Err(self.stop_member(&Damage::LogReverted))
     }
 
-    fn stop_member(&self) -> Status {
-        let what = Damage::LogReverted.to_string();
-        if let Err(error) = reversion::mark_reverted(&self.dir) {
+    /// Stops this member permanently if the current leader's log contradicts what it has committed.
+    fn check_history(&self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), Status> {
+        // Read first: a deposed leader may lack it, and the vote of its successor is older than the commit.
+        let Some(committed) = self.log.committed() else { return Ok(()) };
+        let is_current = self.log.vote_and_last().0.is_none_or(|vote| request.vote >= vote);
+        let entries = request.entries.iter().map(|entry| entry.log_id);
+        let mut known = entries.chain(request.prev_log_id).chain(request.leader_commit);
+        if is_current && known.any(|entry| reversion::contradicts(entry, committed)) {
+            return Err(self.stop_member(&Damage::LogDiverged));
+        }
+        Ok(())
+    }
+
+    fn stop_member(&self, damage: &Damage) -> Status {
+        let what = damage.to_string();
+        if let Err(error) = reversion::mark(&self.dir, damage) {
             tracing::error!(%error, "cannot mark the directory as unusable");
         }
         self.fault.report(what.clone());
@@ -194,6 +208,9 @@ impl Serving {
         self.check(header)?;
         self.disk.check(first.vote.as_ref(), acknowledged)?;
         let input = IncomingAppends::new(first, requests, from, Arc::clone(&self.broken)).stream();
+        let serving = Arc::clone(&self);
+        let input =
+            input.take_while(move |request| ready(serving.disk.check_history(request).is_ok()));
         if heartbeats {
             let replies = input.then(move |heartbeat| {
                 let serving = Arc::clone(&self);
