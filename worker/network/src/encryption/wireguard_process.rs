@@ -44,6 +44,20 @@ struct Connection {
     gone: Arc<AtomicBool>,
 }
 
+/// A process that does not answer yet, and is killed if its start is given up. Nobody could find it
+/// later, and it would keep the tunnel's port.
+#[derive(Debug)]
+struct Starting(Option<Child>);
+
+impl Drop for Starting {
+    fn drop(&mut self) {
+        if let Some(child) = &mut self.0 {
+            // An error means that it has exited.
+            drop(child.kill().and_then(|()| child.wait()));
+        }
+    }
+}
+
 impl WireguardProcess {
     pub(super) fn new(
         dir: PathBuf,
@@ -92,8 +106,9 @@ impl WireguardProcess {
             return Ok(false);
         }
         self.stop().await?;
-        self.start(host, listen)?;
-        self.connection = Some(self.wait_ready().await?);
+        let mut starting = Starting(Some(self.start(host, listen)?));
+        self.connection = Some(self.wait_ready(&mut starting).await?);
+        self.child = starting.0.take();
         info!(listen = %listen, "using userspace WireGuard");
         Ok(true)
     }
@@ -146,7 +161,7 @@ impl WireguardProcess {
         tokio::task::spawn_blocking(work).await.map_err(|_| EncryptionError::Lost)?
     }
 
-    fn start(&mut self, host: &Netlink, listen: SocketAddr) -> Result<(), EncryptionError> {
+    fn start(&self, host: &Netlink, listen: SocketAddr) -> Result<Child, EncryptionError> {
         let config = EncryptorConfig {
             listen,
             netns: self.netns.clone(),
@@ -175,23 +190,16 @@ impl WireguardProcess {
             // The process opens its UDP socket in its own network namespace.
             host.netns().run_in(|| command.spawn()).map_err(io::Error::other)?
         };
-        match spawned() {
-            Ok(child) => {
-                self.child = Some(child);
-                Ok(())
-            }
-            Err(source) => Err(self.start_failed(source)),
-        }
+        spawned().map_err(|source| self.start_failed(source))
     }
 
-    async fn wait_ready(&mut self) -> Result<Connection, EncryptionError> {
+    async fn wait_ready(&self, starting: &mut Starting) -> Result<Connection, EncryptionError> {
         for _ in 0..READY_ATTEMPTS {
             if let Ok(connection) = self.connect().await {
                 return Ok(connection);
             }
-            let ended = self.child.as_mut().map(Child::try_wait);
+            let ended = starting.0.as_mut().map(Child::try_wait);
             if let Some(Ok(Some(status))) = ended {
-                self.child = None;
                 let output = fs::read_to_string(self.dir.join(STDERR)).unwrap_or_default();
                 let output = match output.trim() {
                     "" => status.to_string(),
@@ -235,4 +243,17 @@ impl WireguardProcess {
 fn covers(bound: SocketAddr, wanted: SocketAddr) -> bool {
     let is_any = bound.ip().is_unspecified() && bound.is_ipv4() == wanted.is_ipv4();
     bound == wanted || is_any && bound.port() == wanted.port()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_whose_start_is_given_up_does_not_stay() {
+        let child = Command::new("sleep").arg("999").spawn().unwrap();
+        let process = PathBuf::from(format!("/proc/{}", child.id()));
+        drop(Starting(Some(child)));
+        assert!(!process.exists());
+    }
 }
