@@ -176,17 +176,19 @@ impl Session<'_> {
         tracing::info!(%node, "node has a new host name or address; checking that it is no copy");
         let mut is_over = Box::pin(async {
             // Without a leader, nobody compares the agents of all managers.
-            loop {
-                let had_leader = shared.proposer.fresh_view().await.is_ok();
-                tokio::time::sleep(shared.timings.probation).await;
-                if had_leader && shared.proposer.fresh_view().await.is_ok() {
-                    return;
-                }
-            }
+            shared.proposer.fresh_view().await?;
+            tokio::time::sleep(shared.timings.probation).await;
+            shared.proposer.fresh_view().await
         });
         loop {
             tokio::select! {
-                () = &mut is_over => break,
+                confirmed = &mut is_over => match confirmed {
+                    Ok(_) => break,
+                    // Another manager may have one.
+                    Err(_) => return Err(Status::unavailable(
+                        "this manager reaches no quorum, and cannot tell the node from a copy of it",
+                    )),
+                },
                 () = self.handle.replaced.cancelled() => return Err(replaced()),
                 () = self.handle.duplicate.cancelled() => return Err(already_connected()),
                 message = inbound.message() => {
