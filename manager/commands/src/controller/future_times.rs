@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_core::store::{State, status_update};
 use weft_proto::command::Change;
-use weft_proto::object::{Service, StackRelease, Task};
+use weft_proto::object::{ObjectKey, Service, StackRelease, Task};
 use weft_proto::task_state::DesiredState;
 use weft_proto::time::Timestamp;
 
@@ -24,6 +24,14 @@ pub(super) fn of_release(release: &StackRelease, now: Timestamp) -> Option<Chang
         let mut release = release.clone();
         release.steps_mut().iter_mut().for_each(|step| step.since = step.since.min(now));
         Change::update(release)
+    })
+}
+
+/// Checks whether one of these objects is a task that was reported by a clock which is ahead.
+pub(super) fn concerns(state: &State, changed: &[ObjectKey], now: Timestamp) -> bool {
+    changed.iter().any(|key| {
+        let ObjectKey::Task(id) = key else { return false };
+        state.task(*id).is_some_and(|task| is_future(task.status.at, now))
     })
 }
 

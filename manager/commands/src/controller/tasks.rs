@@ -40,7 +40,9 @@ impl Controller for Tasks {
         let now = seen.now();
         let mut new_id = || TaskId::from_entropy(seen.bits());
         let mut plan = self.planner.round(state, changed.as_deref(), now, &mut new_id);
-        if changed.is_none() {
+        // Otherwise each step of an update would wait for a full resync.
+        let mut sets = changed.iter().flatten();
+        if changed.is_none() || sets.any(|set| future_times::concerns(state, &set.changed, now)) {
             let key = |change: &Change| match change {
                 Change::Put { object, .. } => object.key(),
                 Change::Delete { key, .. } | Change::Guard { key, .. } => *key,
