@@ -85,7 +85,9 @@ impl ManagerPeers {
         let asked = status.members.values().filter(|member| up.contains(&member.raft_id.0));
         let mut broken = BrokenLinks::new();
         for (from, reached) in join_all(asked.copied().map(ask)).await.into_iter().flatten() {
-            broken.extend(up.iter().filter(|to| !reached.contains(to)).map(|to| (from, *to)));
+            // Also to those that seem down: a new leader may reach them by the time this is used.
+            let all = status.members.keys().map(|to| to.0);
+            broken.extend(all.filter(|to| !reached.contains(to)).map(|to| (from, to)));
         }
         broken
     }
