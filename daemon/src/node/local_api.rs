@@ -94,7 +94,12 @@ impl Local for LocalService {
         request: Request<wire::UpdateAddressRequest>,
     ) -> Result<Response<wire::UpdateAddressResponse>, Status> {
         let request = request.into_inner();
-        self.change(|node| async move { node.update_address(&request).await }).await
+        self.change(|node| async move {
+            let response = node.update_address(&request).await?;
+            node.wait_until_address_is_free().await?;
+            Ok(response)
+        })
+        .await
     }
 
     async fn unlock(

@@ -5,8 +5,16 @@ use crate::node::advertise_addr::{AdvertiseAddr, own_links};
 use crate::node::handle::{NodeHandle, Running};
 use crate::node::node_file::NodeFile;
 use anyhow::bail;
-use std::net::SocketAddr;
-use weft_proto::wire;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use weft_desired::Desired;
+use weft_proto::{NodeId, wire};
+
+/// Time for the holder of an address to report that it has lost it, or to be marked as down.
+const HELD_ADDRESS_TIMEOUT: Duration = Duration::from_secs(20);
+/// Interval between checks of the assignments, which do not announce changes here.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl NodeFile {
     /// Changes the advertised address, and the data path address if it was the same and the new one
@@ -43,6 +51,13 @@ pub(super) fn missing_address(file: &NodeFile) -> Option<String> {
     ))
 }
 
+/// Returns the host name of the node that has an address, unless the cluster has given it to `me`.
+fn holder(desired: &Desired, me: NodeId, addr: IpAddr) -> Option<String> {
+    desired.peers.get(&me).filter(|this| this.data_addr != addr)?;
+    let holder = desired.peers.values().find(|peer| peer.data_addr == addr && !peer.down)?;
+    Some(holder.hostname.clone())
+}
+
 impl NodeHandle {
     /// Restarts this node's manager and worker with other addresses. Its tasks keep running.
     pub(super) async fn update_address(
@@ -70,16 +85,43 @@ impl NodeHandle {
         Ok(response)
     }
 
+    /// Waits for as long as another node holds this one's data path address, and then fails. Two nodes
+    /// that exchange their addresses hold each other's for a moment.
+    pub(super) async fn wait_until_address_is_free(&self) -> anyhow::Result<()> {
+        let running = self.running.lock().await;
+        let node = running.as_ref().map(|node| (node.identity.node, node.file.data_addr));
+        drop(running);
+        let Some((me, addr)) = node else { return Ok(()) };
+        let deadline = Instant::now() + HELD_ADDRESS_TIMEOUT;
+        loop {
+            // The worker may not have read its assignments yet.
+            let holder = self.assignments.current().map(|it| holder(&it, me, addr));
+            match (holder, Instant::now() >= deadline) {
+                (Some(None), _) | (None, true) => return Ok(()),
+                (Some(Some(holder)), true) => bail!(
+                    "the cluster does not accept {addr} for this node, because node {holder} has \
+                     it: give one of them another address, or remove {holder} if it is gone"
+                ),
+                (_, false) => sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+
     /// Restarts this node's manager and worker with the settings in `file`. Its tasks keep running.
     pub(super) async fn restart(
         &self,
         running: &mut Option<Running>,
         file: NodeFile,
     ) -> anyhow::Result<()> {
-        let Some(node) = running.take() else {
+        let Some(mut node) = running.take() else {
             return Ok(());
         };
         let credentials = node.credentials.clone();
+        // Without the time limit of an exit: the next manager cannot open the log before this one has
+        // closed it, and handing over takes longest while addresses change.
+        if let Some(manager) = node.take_manager() {
+            manager.shutdown().await;
+        }
         node.stop().await;
         let started = async {
             let manager = self.start_manager(&file, credentials.clone()).await?;

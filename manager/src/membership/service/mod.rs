@@ -105,8 +105,11 @@ fn plan_announcement(state: &State, id: NodeId, addr: SocketAddr) -> Result<Deci
     let node = find(state, id)?;
     check_advertise(addr).map_err(|reason| Status::invalid_argument(reason.to_string()))?;
     let taken = state.nodes().find(|other| {
+        // Two managers that have exchanged their addresses would wait for each other.
+        let has_lost_it = other.data_addr == addr.ip() && other.lacks_data_addr();
         other.id != id
             && other.status.state != NodeState::Down
+            && !has_lost_it
             && other.manager.is_some_and(|manager| manager.addr == addr)
     });
     if let Some(other) = taken {

@@ -285,3 +285,39 @@ fn workers_that_reboot_with_each_others_address_are_reached_again() -> anyhow::R
     }
     cluster.down()
 }
+
+#[test]
+fn two_of_three_managers_that_reboot_with_each_others_address_vote_again() -> anyhow::Result<()> {
+    let cluster = Cluster::start("exchangedm", 3, 0)?.with_whoami(3)?;
+    let (one, other) = (&cluster.managers[1], &cluster.managers[2]);
+    [one, other].into_iter().try_for_each(|manager| cluster.power_off(manager))?;
+    for (manager, new) in [(one, other.addr()), (other, one.addr())] {
+        let old = manager.addr();
+        let dhcp = format!("ip addr del {old}/24 dev eth0; ip addr add {new}/24 dev eth0");
+        manager.sh_ok(&["sh", "-ec", &dhcp])?;
+    }
+    [one, other].into_iter().try_for_each(|manager| cluster.power_on(manager))?;
+    cluster.wait("three managers that answer", || {
+        let info = cluster.query_json(&["cluster", "info", "--format", "json"]).ok()?;
+        (info["cluster"]["managers"]["answering"] == 3).then_some(())
+    })?;
+    cluster.wait_for_nodes(3)?;
+    cluster.command("service create --name all --mode global -p 8001:8000 -- weft whoami", "")?;
+    cluster.wait_for_responses(cluster.nodes(), 8001)?;
+    cluster.down()
+}
+
+#[test]
+fn update_addr_fails_for_the_address_of_another_node_and_names_it() -> anyhow::Result<()> {
+    let cluster = Cluster::start("heldaddr", 1, 2)?;
+    let (worker, taken) = (&cluster.workers[0], cluster.workers[1].addr());
+    worker.sh_ok(&[
+        "sh",
+        "-ec",
+        &format!("sysctl net.ipv4.conf.all.arp_ignore=1; ip addr add {taken}/32 dev lo"),
+    ])?;
+    let output =
+        worker.weft(&["cluster", "update-addr", "--data-path-addr", &taken.to_string()])?;
+    assert!(!output.success() && output.stderr.contains("node n3 has it"), "{}", output.combined());
+    cluster.down()
+}
