@@ -7,6 +7,7 @@ use crate::agents::logs::LogBroker;
 use crate::agents::trace::TraceBroker;
 use crate::consensus::propose::Proposer;
 use crate::consensus::{ClusterProposer, scan_nodes};
+use crate::dns_provider::probe;
 use crate::judge::Judge;
 use crate::leader::{AgentBalancer, Liveness, RebalancePlan, answering};
 use futures::{Stream, StreamExt};
@@ -17,6 +18,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 use weft_proto::convert::ConvertError;
+use weft_proto::time::Clock;
 use weft_proto::wire::access_frame::Kind as AccessKind;
 use weft_proto::wire::peer_server::Peer;
 use weft_proto::{NodeId, wire};
@@ -37,6 +39,7 @@ pub(crate) struct PeerService {
     pub(crate) locked_at: watch::Receiver<u64>,
     pub(crate) access: AccessBroker,
     pub(crate) judge: Arc<Judge>,
+    pub(crate) clock: Arc<dyn Clock>,
 }
 
 impl PeerService {
@@ -167,6 +170,16 @@ impl Peer for PeerService {
     ) -> Result<Response<wire::ProbeMembersResponse>, Status> {
         let answering = self.proposer.answering(PROBE_TIMEOUT).await;
         Ok(Response::new(wire::ProbeMembersResponse { answering }))
+    }
+
+    async fn probe_public_addresses(
+        &self,
+        _: Request<wire::ProbePublicAddressesRequest>,
+    ) -> Result<Response<wire::ProbePublicAddressesResponse>, Status> {
+        let (view, me) = (self.proposer.local_view(), self.raft.status().borrow().me.node_id);
+        let closed = probe::closed_nodes(&view, me, self.clock.timestamp()).await;
+        let closed = closed.iter().map(ToString::to_string).collect();
+        Ok(Response::new(wire::ProbePublicAddressesResponse { closed }))
     }
 
     async fn copy_problems(

@@ -267,6 +267,8 @@ pub struct PeerRecord {
     pub no_ingress: bool,
     /// That does not make its `/readyz` fail.
     pub ready_without_ingress: bool,
+    /// It keeps translating open connections when its nftables ruleset is flushed.
+    pub keeps_nat: bool,
     /// Its tasks that are gone for good and could not close their connections, each with the ingress
     /// address that it had.
     pub lost_tasks: BTreeMap<TaskId, Option<Ipv4Addr>>,
@@ -298,6 +300,7 @@ impl PeerRecord {
             down: false,
             no_ingress: false,
             ready_without_ingress: false,
+            keeps_nat: false,
             lost_tasks: BTreeMap::new(),
         }
     }

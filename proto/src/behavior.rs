@@ -165,6 +165,14 @@ behaviors! {
         "A task with data that had not started yet when its node rebooted",
         "Starts at once",
         "Waits for a manager with a quorum";
+    PathMtuWarning = THIRD,
+        "A path between nodes that [loses large packets](network-behavior.md#paths-with-a-smaller-mtu)",
+        "A muted problem: no exit status 3, and no notification",
+        "A warning";
+    KeepsNatThroughFlush = THIRD,
+        "Open connections to published ports, at [`nft flush ruleset`](../guides/firewalls.md#reloading-nftables)",
+        "Can be reset",
+        "Survive";
 }
 
 #[cfg(test)]

@@ -72,6 +72,8 @@ labels! {
     DockerSocket = "weft.docker.socket",
     /// Of a container: the mounts that hold no data.
     IgnoreData = "weft.data.ignore",
+    /// Of a container: its node starts it after a reboot, without having met a manager.
+    StartWithoutManager = "weft.start-without-manager",
     /// Of a container: other names of services, for its own resolver.
     Links = "weft.link.",
     /// Of a container, set by its node: the task's ID.

@@ -47,6 +47,7 @@ pub fn describe(hostname: String, version: &str) -> NodeDescription {
         gpus: Vec::new(),
         external: Default::default(),
         peer_paths: Default::default(),
+        small_mtu_peers: Default::default(),
         disk_nearly_full: false,
         data: Default::default(),
     }

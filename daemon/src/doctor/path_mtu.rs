@@ -87,7 +87,9 @@ fn evaluate(path_mtu: &PathMtus) -> Option<Finding> {
                 "the path MTU to {to} is {path} bytes, but networks on this node use {link}: \
                  larger packets are lost"
             ),
-            format!("set the MTU of the link on that path: ip link set LINK mtu {path}"),
+            format!(
+                "set the MTU of the link on that path, on every node: ip link set LINK mtu {path}"
+            ),
         ));
     }
     (!path_mtu.paths.is_empty() && link > 0).then(|| {

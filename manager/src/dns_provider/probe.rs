@@ -20,6 +20,8 @@ use weft_proto::time::Timestamp;
 const ATTEMPT: Duration = Duration::from_secs(1);
 /// A lost packet or a restart of the router must not cost a node its place.
 const ATTEMPTS: usize = 3;
+/// Time within which another manager has made all attempts, and answered.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum number of nodes to probe: the listed ones, and the next in line.
 const MAX_PROBED: usize = 32;
 

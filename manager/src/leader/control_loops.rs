@@ -2,6 +2,7 @@
 
 use crate::acme::http_client::AuthorityClients;
 use crate::agents::trace::ClusterTraces;
+use crate::consensus::ClusterProposer;
 use crate::judge::Judge;
 use crate::leader::leadership::LeaderTerm;
 use crate::leader::liveness::{DOWN_AFTER, Liveness};
@@ -61,6 +62,8 @@ pub(crate) struct ControlLoops {
     pub(crate) registries: Option<Arc<dyn ImageRegistries>>,
     /// The Raft node.
     pub(crate) raft: RaftNode,
+    /// Connects to the other managers.
+    pub(crate) proposer: Arc<ClusterProposer>,
     /// The replicated state.
     pub(crate) store: Arc<Store>,
     /// Heartbeats of nodes.

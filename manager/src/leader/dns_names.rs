@@ -4,13 +4,15 @@
 use crate::dns_provider::known_zones::KnownZones;
 use crate::dns_provider::{Dns, probe};
 use crate::leader::leadership::{LeaderTerm, Outcome};
+use crate::leader::membership::answering;
+use futures::future::{join, join_all};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use weft_core::http_routing::find_dns;
 use weft_core::public_dns;
 use weft_core::public_dns::provider::{DnsError, Records, Update};
@@ -19,6 +21,7 @@ use weft_core::public_dns::{Choice, records};
 use weft_core::store::State;
 use weft_proto::object::{CertificateSettings, DnsPause, ManagedName, PublicName};
 use weft_proto::time::Timestamp;
+use weft_proto::wire::ProbePublicAddressesRequest;
 
 const NAME: &str = "dns";
 /// Period at which the loops look at the state.
@@ -43,7 +46,10 @@ impl LeaderTerm {
                 continue;
             }
             if probe_at <= Instant::now() {
-                closed = probe::closed_nodes(&view, me, self.loops.clock.timestamp()).await;
+                let others = probe::closed_nodes(&view, me, self.loops.clock.timestamp());
+                let is_closed;
+                (closed, is_closed) = join(others, self.is_closed_for_followers()).await;
+                closed.extend(is_closed.then_some(me));
                 probe_at = Instant::now() + PROBE_PERIOD;
             }
             let _turn = turn.lock().await;
@@ -68,6 +74,25 @@ impl LeaderTerm {
                 });
             }
         }
+    }
+
+    /// Checks whether all followers that answer find this node's public ports closed. Managers before
+    /// 0.6.0 lack the call.
+    async fn is_closed_for_followers(&self) -> bool {
+        let status = self.loops.raft.status().borrow().clone();
+        let (me, answering) = (status.me.node_id, answering(&status, Instant::now()));
+        let followers = status
+            .members
+            .values()
+            .filter(|member| member.node_id != me && answering.contains(&member.raft_id.0));
+        let verdicts = followers.map(|member| async move {
+            let mut peer = self.loops.proposer.peer(*member);
+            let asked = peer.probe_public_addresses(ProbePublicAddressesRequest {});
+            let closed = timeout(probe::TIMEOUT, asked).await.ok()?.ok()?.into_inner().closed;
+            Some(closed.iter().any(|node| node == me.as_str()))
+        });
+        let verdicts: Vec<bool> = join_all(verdicts).await.into_iter().flatten().collect();
+        !verdicts.is_empty() && !verdicts.contains(&false)
     }
 }
 

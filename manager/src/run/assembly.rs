@@ -222,6 +222,7 @@ impl Assembly {
             nodes: Arc::new(ClusterTraces::new(traces.clone(), channels.clone())),
             registries: config.images.clone(),
             raft: raft.clone(),
+            proposer: proposer.clone(),
             store: store.clone(),
             liveness: liveness.clone(),
             machines: config.machines,
@@ -262,6 +263,7 @@ impl Assembly {
             locked_at,
             access,
             judge: judge.clone(),
+            clock: clock.clone(),
         };
         let volume_jobs = VolumeJobService::new(proposer.clone(), clock.clone(), entropy.clone());
         let ca = CaService::new(proposer.clone(), clock, entropy)

@@ -356,6 +356,7 @@ fn peer_record() -> impl Strategy<Value = PeerRecord> {
             down: addrs.0.is_empty(),
             no_ingress: addrs.1.is_empty(),
             ready_without_ingress: addrs.0.is_empty(),
+            keeps_nat: !addrs.0.is_empty(),
             lost_tasks: [(crate::TaskId::FIRST, addrs.1.first().copied())].into(),
             ipv6_addrs: addrs.0,
             ipv4_addrs: addrs.1,

@@ -212,6 +212,7 @@ impl From<&PeerRecord> for wire::PeerRecord {
             down: record.down,
             no_ingress: record.no_ingress,
             ready_without_ingress: record.ready_without_ingress,
+            keeps_nat: record.keeps_nat,
             lost_tasks: record
                 .lost_tasks
                 .iter()
@@ -266,6 +267,7 @@ pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertErr
         down: wire.down,
         no_ingress: wire.no_ingress,
         ready_without_ingress: wire.ready_without_ingress,
+        keeps_nat: wire.keeps_nat,
         lost_tasks: lost_tasks.into_iter().collect(),
         encrypts: wire.encrypts,
     })

@@ -164,6 +164,7 @@ impl From<&NodeDescription> for wire::NodeDescription {
             container_engine: description.container_engine.clone(),
             external: connectivity::wire_external(description.external),
             peer_paths: connectivity::wire_paths(&description.peer_paths),
+            small_mtu_peers: description.small_mtu_peers.iter().map(ToString::to_string).collect(),
             disk_nearly_full: description.disk_nearly_full,
         }
     }
@@ -222,6 +223,12 @@ impl From<wire::NodeDescription> for NodeDescription {
             container_engine: wire.container_engine,
             external: connectivity::read_external(wire.external),
             peer_paths: connectivity::read_paths(wire.peer_paths),
+            small_mtu_peers: wire
+                .small_mtu_peers
+                .iter()
+                .filter_map(|node| node.parse().ok())
+                .take(crate::object::MAX_PEER_PATHS)
+                .collect(),
             disk_nearly_full: wire.disk_nearly_full,
         }
     }

@@ -125,6 +125,9 @@ pub struct NodeDescription {
     /// Its paths to the ready nodes that it cannot reach, and to those that may be across NAT.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub peer_paths: PeerPaths,
+    /// Nodes that answer its small packets, but not those of the full MTU.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub small_mtu_peers: BTreeSet<NodeId>,
     /// The file system of its state directory has little space left.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_nearly_full: bool,

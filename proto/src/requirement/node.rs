@@ -61,6 +61,7 @@ impl Requires for NodeDescription {
             container_engine: _,
             external,
             peer_paths: _,
+            small_mtu_peers: _,
             disk_nearly_full: _,
         } = self;
         // An observed address was there, unseen, under older managers too.

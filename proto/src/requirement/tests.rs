@@ -34,6 +34,7 @@ const MAY_BE_LOST: &[(&str, &[&str])] = &[
             "NodeDescription.docker_port",
             "NodeDescription.features",
             "NodeDescription.gpus",
+            "NodeDescription.small_mtu_peers",
             "NodeDescription.peer_paths",
             "NodeDescription.volumes",
             "SpareCopy.data_id",

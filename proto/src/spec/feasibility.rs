@@ -2,8 +2,8 @@
 
 use crate::label::KnownLabel;
 use crate::spec::{
-    Constraint, IGNORE_DATA_LABEL, Mode, NODE_ACCESS_LABEL, Resources, RestartCondition,
-    ServiceSpec, keeps_engine_socket,
+    Constraint, IGNORE_DATA_LABEL, Mode, NODE_ACCESS_LABEL, OfflineStartError, Resources,
+    RestartCondition, ServiceSpec, keeps_engine_socket, offline_start,
 };
 
 /// Minimum memory of a task, as in Docker: no program starts with less.
@@ -49,6 +49,8 @@ pub enum InfeasibleError {
     NodeAccessOfService,
     #[error("invalid value {0:?} of the label {NODE_ACCESS_LABEL}: expected true or false")]
     NodeAccessValue(String),
+    #[error(transparent)]
+    OfflineStart(#[from] OfflineStartError),
     #[error("{0}")]
     DockerSocket(String),
     #[error(
@@ -76,6 +78,7 @@ impl ServiceSpec {
         check_host_network(self)?;
         check_node_access_label(self)?;
         check_container_labels(old, self)?;
+        offline_start::check(self)?;
         let resources = |spec: &ServiceSpec| {
             let (limit, reservation) = (spec.task.limits, spec.task.reservations);
             [("limit", limit), ("reservation", reservation)]

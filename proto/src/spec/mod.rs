@@ -18,6 +18,7 @@ mod mount;
 mod network;
 mod node;
 mod node_access;
+mod offline_start;
 mod placement;
 mod prefer;
 mod retention;
@@ -54,6 +55,7 @@ pub use mount::{BindSource, Mount, MountSource, Propagation, TmpfsSource, Volume
 pub use network::NetworkSpec;
 pub use node::{Availability, NodeSpec};
 pub use node_access::{HOST_GATEWAY, HostAddress, NODE_ACCESS_LABEL, NodeAccess};
+pub use offline_start::OfflineStartError;
 pub use placement::{
     Constraint, NODE_IP, ParseConstraintError, ParsePreferenceError, SpreadPreference,
 };

@@ -49,6 +49,7 @@ impl<'a> Description<'a> {
         description.container_engine = found.containers.note;
         description.gpus = found.containers.gpus;
         description.peer_paths = found.paths;
+        description.small_mtu_peers = found.small_mtu_peers;
         // Addresses may appear long after the daemon started.
         let addresses = (self.agent.config.addresses)();
         self.check_address_at =

@@ -4,6 +4,7 @@ use ipnet::Ipv4Net;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
+use weft_proto::NodeId;
 use weft_proto::object::{NodeCondition, PeerPaths};
 use weft_runtime::engine::ImageSupport;
 
@@ -20,6 +21,8 @@ pub struct Findings {
     pub containers: ImageSupport,
     /// The paths to other nodes.
     pub paths: PeerPaths,
+    /// The nodes that answer small packets only.
+    pub small_mtu_peers: BTreeSet<NodeId>,
     /// What is wrong with this node.
     pub conditions: BTreeSet<NodeCondition>,
 }

@@ -10,7 +10,7 @@ use weft_proto::TaskId;
 use weft_proto::error_chain::error_chain;
 use weft_proto::object::Task;
 use weft_worker_network::NetnsPaths;
-use weft_worker_network::dataplane::{Network, ReconcileOutcome};
+use weft_worker_network::dataplane::{Network, OwnTasks, ReconcileOutcome};
 use weft_worker_network::task::standalone;
 
 /// Delay before a container that could not be connected is tried again.
@@ -61,8 +61,8 @@ impl<N: Network> Network for WithContainers<N> {
         outcome
     }
 
-    fn set_dead_tasks(&mut self, tasks: BTreeSet<TaskId>) {
-        self.inner.set_dead_tasks(tasks);
+    fn set_own_tasks(&mut self, tasks: OwnTasks) {
+        self.inner.set_own_tasks(tasks);
     }
 
     async fn changed(&mut self) {

@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use weft_desired::Desired;
 use weft_proto::NodeId;
 use weft_proto::metrics::OpenCount;
-use weft_worker_network::peers::{PeerHealth, reaches_no_backend};
+use weft_worker_network::peers::{Answered, PeerHealth, Reach};
 
 /// The state that readiness depends on.
 #[derive(Clone, Debug)]
@@ -85,6 +85,15 @@ pub enum NotReady {
     /// As after a reboot, since only managers have the keys of its tunnel.
     #[error("it reaches no manager with a quorum, and no task behind a published port or route")]
     NoBackend,
+    /// The other nodes may not know it yet, as after a restore.
+    #[error("no task behind a published port or route has answered it yet")]
+    NoAnswer,
+    /// The port that was asked about is not in the routing mesh.
+    #[error("no service publishes port {0} through the routing mesh of this node")]
+    NotPublished(u16),
+    /// The tasks of the port that was asked about are gone, or unreachable.
+    #[error("it reaches no task behind port {0}")]
+    NoBackendOfPort(u16),
     /// A user has drained the node.
     #[error("it is drained")]
     Drained,
@@ -126,16 +135,30 @@ impl Health {
             // What follows is about the backends of published ports, which it does not serve.
             return if this.ready_without_ingress { Ok(()) } else { Err(NotReady::NoIngress) };
         }
-        // A manager knows better than a peer, and replaces dead backends within seconds.
+        let has_no_backend =
+            || !has_own_ports && Reach::new(&desired, &peers, self.me).has_no_backend();
+        // A manager knows better than a peer, and replaces dead backends within seconds. It does not
+        // know whether this node's tunnel has ever worked.
         if self.sessions.now() > 0 {
-            return Ok(());
+            let is_unproven = peers.answered == Answered::Nobody && has_no_backend();
+            return if is_unproven { Err(NotReady::NoAnswer) } else { Ok(()) };
         }
         if peers.news.down_at > desired.revision {
             return Err(NotReady::Outdated);
         }
-        if !has_own_ports && reaches_no_backend(&desired, &peers) {
+        if has_no_backend() {
             return Err(NotReady::NoBackend);
         }
         Ok(())
+    }
+
+    /// Checks that this node reaches a task behind a published port.
+    fn serves_port(&self, port: u16) -> Result<(), NotReady> {
+        let (desired, peers) = (Arc::clone(&self.desired.borrow()), self.peers.borrow().clone());
+        match Reach::new(&desired, &peers, self.me).serves_port(port) {
+            Some(true) => Ok(()),
+            Some(false) => Err(NotReady::NoBackendOfPort(port)),
+            None => Err(NotReady::NotPublished(port)),
+        }
     }
 }

@@ -137,13 +137,7 @@ impl Pages {
         let (status, text) = match (reads, request.uri().path(), &self.metrics) {
             (false, _, _) => (StatusCode::METHOD_NOT_ALLOWED, "use GET\n".to_owned()),
             (true, "/healthz", _) => (StatusCode::OK, "ok\n".to_owned()),
-            (true, "/readyz", _) => match self.health.ready() {
-                Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
-                Err(why) => (
-                    StatusCode::SERVICE_UNAVAILABLE,
-                    format!("this node should get no traffic: {why}\n"),
-                ),
-            },
+            (true, "/readyz", _) => self.readiness(request.uri().query().unwrap_or_default()),
             (true, "/metrics", Some(metrics)) => {
                 let allowed = metrics_access::allows(&metrics.desired.borrow(), client);
                 if allowed {
@@ -155,6 +149,23 @@ impl Pages {
             (true, _, _) => (StatusCode::NOT_FOUND, format!("there is {}\n", self.names())),
         };
         response(status, text)
+    }
+
+    /// Ignores other parameters than `port`, such as those that load balancers add against caches.
+    fn readiness(&self, query: &str) -> (StatusCode, String) {
+        let ports = query.split('&').filter_map(|parameter| parameter.strip_prefix("port="));
+        let Ok(ports) = ports.map(str::parse).collect::<Result<Vec<u16>, _>>() else {
+            let text = "invalid port: expected a published port, as in /readyz?port=8080\n";
+            return (StatusCode::BAD_REQUEST, text.to_owned());
+        };
+        let of_ports = || ports.iter().try_for_each(|port| self.health.serves_port(*port));
+        match self.health.ready().and_then(|()| of_ports()) {
+            Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
+            Err(why) => {
+                let text = format!("this node should get no traffic: {why}\n");
+                (StatusCode::SERVICE_UNAVAILABLE, text)
+            }
+        }
     }
 }
 

@@ -95,6 +95,9 @@ async fn endpoints_return_a_status_code_and_a_reason() {
     assert_eq!(text, "this node should get no traffic: it is drained\n");
     let (status, _) = get("/healthz", &drained).await;
     assert_eq!(status, StatusCode::OK, "it runs");
+    assert_eq!(get("/readyz?t=1", &fit).await, ready);
+    assert_eq!(get("/readyz?port=http", &fit).await.0, StatusCode::BAD_REQUEST);
+    assert!(get("/readyz?t=1&port=81", &fit).await.1.contains("no service publishes port 81"));
     for path in ["/", "/metrics"] {
         assert_eq!(get(path, &fit).await.0, StatusCode::NOT_FOUND);
     }

@@ -5,7 +5,7 @@
 //! so it is nothing that the managers do not already allow for on a node that is cut off.
 
 use super::task_record::TaskRecord;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 use weft_desired::Desired;
@@ -13,13 +13,26 @@ use weft_proto::TaskId;
 use weft_proto::object::Task;
 use weft_proto::spec::RestartCondition;
 use weft_proto::task_state::TaskState;
+use weft_worker_network::dataplane::OwnTasks;
 
 /// Time for the managers to withdraw a task that has ended, before its node tells the others itself.
 const WITHDRAW_AFTER: Duration = Duration::from_millis(200);
 /// Time without a change of the cluster before a restart: longer than an election.
 const RESTART_AFTER: Duration = Duration::from_secs(5);
-/// Interval at which a node that has rebooted looks for a session.
-const SESSION_POLL: Duration = Duration::from_secs(1);
+/// Interval at which a node that has rebooted looks for a session, and for the list of its volumes.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a restart after a reboot is still announced once a quorum is back, and with it the nodes
+/// that were cut off.
+const ANNOUNCED_FOR: Duration = Duration::from_secs(60);
+
+/// Who has sent the assignments since the daemon started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Contact {
+    Nobody,
+    /// A manager that may have no quorum.
+    Manager,
+    Quorum,
+}
 
 /// The tasks that run according to the cluster, and have ended at some time.
 #[derive(Debug, Default)]
@@ -36,13 +49,17 @@ struct History {
     ignored_since: Option<Instant>,
     /// Only for a policy that limits them.
     attempts: Vec<Instant>,
+    /// It was restarted after a reboot, which has closed none of its connections.
+    has_lost_connections: bool,
+    /// Until when the other nodes are told so; `None` before a quorum is back.
+    announced_until: Option<Instant>,
 }
 
 /// What to do now.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Plan {
-    /// Tasks that must get no traffic.
-    pub(super) dead: BTreeSet<TaskId>,
+    /// What to tell the other nodes.
+    pub(super) announce: OwnTasks,
     pub(super) restart: Vec<TaskId>,
     /// When to plan again.
     pub(super) next: Option<Instant>,
@@ -57,14 +74,22 @@ impl Plan {
     }
 }
 
+impl History {
+    /// Checks whether the other nodes are told that a running task was restarted.
+    fn is_announced(&mut self, contact: Contact, plan: &mut Plan, now: Instant) -> bool {
+        self.has_lost_connections
+            && (contact != Contact::Quorum
+                || !plan.is_due(*self.announced_until.get_or_insert(now + ANNOUNCED_FOR), now))
+    }
+}
+
 impl LocalRestarts {
-    /// Compares the `assigned` tasks with this node's `records` of them. `has_met_manager`: a manager, with
-    /// or without a quorum, has sent them since the daemon started.
+    /// Compares the `assigned` tasks with this node's `records` of them.
     pub(super) fn plan(
         &mut self,
         assigned: &Desired,
         records: &BTreeMap<TaskId, TaskRecord>,
-        has_met_manager: bool,
+        contact: Contact,
         now: Instant,
     ) -> Plan {
         let has_changed =
@@ -74,7 +99,12 @@ impl LocalRestarts {
         for task in assigned.tasks.values().filter(|task| is_running_replica(task)) {
             let Some(record) = records.get(&task.id).filter(|it| it.reported != TaskState::Running)
             else {
-                self.tasks.entry(task.id).and_modify(|history| history.dead_since = None);
+                if let Some(history) = self.tasks.get_mut(&task.id) {
+                    history.dead_since = None;
+                    if history.is_announced(contact, &mut plan, now) {
+                        plan.announce.restarted.insert(task.id);
+                    }
+                }
                 continue;
             };
             let (history, window) =
@@ -83,16 +113,18 @@ impl LocalRestarts {
             if history.dead_since.is_none() && !window.is_zero() {
                 history.attempts.retain(|at| now - *at <= window);
             }
-            if plan.is_due(*history.dead_since.get_or_insert(now) + WITHDRAW_AFTER, now) {
-                plan.dead.insert(task.id);
+            let grace = if record.is_of_this_boot { WITHDRAW_AFTER } else { Duration::ZERO };
+            if plan.is_due(*history.dead_since.get_or_insert(now) + grace, now) {
+                plan.announce.dead.insert(task.id);
             }
-            if !may_restart(task, record.reported, &history.attempts) || record.needs_quorum(task) {
+            if !may_restart(task, record.reported, &history.attempts) {
                 continue;
             }
             // The saved assignments may be weeks old, or those of a machine that was cloned.
-            if !record.is_of_this_boot && !has_met_manager {
+            let needs_manager = !record.is_of_this_boot && !task.spec.starts_without_manager();
+            if needs_manager && contact == Contact::Nobody || record.needs_quorum(task) {
                 history.ignored_since = None;
-                plan.is_due(now + SESSION_POLL, now);
+                plan.is_due(now + POLL_INTERVAL, now);
                 continue;
             }
             let since = history.ignored_since.filter(|_| !has_changed).unwrap_or(now);
@@ -107,10 +139,10 @@ impl LocalRestarts {
     }
 
     /// Records that a task is being restarted.
-    pub(super) fn restarted(&mut self, task: &Task, now: Instant) {
+    pub(super) fn restarted(&mut self, task: &Task, record: &TaskRecord, now: Instant) {
         let (history, policy) = (self.tasks.entry(task.id).or_default(), &task.spec.restart);
         history.ignored_since = None;
-
+        history.has_lost_connections |= !record.is_of_this_boot;
         history.attempts.extend((policy.max_attempts > 0).then_some(now));
     }
 }
@@ -161,8 +193,9 @@ mod tests {
         for second in 0..30 {
             let now = start + Duration::from_secs(second);
             let assigned = desired(revision(second), [task.clone()]);
-            if !restarts.plan(&assigned, &records, has_met_manager, now).restart.is_empty() {
-                restarts.restarted(&task, now);
+            let contact = if has_met_manager { Contact::Manager } else { Contact::Nobody };
+            if !restarts.plan(&assigned, &records, contact, now).restart.is_empty() {
+                restarts.restarted(&task, &record, now);
                 seconds.push(second);
             }
         }
@@ -194,5 +227,24 @@ mod tests {
             assert!(restarts(|_| {}, state, false, false, |_| 1).is_empty());
             assert_eq!(restarts(|_| {}, state, false, true, |_| 1)[0], 5);
         }
+    }
+
+    #[test]
+    fn a_restart_after_a_reboot_is_announced_until_a_quorum_has_been_back_for_a_while() {
+        let mut task = task(1);
+        task.status.state = Running;
+        let (record, start) = (TaskRecord::of(&task), Instant::now());
+        let (assigned, records) = (desired(1, [task.clone()]), BTreeMap::from([(task.id, record)]));
+        let mut restarts = LocalRestarts::default();
+        restarts.restarted(&task, &record, start);
+        let mut is_announced = |contact, second| {
+            let plan =
+                restarts.plan(&assigned, &records, contact, start + Duration::from_secs(second));
+            plan.announce.restarted.contains(&task.id)
+        };
+        assert!(is_announced(Contact::Manager, 500));
+        assert!(is_announced(Contact::Quorum, 1_000));
+        assert!(is_announced(Contact::Quorum, 1_059));
+        assert!(!is_announced(Contact::Quorum, 1_060));
     }
 }

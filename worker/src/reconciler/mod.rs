@@ -7,6 +7,7 @@
 mod active_tasks;
 mod advance;
 mod config;
+mod held_addresses;
 mod local_restart;
 mod machine_stop;
 mod problems;
@@ -20,7 +21,8 @@ pub use round_counts::RoundCounts;
 use crate::observed::TaskReport;
 use crate::task::{Controller, HealthChecker, Job, PortReadiness, TaskHealth};
 use futures::FutureExt;
-use local_restart::LocalRestarts;
+use held_addresses::HeldAddresses;
+use local_restart::{Contact, LocalRestarts};
 use problems::Problems;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -36,7 +38,7 @@ use weft_proto::spec::HealthCheck;
 use weft_proto::task_state::TaskState;
 use weft_proto::{TaskId, defaults};
 use weft_runtime::{Runtime, StopPolicy, TaskObservation};
-use weft_worker_network::dataplane::{Network, ReconcileOutcome};
+use weft_worker_network::dataplane::{Network, OwnTasks, ReconcileOutcome};
 
 /// Number of SIGTERM, the stop signal of a task whose spec is unknown.
 const SIGTERM: i32 = 15;
@@ -57,8 +59,8 @@ pub struct Reconciler<N> {
     port_readiness: PortReadiness,
     tasks: BTreeMap<TaskId, TaskRecord>,
     local_restarts: LocalRestarts,
-    /// The tasks that the network knows to be dead.
-    dead: BTreeSet<TaskId>,
+    /// What the network tells the other nodes.
+    announced: OwnTasks,
     problems: Problems,
     /// The last reported progress of tasks that are being prepared.
     progress: BTreeMap<TaskId, String>,
@@ -91,7 +93,7 @@ impl<N: Network> Reconciler<N> {
             config,
             tasks: BTreeMap::new(),
             local_restarts: LocalRestarts::default(),
-            dead: BTreeSet::new(),
+            announced: OwnTasks::default(),
             problems: Problems::default(),
             progress: BTreeMap::new(),
             settled: None,
@@ -193,11 +195,16 @@ impl<N: Network> Reconciler<N> {
 
     /// Withdraws and restarts the tasks whose end no manager records. Returns the time of the next round.
     fn repair_locally(&mut self, assigned: &Desired) -> Option<Instant> {
-        let (now, has_met_manager) = (Instant::now(), self.config.sessions.ever() > 0);
-        let mut plan = self.local_restarts.plan(assigned, &self.tasks, has_met_manager, now);
-        if plan.dead != self.dead {
-            self.config.network.set_dead_tasks(plan.dead.clone());
-            (self.dead, self.settled, plan.next) = (plan.dead, None, Some(now));
+        let contact = match (self.is_confirmed, self.config.sessions.ever()) {
+            (true, _) => Contact::Quorum,
+            (false, 0) => Contact::Nobody,
+            (false, _) => Contact::Manager,
+        };
+        let now = Instant::now();
+        let mut plan = self.local_restarts.plan(assigned, &self.tasks, contact, now);
+        if plan.announce != self.announced {
+            self.config.network.set_own_tasks(plan.announce.clone());
+            (self.announced, self.settled, plan.next) = (plan.announce, None, Some(now));
         }
         if plan.restart.is_empty() || self.config.machine_stop.is_requested() {
             return plan.next;
@@ -214,7 +221,7 @@ impl<N: Network> Reconciler<N> {
                 record.restart(task);
                 self.controller.retain(|other| other != id);
                 self.config.machine_stop.resume(id);
-                self.local_restarts.restarted(task, now);
+                self.local_restarts.restarted(task, record, now);
                 plan.next = Some(now);
             }
         }
@@ -231,7 +238,9 @@ impl<N: Network> Reconciler<N> {
     ) {
         self.check(desired, seen);
         let mut reports = Vec::new();
+        let held = HeldAddresses::find(desired, seen);
         for task in desired.tasks.values() {
+            let networks = networks.filter(|_| !held.blocks(task));
             let netns = networks.and_then(|networks| networks.tasks.get(&task.id));
             reports.extend(self.advance(task, netns, seen.get(&task.id), desired));
         }
@@ -319,6 +328,9 @@ impl<N: Network> Reconciler<N> {
             record.update(task);
             record.is_of_this_boot = record.is_of_this_boot
                 || seen.contains_key(&task.id) && !self.config.runtime.predates_boot(task.id);
+            record.has_image_data = !record.is_of_this_boot
+                && task.is_wanted()
+                && self.config.data_guard.as_ref().is_some_and(|it| it.may_have_image_data(task));
         }
         self.controller.retain(|task| tasks.contains_key(&task));
         self.progress.retain(|task, _| tasks.contains_key(task));

@@ -22,6 +22,8 @@ pub(super) struct TaskRecord {
     pub(super) waits_for_quorum: bool,
     /// The runtime has prepared it since the machine booted.
     pub(super) is_of_this_boot: bool,
+    /// It may have data in a `VOLUME` of its image. Only known while it is not of this boot.
+    pub(super) has_image_data: bool,
     /// It was reported that its process has exited, although its engine says that it runs.
     pub(super) exit_reported: bool,
 }
@@ -37,6 +39,7 @@ impl TaskRecord {
             waits_for_file: false,
             waits_for_quorum: false,
             is_of_this_boot: false,
+            has_image_data: false,
             exit_reported: false,
         }
     }
@@ -53,7 +56,9 @@ impl TaskRecord {
     /// Checks whether only a quorum can tell that the task may start. While the machine was off, the data
     /// that it writes may have been restored or promoted elsewhere.
     pub(super) fn needs_quorum(&self, task: &Task) -> bool {
-        !self.is_of_this_boot && task.data_mounts(None).iter().any(|mount| mount.writable)
+        !self.is_of_this_boot
+            && !task.spec.starts_without_manager()
+            && (self.has_image_data || task.data_mounts(None).iter().any(|mount| mount.writable))
     }
 
     /// Takes in the task as it is assigned now.

@@ -204,6 +204,20 @@ async fn a_task_is_run_and_its_exit_is_reported() {
 }
 
 #[tokio::test]
+async fn a_task_does_not_start_while_one_that_counts_as_ended_still_runs_at_its_address() {
+    let at_address = |n| Task { ingress_addr: Some([10, 255, 1, 11].into()), ..task(n) };
+    let mut world = World::start_with(Arc::new(SlowStops::default()));
+    world.want(1, [at_address(1)]);
+    world.reported(1, TaskState::Running).await;
+    let ended = with(at_address(1), TaskState::Orphaned, DesiredState::Shutdown);
+    world.want(2, [ended, at_address(2), task(3)]);
+    world.reported(3, TaskState::Running).await;
+    assert!(!world.runtime.observe().contains_key(&task_id(2)));
+    world.runtime.release.cancel();
+    world.reported(2, TaskState::Running).await;
+}
+
+#[tokio::test]
 async fn a_cluster_that_was_restored_from_a_backup_hears_again_that_a_task_has_ended() {
     let showing = |state| {
         let mut shown = task(1);

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use weft_proto::object::{NodeCondition, PeerPaths};
 use weft_runtime::engine::ImageSupport;
+use weft_worker_network::peers::PeerHealth;
 
 struct Sources {
     repairs: watch::Receiver<u64>,
@@ -14,6 +15,7 @@ struct Sources {
     forwarding_off: watch::Receiver<bool>,
     containers: watch::Receiver<ImageSupport>,
     paths: watch::Receiver<PeerPaths>,
+    peers: watch::Receiver<PeerHealth>,
     disk: DiskReport,
 }
 
@@ -30,6 +32,7 @@ pub(super) fn gather(
         forwarding_off: config.forwarding_off.subscribe(),
         containers: config.containers.clone(),
         paths: config.paths.clone(),
+        peers: config.peers.clone(),
         disk,
     };
     let (findings, receiver) = watch::channel(sources.read());
@@ -48,6 +51,7 @@ impl Sources {
                 Ok(()) = self.forwarding_off.changed() => {}
                 Ok(()) = self.containers.changed() => {}
                 Ok(()) = self.paths.changed() => {}
+                Ok(()) = self.peers.changed() => {}
                 Ok(()) = self.disk.nearly_full.changed() => {}
                 Ok(()) = self.disk.condition.changed() => {}
             }
@@ -71,6 +75,7 @@ impl Sources {
             disk_nearly_full: *self.disk.nearly_full.borrow(),
             containers,
             paths: self.paths.borrow().clone(),
+            small_mtu_peers: self.peers.borrow().small_mtu.clone(),
             conditions,
         }
     }

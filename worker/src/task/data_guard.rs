@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::info;
 use weft_proto::TaskId;
-use weft_proto::object::ImageDataCheck;
+use weft_proto::object::{ImageDataCheck, Task};
 use weft_proto::reason::TaskMessage;
 use weft_proto::spec::DataSource;
 
@@ -32,6 +32,11 @@ pub trait DataGuard: fmt::Debug + Send + Sync {
 
     /// Waits until no other task may write to the task's data, and records that this one does.
     async fn before_start(&self, task: TaskId, waiting: &Waiting) -> Option<()>;
+
+    /// Checks whether this node has, or may have, data of the task in a `VOLUME` of its image.
+    fn may_have_image_data(&self, _task: &Task) -> bool {
+        false
+    }
 
     /// Waits until a task is not paused for a copy of its data. Returns true if it was at any time
     /// since `since`.

@@ -63,6 +63,15 @@ impl DataGuard for NodeData {
         }
     }
 
+    fn may_have_image_data(&self, task: &Task) -> bool {
+        if task.spec.image.is_none() {
+            return false;
+        }
+        let prefix = task.volume_prefix();
+        let is_its = |name: &String| name.starts_with(&prefix) && task.keeps_image_volume(name);
+        self.link.report.borrow().names.as_ref().is_none_or(|names| names.iter().any(is_its))
+    }
+
     async fn was_paused(&self, id: TaskId, since: Instant) -> bool {
         self.pauses.was_paused(id, since).await
     }

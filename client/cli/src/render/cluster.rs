@@ -46,6 +46,9 @@ pub(crate) struct ClusterState {
     pub(crate) root_digest: String,
     /// Number of changes so far.
     pub(crate) revision: u64,
+    /// After a recovery, no task is started or stopped yet; absent otherwise.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) on_hold: bool,
     pub(crate) address_pools: Vec<String>,
     pub(crate) subnet_prefix: u32,
     pub(crate) ingress_pool: String,
@@ -237,6 +240,7 @@ pub(crate) fn info(
                 console_url: settings.console_url,
                 root_digest: cluster.root_digest,
                 revision: cluster.revision,
+                on_hold: cluster.recovering,
                 address_pools: settings.address_pools,
                 subnet_prefix: settings.subnet_prefix,
                 ingress_pool: settings.ingress_pool,
@@ -341,6 +345,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
             (!cluster.defaults.is_first())
                 .then(|| ("Defaults", format!("generation {}", cluster.defaults))),
         );
+        rows.extend(cluster.on_hold.then(|| ("On hold", "see \"weft status\"".to_owned())));
         rows.extend(cluster.passwords_off.then(|| ("Passwords", "off".to_owned())));
         rows.extend(cluster.safe_deploys.then(|| ("Safe deploys", "on".to_owned())));
         rows.extend(cluster.release_history.map(|it| ("Release history", it.to_string())));

@@ -64,6 +64,7 @@ impl JoiningNode {
         description.external.observed = nat::observe(&description, data_addr, source);
         // It has no peers yet.
         description.peer_paths.clear();
+        description.small_mtu_peers.clear();
         Ok(Self {
             id,
             description,

@@ -50,7 +50,7 @@ fn decide(label: KnownLabel) -> Unreadable {
         L::WithholdPorts | L::ServiceStandby => {
             Cautious(|service| service::withheld_ports_warning(service).is_some())
         }
-        L::NodeAccess | L::DockerSocket | L::IgnoreData => OnContainer,
+        L::NodeAccess | L::DockerSocket | L::IgnoreData | L::StartWithoutManager => OnContainer,
         L::BackupTarget | L::BackupSchedule | L::BackupKeep => OnVolume,
         L::CopyMode | L::CopyMaxPause | L::VolumeStandby => OnVolume,
         L::Ingress | L::PublicAddr => OnNode,

@@ -354,6 +354,7 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
         down: node.status.state == NodeState::Down,
         no_ingress,
         ready_without_ingress: no_ingress && !settings.defaults.has(Behavior::ReadyNeedsIngress),
+        keeps_nat: settings.defaults.has(Behavior::KeepsNatThroughFlush),
         lost_tasks: view
             .tasks_of_node(id)
             .filter(|task| is_lost(view, task))

@@ -300,6 +300,7 @@ async fn lines_of_agents_at_another_manager_are_relayed() {
         locked_at: tokio::sync::watch::channel(0).1,
         access: Default::default(),
         judge: loops.judge,
+        clock: loops.clock,
     });
     let server = tonic::transport::Server::builder().add_service(relay);
     let serving = tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));

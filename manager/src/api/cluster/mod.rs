@@ -36,6 +36,7 @@ pub(super) async fn get(
         members: api.members.members(),
         autolock: cluster.unlock_key.is_some(),
         meta: Some(cluster.meta.into()),
+        recovering: cluster.recovering,
         shown: api.shown(&view),
     })
 }

@@ -75,3 +75,36 @@ fn configuration_that_another_program_deletes_is_restored_and_logged() -> anyhow
     }
     cluster.down()
 }
+
+#[test]
+fn a_busy_connection_to_a_published_port_survives_flushes_of_the_ruleset() -> anyhow::Result<()> {
+    let cluster = Cluster::start("flush", 1, 1)?;
+    let node = cluster.first_manager();
+    let create = "service create --name echo -p 7000:7 --constraint node.role==worker";
+    cluster.command(&format!("{create} -- socat TCP-LISTEN:7,fork EXEC:cat"), "")?;
+    let connect = format!("socat - TCP:{}:7000", node.addr());
+    cluster.wait("an echo", || {
+        let echo = cluster.client.sh_ok(&["sh", "-c", &format!("echo hello | {connect}")]);
+        echo.ok().filter(|it| it == "hello\n")
+    })?;
+
+    let (echoes, stop) = (cluster.client.dir().join("echoes"), cluster.client.dir().join("stop"));
+    let lines = || std::fs::read_to_string(&echoes).unwrap_or_default().lines().count();
+    let talk = format!(
+        "until [ -e {} ]; do echo x; sleep 0.01; done | {connect} >{}",
+        stop.display(),
+        echoes.display()
+    );
+    // It ends with the rig.
+    drop(cluster.client.spawn(std::process::Command::new("sh").args(["-c", &talk]))??);
+    for flush in 0..4 {
+        let before = lines();
+        cluster.wait(&format!("echoes after {flush} flushes"), || {
+            (lines() > before + 20).then_some(())
+        })?;
+        node.sh_ok(&["nft", "flush ruleset"])?;
+        cluster.wait("the repair", || node.sh_ok(&["nft", "list table inet weft"]).ok())?;
+    }
+    std::fs::write(stop, "")?;
+    cluster.down()
+}

@@ -105,3 +105,25 @@ fn connections_to_a_lost_manager_are_reset_when_a_new_cluster_is_forced() -> any
     clients.wait_for("hello-ended")?;
     clients.cluster.down()
 }
+
+#[test]
+fn connections_are_reset_when_their_server_restarts_in_place_after_a_reboot() -> anyhow::Result<()>
+{
+    let mut cluster = Cluster::start("inplacereset", 1, 1)?;
+    let first = cluster.first_manager().clone();
+    let second = cluster.join("n3", "manager", &first)?;
+    cluster.wait_for_voters(2)?;
+    let clients = Clients::connect(cluster)?;
+    let (cluster, worker) = (&clients.cluster, clients.cluster.node("n2")?);
+    cluster.power_off(&second)?;
+    cluster.wait("the loss of the quorum", || cluster.command("service ls", "").err())?;
+    cluster.power_off(worker)?;
+    cluster.power_on(worker)?;
+    let url = format!("{}:8080", first.addr());
+    cluster.wait("the restart", || {
+        (cluster.client.sh(&["curl", "-sNm2", &url]).ok()?.stdout == "hello").then_some(())
+    })?;
+    cluster.power_on(&second)?;
+    clients.wait_for("hello-ended")?;
+    clients.cluster.down()
+}

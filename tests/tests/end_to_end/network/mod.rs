@@ -16,6 +16,7 @@ mod lost_connections;
 pub(crate) mod nat;
 pub(crate) mod network_growth;
 pub(crate) mod node_access;
+mod path_mtu;
 pub(crate) mod peer_failure;
 pub(crate) mod prefer_near;
 mod readiness;

@@ -17,7 +17,11 @@ fn start(name: &str, managers: usize, workers: usize, options: &str) -> anyhow::
 }
 
 fn readyz(cluster: &Cluster, node: &Host) -> String {
-    let url = format!("http://{}:{HEALTH_PORT}/readyz", node.addr());
+    ask(cluster, node, "")
+}
+
+fn ask(cluster: &Cluster, node: &Host, query: &str) -> String {
+    let url = format!("http://{}:{HEALTH_PORT}/readyz{query}", node.addr());
     cluster.client.sh_ok(&["curl", "-sm9", "-w%{http_code}", &url]).unwrap_or_default()
 }
 
@@ -97,6 +101,50 @@ fn after_a_reboot_a_manager_without_a_quorum_is_enough_for_tasks_without_data() 
     ensure!(cluster.get(worker, 8001).is_err(), "a task with data has started");
     cluster.power_on(second)?;
     cluster.wait_for_responses(cluster.nodes(), 8001)?;
+    cluster.down()
+}
+
+#[test]
+fn a_node_is_ready_only_once_a_backend_has_answered_it() -> anyhow::Result<()> {
+    let cluster = start("unproven", 1, 1, "--constraint node.role==manager")?;
+    let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
+    // The node saves its assignments after a moment.
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    cluster.power_off(worker)?;
+    let chain = "type filter hook input priority 0; udp dport 51840 drop;";
+    manager.sh_ok(&["nft", &format!("table inet cut {{ chain in {{ {chain} }}; }}")])?;
+    cluster.power_on(worker)?;
+    cluster.wait("the refusal", || {
+        let answer = readyz(&cluster, worker);
+        assert!(!answer.ends_with("200"), "its port does not answer");
+        answer.ends_with("answered it yet\n503").then_some(())
+    })?;
+    manager.sh_ok(&["nft", "delete table inet cut"])?;
+    wait_for(&cluster, worker, "200")?;
+
+    // The tunnel outlives the daemons.
+    manager.kill_daemon()?;
+    cluster.restart(worker)?;
+    wait_for(&cluster, worker, "200")?;
+    cluster.down()
+}
+
+#[test]
+fn a_node_that_is_cut_off_is_ready_only_for_the_ports_of_its_own_tasks() -> anyhow::Result<()> {
+    let cluster = start("readyport", 1, 1, "--mode global")?;
+    let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
+    let far =
+        "service create --name far -p 8001:8000 --constraint node.role==manager -- weft whoami";
+    cluster.command(far, "")?;
+    let answers = |port: u16, end: &str| {
+        let query = format!("?port={port}");
+        cluster.wait(end, || ask(&cluster, worker, &query).ends_with(end).then_some(()))
+    };
+    answers(8001, "200")?;
+    cluster.power_off(manager)?;
+    answers(8001, "behind port 8001\n503")?;
+    answers(8000, "200")?;
+    cluster.wait_for_responses([worker].into_iter(), 8000)?;
     cluster.down()
 }
 

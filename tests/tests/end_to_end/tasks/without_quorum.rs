@@ -108,3 +108,43 @@ fn a_task_with_data_that_crashed_before_a_reboot_waits_for_a_quorum() -> anyhow:
     cluster.wait("the second start", || (starts() == "x\nx\n").then_some(()))?;
     cluster.down()
 }
+
+#[test]
+fn a_site_that_loses_power_and_its_managers_starts_the_services_that_ask_for_it()
+-> anyhow::Result<()> {
+    let cluster = Cluster::start("offline", 1, 1)?;
+    let (manager, site) = (cluster.first_manager(), &cluster.workers[0]);
+    let opt_in = "--container-label weft.start-without-manager=true";
+    let create = |options: &str, script: &str| {
+        let line =
+            format!("service create --network net --update-monitor 1ms --name {options} -- sh -c");
+        cluster.command(&line, script)
+    };
+    cluster.command("network create net", "")?;
+    let refused = create(&format!("movable {opt_in}"), "true").err().context("not refused")?;
+    ensure!(refused.to_string().contains("node.hostname==NODE"), "{refused}");
+    let (here, serve) = ("--constraint node.hostname==n2", "exec weft whoami");
+    create(&format!("db {here} {opt_in} --mount source=db,target=/data -p 8000:8000"), serve)?;
+    let global = "--mode global --constraint node.role==worker";
+    create(
+        &format!("till {global} {opt_in} -p mode=host,published=8001,target=80"),
+        "exec socat TCP-LISTEN:80,fork TCP:db:8000",
+    )?;
+    create(&format!("other {here} -p 8002:8000"), serve)?;
+    // The node saves its assignments after a moment.
+    std::thread::sleep(Duration::from_secs(1));
+
+    cluster.power_off(manager)?;
+    cluster.power_off(site)?;
+    cluster.power_on(site)?;
+    for port in [8000, 8001] {
+        cluster.wait_for_responses([site].into_iter(), port)?;
+    }
+    ensure!(cluster.get(site, 8002).is_err(), "a task without the label has started");
+
+    cluster.power_on(manager)?;
+    for port in [8000, 8002] {
+        cluster.wait_for_responses(cluster.nodes(), port)?;
+    }
+    cluster.down()
+}

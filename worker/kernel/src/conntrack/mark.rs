@@ -27,9 +27,43 @@ pub fn mark_connections(
     is_peer: impl Fn(IpAddr) -> bool,
 ) -> Result<Vec<Connection>, ConntrackError> {
     let socket = open_in(netns)?;
+    let picked = pick(&socket, is_peer)?;
+    let mut marked = Vec::new();
+    for (seq, (family, tuple, connection)) in (2..).zip(picked) {
+        let change = |wire: &mut Wire| {
+            name(wire, ORIGINAL, &tuple);
+            wire.number(MARK, mark);
+        };
+        match send_request(&socket, UPDATE, wire::ACK, seq, family, change, |_| {}) {
+            Ok(()) => marked.push(connection),
+            // The flow expired meanwhile.
+            Err(ConntrackError::Refused(Errno::ENOENT)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(marked)
+}
+
+/// Lists the connections that [`mark_connections`] would mark.
+///
+/// # Errors
+/// Fails if the request cannot be sent or the kernel rejects it.
+pub fn list_connections(
+    netns: &Netns,
+    is_peer: impl Fn(IpAddr) -> bool,
+) -> Result<Vec<Connection>, ConntrackError> {
+    let picked = pick(&open_in(netns)?, is_peer)?;
+    Ok(picked.into_iter().map(|(_, _, connection)| connection).collect())
+}
+
+/// Returns each connection with its address family and its original tuple.
+fn pick(
+    socket: &netlink_sys::Socket,
+    is_peer: impl Fn(IpAddr) -> bool,
+) -> Result<Vec<(u8, Vec<u8>, Connection)>, ConntrackError> {
     let mut picked = Vec::new();
     send_request(
-        &socket,
+        socket,
         GET,
         wire::DUMP,
         1,
@@ -48,20 +82,7 @@ pub fn mark_connections(
             }
         },
     )?;
-    let mut marked = Vec::new();
-    for (seq, (family, tuple, connection)) in (2..).zip(picked) {
-        let change = |wire: &mut Wire| {
-            name(wire, ORIGINAL, &tuple);
-            wire.number(MARK, mark);
-        };
-        match send_request(&socket, UPDATE, wire::ACK, seq, family, change, |_| {}) {
-            Ok(()) => marked.push(connection),
-            // The flow expired meanwhile.
-            Err(ConntrackError::Refused(Errno::ENOENT)) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(marked)
+    Ok(picked)
 }
 
 fn as_received(tuple: Attributes<'_>) -> Option<Connection> {

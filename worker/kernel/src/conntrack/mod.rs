@@ -6,7 +6,7 @@ mod flush;
 mod mark;
 
 pub use flush::{Translation, Transport, flush_translations};
-pub use mark::mark_connections;
+pub use mark::{list_connections, mark_connections};
 
 use crate::netns::{Netns, NetnsError};
 use crate::nft::wire;

@@ -2,7 +2,7 @@
 //! change of an address or a link.
 
 use std::net::IpAddr;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 
 use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_ROUTE;
@@ -10,7 +10,7 @@ use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, recv};
 
 use super::{Address, Cause, Netlink, NetlinkError, Operation};
-use crate::monitor::subscribe;
+use crate::monitor::{register, subscribe};
 
 /// rtnetlink multicast groups (`enum rtnetlink_groups`): links, and addresses of IPv4 and of IPv6.
 const GROUPS: [u32; 3] = [1, 5, 9];
@@ -60,6 +60,22 @@ impl AddressCache {
             self.mtu = self.netlink.link_by_index(link).await?.map(|link| (ip, link.mtu));
         }
         Ok(self.mtu.map(|(_, mtu)| mtu))
+    }
+
+    /// Returns when the link that has `ip` has another MTU than `known`. Cancel-safe.
+    pub async fn mtu_changed(&mut self, ip: IpAddr, known: u32) {
+        while let Ok(mtu) = self.mtu_at(ip).await {
+            if mtu.is_some_and(|mtu| mtu != known) {
+                return;
+            }
+            let changes = self.changes.as_ref().and_then(|socket| register(socket.as_fd()).ok());
+            let Some(changes) = changes else { break };
+            if changes.readable().await.is_err() {
+                break;
+            }
+        }
+        // The caller's periodic check reports what is wrong.
+        std::future::pending().await
     }
 
     /// Discards the pending notifications, and returns true if there may have been any.

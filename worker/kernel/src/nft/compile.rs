@@ -107,6 +107,7 @@ impl<'a> Compiler<'a> {
                 });
                 self.compare(true, &[2]);
             }
+            Expr::ClampMss => self.clamp_mss(),
             Expr::Counter => self.emit("counter", |_| {}),
             Expr::Notrack => self.emit("notrack", |_| {}),
             Expr::Verdict(verdict) => self.verdict(verdict),
@@ -241,6 +242,28 @@ impl<'a> Compiler<'a> {
             Target::UdpSourcePort => self.write_udp_port(0),
             Target::UdpDestinationPort => self.write_udp_port(2),
         }
+    }
+
+    fn clamp_mss(&mut self) {
+        self.emit("rt", |wire| {
+            wire.number(1, FIRST);
+            wire.number(2, 3); // the segment size
+        });
+        self.emit("byteorder", |wire| {
+            wire.number(1, FIRST);
+            wire.number(2, FIRST);
+            wire.number(3, 1); // to network order
+            wire.number(4, 2);
+            wire.number(5, 2);
+        });
+        // The kernel never raises this option.
+        self.emit("exthdr", |wire| {
+            wire.number(7, FIRST);
+            wire.bytes(2, &[2]); // maxseg
+            wire.number(3, 2);
+            wire.number(4, 2);
+            wire.number(6, 1); // a TCP option
+        });
     }
 
     fn write_udp_port(&mut self, offset: u32) {

@@ -32,6 +32,9 @@ pub(super) const GET_ELEMENTS: u16 = 13;
 const DELETE_ELEMENTS: u16 = 14;
 pub(super) const GET_GENERATION: u16 = 16;
 
+/// `NFT_TABLE_F_OWNER`
+const TABLE_OWNER: u32 = 0x2;
+
 /// Elements per message. An attribute holds at most 64 KiB, and the widest element here (a key
 /// and data of 64 bytes each, with their headers) takes under 160 bytes.
 const ELEMENTS_PER_MESSAGE: usize = 400;
@@ -140,6 +143,9 @@ impl Encoder {
     fn step(&mut self, step: &Step) {
         match step {
             Step::AddTable(table) => self.message(NEW_TABLE, wire::CREATE, table, |_| {}),
+            Step::AddOwnedTable(table) => {
+                self.message(NEW_TABLE, wire::CREATE, table, |wire| wire.number(2, TABLE_OWNER));
+            }
             Step::DeleteTable(table) => self.message(DELETE_TABLE, 0, table, |_| {}),
             Step::AddChain(table, chain) => {
                 self.message(NEW_CHAIN, wire::CREATE, table, |wire| add_chain(wire, chain));

@@ -1,6 +1,6 @@
 //! Defines the conditions and actions of a rule, named as in nft.
 
-use super::field::Field;
+use super::field::{Base, Field};
 use super::value::Value;
 use std::net::IpAddr;
 
@@ -67,6 +67,9 @@ pub enum Expr {
     Reject(Reject),
     /// `socket transparent != 2`: matches if a TCP or UDP socket would receive the packet.
     HasSocket,
+    /// `tcp option maxseg size set rt mtu`: lowers the segment size that a SYN announces to what the
+    /// routes of both directions carry.
+    ClampMss,
     /// Counts packets and bytes.
     Counter,
     /// Keeps the packet out of connection tracking.
@@ -254,6 +257,12 @@ impl Expr {
     /// `meta l4proto tcp`
     pub fn tcp() -> Self {
         Self::is(Field::L4Protocol, Value::TCP)
+    }
+
+    /// `tcp flags & mask == bits`, after [`tcp`](Self::tcp).
+    pub fn tcp_flags(mask: u8, bits: u8) -> Self {
+        let field = Field::Raw { base: Base::Transport, offset: 13, length: 1 };
+        Self::Compare { field, mask: Some(vec![mask]), differs: false, bytes: vec![bits] }
     }
 
     /// `meta l4proto udp`

@@ -9,6 +9,9 @@ use std::fmt;
 pub enum Step {
     /// Creates a table if it does not exist.
     AddTable(Table),
+    /// Creates a table that belongs to the committing socket, and goes with it. Other programs cannot
+    /// change it, and `flush ruleset` skips it. Needs Linux 5.12.
+    AddOwnedTable(Table),
     /// Removes a table and its contents. Fails if it does not exist.
     DeleteTable(Table),
     /// Creates a chain if it does not exist. Updates the policy of an existing base chain.
@@ -41,6 +44,7 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::AddTable(table) => write!(f, "add table {table}"),
+            Self::AddOwnedTable(table) => write!(f, "add table {table} {{ flags owner; }}"),
             Self::DeleteTable(table) => write!(f, "delete table {table}"),
             Self::AddChain(table, chain) => write!(f, "add chain {table} {}", chain.name),
             Self::DeleteChain(table, chain) => write!(f, "delete chain {table} {chain}"),

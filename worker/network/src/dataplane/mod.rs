@@ -7,6 +7,7 @@ mod ingress;
 mod reconcile;
 mod retained;
 
+pub use crate::peers::OwnTasks;
 pub use config::{CHECK_EVERY, DataPlaneConfig, OpenError};
 pub use ingress::{IngressPlane, MeshUnderlay, NoIngress, TunnelUnderlay};
 pub use reconcile::DataPlane;
@@ -38,9 +39,9 @@ pub trait Network: Send {
         active: &BTreeSet<TaskId>,
     ) -> impl Future<Output = ReconcileOutcome> + Send;
 
-    /// Names this node's tasks that do not serve, although the managers say so. From the next round on,
-    /// no node sends them new connections.
-    fn set_dead_tasks(&mut self, _tasks: BTreeSet<TaskId>) {}
+    /// Sets what the other nodes are told about this node's tasks, from the next round on. No node sends
+    /// new connections to the dead ones.
+    fn set_own_tasks(&mut self, _tasks: OwnTasks) {}
 
     /// Returns when another round is needed although the desired state is the same, such as after
     /// drift or the failure of a peer. Cancel-safe.

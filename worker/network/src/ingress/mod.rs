@@ -21,6 +21,7 @@ mod host_ports;
 mod host_rules;
 mod mesh;
 mod names;
+mod nat_keeper;
 mod netns_rules;
 mod node_access;
 mod path_check;
@@ -69,6 +70,7 @@ use former_slices::FormerSlices;
 use host_ports::HostPorts;
 use mesh::Mesh;
 use names::{WEFT0, netns_path};
+use nat_keeper::NatKeeper;
 use port_conflicts::PortConflicts;
 use reply_routing::ReplyRouting;
 use routes::MeshLinks;
@@ -97,6 +99,7 @@ pub struct Ingress {
     host: Netlink,
     addresses: AddressCache,
     host_rules: TableSync,
+    nat_keeper: NatKeeper,
     host_ports: HostPorts,
     port_conflicts: PortConflicts,
     former_slices: FormerSlices,
@@ -141,6 +144,7 @@ impl Ingress {
             addresses: AddressCache::new(host.clone()),
             host,
             host_rules: TableSync::default(),
+            nat_keeper: NatKeeper::default(),
             host_ports: HostPorts::default(),
             port_conflicts: PortConflicts::default(),
             former_slices: FormerSlices::default(),
@@ -187,6 +191,8 @@ impl Ingress {
         if let MeshUnderlay::Tunnel(tunnel) = underlay_kind {
             mesh.reach_through_tunnel(desired, &tunnel.nodes);
         }
+        let keeps_nat = desired.peers.get(&self.config.me).is_some_and(|this| this.keeps_nat);
+        self.nat_keeper.sync(self.host.netns(), keeps_nat);
         problems.extend(taken);
         problems.extend(self.apply(mesh, &underlay, tasks).await?);
         Ok(problems)
@@ -336,6 +342,7 @@ impl Ingress {
         (self.inner, self.applied) = (None, None);
         self.need.send_replace(Need::Machine);
         self.host_rules = TableSync::default();
+        self.nat_keeper = NatKeeper::default();
         self.former_slices = FormerSlices::default();
         self.flow_targets = None;
         let mut failures = Vec::new();

@@ -18,6 +18,9 @@ use super::names::{HOST0, ORIGIN, TABLE, TASKS, VXI, mark_of, node_mac, task_lin
 use super::node_access;
 use super::routes::derived_ipv6;
 
+/// The flag of TCP.
+const SYN: u8 = 0x02;
+
 /// Builds the ruleset at the namespace's IP hooks.
 pub(super) fn rules(mesh: &Mesh) -> Ruleset {
     let mut rules = Ruleset::new(Table::new(Family::Inet, TABLE));
@@ -139,6 +142,8 @@ fn forward(rules: &mut Ruleset, mesh: &Mesh) {
         Chain::base("forw", ChainType::Filter, Hook::Forward, 0).dropping(),
         node_access::revoke().into_iter().chain([
             crate::lost_tasks::reset_rule(),
+            // Neither an outside client nor the task knows the MTU of the node between them.
+            vec![Expr::tcp(), Expr::tcp_flags(SYN, SYN), Expr::ClampMss],
             vec![Expr::established(), Expr::accept()],
             vec![Expr::one_of(Field::InputName, from_others), Expr::oifname(TASKS), Expr::accept()],
             vec![Expr::iifname(HOST0), Expr::oifname(VXI), Expr::accept()],

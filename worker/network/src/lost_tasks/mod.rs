@@ -3,10 +3,15 @@
 //!
 //! Each connection gets a mark, and a rule answers its next segment with a reset. So a later task may
 //! take the address at once. A [challenge](tcp_challenge) gets that segment from an end that only waits.
+//!
+//! A task that its node has restarted after a reboot needs only the challenge. Its kernel resets the
+//! connections from before, and those that were opened since are not harmed.
 
 mod pending;
+mod restarted;
 
 pub(crate) use pending::PendingResets;
+pub(crate) use restarted::RestartedTasks;
 
 use ipnet::Ipv4Net;
 use std::collections::BTreeSet;
@@ -14,10 +19,10 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 use tracing::{info, warn};
-use weft_kernel::conntrack::mark_connections;
+use weft_kernel::conntrack::{list_connections, mark_connections};
 use weft_kernel::ipvs::{Change, Ipvs, IpvsError};
 use weft_kernel::netns::Netns;
-use weft_kernel::nft::{Base, Expr, Field, Reject, Value};
+use weft_kernel::nft::{Expr, Field, Reject, Value};
 use weft_kernel::tcp_challenge::Connection;
 use weft_kernel::{tcp_challenge, tcp_listeners};
 use weft_proto::NetworkId;
@@ -38,16 +43,10 @@ pub(crate) const RESET_WITHIN: Duration = Duration::from_secs(5);
 /// Returns the rule that resets marked connections. It lets challenges and the reset itself pass.
 pub(crate) fn reset_rule() -> Vec<Expr> {
     const SYN_OR_RST: u8 = 0x06;
-    let flags = Field::Raw { base: Base::Transport, offset: 13, length: 1 };
     vec![
         Expr::is(Field::CtMark, Value::Number(MARK)),
         Expr::tcp(),
-        Expr::Compare {
-            field: flags,
-            mask: Some(vec![SYN_OR_RST]),
-            differs: false,
-            bytes: vec![0],
-        },
+        Expr::tcp_flags(SYN_OR_RST, 0),
         Expr::Reject(Reject::TcpReset),
     ]
 }
@@ -62,6 +61,8 @@ pub(crate) struct LostTasks {
     vips: BTreeSet<IpAddr>,
     /// In the routing mesh.
     ingress: Vec<Ipv4Net>,
+    /// They run again at the same addresses, so no connection is marked.
+    are_restarted: bool,
 }
 
 impl LostTasks {
@@ -101,15 +102,22 @@ impl LostTasks {
             };
             addr.is_some_and(|addr| self.ingress.iter().any(|net| net.contains(&addr)))
         };
-        mark_connections(netns, MARK, is_lost).map_err(io::Error::other)
+        let connections = if self.are_restarted {
+            list_connections(netns, is_lost)
+        } else {
+            mark_connections(netns, MARK, is_lost)
+        };
+        connections.map_err(io::Error::other)
     }
 
     /// Also returns connections to other replicas: a socket shows only the virtual IP.
     fn mark_in_task(&self, netns: &Netns, balancer: VipBackend) -> io::Result<Vec<Connection>> {
-        mark_connections(netns, MARK, |addr| self.addresses.contains(&addr))
-            .map_err(io::Error::other)?;
-        if balancer == VipBackend::Ipvs {
-            self.end_draining(netns).map_err(io::Error::other)?;
+        if !self.are_restarted {
+            mark_connections(netns, MARK, |addr| self.addresses.contains(&addr))
+                .map_err(io::Error::other)?;
+            if balancer == VipBackend::Ipvs {
+                self.end_draining(netns).map_err(io::Error::other)?;
+            }
         }
         let mut connections = tcp_listeners::connections(netns)?;
         connections.retain(|it| {

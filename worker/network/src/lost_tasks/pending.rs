@@ -129,7 +129,7 @@ fn published_by(state: &Desired, peer: &PeerRecord) -> BTreeMap<TaskId, Port> {
 }
 
 impl LostTasks {
-    fn add_endpoint(&mut self, state: &Desired, endpoint: &EndpointRecord) {
+    pub(super) fn add_endpoint(&mut self, state: &Desired, endpoint: &EndpointRecord) {
         let Some(network) = state.networks.get(&endpoint.network) else { return };
         self.networks.insert(network.id);
         self.addresses.extend(addresses(state, network, endpoint));

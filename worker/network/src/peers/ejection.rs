@@ -90,25 +90,8 @@ pub fn without_dead_tasks<'a>(
     Cow::Owned(next)
 }
 
-/// Checks whether published ports or routes have backends, and none of them can answer this node.
-pub fn reaches_no_backend(desired: &Desired, health: &super::PeerHealth) -> bool {
-    let (slices, unresponsive) = (slices(desired), health.unresponsive());
-    let published = desired.published.values().flat_map(|port| &port.backends);
-    let routed = desired.http_services.values().flat_map(|service| &service.backends);
-    let mut backends = published
-        .map(|to| (to.task, to.addr))
-        .chain(routed.map(|to| (to.task, to.addr)))
-        .peekable();
-    backends.peek().is_some()
-        && backends.all(|(task, addr)| {
-            slices.get(&slice(addr)).is_some_and(|node| {
-                unresponsive.contains(node) || health.news.dead_tasks.contains(&(*node, task))
-            })
-        })
-}
-
 /// Maps the first address of each node's slices of the routing mesh to the node.
-fn slices(desired: &Desired) -> BTreeMap<Ipv4Addr, NodeId> {
+pub(super) fn slices(desired: &Desired) -> BTreeMap<Ipv4Addr, NodeId> {
     desired
         .peers
         .values()
@@ -117,7 +100,7 @@ fn slices(desired: &Desired) -> BTreeMap<Ipv4Addr, NodeId> {
 }
 
 /// Returns the first address of the slice that contains an address.
-fn slice(addr: Ipv4Addr) -> Ipv4Addr {
+pub(super) fn slice(addr: Ipv4Addr) -> Ipv4Addr {
     let [a, b, c, _] = addr.octets();
     Ipv4Addr::new(a, b, c, 0)
 }

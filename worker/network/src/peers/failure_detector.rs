@@ -289,6 +289,11 @@ impl FailureDetector {
         self.list(|peer| peer.unresponsive)
     }
 
+    /// Lists the peers that are probed all the time, and answer.
+    pub(super) fn answering(&self) -> BTreeSet<Ipv4Addr> {
+        self.list(|peer| peer.until.is_none() && peer.answered && !peer.unresponsive)
+    }
+
     fn list(&self, wanted: impl Fn(&Peer) -> bool) -> BTreeSet<Ipv4Addr> {
         self.peers.iter().filter(|(_, peer)| wanted(peer)).map(|(address, _)| *address).collect()
     }

@@ -17,22 +17,30 @@
 //! - `preference` (pure): then leaves out far backends of services that prefer near ones.
 //! - `notices` (pure): what nodes tell each other where the managers cannot.
 //! - `prober`: the thread that sends the probes.
-//! - `peer_health`: reachability of each peer, for metrics.
+//! - `mtu_check` (pure), `path_findings`: find the paths that lose large packets.
+//! - `peer_health`: reachability of each peer, for metrics and readiness.
+//! - `reach` (pure): decides which backends can answer.
 
 mod ejection;
 mod failure_detector;
 #[cfg(test)]
 mod large_cluster_tests;
+mod mtu_check;
 mod neighbors;
 mod notices;
+mod path_findings;
 mod peer_health;
 mod prefer_near;
 mod prober;
+mod reach;
+mod targets;
 mod traffic;
 
 pub use crate::peers::prefer_near::prefer_near;
-pub use ejection::{backend_nodes, eject, reaches_no_backend, without_dead_tasks};
+pub use ejection::{backend_nodes, eject, without_dead_tasks};
 pub use neighbors::{Group, SMALL_CLUSTER, groups};
-pub use notices::{News, Notices};
-pub use peer_health::{PeerHealth, PeerState};
-pub use prober::{Peer, Prober, Targets};
+pub use notices::{News, Notices, OwnTasks};
+pub use peer_health::{Answered, PeerHealth, PeerState};
+pub use prober::Prober;
+pub use reach::Reach;
+pub use targets::{Peer, Targets};

@@ -6,11 +6,14 @@
 use super::failure_detector::{FailureDetector, Others, TICK};
 use super::neighbors::{Group, neighbors};
 use super::notices::{Heard, News, Notices, REPEAT_INTERVAL};
+use super::path_findings::PathFindings;
+use super::peer_health::PeerHealth;
+use super::targets::{Peers, Targets};
 use super::traffic;
 use super::traffic::Counters;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
 use std::sync::mpsc::RecvTimeoutError;
@@ -29,31 +32,6 @@ const PAYLOAD_MAGIC: &[u8] = b"weft";
 /// Packets of one tick that may wait in the socket, which holds about 250.
 const QUEUED_MAX: usize = 32;
 
-/// A peer node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Peer {
-    /// Its node ID.
-    pub node: NodeId,
-    /// Its host name, for log messages.
-    pub hostname: String,
-}
-
-/// Peers by tunnel address.
-type Peers = BTreeMap<Ipv4Addr, Peer>;
-
-/// What a node probes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Targets {
-    /// Its own tunnel address.
-    pub me: Ipv4Addr,
-    /// The nodes that it may open connections to.
-    pub backends: Peers,
-    /// In a large cluster, the groups that its neighbors are chosen from.
-    pub groups: Option<Vec<Group>>,
-    /// What it tells other nodes.
-    pub notices: Notices,
-}
-
 /// Reads the tunnel's counters; `None` if it has none.
 pub trait ReadTraffic: Fn() -> Result<Option<Counters>, String> + Send + 'static {}
 
@@ -66,6 +44,8 @@ pub struct Prober {
     unresponsive: watch::Sender<Arc<BTreeSet<NodeId>>>,
     seen: watch::Receiver<Arc<BTreeSet<NodeId>>>,
     news: (watch::Sender<News>, watch::Receiver<News>),
+    /// Gets what the data plane does not act on: who has answered, and which paths are too narrow.
+    health: watch::Sender<PeerHealth>,
     /// The last logged error.
     failed: Option<String>,
 }
@@ -78,25 +58,26 @@ struct ProberThread {
     sender: mpsc::Sender<Arc<Targets>>,
 }
 
-impl Default for Prober {
-    fn default() -> Self {
+impl Prober {
+    /// Creates one that probes nobody yet.
+    pub fn new(health: watch::Sender<PeerHealth>) -> Self {
         let (unresponsive, seen) = watch::channel(Arc::default());
         Self {
             thread: None,
             unresponsive,
             seen,
             news: watch::channel(News::default()),
+            health,
             failed: None,
         }
     }
-}
 
-impl Prober {
     /// Sets the peers to probe, by their addresses in the namespace `inside`. After an error, which
     /// is logged, no node counts as unresponsive.
     pub fn set_peers(&mut self, inside: &Netns, targets: Targets, read: impl ReadTraffic) {
         if let Err(why) = self.try_set_peers(inside, Arc::new(targets), read) {
             self.stop();
+            self.health.send_if_modified(|health| health.answered.presume());
             if self.failed.as_ref() != Some(&why) {
                 warn!(%why, "cannot probe other nodes; only managers detect node failures");
                 self.failed = Some(why);
@@ -127,13 +108,15 @@ impl Prober {
         // Only replies to this process count.
         let identifier = u16::try_from(std::process::id() & 0xffff).unwrap_or_default();
         let socket = EchoSocket::open(inside, identifier).map_err(|error| error.to_string())?;
+        let mut findings = PathFindings::open(inside, identifier, self.health.clone())?;
         let (sender, updates) = mpsc::channel();
         let (unresponsive, news) = (self.unresponsive.clone(), self.news.0.clone());
         let watch = Watch::new(Arc::clone(&targets), read, Instant::now());
         let work = move || {
-            if let Err(error) = run(&socket, watch, &updates, &unresponsive, &news) {
+            if let Err(error) = run(&socket, watch, &updates, &unresponsive, &news, &mut findings) {
                 warn!(%error, "stopped probing other nodes");
                 unresponsive.send_replace(Arc::default());
+                findings.presume_answers();
             }
             publish_news(&news, News::default());
         };
@@ -250,6 +233,7 @@ fn run(
     updates: &mpsc::Receiver<Arc<Targets>>,
     unresponsive: &watch::Sender<Arc<BTreeSet<NodeId>>>,
     news: &watch::Sender<News>,
+    findings: &mut PathFindings,
 ) -> Result<(), Errno> {
     let mut next = Instant::now();
     let (mut heard, mut notices_at) = (Heard::default(), next);
@@ -259,6 +243,7 @@ fn run(
         let update =
             if watch.is_idle() && known.is_empty() {
                 publish_news(news, News::default());
+                findings.forget_paths();
                 updates.recv().map_err(RecvTimeoutError::from)
             } else {
                 let quiet = watch
@@ -310,6 +295,7 @@ fn run(
                 Err(_) => {}
             }
         }
+        findings.update(&watch.detector.answering(), &watch.targets, now);
         let (now_unresponsive, peers) = (watch.unresponsive(), &watch.targets.backends);
         if now_unresponsive != known {
             log_changes(peers, &known, &now_unresponsive);
@@ -408,6 +394,7 @@ fn publish(unresponsive: &watch::Sender<Arc<BTreeSet<NodeId>>>, nodes: BTreeSet<
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::peers::Peer;
 
     /// Runs a node of a cluster of 2,000 for 12 s, in which only `dead` does not reply. Returns how
     /// many peers it has probed, and the unresponsive ones.
@@ -417,6 +404,7 @@ mod tests {
         let backends = group.iter().skip(1).map(|address| (*address, peer.clone())).collect();
         let targets = Targets {
             me: Ipv4Addr::from_bits(1),
+            mtu: 1_440,
             backends,
             groups: Some(vec![group]),
             notices: Notices::default(),

@@ -89,6 +89,9 @@ struct Summary {
     /// On restore from a backup target: volumes that are being restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     volumes: Option<Vec<String>>,
+    /// On restore: why the cluster is on hold until `weft cluster resume`; absent if it is not.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    differences: Vec<super::resume::Difference>,
 }
 
 pub(super) async fn backup(context: &CliContext, args: &BackupArgs) -> anyhow::Result<()> {
@@ -133,6 +136,7 @@ pub(super) async fn backup(context: &CliContext, args: &BackupArgs) -> anyhow::R
         address: None,
         fenced: Vec::new(),
         volumes: None,
+        differences: Vec::new(),
     };
     match args.format {
         Format::Json => output::json(&summary),
@@ -216,13 +220,17 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
         address: Some(created.addr.clone()),
         fenced: created.fenced,
         volumes: with_volumes.then_some(created.volumes),
+        differences: Vec::new(),
     };
     output::warnings(&created.warnings);
     if stopped {
         eprintln!("All services are stopped: start them with \"weft service start\".");
     }
     match args.format {
-        Format::Json => output::json(&summary),
+        Format::Json => {
+            let differences = super::resume::report_differences(&client).await;
+            return output::json(&Summary { differences, ..summary });
+        }
         Format::Table if with_volumes => output::text(&format!(
             "Cluster {} was restored to its state of {}, with this node as its only one.\n\n{}",
             backup.cluster.short(),

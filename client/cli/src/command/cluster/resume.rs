@@ -2,6 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::output;
+use serde::Serialize;
 use std::time::Duration;
 use weft_client::terminal_text::one_line;
 use weft_client::{Client, Control};
@@ -12,18 +13,26 @@ use weft_proto::wire;
 const REPORT_TIMEOUT: Duration = Duration::from_secs(45);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+/// A service that keeps the cluster on hold. The keys of its JSON are stable.
+#[derive(Debug, Serialize)]
+pub(super) struct Difference {
+    service: String,
+    message: String,
+}
+
 /// Waits for the nodes of a cluster that was just recovered, and says where they differ from its state.
 /// The recovery has succeeded whatever happens here.
-pub(super) async fn report_differences(client: &Client) {
-    let lines: Vec<String> = match reported_nodes(client).await {
-        Ok(nodes) => {
-            nodes.iter().flat_map(Node::differences).map(|it| one_line(&it.1).to_string()).collect()
-        }
-        Err(error) => {
-            eprintln!("Warning: cannot tell what the nodes run: {error:#}; see \"weft status\"");
-            return;
-        }
-    };
+pub(super) async fn report_differences(client: &Client) -> Vec<Difference> {
+    let nodes = reported_nodes(client).await.unwrap_or_else(|error| {
+        eprintln!("Warning: cannot tell what the nodes run: {error:#}; see \"weft status\"");
+        Vec::new()
+    });
+    let found: Vec<Difference> = nodes
+        .iter()
+        .flat_map(Node::differences)
+        .map(|(service, message)| Difference { service: service.to_string(), message })
+        .collect();
+    let lines: Vec<String> = found.iter().map(|it| one_line(&it.message).to_string()).collect();
     if !lines.is_empty() {
         eprintln!(
             "\nWarning: the nodes are ahead of this state, so the cluster is on hold. Running tasks \
@@ -33,6 +42,7 @@ pub(super) async fn report_differences(client: &Client) {
             lines.join("\n  ")
         );
     }
+    found
 }
 
 async fn reported_nodes(client: &Client) -> anyhow::Result<Vec<Node>> {

@@ -6,6 +6,7 @@ mod dns_names;
 mod ingress;
 mod jobs;
 mod nodes;
+mod path_mtu;
 mod redundancy;
 mod releases;
 mod renamed_nodes;
@@ -82,6 +83,7 @@ pub fn find(
         of_services.extend(own);
     }
     let mut found = nodes::problems(state, &stranded, now);
+    found.extend(path_mtu::problems(state));
     found.extend(no_ingress);
     found.extend(dns_names::problems(state, now));
     found.extend(routes::closed_ports(state, observations));

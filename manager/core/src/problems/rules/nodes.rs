@@ -1,5 +1,6 @@
 //! Finds the problems of nodes.
 
+use crate::membership::recovery_check;
 use crate::problems::Problem;
 use crate::problems::problem::{Victim, object, stack};
 use crate::problems::rules::services::Stranded;
@@ -199,7 +200,9 @@ fn of_paths(state: &State, stranded: &Stranded<'_>, now: Timestamp) -> Vec<Probl
         let problem = new(format!("Node {summary}"))
             .because(["Their tasks cannot connect to each other."])
             .remedy(&format!("To fix it: {remedy}."), "");
-        Some(problem.inhibited_if(now.since(node.status.since) < CONNECTING))
+        // Nodes that are on hold get no keys for each other.
+        let is_held = recovery_check::is_on_hold(state) || node.is_ahead();
+        Some(problem.inhibited_if(is_held || now.since(node.status.since) < CONNECTING))
     };
     state.nodes().filter_map(|node| problem(node)).collect()
 }

@@ -147,6 +147,26 @@ fn full_disks_and_blocked_paths_are_problems_of_the_cluster_only() {
 }
 
 #[test]
+fn a_hold_hides_the_paths_that_it_blocks() {
+    let (mut one, two) = (fixture::node(1), fixture::node(2));
+    one.description.peer_paths.insert(two.id, PeerPath::Unreachable);
+    let mut cluster = fixture::cluster();
+    cluster.recovering = true;
+    assert_eq!(titles(vec![cluster.into(), one.into(), two.into()], None), [""; 0]);
+}
+
+#[test]
+fn paths_that_lose_large_packets_are_one_problem_of_the_node_that_they_share() {
+    let mut nodes = [1, 2, 3, 4].map(fixture::node);
+    let narrow = nodes[1].id;
+    for other in [0, 2] {
+        nodes[other].description.small_mtu_peers.insert(narrow);
+    }
+    let found = titles(nodes.map(Object::from).into(), None);
+    assert_eq!(found, ["Node n2 cannot exchange large packets with n1 and n3"]);
+}
+
+#[test]
 fn a_rollback_is_a_problem_for_a_day_unless_a_user_asked_for_it() {
     let listed = |automatic, hours_ago: i64| {
         let node = fixture::node(1);

@@ -6,7 +6,7 @@ use super::commands::{
 };
 use std::fs;
 use std::time::Duration;
-use weft_rig::{Host, poll};
+use weft_rig::{Host, Output, poll};
 use weft_tests::Cluster;
 
 /// Long enough for an agent to reconnect, and to replace a task.
@@ -46,6 +46,10 @@ fn save(cluster: &Cluster, file: &str) -> anyhow::Result<()> {
 
 /// Installs the manager anew from a file, and returns what that has printed.
 fn restore(cluster: &Cluster, file: &str) -> anyhow::Result<String> {
+    Ok(restore_with(cluster, file, "")?.combined())
+}
+
+fn restore_with(cluster: &Cluster, file: &str, options: &str) -> anyhow::Result<Output> {
     let manager = cluster.first_manager();
     power_off(cluster, manager)?;
     weft_rig::mounts::unmount_below(&manager.state_dir())?;
@@ -53,10 +57,11 @@ fn restore(cluster: &Cluster, file: &str) -> anyhow::Result<String> {
     manager.heal()?;
     start_daemon(cluster, manager)?;
     let (dir, addr) = (cluster.client.dir(), manager.addr());
-    let line = format!("cluster restore {}/{file} --advertise-addr {addr}", dir.display());
+    let line =
+        format!("cluster restore {}/{file} --advertise-addr {addr} {options}", dir.display());
     let output = manager.weft(&words(&line))?;
     anyhow::ensure!(output.success(), "{}", output.combined());
-    Ok(output.combined())
+    Ok(output)
 }
 
 #[test]
@@ -232,5 +237,35 @@ fn a_backup_brings_the_host_name_of_its_data_along() -> anyhow::Result<()> {
         create(&cluster, &format!("{name}2"))?;
         assert_eq!(run(&cluster, &format!("exec {name}2 -- hostname"))?, hostname);
     }
+    cluster.down()
+}
+
+#[test]
+fn scripts_see_a_hold_in_the_json_and_load_balancers_in_the_readiness() -> anyhow::Result<()> {
+    let cluster = Cluster::start("vheld", 1, 1)?;
+    let manager = cluster.first_manager();
+    run(
+        &cluster,
+        "service create --name web -p 8000:8000 --constraint node.role==worker -- weft whoami",
+    )?;
+    save(&cluster, "old")?;
+    create(&cluster, "late")?;
+
+    let restored = restore_with(&cluster, "old", "--format json")?;
+    let restored: serde_json::Value = serde_json::from_str(&restored.stdout)?;
+    assert_eq!(restored["differences"][0]["service"], "late");
+    let is_on_hold = || {
+        let info = manager.weft_json(&words("cluster info --format json")).ok()?;
+        Some(info["cluster"]["on_hold"] == true)
+    };
+    assert_eq!(is_on_hold(), Some(true));
+    let readyz = format!("http://{}:{}/readyz", manager.addr(), weft_proto::defaults::HEALTH_PORT);
+    let ready = || cluster.client.sh_ok(&["curl", "-fsm9", &readyz]).ok();
+    assert_eq!(poll::until(WATCH, ready), None, "the worker has no key for it");
+
+    run(&cluster, "cluster resume")?;
+    cluster.wait("readiness", ready)?;
+    cluster.wait_for_responses(cluster.nodes(), 8000)?;
+    assert_eq!(is_on_hold(), Some(false));
     cluster.down()
 }

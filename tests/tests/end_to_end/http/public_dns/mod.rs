@@ -161,3 +161,17 @@ fn bad_credentials_foreign_records_and_closed_firewalls_are_found_and_block_no_o
     ensure!(audit.contains(added) && audit.contains("removed DNS name www.example.com"), "{audit}");
     site.down()
 }
+
+#[test]
+fn a_leader_whose_ports_are_closed_leaves_the_name() -> anyhow::Result<()> {
+    let site = Site::start("dnsleader", 3, 0)?;
+    let (cluster, leader) = (&site.cluster, site.cluster.leader()?);
+    weft(leader, ADD)?;
+    site.wait_for_records(&Vec::from_iter(cluster.nodes()))?;
+    block(leader, "80, 443")?;
+    site.wait_for_records(&Vec::from_iter(
+        cluster.nodes().filter(|it| it.name() != leader.name()),
+    ))?;
+    assert_eq!(cluster.leader()?.name(), leader.name());
+    site.down()
+}

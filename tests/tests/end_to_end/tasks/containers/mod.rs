@@ -3,6 +3,7 @@
 mod compose_keys;
 mod example_stacks;
 mod ordered_stack;
+mod reboot;
 mod relative_binds;
 mod routed_stack;
 mod shop;

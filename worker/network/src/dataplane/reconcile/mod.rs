@@ -14,10 +14,10 @@ use crate::dns::{NamesOfTasks, Upstreams};
 use crate::drift::DriftMonitor;
 use crate::encryption::{Encryption, LocalNode, PathReports, tunnel_mtu, tunnels};
 use crate::error::NetworkError;
-use crate::lost_tasks::{LostTasks, PendingResets};
+use crate::lost_tasks::{LostTasks, PendingResets, RestartedTasks};
 use crate::netns_paths::NetnsPaths;
 use crate::node_networks::{NodeNetworks, NotReady, TaskNet};
-use crate::peers::{PeerHealth, Prober};
+use crate::peers::{OwnTasks, PeerHealth, Prober};
 use crate::service_view::ViewCache;
 use crate::{node_networks, overlay, peers, task};
 use futures::StreamExt;
@@ -84,9 +84,9 @@ pub struct DataPlane<I> {
     last_request: Request,
     /// The nodes that were unresponsive in the last round.
     unresponsive: Arc<BTreeSet<NodeId>>,
-    /// This node's tasks that do not serve, although the managers say so.
-    dead_tasks: BTreeSet<TaskId>,
+    own_tasks: OwnTasks,
     resets: PendingResets,
+    restarted: RestartedTasks,
     /// `None` if the next round has to look at more than the routing mesh.
     settled: Option<Settled>,
 }
@@ -120,7 +120,7 @@ impl<I: IngressPlane> DataPlane<I> {
             vip_backend: config.vip_backend,
             addresses: AddressCache::new(host.clone()),
             host,
-            prober: Prober::default(),
+            prober: Prober::new(config.peers.clone()),
             peers: config.peers,
             names: config.names,
             drift: DriftMonitor::new(config.repairs),
@@ -136,7 +136,8 @@ impl<I: IngressPlane> DataPlane<I> {
             checks: 0,
             last_request: Request::default(),
             unresponsive: Arc::default(),
-            dead_tasks: BTreeSet::new(),
+            own_tasks: OwnTasks::default(),
+            restarted: RestartedTasks::default(),
             resets: PendingResets::default(),
             settled: None,
         };
@@ -427,14 +428,16 @@ impl<I: IngressPlane> Network for DataPlane<I> {
         }
         let round = self.round(desired, active).await;
         self.monitor_drift(change != Change::None);
-        if let Some(lost) = lost {
+        let restarted = self.peers.borrow().news.serving_after_restart(self.me);
+        let restarted = self.restarted.update(desired, restarted);
+        for lost in lost.into_iter().chain(restarted) {
             self.reset_connections(lost);
         }
         round
     }
 
-    fn set_dead_tasks(&mut self, tasks: BTreeSet<TaskId>) {
-        self.dead_tasks = tasks;
+    fn set_own_tasks(&mut self, tasks: OwnTasks) {
+        self.own_tasks = tasks;
     }
 
     async fn changed(&mut self) {
@@ -450,6 +453,7 @@ impl<I: IngressPlane> Network for DataPlane<I> {
             () = self.encryption.changed() => self.settled = None,
             () = self.prober.changed() => {}
             () = self.drift.changed() => {}
+            () = self.addresses.mtu_changed(self.data_addr, self.underlay_mtu) => {}
         }
     }
 

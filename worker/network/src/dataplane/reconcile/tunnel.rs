@@ -57,7 +57,8 @@ impl<I: IngressPlane> DataPlane<I> {
     /// Publishes and returns what this node and its peers know better than its assignments.
     pub(super) fn publish_news(&mut self) -> News {
         let mut news = self.prober.news();
-        news.dead_tasks.extend(self.dead_tasks.iter().map(|task| (self.me, *task)));
+        news.dead_tasks.extend(self.own_tasks.dead.iter().map(|task| (self.me, *task)));
+        news.restarted_tasks.extend(self.own_tasks.restarted.iter().map(|task| (self.me, *task)));
         if self.peers.borrow().news != news {
             self.settled = None;
             self.peers.send_modify(|health| health.news = news.clone());
@@ -92,8 +93,9 @@ impl<I: IngressPlane> DataPlane<I> {
             (peer.node, state)
         });
         self.peers.send_modify(|health| health.nodes = states.collect());
-        let notices = Notices::of(desired, self.me, &self.dead_tasks, &tunnels.nodes);
-        let targets = Targets { me: tunnels.local, backends: others, groups, notices };
+        let notices = Notices::of(desired, self.me, &self.own_tasks, &tunnels.nodes);
+        let targets =
+            Targets { me: tunnels.local, mtu: tunnels.mtu, backends: others, groups, notices };
         self.prober.set_peers(inside.netns(), targets, self.encryption.traffic_reader());
     }
 
