@@ -135,10 +135,12 @@ sim: ## simulate whole clusters in one process: SEEDS=200 [SEED=1] [SYNC=1000]
 	@RUSTFLAGS="--cfg tokio_unstable" $(CARGO) run --locked -q --profile sim --target-dir $(TARGET_DIR)/sim \
 		-p weft-sim -- $(or $(SEEDS),200) $(or $(SEED),1) $(or $(LOG),off) $(SYNC)
 
-chaos: ## soak with faults: [SEED=..] [KILLS=1000] [MINUTES=..] [MANAGERS=3] [FAULTS=kill,stop,cut]; or with sick machines: [SICK=all]
+chaos: ## soak with faults: [SEED=..] [KILLS=1000] [MINUTES=..] [MANAGERS=3] [FAULTS=kill,stop,cut]; or with sick machines: [SICK=all]; or with blackouts and restored disks: [BLACKOUTS=30]
+	$(if $(BLACKOUTS),@deploy/install-deps.sh)
 	$(if $(SICK),@deploy/install-deps.sh patroni)
 	$(BUILD_WEFT) --example chaos
 	$(EXAMPLES)/chaos $(if $(SICK),sick $(addprefix --sicknesses ,$(filter-out all,$(SICK)))) \
+		$(if $(BLACKOUTS),blackouts --kills $(BLACKOUTS)) \
 		$(call option,seed,SEED) $(call option,kills,KILLS) $(call option,minutes,MINUTES) \
 		$(call option,managers,MANAGERS) $(call option,faults,FAULTS) $(ARGS)
 

@@ -7,6 +7,7 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
+use weft_chaos::blackouts::Outage;
 use weft_chaos::leader_stability::{Work, measure_leader_stability};
 use weft_chaos::load::LoadOptions;
 use weft_chaos::plan::Family;
@@ -22,6 +23,8 @@ enum Mode {
     Faults,
     /// Make machines sick, and check service and data
     Sick,
+    /// Cut the power of many machines and put back older disks, under PostgreSQL and connected clients
+    Blackouts,
     /// Release good and bad versions of stacks, and check what serves
     Releases,
     /// Kill the leader repeatedly, and measure the time to the next write
@@ -120,6 +123,7 @@ fn main() -> ExitCode {
             steps: arguments.steps,
             stacks: arguments.stacks.get(),
         }),
+        Mode::Blackouts => blackouts(&arguments),
         Mode::Failover => failover(&arguments),
         Mode::Clients => weft_chaos::clients::through_power_cuts(arguments.kills),
         Mode::NoManagers => weft_chaos::clients::without_managers(
@@ -183,6 +187,13 @@ fn sick_machines(arguments: Arguments) -> anyhow::Result<()> {
         databases: !arguments.no_databases,
         keep_going: arguments.keep_going,
     })
+}
+
+fn blackouts(arguments: &Arguments) -> anyhow::Result<()> {
+    let seed = arguments.seed();
+    println!("make chaos BLACKOUTS={} SEED={seed}", arguments.kills);
+    let outages = Outage::CYCLE.into_iter().cycle().take(arguments.kills.try_into()?);
+    weft_chaos::blackouts::run(seed, outages)
 }
 
 fn failover(arguments: &Arguments) -> anyhow::Result<()> {

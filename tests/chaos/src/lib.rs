@@ -7,6 +7,7 @@
 //! victims, but not the timing of the cluster.
 #![forbid(unsafe_code)]
 
+pub mod blackouts;
 pub mod checker;
 pub mod clients;
 pub mod cycles;

@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
+use weft_rig::Host;
 use weft_tests::{Cluster, postgres_dirs};
 
 /// Time that a client may go without an answer.
@@ -19,11 +20,12 @@ const VISITOR: &str = "visitor";
 /// Time after which a client counts as hanging.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
-const PYTHON: &str = "/usr/bin/python3";
-const CLIENTS: &str = include_str!("clients.py");
-const REPORT_PORT: u16 = 9000;
+pub(crate) const PYTHON: &str = "/usr/bin/python3";
+pub(crate) const CLIENTS: &str = include_str!("clients.py");
+pub(crate) const SERVERS: &str = include_str!("servers.py");
+pub(crate) const REPORT_PORT: u16 = 9000;
 
-const REDIS: &str =
+pub(crate) const REDIS: &str =
     "until redis-cli -r -1 -i 0.2 publish news hello >/dev/null; do sleep 0.2; done &
     exec redis-server --save '' --protected-mode no";
 
@@ -63,10 +65,7 @@ fn deploy(cluster: &Cluster, database: &Path) -> anyhow::Result<()> {
     cluster.command("network create net", "")?;
     cluster.command("node update --availability pause n3", "")?;
     let route = "--label weft.http.host=echo.test --label weft.http.port=8765";
-    create(
-        &format!("echo {moves} -p 5051:50051 {route}"),
-        &[PYTHON, "-c", include_str!("servers.py")],
-    )?;
+    create(&format!("echo {moves} -p 5051:50051 {route}"), &[PYTHON, "-c", SERVERS])?;
     create(&format!("redis {moves} -p 6379:6379"), &["sh", "-c", REDIS])?;
     let postgres = format!(
         "{}/bin/postgres -D {} -h * -k /tmp -c dynamic_shared_memory_type=mmap",
@@ -101,6 +100,12 @@ fn deploy(cluster: &Cluster, database: &Path) -> anyhow::Result<()> {
     cluster.wait_for_responses([cluster.first_manager(), &cluster.client].into_iter(), REPORT_PORT)
 }
 
+/// Returns the seconds since the last answer of each client behind a host, and its longest gap since the
+/// last call.
+pub(crate) fn report(cluster: &Cluster, host: &Host) -> anyhow::Result<BTreeMap<String, [f64; 2]>> {
+    Ok(serde_json::from_str(&cluster.get(host, REPORT_PORT)?)?)
+}
+
 /// Waits until all clients work, and returns the longest gap of each since the last call.
 fn gaps(cluster: &Cluster) -> anyhow::Result<BTreeMap<String, f64>> {
     let (begun, mut gaps) = (Instant::now(), BTreeMap::<String, f64>::new());
@@ -108,9 +113,7 @@ fn gaps(cluster: &Cluster) -> anyhow::Result<BTreeMap<String, f64>> {
         sleep(Duration::from_secs(2));
         let mut waiting = Vec::new();
         for host in [cluster.first_manager(), &cluster.client] {
-            let report: BTreeMap<String, [f64; 2]> =
-                serde_json::from_str(&cluster.get(host, REPORT_PORT)?)?;
-            for (client, [open, closed]) in report {
+            for (client, [open, closed]) in report(cluster, host)? {
                 waiting.extend((open > 1.0).then(|| client.clone()));
                 let gap = gaps.entry(client).or_default();
                 *gap = gap.max(closed);

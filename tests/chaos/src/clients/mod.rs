@@ -1,6 +1,6 @@
 //! Measures failover as clients see it.
 
-mod connected;
+pub(crate) mod connected;
 mod public_name;
 mod without_managers;
 

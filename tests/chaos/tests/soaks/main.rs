@@ -1,5 +1,6 @@
 //! Runs short soak tests with fixed seeds, and tests the loss of managers, disks and quorum.
 
+mod blackouts;
 mod clients;
 mod cycles;
 mod data;
