@@ -37,6 +37,8 @@ pub enum Outage {
     ManagersOff,
     /// A process crashes.
     CrashedTask,
+    /// A worker's processes crash, and then its machine, as when memory runs out.
+    CrashedMachine,
     /// The database crashes, and its data is missing from now on.
     MissingData,
     /// A worker loses power, and returns.
@@ -59,10 +61,11 @@ pub enum Outage {
 
 impl Outage {
     /// All of them.
-    pub const ALL: [Outage; 12] = [
+    pub const ALL: [Outage; 13] = [
         Self::Blackout,
         Self::ManagersOff,
         Self::CrashedTask,
+        Self::CrashedMachine,
         Self::MissingData,
         Self::WorkerReboot,
         Self::CutOffWorker,
@@ -175,7 +178,12 @@ impl<'a> Outages<'a> {
                 workers.iter().for_each(|worker| worker.lock().set_data_missing(true));
                 self.crash_task(true);
             }
-            Outage::WorkerReboot => {
+            Outage::WorkerReboot | Outage::CrashedMachine => {
+                if outage == Outage::CrashedMachine {
+                    let processes = worker.lock().processes();
+                    processes.iter().for_each(|process| worker.lock().crash(process.task));
+                    sleep(self.rng.millis(0, 3_000)).await;
+                }
                 worker.lock().power_off();
                 sleep(self.rng.millis(0, 8_000)).await;
                 worker.lock().start();
