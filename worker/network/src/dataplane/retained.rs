@@ -1,6 +1,7 @@
 //! Retains the specs of tasks that are still stopping: they need their networks even when the
 //! cluster has already deleted them.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_desired::Desired;
 use weft_proto::assignment::NetworkRecord;
@@ -34,5 +35,28 @@ impl RetainedTasks {
         self.networks.retain(|id, _| needed.contains(id));
         let previous = desired.networks.iter().filter(|(id, _)| needed.contains(id));
         self.networks.extend(previous.map(|(id, network)| (*id, network.clone())));
+    }
+
+    /// Returns `desired` with the tasks that it lacks, as after a recovery, so that they can still close
+    /// their connections through the routing mesh. Their addresses and host ports go to newer tasks.
+    pub(super) fn complete<'a>(&self, desired: &'a Desired) -> Cow<'a, Desired> {
+        let is_assigned =
+            |id: &TaskId| desired.tasks.contains_key(id) || desired.attachments.contains_key(id);
+        let is_taken = |task: &Task| {
+            self.tasks
+                .values()
+                .any(|it| it.ingress_addr == task.ingress_addr && is_assigned(&it.id))
+        };
+        let mut completed = Cow::Borrowed(desired);
+        for task in self.tasks.values().filter(|task| !is_assigned(&task.id) && !is_taken(task)) {
+            let (completed, mut task) = (completed.to_mut(), task.clone());
+            task.spec.host_ports.clear();
+            // They say whether it may reach the outside.
+            for network in task.spec.networks.iter().filter_map(|it| self.networks.get(&it.id)) {
+                completed.networks.entry(network.id).or_insert_with(|| network.clone());
+            }
+            completed.tasks.insert(task.id, task);
+        }
+        completed
     }
 }

@@ -269,3 +269,29 @@ fn scripts_see_a_hold_in_the_json_and_load_balancers_in_the_readiness() -> anyho
     assert_eq!(is_on_hold(), Some(false));
     cluster.down()
 }
+
+#[test]
+fn a_task_that_the_resumed_state_lacks_closes_its_connections_when_it_stops() -> anyhow::Result<()>
+{
+    let cluster = Cluster::start("vclose", 1, 1)?;
+    let (worker, output) = (&cluster.workers[0], cluster.client.dir().join("output"));
+    save(&cluster, "old")?;
+    // Like a database, it takes a moment to stop.
+    let server =
+        "trap 'sleep 2; exit' TERM; socat TCP-LISTEN:80,fork SYSTEM:'echo hello; sleep 999' & wait";
+    let create = "service create --name late -p 8000:80 --constraint node.role==worker -- sh -c";
+    cluster.command(create, server)?;
+    let client =
+        format!("(socat -u TCP:{}:8000 -; echo closed) >{}", worker.addr(), output.display());
+    // It ends with the rig.
+    drop(cluster.client.spawn(std::process::Command::new("sh").args(["-c", &client]))??);
+    let says = |text: &str| {
+        cluster.wait(text, || fs::read_to_string(&output).ok().filter(|it| it == text))
+    };
+    says("hello\n")?;
+
+    restore(&cluster, "old")?;
+    run(&cluster, "cluster resume")?;
+    says("hello\nclosed\n")?;
+    cluster.down()
+}

@@ -399,7 +399,8 @@ impl<I: IngressPlane> DataPlane<I> {
             let netns = held.or_else(|| Netns::open(self.paths.task(*id)).ok());
             attached.extend(netns.map(|netns| (*id, netns)));
         }
-        for (id, problem) in self.ingress.reconcile(desired, &attached, underlay_kind).await {
+        let desired = self.retained.complete(desired);
+        for (id, problem) in self.ingress.reconcile(&desired, &attached, underlay_kind).await {
             if let Some(answer @ Ok(_)) = tasks.get_mut(&id) {
                 *answer = Err(problem);
             }
