@@ -4,8 +4,8 @@
 //! Each connection gets a mark, and a rule answers its next segment with a reset. So a later task may
 //! take the address at once. A [challenge](tcp_challenge) gets that segment from an end that only waits.
 //!
-//! A task that its node has restarted after a reboot needs only the challenge. Its kernel resets the
-//! connections from before, and those that were opened since are not harmed.
+//! Where a task already runs at the address again, a mark could hit its connections. The challenge alone
+//! does it there: that task's kernel resets the connections from before, and knows the others.
 
 mod pending;
 mod restarted;
@@ -61,8 +61,8 @@ pub(crate) struct LostTasks {
     vips: BTreeSet<IpAddr>,
     /// In the routing mesh.
     ingress: Vec<Ipv4Net>,
-    /// They run again at the same addresses, so no connection is marked.
-    are_restarted: bool,
+    /// The addresses of both kinds at which a task runs again.
+    reused: BTreeSet<IpAddr>,
 }
 
 impl LostTasks {
@@ -95,35 +95,39 @@ impl LostTasks {
     }
 
     fn mark_in_mesh(&self, netns: &Netns) -> io::Result<Vec<Connection>> {
-        let is_lost = |addr| {
+        // `None` if the address is not of these tasks.
+        let is_reused = |addr| {
             let addr = match addr {
-                IpAddr::V4(addr) => Some(addr),
-                IpAddr::V6(addr) => of_mesh(addr),
+                IpAddr::V4(addr) => addr,
+                IpAddr::V6(addr) => of_mesh(addr)?,
             };
-            addr.is_some_and(|addr| self.ingress.iter().any(|net| net.contains(&addr)))
+            let is_lost = self.ingress.iter().any(|net| net.contains(&addr));
+            is_lost.then(|| self.reused.contains(&addr.into()))
         };
-        let connections = if self.are_restarted {
-            list_connections(netns, is_lost)
-        } else {
-            mark_connections(netns, MARK, is_lost)
-        };
-        connections.map_err(io::Error::other)
+        let mut connections = mark_connections(netns, MARK, |addr| is_reused(addr) == Some(false))
+            .map_err(io::Error::other)?;
+        if !self.reused.is_empty() {
+            let reused = list_connections(netns, |addr| is_reused(addr) == Some(true));
+            connections.extend(reused.map_err(io::Error::other)?);
+        }
+        Ok(connections)
     }
 
     /// Also returns connections to other replicas: a socket shows only the virtual IP.
     fn mark_in_task(&self, netns: &Netns, balancer: VipBackend) -> io::Result<Vec<Connection>> {
-        if !self.are_restarted {
-            mark_connections(netns, MARK, |addr| self.addresses.contains(&addr))
-                .map_err(io::Error::other)?;
-            if balancer == VipBackend::Ipvs {
-                self.end_draining(netns).map_err(io::Error::other)?;
-            }
+        mark_connections(netns, MARK, |addr| self.is_vacant(addr)).map_err(io::Error::other)?;
+        if balancer == VipBackend::Ipvs {
+            self.end_draining(netns).map_err(io::Error::other)?;
         }
         let mut connections = tcp_listeners::connections(netns)?;
         connections.retain(|it| {
             self.addresses.contains(&it.peer.ip()) || self.vips.contains(&it.peer.ip())
         });
         Ok(connections)
+    }
+
+    fn is_vacant(&self, addr: IpAddr) -> bool {
+        self.addresses.contains(&addr) && !self.reused.contains(&addr)
     }
 
     /// IPVS tracks connections itself, and forgets them with their backend. Their segments are then
@@ -133,10 +137,7 @@ impl LostTasks {
         for service in ipvs.services()? {
             // The balancer deletes idle services and backends at the same time.
             for backend in ipvs.backends(service.key).unwrap_or_default() {
-                if backend.weight == 0
-                    && backend.connections > 0
-                    && self.addresses.contains(&backend.addr)
-                {
+                if backend.weight == 0 && backend.connections > 0 && self.is_vacant(backend.addr) {
                     ipvs.apply(&Change::DeleteBackend(service.key, backend.addr))?;
                 }
             }

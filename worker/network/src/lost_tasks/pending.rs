@@ -9,6 +9,7 @@ use crate::diff::unlike;
 use crate::service_view::{addresses, virtual_addresses};
 use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 use tokio::time::Instant;
 use weft_desired::Desired;
@@ -42,14 +43,20 @@ struct Reset {
 
 impl Reset {
     fn is_due(&self, state: &Desired, now: Instant) -> bool {
+        if now >= self.deadline {
+            return true;
+        }
+        let others = || state.endpoints.values().filter(|it| it.task != self.task);
+        // It may connect at any moment, so its kernel has to tell the connections apart once it is there.
+        if let Some(heir) = others().find(|other| self.lost.has_address_of(other)) {
+            return heir.ready;
+        }
         // A node that is back reuses its ingress addresses.
-        if now >= self.deadline || !is_down(state, self.node) {
+        if !is_down(state, self.node) {
             return true;
         }
         if let Some(service) = self.service {
-            return state.endpoints.values().filter(|it| it.task != self.task).any(|other| {
-                other.service == service && other.ready || self.lost.addresses.contains(&other.addr)
-            });
+            return others().any(|other| other.service == service && other.ready);
         }
         let published = self.port.and_then(|port| state.published.get(&port));
         published.is_none_or(|it| !it.backends.is_empty())
@@ -75,7 +82,16 @@ impl PendingResets {
                     // Without a quorum, nobody has marked it as down before.
                     due.ingress.extend(was.slices().map(|slice| slice.net()));
                     for endpoint in before.endpoints.values().filter(|it| it.node == was.node) {
-                        due.add_endpoint(before, endpoint);
+                        let mut lost = LostTasks::default();
+                        lost.add_endpoint(before, endpoint);
+                        self.waiting.push(Reset {
+                            task: endpoint.task,
+                            node: was.node,
+                            service: Some(endpoint.service),
+                            port: None,
+                            deadline: now + REPLACEMENT_TIMEOUT,
+                            lost,
+                        });
                     }
                 }
             }
@@ -84,7 +100,7 @@ impl PendingResets {
         for reset in self.waiting.extract_if(.., |reset| reset.is_due(after, now)) {
             due.extend(reset.lost);
         }
-        (due != LostTasks::default()).then_some(due)
+        (due != LostTasks::default()).then(|| due.with_reuse_in(after))
     }
 
     /// Returns when to update again, if the state does not change.
@@ -128,7 +144,33 @@ fn published_by(state: &Desired, peer: &PeerRecord) -> BTreeMap<TaskId, Port> {
     ports
 }
 
+/// Lists the tasks behind published ports and routes, with their ingress addresses.
+pub(super) fn mesh_backends(state: &Desired) -> impl Iterator<Item = (TaskId, Ipv4Addr)> {
+    let published = state.published.values().flat_map(|port| &port.backends);
+    let routed = state.http_services.values().flat_map(|service| &service.backends);
+    published.map(|to| (to.task, to.addr)).chain(routed.map(|to| (to.task, to.addr)))
+}
+
 impl LostTasks {
+    fn has_address_of(&self, endpoint: &EndpointRecord) -> bool {
+        self.networks.contains(&endpoint.network) && self.addresses.contains(&endpoint.addr)
+    }
+
+    /// Notes the addresses at which other tasks run by now, as when this node hears of a loss late.
+    fn with_reuse_in(mut self, state: &Desired) -> Self {
+        for endpoint in state.endpoints.values().filter(|it| it.ready || it.starting) {
+            if self.has_address_of(endpoint)
+                && let Some(network) = state.networks.get(&endpoint.network)
+            {
+                self.reused.extend(addresses(state, network, endpoint));
+            }
+        }
+        let is_lost = |addr: &Ipv4Addr| self.ingress.iter().any(|net| net.contains(addr));
+        let in_mesh = mesh_backends(state).map(|(_, addr)| addr).filter(is_lost);
+        self.reused.extend(in_mesh.map(IpAddr::V4));
+        self
+    }
+
     pub(super) fn add_endpoint(&mut self, state: &Desired, endpoint: &EndpointRecord) {
         let Some(network) = state.networks.get(&endpoint.network) else { return };
         self.networks.insert(network.id);
@@ -198,11 +240,10 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_waits_for_a_ready_task_its_deadline_or_the_reuse_of_an_address() {
-        let events: [fn(&mut Node); 4] = [
+    fn a_reset_waits_for_a_ready_task_its_deadline_or_the_return_of_its_node() {
+        let events: [fn(&mut Node); 3] = [
             |it| it.cluster.endpoint("db.2").ready = true,
             |it| it.now = it.resets.deadline().unwrap(),
-            |it| it.cluster.endpoint("db.2").addr = ip("10.5.1.4"),
             |it| it.peer().down = false,
         ];
         for event in events {
@@ -215,6 +256,20 @@ mod tests {
             assert_eq!(lost.vips, [ip("10.5.1.2")].into());
             assert_eq!(node.after(|it| it.peer().down = false), None, "only once");
         }
+    }
+
+    #[test]
+    fn connections_are_not_marked_at_an_address_where_the_replacement_runs() {
+        let mut node = Node::new();
+        let (db, addr) = (node.cluster.endpoint("db.1").task, ip("10.5.1.4"));
+        let lose = |it: &mut Node| {
+            it.peer().lost_tasks.insert(db, None);
+            it.cluster.endpoint("db.1").ready = false;
+            it.cluster.endpoint("db.2").addr = addr;
+        };
+        assert_eq!(node.after(lose), None);
+        let lost = node.after(|it| it.cluster.endpoint("db.2").ready = true).unwrap();
+        assert!(lost.addresses.contains(&addr) && !lost.is_vacant(addr));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Decides when to challenge the connections to tasks that were restarted after a reboot. Pure.
 
 use super::LostTasks;
+use super::pending::mesh_backends;
 use ipnet::Ipv4Net;
 use std::collections::BTreeSet;
 use weft_desired::Desired;
@@ -19,18 +20,14 @@ impl RestartedTasks {
         if new.is_empty() {
             return None;
         }
-        let mut lost = LostTasks { are_restarted: true, ..LostTasks::default() };
+        let mut lost = LostTasks::default();
         for endpoint in state.endpoints.values().filter(|it| new.contains(&it.task)) {
             lost.add_endpoint(state, endpoint);
         }
-        let published = state.published.values().flat_map(|port| &port.backends);
-        let routed = state.http_services.values().flat_map(|service| &service.backends);
-        let backends =
-            published.map(|to| (to.task, to.addr)).chain(routed.map(|to| (to.task, to.addr)));
-        lost.ingress = backends
-            .filter(|(task, _)| new.contains(task))
-            .map(|(_, addr)| Ipv4Net::from(addr))
-            .collect();
+        let in_mesh = mesh_backends(state).filter(|(task, _)| new.contains(task));
+        lost.ingress = in_mesh.map(|(_, addr)| Ipv4Net::from(addr)).collect();
+        let in_mesh = lost.ingress.iter().map(|net| net.addr().into());
+        lost.reused = lost.addresses.iter().copied().chain(in_mesh).collect();
         Some(lost)
     }
 }
