@@ -24,14 +24,17 @@ fn udp(netns: &Netns, at: IpAddr) -> UdpSocket {
     socket
 }
 
-fn udp_passes(from: &Node, to: &Node, at: fn(&Node) -> IpAddr, length: usize) {
+/// Returns the number of datagrams that it has sent until one arrived.
+fn udp_passes(from: &Node, to: &Node, at: fn(&Node) -> IpAddr, length: usize) -> u64 {
     let sender = udp(from.task.netns(), at(from));
     let receiver = udp(to.task.netns(), at(to));
     let address = receiver.local_addr().unwrap();
     receiver.set_read_timeout(Some(RETRY_INTERVAL)).unwrap();
     let mut buffer = vec![0; length + 1];
     let end = Instant::now() + TIMEOUT;
+    let mut sent = 0;
     let (received, source) = loop {
+        sent += 1;
         // The kernel silently drops packets that are sent just after a link came up.
         sender.send_to(&vec![7; length], address).unwrap();
         match receiver.recv_from(&mut buffer) {
@@ -40,6 +43,7 @@ fn udp_passes(from: &Node, to: &Node, at: fn(&Node) -> IpAddr, length: usize) {
         }
     };
     assert_eq!((received, source.ip()), (length, at(from)));
+    sent
 }
 
 fn tcp_passes(from: &Node, to: &Node, at: fn(&Node) -> IpAddr) {
@@ -164,11 +168,10 @@ async fn lookups_are_answered_locally_and_nothing_is_flooded_to_other_nodes() {
     tokio::time::timeout(TIMEOUT, asked).await.unwrap();
     assert_eq!(overlay.sent_by_tunnel().await, before);
 
-    // A known one: five datagrams are five frames; no lookup crossed.
-    for _ in 0..5 {
-        udp_passes(a, b, |node| node.task4, 100);
-    }
-    assert_eq!(overlay.sent_by_tunnel().await, before + 5);
+    // A known one: there are no more frames than datagrams, so no lookup crossed.
+    let sent: u64 = (0..5).map(|_| udp_passes(a, b, |node| node.task4, 100)).sum();
+    let frames = overlay.sent_by_tunnel().await - before;
+    assert!((5..=sent).contains(&frames), "{frames} frames for {sent} datagrams");
 }
 
 #[tokio::test]
