@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 /// Time limit for the cluster to return, with the operator's help.
 const RETURNS_WITHIN: Duration = Duration::from_secs(180);
 /// Time that a remedy gets to end its problem, before it is tried again.
-const PATIENCE: Duration = Duration::from_secs(45);
+const PATIENCE: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Beginnings of the commands that the operator runs if they are recommended. No machine is lost.
 const REMEDIES: [&str; 4] = ["cluster resume", "service start ", "node demote ", "node promote "];
@@ -61,8 +61,10 @@ fn carry_out(site: &Site, command: &str) -> anyhow::Result<String> {
     // The advice is to deploy the current versions first.
     if command.starts_with("service start ") {
         for service in RELEASED.iter().filter(|it| command.split(' ').any(|word| word == **it)) {
-            weft(site, &site.update_command(service))?;
+            weft(site, &format!("{} --detach", site.update_command(service)))?;
         }
+        // It would wait for a node that has returned since, and needs another `cluster resume`.
+        return weft(site, &format!("{command} --detach"));
     }
     weft(site, command)
 }
