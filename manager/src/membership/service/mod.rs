@@ -90,7 +90,8 @@ impl MembershipService {
         id: NodeId,
         addr: SocketAddr,
     ) -> Result<wire::AnnounceResponse, Status> {
-        let done = transact(&*self.proposer, |state| plan_announcement(state, id, addr)).await?;
+        let plan = |state: &State| plan_announcement(state, id, addr, &self.members.members());
+        let done = transact(&*self.proposer, plan).await?;
         let view = done.view;
         let cluster = view.cluster();
         let key = cluster.and_then(|cluster| cluster.unlock_key.as_ref());
@@ -101,12 +102,18 @@ impl MembershipService {
     }
 }
 
-fn plan_announcement(state: &State, id: NodeId, addr: SocketAddr) -> Result<Decision<()>, Status> {
+fn plan_announcement(
+    state: &State,
+    id: NodeId,
+    addr: SocketAddr,
+    members: &[wire::ManagerMember],
+) -> Result<Decision<()>, Status> {
     let node = find(state, id)?;
     check_advertise(addr).map_err(|reason| Status::invalid_argument(reason.to_string()))?;
     let taken = state.nodes().find(|other| {
-        // Two managers that have exchanged their addresses would wait for each other.
-        let has_lost_it = other.data_addr == addr.ip() && other.lacks_data_addr();
+        // Two managers that have exchanged their addresses would wait for each other. If one of them
+        // leads, nobody can even report to it.
+        let has_lost_it = members.iter().any(|it| it.node_id == other.id.as_str() && !it.reachable);
         other.id != id
             && other.status.state != NodeState::Down
             && !has_lost_it

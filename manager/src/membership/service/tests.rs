@@ -102,10 +102,8 @@ async fn promoted_node_gets_an_unused_raft_id_and_keeps_it() {
 }
 
 #[tokio::test]
-async fn a_manager_gets_an_address_that_another_reports_to_have_lost() {
-    let mut other = manager(1);
-    other.description.ipv4_nets = vec!["192.0.2.2/24".parse().unwrap()];
-    let world = world(vec![other, manager(2)], vec![member(1, true), member(2, true)]);
+async fn a_manager_gets_an_address_at_which_the_leader_no_longer_reaches_another() {
+    let world = world(vec![manager(1), manager(2)], vec![member(1, false), member(2, true)]);
     world.service.announce(node(2).id, addr("192.0.2.1:2377")).await.unwrap();
 }
 

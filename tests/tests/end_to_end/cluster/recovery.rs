@@ -264,6 +264,26 @@ fn a_backup_is_restored_on_new_machines_and_services_run_there() -> anyhow::Resu
     cluster.down()
 }
 
+fn reboot_with_exchanged_addresses(
+    cluster: &Cluster,
+    one: &Host,
+    other: &Host,
+) -> anyhow::Result<()> {
+    for node in [one, other] {
+        // It notes its interface within two seconds of joining.
+        let file = node.state_dir().join("node.json");
+        let has_noted = || std::fs::read_to_string(&file).ok()?.find("eth0");
+        cluster.wait("the node to know its interface", has_noted)?;
+    }
+    [one, other].into_iter().try_for_each(|node| cluster.power_off(node))?;
+    for (node, new) in [(one, other.addr()), (other, one.addr())] {
+        let old = node.addr();
+        let dhcp = format!("ip addr del {old}/24 dev eth0; ip addr add {new}/24 dev eth0");
+        node.sh_ok(&["sh", "-ec", &dhcp])?;
+    }
+    [one, other].into_iter().try_for_each(|node| cluster.power_on(node))
+}
+
 #[test]
 fn workers_that_reboot_with_each_others_address_are_reached_again() -> anyhow::Result<()> {
     let cluster = Cluster::start("exchanged", 1, 2)?;
@@ -273,13 +293,7 @@ fn workers_that_reboot_with_each_others_address_are_reached_again() -> anyhow::R
         let place = format!("--constraint node.hostname=={name} -p {port}:8000");
         cluster.command(&format!("service create --name on-{name} {place} -- weft whoami"), "")?;
     }
-    cluster.workers.iter().try_for_each(|worker| cluster.power_off(worker))?;
-    for (worker, new) in [(one, other.addr()), (other, one.addr())] {
-        let old = worker.addr();
-        let dhcp = format!("ip addr del {old}/24 dev eth0; ip addr add {new}/24 dev eth0");
-        worker.sh_ok(&["sh", "-ec", &dhcp])?;
-    }
-    cluster.workers.iter().try_for_each(|worker| cluster.power_on(worker))?;
+    reboot_with_exchanged_addresses(&cluster, one, other)?;
     for port in [8001, 8002] {
         cluster.wait_for_responses(cluster.managers.iter(), port)?;
     }
@@ -290,13 +304,7 @@ fn workers_that_reboot_with_each_others_address_are_reached_again() -> anyhow::R
 fn two_of_three_managers_that_reboot_with_each_others_address_vote_again() -> anyhow::Result<()> {
     let cluster = Cluster::start("exchangedm", 3, 0)?.with_whoami(3)?;
     let (one, other) = (&cluster.managers[1], &cluster.managers[2]);
-    [one, other].into_iter().try_for_each(|manager| cluster.power_off(manager))?;
-    for (manager, new) in [(one, other.addr()), (other, one.addr())] {
-        let old = manager.addr();
-        let dhcp = format!("ip addr del {old}/24 dev eth0; ip addr add {new}/24 dev eth0");
-        manager.sh_ok(&["sh", "-ec", &dhcp])?;
-    }
-    [one, other].into_iter().try_for_each(|manager| cluster.power_on(manager))?;
+    reboot_with_exchanged_addresses(&cluster, one, other)?;
     cluster.wait("three managers that answer", || {
         let info = cluster.query_json(&["cluster", "info", "--format", "json"]).ok()?;
         (info["cluster"]["managers"]["answering"] == 3).then_some(())
