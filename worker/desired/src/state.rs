@@ -2,7 +2,7 @@
 //! reconciler.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::watch;
 use weft_proto::assignment::{
@@ -67,6 +67,13 @@ impl DesiredView {
 }
 
 impl Desired {
+    /// Lists the tasks behind published ports and routes, with their ingress addresses.
+    pub fn mesh_backends(&self) -> impl Iterator<Item = (TaskId, Ipv4Addr)> {
+        let published = self.published.values().flat_map(|port| &port.backends);
+        let routed = self.http_services.values().flat_map(|service| &service.backends);
+        published.map(|to| (to.task, to.addr)).chain(routed.map(|to| (to.task, to.addr)))
+    }
+
     /// Applies a snapshot or delta from a manager, and returns the new state.
     #[must_use]
     pub fn after(&self, step: Assignments) -> Desired {

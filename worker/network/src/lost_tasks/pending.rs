@@ -144,13 +144,6 @@ fn published_by(state: &Desired, peer: &PeerRecord) -> BTreeMap<TaskId, Port> {
     ports
 }
 
-/// Lists the tasks behind published ports and routes, with their ingress addresses.
-pub(super) fn mesh_backends(state: &Desired) -> impl Iterator<Item = (TaskId, Ipv4Addr)> {
-    let published = state.published.values().flat_map(|port| &port.backends);
-    let routed = state.http_services.values().flat_map(|service| &service.backends);
-    published.map(|to| (to.task, to.addr)).chain(routed.map(|to| (to.task, to.addr)))
-}
-
 impl LostTasks {
     fn has_address_of(&self, endpoint: &EndpointRecord) -> bool {
         self.networks.contains(&endpoint.network) && self.addresses.contains(&endpoint.addr)
@@ -166,7 +159,7 @@ impl LostTasks {
             }
         }
         let is_lost = |addr: &Ipv4Addr| self.ingress.iter().any(|net| net.contains(addr));
-        let in_mesh = mesh_backends(state).map(|(_, addr)| addr).filter(is_lost);
+        let in_mesh = state.mesh_backends().map(|(_, addr)| addr).filter(is_lost);
         self.reused.extend(in_mesh.map(IpAddr::V4));
         self
     }

@@ -1,7 +1,6 @@
 //! Decides when to challenge the connections to tasks that were restarted after a reboot. Pure.
 
 use super::LostTasks;
-use super::pending::mesh_backends;
 use ipnet::Ipv4Net;
 use std::collections::BTreeSet;
 use weft_desired::Desired;
@@ -24,7 +23,7 @@ impl RestartedTasks {
         for endpoint in state.endpoints.values().filter(|it| new.contains(&it.task)) {
             lost.add_endpoint(state, endpoint);
         }
-        let in_mesh = mesh_backends(state).filter(|(task, _)| new.contains(task));
+        let in_mesh = state.mesh_backends().filter(|(task, _)| new.contains(task));
         lost.ingress = in_mesh.map(|(_, addr)| Ipv4Net::from(addr)).collect();
         let in_mesh = lost.ingress.iter().map(|net| net.addr().into());
         lost.reused = lost.addresses.iter().copied().chain(in_mesh).collect();

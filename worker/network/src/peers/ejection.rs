@@ -12,12 +12,7 @@ use weft_proto::{NodeId, TaskId};
 pub fn backend_nodes(desired: &Desired) -> BTreeSet<NodeId> {
     let slices = slices(desired);
     let endpoints = desired.endpoints.values().map(|endpoint| endpoint.node);
-    let published = desired.published.values().flat_map(|port| &port.backends);
-    let routed = desired.http_services.values().flat_map(|service| &service.backends);
-    let on_mesh = published
-        .map(|to| to.addr)
-        .chain(routed.map(|to| to.addr))
-        .filter_map(|addr| slices.get(&slice(addr)).copied());
+    let on_mesh = desired.mesh_backends().filter_map(|(_, addr)| slices.get(&slice(addr)).copied());
     endpoints.chain(on_mesh).collect()
 }
 

@@ -25,12 +25,7 @@ impl<'a> Reach<'a> {
 
     /// Checks whether published ports or routes have backends, and none of them can answer.
     pub fn has_no_backend(&self) -> bool {
-        let published = self.desired.published.values().flat_map(|port| &port.backends);
-        let routed = self.desired.http_services.values().flat_map(|service| &service.backends);
-        let mut backends = published
-            .map(|to| (to.task, to.addr))
-            .chain(routed.map(|to| (to.task, to.addr)))
-            .peekable();
+        let mut backends = self.desired.mesh_backends().peekable();
         backends.peek().is_some() && !backends.any(|(task, addr)| self.answers(task, addr))
     }
 
