@@ -32,7 +32,8 @@ fn status_names_the_path_and_downloads_work_once_its_node_has_the_smaller_mtu() 
         cluster.wait("the problem", || status().filter(|it| it.contains("large packets")))?;
     ensure!(problem.contains("n3") && problem.contains("every node"), "{problem}");
 
-    narrow.sh_ok(&["ip", "link", "set", "eth0", "mtu", "1450"])?;
+    // As the manual says: 15 bytes less, for the padding of the kernel's WireGuard.
+    narrow.sh_ok(&["ip", "link", "set", "eth0", "mtu", "1435"])?;
     cluster.wait("a download with the smaller MTU", download)?;
 
     for node in cluster.nodes() {
