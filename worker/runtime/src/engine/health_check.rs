@@ -4,14 +4,17 @@ use crate::engine::client::Engine;
 use bollard::errors::Error;
 use bollard::exec::{CreateExecOptions, StartExecOptions, StartExecResults};
 use futures::StreamExt;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::{Signal, kill, killpg};
+use nix::unistd::{Pid, getsid};
 use std::time::Duration;
 
 /// Number of characters reported from the end of the command's output.
 const REPORTED_CHARS: usize = 200;
 /// Number of bytes kept for that: a check may print without limit.
 const TAIL_BYTES: usize = 4 << 10;
+/// How often, and at which interval, a check that has timed out is looked for until it has a process.
+const KILL_ATTEMPTS: usize = 60;
+const KILL_RETRY: Duration = Duration::from_millis(500);
 
 /// Reasons why a check did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,20 +67,46 @@ pub(super) async fn check(
         Ok(tail)
     };
     let ended = tokio::time::timeout(timeout, run).await;
-    let seen = engine.docker.inspect_exec(&exec).await?;
     let Ok(output) = ended else {
-        // The engine has no API to kill an exec instance.
-        let pid = seen.pid.and_then(|pid| i32::try_from(pid).ok());
-        if let Some(pid) = pid.filter(|pid| *pid > 1 && seen.running == Some(true)) {
-            // An error means that it has just exited.
-            let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
-        }
+        kill_exec(engine, &exec).await?;
         let why = format!("it took longer than {timeout:?}");
         return Err(CheckError::Failed(why));
     };
+    let seen = engine.docker.inspect_exec(&exec).await?;
     match (output?, seen.exit_code) {
         (_, Some(0)) => Ok(()),
         (output, code) => Err(CheckError::Failed(describe_failure(code, &output))),
+    }
+}
+
+/// Ends a check with all that it has started, so that the next one does not run beside it. The engine
+/// has no API for that.
+async fn kill_exec(engine: &Engine, exec: &str) -> Result<(), CheckError> {
+    for _ in 0..KILL_ATTEMPTS {
+        let seen = engine.docker.inspect_exec(exec).await?;
+        if seen.running != Some(true) {
+            break;
+        }
+        // On a busy node, the engine may not have started it yet.
+        if let Some(pid) = seen.pid.and_then(|pid| i32::try_from(pid).ok()).filter(|pid| *pid > 1) {
+            kill_session(Pid::from_raw(pid));
+            break;
+        }
+        tokio::time::sleep(KILL_RETRY).await;
+    }
+    Ok(())
+}
+
+/// Kills a process and its session, which runc and crun create for each exec. Its process group is not
+/// enough, since programs like `timeout` create their own.
+fn kill_session(leader: Pid) {
+    // Errors mean that a process has just exited.
+    let _ = killpg(leader, Signal::SIGKILL);
+    let _ = kill(leader, Signal::SIGKILL);
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let processes = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    for pid in processes.map(Pid::from_raw).filter(|pid| getsid(Some(*pid)) == Ok(leader)) {
+        let _ = kill(pid, Signal::SIGKILL);
     }
 }
 
