@@ -80,11 +80,11 @@ upgrade: ## upgrade a cluster under load, node by node, from the binary of FROM=
 
 ## Against real peers
 
-applications: ## run real applications under Docker Compose and on Weft [ONLY=names] [SIDE=compose|weft] [ENGINE=docker-sid] [WEFT_BINARY=..]
+applications: ## run real applications under Docker Compose and on Weft [ONLY=names] [SIDE=compose|weft] [CPUS=0.2] [ENGINE=docker-sid] [WEFT_BINARY=..]
 	@deploy/install-deps.sh applications
 	$(BUILD_WEFT) --example applications
 	ENGINE=$(ENGINE) $(BINARY) tests/scripts/test-applications.sh $(EXAMPLES)/applications \
-		--logs $(TARGET_DIR)/applications $(call option,only,ONLY) $(call option,side,SIDE) $(ARGS)
+		--logs $(TARGET_DIR)/applications $(call option,only,ONLY) $(call option,side,SIDE) $(call option,cpus,CPUS) $(ARGS)
 
 verdicts: ## deploy good and bad releases of real applications, and check their verdicts [ONLY=names] [WEFT_BINARY=..]
 	@deploy/install-deps.sh applications

@@ -21,12 +21,15 @@ struct Options {
     /// What to run them on
     #[arg(long, default_value = "both")]
     side: Side,
-    /// How many applications share a set of machines
+    /// Processor time for all containers of each application, as 0.2; ends after the release
+    #[arg(long)]
+    cpus: Option<f64>,
+    /// How many applications run at a time
     #[arg(long, default_value = "6")]
     together: NonZeroUsize,
-    /// Seconds that an application may take to work after a step
-    #[arg(long, default_value_t = 120)]
-    timeout: u64,
+    /// Seconds that an application may take to work after a step [default: 120, and 1800 with --cpus]
+    #[arg(long)]
+    timeout: Option<u64>,
     /// Directory for the output of deployments, and for logs
     #[arg(long, default_value = "target/applications")]
     logs: PathBuf,
@@ -41,7 +44,7 @@ enum Side {
 }
 
 fn main() -> anyhow::Result<()> {
-    let Options { compose, only, side, together, timeout, logs } = Options::parse();
+    let Options { compose, only, side, cpus, together, timeout, logs } = Options::parse();
     let weft = (side != Side::Compose).then(weft_binary).transpose()?;
     let applications = if only.is_empty() {
         Application::all()?
@@ -52,7 +55,8 @@ fn main() -> anyhow::Result<()> {
     let run = Run {
         images: &images,
         together,
-        timeout: Duration::from_secs(timeout),
+        timeout: Duration::from_secs(timeout.unwrap_or(if cpus.is_some() { 1800 } else { 120 })),
+        cpus,
         quick: false,
         logs: &logs,
     };
@@ -63,9 +67,13 @@ fn main() -> anyhow::Result<()> {
         None => Vec::new(),
     };
 
-    println!("\n{}", table(&applications, &judged, &outcomes));
+    println!("\n{}", table(&run, &applications, &judged, &outcomes));
     println!("A release shows for how long requests failed. Logs are in {}.", logs.display());
-    ensure!(judged.iter().all(Outcome::passed), "an application fails under Docker Compose");
+    // With too little processor time, some do not come up anywhere.
+    ensure!(
+        cpus.is_some() || judged.iter().all(Outcome::passed),
+        "an application fails under Docker Compose"
+    );
     let verdicts = outcomes.iter().zip(&judged).map(|(weft, judge)| weft.verdict(judge));
     let worse = verdicts.filter(|verdict| *verdict == Verdict::Worse).count();
     ensure!(worse == 0, "{worse} of {} do worse on Weft than under Compose", applications.len());

@@ -94,7 +94,15 @@ impl Docker {
     /// # Errors
     /// It is not installed, or does not start.
     pub fn start(rig: &Rig, host: &Host) -> anyhow::Result<Docker> {
-        Self::start_kind(Kind::Docker, rig, host)
+        Self::start_kind(Kind::Docker, rig, host, "")
+    }
+
+    /// Like [`Docker::start`], with its containers below this cgroup.
+    ///
+    /// # Errors
+    /// It is not installed, or does not start.
+    pub fn start_in_cgroup(rig: &Rig, host: &Host, parent: &str) -> anyhow::Result<Docker> {
+        Self::start_kind(Kind::Docker, rig, host, parent)
     }
 
     /// Starts the Podman service on a host, and waits until it responds.
@@ -102,17 +110,18 @@ impl Docker {
     /// # Errors
     /// It is not installed, or does not start.
     pub fn start_podman(rig: &Rig, host: &Host) -> anyhow::Result<Docker> {
-        Self::start_kind(Kind::Podman, rig, host)
+        Self::start_kind(Kind::Podman, rig, host, "")
     }
 
-    fn start_kind(kind: Kind, rig: &Rig, host: &Host) -> anyhow::Result<Docker> {
+    fn start_kind(kind: Kind, rig: &Rig, host: &Host, parent: &str) -> anyhow::Result<Docker> {
         let dir = rig.layout().host_dir(host.name()).join(kind.dir());
         fs::create_dir_all(&dir)?;
         fs::write(dir.join("daemon.json"), "{\"debug\": false}\n")?;
         let marker = rig.layout().marker(host.name());
         fs::write(dir.join("containers.conf"), podman_config(&marker, &dir))?;
         fs::create_dir_all(dir.join("tmp"))?;
-        let cgroup = format!("/{}", rig.layout().cgroup(&format!("{}-docker", host.name())));
+        let cgroup =
+            format!("{parent}/{}", rig.layout().cgroup(&format!("{}-docker", host.name())));
         // As after boot: when Docker has to enable forwarding itself, it also sets the forward
         // policy to drop.
         host.sh(&["sysctl", "-qw", "net.ipv4.ip_forward=0"])?;

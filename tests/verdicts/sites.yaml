@@ -1,4 +1,4 @@
-# The Compose files that the releases of table.yaml change. Each has a route for $SITE.
+# The Compose files that the releases of table.yaml change. Each has a route for $SITE, or publishes $PORT.
 
 django:
   services:
@@ -66,14 +66,35 @@ with-postgres:
 
 static:
   services:
-    nginx:
+    nginx: &static
       image: apps.test/nginx:1
       restart: always
       configs: [{source: site, target: /etc/nginx/conf.d/default.conf}, {source: page, target: /site/index.html}]
       deploy:
         labels: {weft.http.host: $SITE, weft.http.port: "80"}
-  configs:
+  configs: &pages
     site:
       content: "server { listen 80; root /site; }"
     page:
       content: Hello
+
+static-renamed:
+  services: {front: *static}
+  configs: *pages
+
+published:
+  services:
+    nginx: &published
+      <<: *static
+      ports: ["$PORT:80"]
+      deploy: {}
+  configs: *pages
+
+published-renamed:
+  services: {front: *published}
+  configs: *pages
+
+published-elsewhere:
+  services:
+    nginx: {<<: *published, ports: ["$OTHER_PORT:8202"]}
+  configs: *pages

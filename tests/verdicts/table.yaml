@@ -3,6 +3,9 @@
 #   site       Its Compose file in sites.yaml
 #   before     An override file for both versions
 #   change     The override file of the release
+#   pruned_to  Another Compose file, which the release deploys with --prune
+#   published  Visitors use $PORT, or $OTHER_PORT if that refuses them
+#   node_down  One of the three nodes is switched off before the release
 #   retried    The release is deployed a second time, which must end alike
 #   lossless   No request for the first page may fail
 #   also       A path that visitors ask for once the release has begun
@@ -92,6 +95,30 @@ bad:
     site: static
     before: {services: {worker: {image: "apps.test/django:1", restart: on-failure, init: true, command: sleep 9999}}}
     change: {services: {worker: {command: python --help}}}
+  wrong-published-port:
+    site: published
+    pruned_to: published-elsewhere
+    published: true
+    change: {services: {}}
+  renamed-and-invalid:
+    site: published
+    pruned_to: published-renamed
+    published: true
+    change: {services: {front: {command: nginx --no-such-option}}}
+    lossless: true
+  never-healthy:
+    site: django
+    before: &impatient
+      services:
+        web:
+          deploy: {replicas: 1, update_config: {order: stop-first}}
+          healthcheck: {test: "curl -f http://127.0.0.1:8000/health", interval: 3s}
+    change: {services: {web: {init: true, command: sleep 9999}}}
+  node-down-exception:
+    site: django
+    before: &spread {services: {web: {deploy: {replicas: 3, placement: {max_replicas_per_node: 1}}}}}
+    change: *exception
+    node_down: true
 
 good:
   new-code:
@@ -176,3 +203,50 @@ good:
     site: static
     before: {services: {worker: {image: "apps.test/django:1", command: python --version}}}
     change: *new-worker
+  slower-than-its-retries:
+    site: django
+    before: *impatient
+    change:
+      services:
+        web:
+          command: [sh, -c, "sleep 30; exec python -m gunicorn --bind 0.0.0.0:8000 'django.core.wsgi:get_wsgi_application()'"]
+  range-on-demand:
+    site: published
+    published: true
+    before:
+      services:
+        nginx: {ports: ["$RANGE:9001-9019"], configs: [{source: calls, target: /etc/nginx/conf.d/calls.conf}]}
+      configs: {calls: {content: "server { listen 9001; }"}}
+    change: {configs: {calls: {content: "# No call is open."}}}
+    lossless: true
+  start-first-without-room:
+    site: django
+    before:
+      services:
+        web: {deploy: {replicas: 3, placement: {max_replicas_per_node: 1}, update_config: {order: start-first}}}
+    change: *new
+    lossless: true
+  renamed:
+    site: static
+    pruned_to: static-renamed
+    change: {services: {}}
+    lossless: true
+  renamed-published:
+    site: published
+    pruned_to: published-renamed
+    published: true
+    change: {services: {}}
+    lossless: true
+  long-migration:
+    site: static
+    before:
+      services:
+        migrate: {image: "apps.test/django:1", command: "true"}
+        nginx: {depends_on: {migrate: {condition: service_completed_successfully}}}
+    change: {services: {migrate: {command: sleep 330}}}
+    lossless: true
+  node-down:
+    site: django
+    before: *spread
+    change: *new
+    node_down: true

@@ -15,6 +15,17 @@ EXCLUDED = ["usr/share/doc", "usr/share/man", "usr/share/info", "usr/share/local
             "opt/conda/share", "opt/conda/lib/*.a"]
 
 
+def install_pypi(packages, work, root):
+    """Installs wheels. A package of pure Python that has none is written as `source:NAME`."""
+    pip = [sys.executable, "-m", "pip"]
+    sources = [name.removeprefix("source:") for name in packages if name.startswith("source:")]
+    if sources:
+        run(*pip, "wheel", "--no-deps", "--wheel-dir", work, *sources)
+    run(*pip, "install", "--python-version=3.11", "--only-binary=:all:", "--find-links", work,
+        "--target", root / "usr/local/lib/python3.11/dist-packages",
+        *(name.removeprefix("source:") for name in packages))
+
+
 def install(recipe, source, present, root):
     with tempfile.TemporaryDirectory(dir=CACHE) as name:
         work = Path(name)
@@ -31,8 +42,7 @@ def install(recipe, source, present, root):
             run("micromamba", "create", "-qy", "-p", root / "opt/conda", "--relocate-prefix", "/opt/conda",
                 "--override-channels", "-c", "conda-forge", *recipe["conda"])
         if "pypi" in recipe:
-            run(sys.executable, "-m", "pip", "install", "--python-version=3.11", "--only-binary=:all:",
-                "--target", root / "usr/local/lib/python3.11/dist-packages", *recipe["pypi"])
+            install_pypi(recipe["pypi"], work, root)
         if "npm" in recipe:
             run("npm", "install", "--prefix", root, "--ignore-scripts", "--no-audit", "--no-fund", *recipe["npm"])
         if "build" in recipe:

@@ -64,9 +64,10 @@ impl Images {
         rig: &Rig,
         host: &Host,
         applications: &[Application],
+        cgroup: &str,
     ) -> anyhow::Result<Docker> {
         self.link("restore", host)?;
-        let engine = Docker::start(rig, host)?;
+        let engine = Docker::start_in_cgroup(rig, host, cgroup)?;
         let present =
             engine.run(&["images", "--no-trunc", "--format", "{{.Repository}} {{.ID}}.json"])?;
         let missing: BTreeSet<_> = applications

@@ -51,7 +51,7 @@ impl Judge<'_> {
         versions: &[Vec<u8>],
     ) -> anyhow::Result<PathBuf> {
         let mut key = DefaultHasher::new();
-        (versions, dockerd_flags()).hash(&mut key);
+        (versions, dockerd_flags(), self.run.cpus.map(f64::to_bits)).hash(&mut key);
         application.recipes().for_each(|recipe| self.run.images.id(recipe).hash(&mut key));
         hash_files(&application.folder, &mut key)?;
         let dir = self.run.images.cache.join("judged");

@@ -3,6 +3,7 @@
 
 mod application;
 mod client;
+mod cpu_limit;
 mod images;
 mod judge;
 mod outcome;

@@ -5,10 +5,12 @@ use super::outcome::Step;
 use super::site::Site;
 use super::{Application, Images, Orchestrator, Outcome};
 use anyhow::anyhow;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
 use std::num::NonZeroUsize;
 use std::path::Path;
+use std::sync::Mutex;
 use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -18,8 +20,10 @@ use std::{fs, thread};
 pub struct Run<'a> {
     /// Their images.
     pub images: &'a Images,
-    /// How many share a set of machines.
+    /// How many run at a time. They share a set of machines, unless `cpus` is set.
     pub together: NonZeroUsize,
+    /// Processor time for all containers of one application. The run then ends after the release.
+    pub cpus: Option<f64>,
     /// How long each may take to work after a step.
     pub timeout: Duration,
     /// Whether to end after the release, which Weft then monitors for only a second.
@@ -39,26 +43,41 @@ impl Run<'_> {
         applications: &[Application],
     ) -> anyhow::Result<Vec<Outcome>> {
         fs::create_dir_all(self.logs)?;
-        let mut outcomes = Vec::new();
-        for group in applications.chunks(self.together.get()) {
-            let mut site = Site::start(orchestrator, self.images, group)?;
-            if let Some(manager) = site.nodes().first().filter(|_| self.quick) {
-                manager.weft_ok(&["cluster", "update", "--release-monitor", "1s"])?;
-            }
-            let taken = self.take_steps(&mut site, group);
-            for node in site.nodes() {
-                let file = format!("daemon-{}-with-{}.log", node.name(), group[0].name);
-                fs::write(self.logs.join(file), node.log())?;
-            }
-            outcomes.extend(taken?);
-            site.down()?;
+        let (size, sites) = match self.cpus {
+            Some(_) => (1, self.together.get()),
+            None => (self.together.get(), 1),
+        };
+        let groups = Vec::from_iter(applications.chunks(size));
+        Ok(in_turns(&groups, sites, |group| self.run_group(orchestrator, group))?.concat())
+    }
+
+    /// Returns the steps that are taken.
+    pub(super) fn steps(&self) -> &'static [Step] {
+        if self.quick || self.cpus.is_some() { &[Step::Deploy, Step::Release] } else { &Step::ALL }
+    }
+
+    fn run_group(
+        &self,
+        orchestrator: &Orchestrator,
+        group: &[Application],
+    ) -> anyhow::Result<Vec<Outcome>> {
+        let mut site = Site::start(orchestrator, self.images, group, self.cpus)?;
+        if let Some(manager) = site.nodes().first().filter(|_| self.quick) {
+            manager.weft_ok(&["cluster", "update", "--release-monitor", "1s"])?;
         }
+        let taken = self.take_steps(&mut site, group);
+        for node in site.nodes() {
+            let file = format!("daemon-{}-with-{}.log", node.name(), group[0].name);
+            fs::write(self.logs.join(file), node.log())?;
+        }
+        let outcomes = taken?;
+        site.down()?;
         Ok(outcomes)
     }
 
     fn take_steps(&self, site: &mut Site, group: &[Application]) -> anyhow::Result<Vec<Outcome>> {
         let mut outcomes = vec![Outcome::default(); group.len()];
-        for step in Step::ALL.into_iter().filter(|step| !self.quick || *step <= Step::Release) {
+        for &step in self.steps() {
             match step {
                 Step::Deploy | Step::Release => {}
                 Step::RestartDaemons => site.restart_daemons()?,
@@ -118,6 +137,21 @@ fn take(step: Step, client: &Client, outcome: &mut Outcome, mut log: &File) -> a
         }),
         Step::RestartDaemons | Step::RestartEngines | Step::PowerCut => client.check(step),
     }
+}
+
+/// Works on so many items `at_once`, and returns the results in their order.
+pub(super) fn in_turns<I: Sync, T: Send>(
+    items: &[I],
+    at_once: usize,
+    work: impl Fn(&I) -> anyhow::Result<T> + Sync,
+) -> anyhow::Result<Vec<T>> {
+    let waiting = Mutex::new(items.iter().enumerate());
+    let done = in_parallel(0..at_once, |_| {
+        std::iter::from_fn(|| waiting.lock().ok()?.next())
+            .map(|(at, item)| Ok((at, work(item)?)))
+            .collect::<anyhow::Result<Vec<_>>>()
+    })?;
+    Ok(done.into_iter().flatten().collect::<BTreeMap<_, _>>().into_values().collect())
 }
 
 /// Works on all items at once, and returns the results in their order.

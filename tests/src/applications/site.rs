@@ -1,21 +1,26 @@
 //! The machines on which applications run, and what their operator types there.
 
 use super::run::in_parallel;
-use super::{Application, Images};
+use super::{Application, Images, cpu_limit};
 use crate::{Cluster, Docker, Machines, TIMEOUT};
-use anyhow::ensure;
+use anyhow::{Context, bail, ensure};
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use weft_rig::{ContainerTasks, Host, Rig};
+use weft_rig::{ContainerTasks, Host, Rig, poll};
 
 /// Directory of the projects. Only the first machine has their files.
 const PROJECTS: &str = "srv";
 
 /// Enough to replace the members of a quorum one at a time, on a busy machine.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
+
+/// Held by the site that starts its engines, since all share the store of loaded images.
+static LOADING: Mutex<()> = Mutex::new(());
 
 /// What runs the applications, with the path of its program.
 #[derive(Clone, Debug)]
@@ -41,6 +46,8 @@ pub(super) struct Site {
     rig: Rig,
     hosts: Vec<Host>,
     engines: Vec<Docker>,
+    command_timeout: Duration,
+    is_last_off: AtomicBool,
 }
 
 impl Site {
@@ -48,6 +55,7 @@ impl Site {
         orchestrator: &Orchestrator,
         images: &Images,
         applications: &[Application],
+        cpus: Option<f64>,
     ) -> anyhow::Result<Self> {
         let (program, count) = match orchestrator {
             Orchestrator::Compose(program) => (program, 1),
@@ -57,14 +65,18 @@ impl Site {
         rig.client()?;
         let hosts: Vec<Host> =
             (1..=count).map(|n| rig.host(&format!("n{n}"))).collect::<Result<_, _>>()?;
+        let cgroup =
+            cpus.map(|cpus| cpu_limit::create(&rig, cpus)).transpose()?.unwrap_or_default();
         // One after the other, so that only the first has to load images.
+        let turn = LOADING.lock();
         let mut engines = Vec::new();
         for host in &hosts {
             host.mount_private(&host.dir().join(PROJECTS), &rig.layout().run.join(PROJECTS))?;
-            let engine = images.start_engine(&rig, host, applications)?;
+            let engine = images.start_engine(&rig, host, applications, &cgroup)?;
             host.run_containers(ContainerTasks { engine: engine.socket(), create_options: vec![] });
             engines.push(engine);
         }
+        drop(turn);
         let folders = applications.iter().map(|application| &application.folder);
         let projects = hosts[0].dir().join(PROJECTS);
         let copied = Command::new("cp").arg("-r").args(folders).arg(projects).status()?;
@@ -74,16 +86,34 @@ impl Site {
             cluster.wait_for_container_runtimes()?;
             rig = cluster.rig;
         }
-        Ok(Site { orchestrator: orchestrator.clone(), rig, hosts, engines })
+        Ok(Site {
+            orchestrator: orchestrator.clone(),
+            rig,
+            hosts,
+            engines,
+            command_timeout: COMMAND_TIMEOUT.div_f64(cpus.unwrap_or(1.0).min(1.0)),
+            is_last_off: AtomicBool::new(false),
+        })
     }
 
     pub(super) fn client(&self) -> anyhow::Result<Host> {
         Ok(self.rig.client()?)
     }
 
-    /// The addresses of the machines, in turns.
+    /// Cuts the power of the last machine for good, and waits until the others have noticed.
+    pub(super) fn switch_off_last(&self) -> anyhow::Result<()> {
+        let [first, .., last] = self.hosts.as_slice() else { bail!("there is only one machine") };
+        self.is_last_off.store(true, Ordering::Relaxed);
+        self.rig.cut_power(last)?;
+        let is_down =
+            || first.weft_ok(&["node", "ls"]).is_ok_and(|it| it.to_lowercase().contains("down"));
+        poll::until(TIMEOUT, || is_down().then_some(())).context("the node is not marked as down")
+    }
+
+    /// The addresses of the machines that are on, in turns.
     pub(super) fn address(&self, turn: usize) -> Ipv4Addr {
-        self.hosts[turn % self.hosts.len()].addr()
+        let on = self.hosts.len() - usize::from(self.is_last_off.load(Ordering::Relaxed));
+        self.hosts[turn % on].addr()
     }
 
     /// The directory of a project's files.
@@ -126,7 +156,7 @@ impl Site {
             .env("HOME", host.dir())
             .env("WEFT_SOCKET", host.socket())
             .env("DOCKER_HOST", format!("unix://{}", self.engines[0].socket().display()));
-        let output = host.run_within(COMMAND_TIMEOUT, command)?;
+        let output = host.run_within(self.command_timeout, command)?;
         ensure!(output.success(), "{line}: {}\n{}", output.status, output.combined());
         Ok(output.combined())
     }

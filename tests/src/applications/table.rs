@@ -1,16 +1,22 @@
 //! Renders outcomes as a Markdown table of applications and steps.
 
 use super::outcome::Step;
-use super::{Application, Outcome, Verdict};
+use super::{Application, Outcome, Run, Verdict};
 
 /// Renders Compose's outcomes, and Weft's beside them unless `weft` is empty.
-pub fn table(applications: &[Application], compose: &[Outcome], weft: &[Outcome]) -> String {
+pub fn table(
+    run: &Run,
+    applications: &[Application],
+    compose: &[Outcome],
+    weft: &[Outcome],
+) -> String {
     let title = if weft.is_empty() { "Compose" } else { "Compose / Weft" };
-    let mut text = row(title, Step::ALL.map(|step| step.name().to_owned()), "verdict");
-    text += &row("---", Step::ALL.map(|_| "---".to_owned()), "---");
+    let mut text =
+        row(title, run.steps().iter().copied().map(|step| step.name().to_owned()), "verdict");
+    text += &row("---", run.steps().iter().copied().map(|_| "---".to_owned()), "---");
     for (index, (application, judge)) in applications.iter().zip(compose).enumerate() {
         let weft = weft.get(index);
-        let cells = Step::ALL.map(|step| match weft {
+        let cells = run.steps().iter().copied().map(|step| match weft {
             Some(weft) => format!("{} / {}", cell(judge, step), cell(weft, step)),
             None => cell(judge, step),
         });
@@ -25,8 +31,8 @@ pub fn table(applications: &[Application], compose: &[Outcome], weft: &[Outcome]
     text
 }
 
-fn row(name: &str, cells: [String; Step::ALL.len()], verdict: &str) -> String {
-    let cells = cells.map(|cell| format!("{cell:13}")).join(" | ");
+fn row(name: &str, cells: impl Iterator<Item = String>, verdict: &str) -> String {
+    let cells = cells.map(|cell| format!("{cell:13}")).collect::<Vec<_>>().join(" | ");
     format!("| {name:16} | {cells} | {verdict:9} |\n")
 }
 

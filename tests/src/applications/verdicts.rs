@@ -1,6 +1,6 @@
 //! Deploys the good and bad releases of `tests/verdicts`, and judges Weft's verdicts as a visitor would.
 
-use super::run::in_parallel;
+use super::run::{in_parallel, in_turns};
 use super::site::Site;
 use super::{Application, Images, Orchestrator, in_tests};
 use anyhow::{Context, ensure};
@@ -8,9 +8,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -23,6 +22,9 @@ const SUCCESSES: usize = 12;
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long visitors use the first version.
 const LEAD: Duration = Duration::from_secs(10);
+/// Each trial has this many ports to publish, from the first.
+const PORTS: u16 = 20;
+const FIRST_PORT: u16 = 10_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -42,6 +44,11 @@ struct Release {
     #[serde(default)]
     lossless: bool,
     also: Option<String>,
+    pruned_to: Option<String>,
+    #[serde(default)]
+    published: bool,
+    #[serde(default)]
+    node_down: bool,
 }
 
 /// One release, with or without visitors.
@@ -50,7 +57,10 @@ struct Trial<'a> {
     kind: Kind,
     release: &'a Release,
     has_visitors: bool,
+    /// `$PORT` in its files, and one more than that is `$OTHER_PORT`.
+    port: u16,
     site: &'a Site,
+    files: &'a BTreeMap<String, Value>,
 }
 
 fn read<T: serde::de::DeserializeOwned>(file: &str) -> anyhow::Result<T> {
@@ -71,8 +81,12 @@ pub fn check_verdicts(
     let files: BTreeMap<String, Value> = read("sites.yaml")?;
     let table: BTreeMap<Kind, BTreeMap<String, Release>> = read("table.yaml")?;
     let applications = [Application::named("django")?];
-    let site =
-        Site::start(&Orchestrator::Weft(weft), &Images::build(&applications)?, &applications)?;
+    let site = Site::start(
+        &Orchestrator::Weft(weft),
+        &Images::build(&applications)?,
+        &applications,
+        None,
+    )?;
     let mut trials = Vec::new();
     for (&kind, releases) in &table {
         for (name, release) in releases {
@@ -82,33 +96,24 @@ pub fn check_verdicts(
                     kind,
                     release,
                     has_visitors,
+                    port: FIRST_PORT + PORTS * u16::try_from(trials.len())?,
                     site: &site,
+                    files: &files,
                 });
             }
         }
     }
     trials.retain(|trial| only.is_empty() || only.iter().any(|name| trial.stack.contains(name)));
     fs::create_dir_all(logs)?;
-    let waiting = Mutex::new(trials.iter());
-    let wrong = in_parallel(0..together, |_| {
-        let mut wrong = Vec::new();
-        for trial in std::iter::from_fn(|| waiting.lock().ok()?.next()) {
-            let mut log = String::new();
-            let outcome =
-                trial.run(files.get(&trial.release.site).context("no such site")?, &mut log);
-            trial.weft("rm", &mut log);
-            fs::write(logs.join(format!("{}.log", trial.stack)), log)?;
-            wrong.extend(outcome.is_err().then_some(trial.kind));
-            println!(
-                "{:?} {}: {}",
-                trial.kind,
-                trial.stack,
-                outcome.map_or_else(|why| format!("WRONG: {why:#}"), |()| "ok".to_owned())
-            );
-        }
-        Ok(wrong)
-    })?
-    .concat();
+    let (with_node_down, others): (Vec<_>, Vec<_>) =
+        trials.iter().partition(|it| it.release.node_down);
+    let mut wrong = in_turns(&others, together, |trial| trial.finish(&trial.begin(), logs))?;
+    if !with_node_down.is_empty() {
+        let begun = in_parallel(with_node_down, |trial| Ok((trial, trial.begin())))?;
+        site.switch_off_last()?;
+        wrong.extend(in_parallel(&begun, |(trial, begun)| trial.finish(begun, logs))?);
+    }
+    let wrong: Vec<Kind> = wrong.into_iter().flatten().collect();
     for kind in table.keys() {
         let all = trials.iter().filter(|it| it.kind == *kind).count();
         println!(
@@ -121,14 +126,45 @@ pub fn check_verdicts(
     Ok(())
 }
 
+/// The first version of a trial.
+struct Begun {
+    log: String,
+    error: Option<String>,
+}
+
 impl Trial<'_> {
-    fn run(&self, compose: &Value, log: &mut String) -> anyhow::Result<()> {
+    fn begin(&self) -> Begun {
+        let mut log = String::new();
+        let error = self.deploy_first(&mut log).err().map(|error| format!("{error:#}"));
+        Begun { log, error }
+    }
+
+    /// Deploys the change and prints the outcome. Returns the trial's kind if its verdict is wrong.
+    fn finish(&self, begun: &Begun, logs: &Path) -> anyhow::Result<Option<Kind>> {
+        let mut log = begun.log.clone();
+        let error =
+            begun.error.clone().or_else(|| self.judge(&mut log).err().map(|it| format!("{it:#}")));
+        self.weft("rm", &mut log);
+        fs::write(logs.join(format!("{}.log", self.stack)), log)?;
+        let outcome = error.as_ref().map_or("ok".to_owned(), |why| format!("WRONG: {why}"));
+        println!("{:?} {}: {outcome}", self.kind, self.stack);
+        Ok(error.map(|_| self.kind))
+    }
+
+    fn deploy_first(&self, log: &mut String) -> anyhow::Result<()> {
+        let file = |name: &String| self.files.get(name).with_context(|| format!("no site {name}"));
+        let next = self.release.pruned_to.as_ref().unwrap_or(&self.release.site);
         let dir = self.site.project(&self.stack);
         fs::create_dir_all(&dir)?;
-        fs::write(dir.join(".env"), format!("SITE={}.test", self.stack))?;
+        let (stack, port) = (&self.stack, self.port);
+        let (other, last) = (port + 1, port + PORTS - 1);
+        let variables =
+            format!("SITE={stack}.test\nPORT={port}\nOTHER_PORT={other}\nRANGE={other}-{last}");
+        fs::write(dir.join(".env"), variables)?;
         let nothing = json!({"services": {}});
         for (name, file) in [
-            ("compose", compose),
+            ("compose", file(&self.release.site)?),
+            ("next", file(next)?),
             ("before", self.release.before.as_ref().unwrap_or(&nothing)),
             ("change", &self.release.change),
         ] {
@@ -137,6 +173,10 @@ impl Trial<'_> {
         ensure!(self.weft("deploy -c compose.yaml -c before.yaml", log), "the first version fails");
         // A quiet site gets no request before its release has ended.
         ensure!(!self.has_visitors || self.works(), "the first version does not work");
+        Ok(())
+    }
+
+    fn judge(&self, log: &mut String) -> anyhow::Result<()> {
         let (succeeded, lost) = self.deploy_change(log)?;
         match (self.kind, succeeded, self.works()) {
             (Kind::Bad, true, true) => anyhow::bail!("it succeeds"),
@@ -146,10 +186,9 @@ impl Trial<'_> {
             (Kind::Bad, false, works) => {
                 ensure!(works || self.release.retried, "it does not go back")
             }
-            (Kind::Good, true, true) => {
-                ensure!(lost == 0 || !self.release.lossless, "{lost} requests are lost")
-            }
+            (Kind::Good, true, true) => {}
         }
+        ensure!(lost == 0 || !self.release.lossless, "{lost} requests are lost");
         Ok(())
     }
 
@@ -160,8 +199,9 @@ impl Trial<'_> {
         thread::scope(|scope| {
             let deployment = scope.spawn(move || {
                 thread::sleep(begins.saturating_duration_since(Instant::now()));
-                (0..=u8::from(self.release.retried))
-                    .any(|_| self.weft("deploy -c compose.yaml -c before.yaml -c change.yaml", log))
+                let prune = if self.release.pruned_to.is_some() { " --prune" } else { "" };
+                let line = format!("deploy -c next.yaml -c before.yaml -c change.yaml{prune}");
+                (0..=u8::from(self.release.retried)).any(|_| self.weft(&line, log))
             });
             let lost = in_parallel(0..visitors, |turn| {
                 let mut lost = 0;
@@ -202,8 +242,12 @@ impl Trial<'_> {
     fn get(&self, turn: usize, path: &str) -> anyhow::Result<()> {
         let (host, address) = (format!("{}.test", self.stack), self.site.address(turn));
         let request = |path: &str| -> anyhow::Result<String> {
+            let ports =
+                if self.release.published { vec![self.port, self.port + 1] } else { vec![80] };
+            let targets =
+                Vec::from_iter(ports.into_iter().map(|port| SocketAddr::from((address, port))));
             let mut stream =
-                self.site.client()?.netns().run(|| TcpStream::connect((address, 80)))??;
+                self.site.client()?.netns().run(|| TcpStream::connect(&targets[..]))??;
             stream.set_read_timeout(Some(REQUEST_TIMEOUT))?;
             stream.write_all(
                 format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")

@@ -9,7 +9,14 @@ fn postfix_and_mosquitto_run_from_unchanged_compose_files() -> anyhow::Result<()
     let applications = [Application::named("postfix")?, Application::named("mosquitto")?];
     let (images, logs) = (Images::build(&applications)?, tempfile::tempdir()?);
     let together = applications.len().try_into()?;
-    let run = Run { images: &images, together, timeout: TIMEOUT, quick: true, logs: logs.path() };
+    let run = Run {
+        images: &images,
+        together,
+        timeout: TIMEOUT,
+        cpus: None,
+        quick: true,
+        logs: logs.path(),
+    };
 
     let outcomes = run.outcomes(&Orchestrator::Weft(weft_binary()?), &applications)?;
 

@@ -1,0 +1,2 @@
+client: coturn
+release: [coturn]
