@@ -14,6 +14,7 @@ mod udp_report;
 mod tests;
 
 use std::future::Future;
+use std::io::IsTerminal;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,6 +59,13 @@ pub(crate) async fn serve(args: WhoamiArgs) -> anyhow::Result<()> {
     let stop = termination()?;
     let server = Server::bind(args).await?;
     tracing::info!(http = %server.http_address()?, "whoami is listening");
+    // Somebody has typed it, perhaps after `weft login`. A task has no terminal on its input.
+    if std::io::stdin().is_terminal() {
+        eprintln!(
+            "weft: this is a test server, which Ctrl-C stops; to see who you are signed in as, run \
+             \"weft context ls\""
+        );
+    }
     server.run(stop).await;
     Ok(())
 }
