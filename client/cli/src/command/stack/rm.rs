@@ -7,6 +7,7 @@ use crate::command::stack::rm_volumes::StackVolumes;
 use crate::command::stack::{members, releases, unused_binds};
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
+use crate::error::Interrupted;
 use crate::{fetch, output};
 use anyhow::bail;
 use clap::Args;
@@ -49,13 +50,24 @@ struct Members {
 pub(super) async fn run(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let requests = Requests { context, client: &client };
+    let mut failures = Vec::new();
     for stack in &args.stacks {
-        releases::cancel_all(context, &client, stack).await?;
-        let mut members = find(&client, stack, args.volumes).await?;
-        members.volumes.record_owners(requests).await?;
-        remove(requests, stack, members, &args).await?;
+        match remove_stack(requests, stack, &args).await {
+            Err(error) if error.is::<Interrupted>() => return Err(error),
+            Err(error) => failures.push(error),
+            Ok(()) => {}
+        }
     }
-    Ok(())
+    let last = failures.pop();
+    failures.iter().for_each(|error| eprintln!("{}", crate::error::message(error)));
+    last.map_or(Ok(()), Err)
+}
+
+async fn remove_stack(requests: Requests<'_>, stack: &Name, args: &RmArgs) -> anyhow::Result<()> {
+    releases::cancel_all(requests.context, requests.client, stack).await?;
+    let mut members = find(requests.client, stack, args.volumes).await?;
+    members.volumes.record_owners(requests).await?;
+    remove(requests, stack, members, args).await
 }
 
 async fn find(client: &Client, stack: &Name, with_volumes: bool) -> anyhow::Result<Members> {
@@ -130,7 +142,8 @@ async fn remove(
         let object = |volume| Object::Volume { volume, stack: stack.clone(), purge: args.purge };
         objects.extend(members.volumes.removable().into_iter().map(object));
     }
-    let left = remove_objects(requests, objects, wait.limit()).await?;
+    // Even with --detach: nothing else would remove what stopping tasks still use.
+    let left = remove_objects(requests, objects, wait.timeout()).await?;
     unused_binds::remove_volumes(requests, stack, !wait.limit().is_zero()).await?;
     let volumes = members::all_volumes(requests.client).await?;
     let mut kept: Vec<String> = external.iter().map(Object::describe_kept).collect();
