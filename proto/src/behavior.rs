@@ -98,7 +98,7 @@ behaviors! {
     InheritedPorts = SECOND,
         "A new task of a service without routes or published ports",
         "Is ready at once",
-        "Is ready when it [listens](deployment-rules.md#tasks-that-do-not-listen) as the old one \
+        "Is ready when it [listens](release-rules.md#when-a-task-is-ready) as the old one \
          did";
     DependenciesFirst = SECOND,
         "A [dependency that a release restarts](deployment-rules.md#dependencies-that-restart)",
@@ -173,6 +173,32 @@ behaviors! {
         "Open connections to published ports, at [`nft flush ruleset`](../guides/firewalls.md#reloading-nftables)",
         "Can be reset",
         "Survive";
+    WaitsForSlowStarts = THIRD,
+        "A task that is [slow to become ready](release-rules.md#how-long-a-task-may-take)",
+        "Is stopped after the retries of its health check, or after three minutes without a port \
+         that it must open",
+        "Gets three minutes, or twice the time of the last task, and keeps starting if no other \
+         task serves";
+    NeedsOpenPort = THIRD,
+        "A release after which a service listens on none of its published ports",
+        "Succeeds, with a warning",
+        "Does not succeed";
+    StopsFirstWithoutRoom = THIRD,
+        "A stated `start-first`, if the new task does not fit beside the old one",
+        "Fails the update",
+        "Stops the old task first";
+    PrunesLast = THIRD,
+        "Services that `--prune` removes",
+        "Are removed first",
+        "Serve until the [other services work](deployment-rules.md#renaming-a-service)";
+    StillRunningExitCode = THIRD,
+        "The exit code when a command stops waiting for an update or a release that goes on",
+        "1",
+        "124";
+    RefusesTinyLogSizes = THIRD,
+        "A limit below 64 KiB for the logs that nodes keep",
+        "Prints a warning",
+        "Is refused";
 }
 
 #[cfg(test)]

@@ -43,6 +43,10 @@ labels! {
     Schedule = "weft.schedule",
     /// Of a service: how long its tasks wait for a node that is down.
     RescheduleDelay = "weft.reschedule-delay",
+    /// Of a service: whether its tasks may start for longer than the retries of their health check.
+    SlowStart = "weft.slow-start",
+    /// Of a service: the replicated system that it is a member of.
+    Quorum = "weft.quorum",
     /// Of a service: its problems are muted.
     MuteProblems = "weft.problems.mute",
     /// Of a service: it leaves its published ports to another program.

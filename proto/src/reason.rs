@@ -25,6 +25,8 @@ pub enum TaskReason {
     NodeDown,
     /// Its process has exited, and its container engine has not said how yet.
     ExitUnreported,
+    /// It is not ready within its limit, and keeps starting because no other task serves.
+    Overdue,
 }
 
 impl TaskReason {

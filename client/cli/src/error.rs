@@ -3,11 +3,29 @@
 use std::io;
 use std::process::ExitCode;
 use weft_client::{RequestError, Unreachable};
+use weft_proto::{Behavior, Generation};
 
 /// Interruption by Ctrl-C, with the message for the user.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Interrupted(pub(crate) String);
+
+/// The command has stopped waiting for an update or a release that goes on.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct StillRunning(String);
+
+/// Returns the error for that, which has its own exit code with these `defaults`.
+pub(crate) fn still_running(defaults: Generation, message: String) -> anyhow::Error {
+    if defaults.has(Behavior::StillRunningExitCode) {
+        StillRunning(message).into()
+    } else {
+        anyhow::Error::msg(message)
+    }
+}
+
+/// Exit code of `timeout`.
+const STILL_RUNNING: u8 = 124;
 
 /// Exit code that shells use for SIGINT.
 const INTERRUPTED: u8 = 130;
@@ -21,7 +39,13 @@ pub fn report(error: &anyhow::Error) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     eprintln!("{}", message(error));
-    if error.is::<Interrupted>() { ExitCode::from(INTERRUPTED) } else { ExitCode::FAILURE }
+    if error.is::<Interrupted>() {
+        ExitCode::from(INTERRUPTED)
+    } else if error.is::<StillRunning>() {
+        ExitCode::from(STILL_RUNNING)
+    } else {
+        ExitCode::FAILURE
+    }
 }
 
 pub(crate) fn message(error: &anyhow::Error) -> String {

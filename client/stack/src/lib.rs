@@ -31,6 +31,7 @@ mod schema_tests;
 mod scope;
 mod secrets_and_configs;
 mod service;
+mod slow_start;
 mod stack;
 mod static_addresses;
 mod traefik_file;

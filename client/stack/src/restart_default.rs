@@ -10,6 +10,8 @@ use weft_proto::{defaults, wire};
 pub(crate) enum Dialect {
     Compose,
     Swarm,
+    /// It has `restart` for Compose, and a `deploy` that both may read.
+    Both,
 }
 
 impl Dialect {
@@ -22,7 +24,7 @@ impl Dialect {
         service
             .get("deploy")
             .filter(|it| compose.is_none() || !only_labels(it))
-            .map(|_| Self::Swarm)
+            .map(|_| if compose.is_some() { Self::Both } else { Self::Swarm })
             .or(compose)
     }
 }

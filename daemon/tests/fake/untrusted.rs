@@ -279,6 +279,7 @@ fn service() -> wire::Service {
         restart_from: None,
         automatic: false,
         forced: false,
+        shortage: 0,
     });
     service
 }

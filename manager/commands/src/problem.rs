@@ -28,6 +28,22 @@ pub fn list(timeline: &Timeline, stack: Option<&Name>) -> Vec<wire::Problem> {
     listed.map(|it| wire::Problem { stacks: only(it.stacks, stack), ..it }).collect()
 }
 
+/// Gives the problems that are worded for the users of a stack the advice that administrators get for
+/// the node behind them. Their keys are `CAUSE/NODE/STACK`, and those of a node `CAUSE/NODE`.
+pub fn advise_administrator(timeline: &Timeline, listed: &mut [wire::Problem]) {
+    let node = |key: &str| key.split('/').nth(1).map(str::to_owned);
+    for (problem, _) in timeline.listed().filter(|(it, _)| !it.concerns(None)) {
+        let own = listed.iter_mut().find(|it| it.key == problem.key);
+        let cause = timeline
+            .listed()
+            .find(|(it, _)| it.concerns(None) && node(&it.key) == node(&problem.key));
+        if let Some((own, (cause, since))) = own.zip(cause) {
+            let cause = cause.to_wire(since);
+            (own.remedy, own.command) = (cause.remedy, cause.command);
+        }
+    }
+}
+
 /// Lists the mutes of problems that have ended.
 pub fn idle_mutes(state: &State, timeline: &Timeline, now: Timestamp) -> Vec<wire::ProblemMute> {
     let mutes = state.cluster().into_iter().flat_map(|cluster| &cluster.mutes);
@@ -144,6 +160,31 @@ mod tests {
         assert_eq!(seen, [["shop"], ["shop"]]);
         let allowed = STACKS.map(|stacks| may_mute(&timeline, &shop, &problem(stacks).key));
         assert_eq!(allowed, [false, true, false, false]);
+    }
+
+    #[test]
+    fn an_administrator_gets_the_advice_for_the_node_behind_a_problem_of_a_stack() {
+        let problem = |key: &str, remedy: &str, for_cluster: bool| {
+            let stacks = Vec::from_iter((!for_cluster).then(|| "shop".to_owned()));
+            let (key, remedy) = (key.to_owned(), remedy.to_owned());
+            let problem = Some(wire::Problem { key, remedy, stacks, ..Default::default() });
+            Problem::from(wire::ProblemRecord {
+                problem,
+                for_cluster,
+                listed: true,
+                ..Default::default()
+            })
+        };
+        let problems = vec![
+            problem("node-down/n1", "Start n1.", true),
+            problem("node-down/n2", "Start n2.", true),
+            problem("node-down/n2/shop", "Tell an administrator.", false),
+        ];
+        let mut timeline = Timeline::new(Timestamp::default());
+        timeline.observe(problems, Timestamp::default());
+        let mut listed = list(&timeline, Some(&name("shop")));
+        advise_administrator(&timeline, &mut listed);
+        assert_eq!(Vec::from_iter(listed.iter().map(|it| it.remedy.as_str())), ["Start n2."]);
     }
 
     #[test]

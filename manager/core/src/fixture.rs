@@ -80,6 +80,7 @@ pub fn update_status(state: UpdateState, started: Timestamp) -> UpdateStatus {
         restart_from: None,
         automatic: false,
         forced: false,
+        shortage: 0,
     }
 }
 

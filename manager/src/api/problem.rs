@@ -44,13 +44,17 @@ pub(super) async fn list(
     if !requested.is_empty() && !stacks.any(|name| name == requested) {
         return Err(Status::not_found(format!("no such stack: {requested}")).into());
     }
+    let mut problems = problem::list(&timeline, stack.as_ref());
+    if scope.only().is_none() {
+        problem::advise_administrator(&timeline, &mut problems);
+    }
     Ok(wire::ListProblemsResponse {
         idle_mutes: if stack.is_none() {
             problem::idle_mutes(&view, &timeline, api.now())
         } else {
             Vec::new()
         },
-        problems: problem::list(&timeline, stack.as_ref()),
+        problems,
         cluster_name: view.cluster().map(|cluster| cluster.display_name()).unwrap_or_default(),
     })
 }

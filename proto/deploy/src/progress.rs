@@ -37,6 +37,8 @@ pub struct Goal {
     pub strict: bool,
     /// In place of [`replica::min_run`], if more is known than the tasks.
     pub min_run: Option<Duration>,
+    /// Number of replicas that were missing before the change. As many may get no node.
+    pub shortage: u32,
 }
 
 impl Goal {
@@ -51,6 +53,7 @@ impl Goal {
             is_dependency: false,
             strict: true,
             min_run: None,
+            shortage: 0,
         }
     }
 }
@@ -78,6 +81,8 @@ pub struct Progress {
     pub unproven: BTreeMap<TaskId, Timestamp>,
     /// Number of tasks needed.
     pub total: usize,
+    /// Tasks without a node that are not waited for, since as many were missing before the change.
+    pub excused: BTreeSet<TaskId>,
     /// Outdated tasks that keep serving until the update replaces them.
     pub outdated: usize,
     /// Other outdated or surplus tasks that have not stopped.
@@ -88,7 +93,7 @@ pub struct Progress {
     pub unprogrammed: Vec<String>,
     /// Reason why the service cannot converge.
     pub failure: Option<String>,
-    /// Warnings about running tasks, as `web.1: reason`.
+    /// Warnings about tasks that do not keep the service from converging, as `web.1: reason`.
     pub warnings: Vec<String>,
 }
 
@@ -102,7 +107,7 @@ impl Progress {
     pub fn is_complete(&self) -> bool {
         let left = self.outdated + self.surplus;
         let started = self.update_status.is_none() && !self.not_started;
-        started && self.done.len() == self.total && left == 0
+        started && self.done.len() + self.excused.len() == self.total && left == 0
     }
 
     /// Formats the progress line.
@@ -192,6 +197,9 @@ pub fn evaluate<'a>(
             evaluate_slot(service, tasks, goal, min_run, &mut progress);
         }
     }
+    if !progress.is_job && !progress.done.is_empty() {
+        excuse_shortage(service, &slots, goal, &mut progress);
+    }
     if let Some(towards) = goal.update {
         evaluate_update(service, towards, &mut progress);
     }
@@ -206,6 +214,31 @@ pub fn evaluate<'a>(
         (progress.reasons, progress.failure) = (Vec::new(), None);
     }
     progress
+}
+
+/// Stops waiting for the replicas that get no node, up to the number that was missing before.
+fn excuse_shortage(
+    service: &Service,
+    slots: &BTreeMap<u32, Vec<&Task>>,
+    goal: &Goal,
+    progress: &mut Progress,
+) {
+    let of_update = goal.update.and(service.update.as_ref()).map_or(0, |update| update.shortage);
+    let shortage = usize::try_from(goal.shortage.max(of_update)).unwrap_or(usize::MAX);
+    let missing = progress.total.saturating_sub(progress.done.len());
+    let unplaced = slots
+        .values()
+        .filter(|tasks| !tasks.iter().any(|task| task.is_running()))
+        .filter_map(|tasks| tasks.first())
+        .filter(|task| task.lacks_room());
+    for task in unplaced.take(shortage.min(missing)) {
+        progress.excused.insert(task.id);
+        progress.warnings.push(format!(
+            "{} is not waited for, since a replica was already missing: {}",
+            task.name(),
+            why(task)
+        ));
+    }
 }
 
 /// Returns the commands that help with a service that cannot converge.
@@ -319,7 +352,16 @@ fn evaluate_slot(
             }
             if task.status.reason == Some(TaskReason::NotListening) {
                 let odd = task.status.state.strip_from(&task.status.message);
-                progress.warnings.push(format!("{} runs, {}", task.name(), one_line(odd)));
+                let advice = if task.status.listening.is_empty() && !task.status.listens_elsewhere {
+                    "it may still be starting; if not, check the port"
+                } else {
+                    "check the target port that the service publishes"
+                };
+                progress.warnings.push(format!(
+                    "{} runs, {}: {advice}",
+                    task.name(),
+                    one_line(odd)
+                ));
             }
         } else {
             progress.reasons.push(reason(task));

@@ -84,7 +84,16 @@ fn a_port_without_a_listener_causes_a_warning() {
     );
     let progress = evaluate(&service, std::slice::from_ref(&mute));
     assert!(progress.is_complete());
-    assert_eq!(progress.warnings, ["web.1 runs, though nothing in it listens on port 80/tcp"]);
+    let warning = "web.1 runs, though nothing in it listens on port 80/tcp";
+    assert_eq!(
+        progress.warnings,
+        [format!("{warning}: it may still be starting; if not, check the port")]
+    );
+    mute.status.listens_elsewhere = true;
+    assert_eq!(
+        evaluate(&service, std::slice::from_ref(&mute)).warnings,
+        [format!("{warning}: check the target port that the service publishes")]
+    );
     mute.status.set_message("running");
     assert!(evaluate(&service, &[mute]).warnings.is_empty());
 }
@@ -196,6 +205,7 @@ fn service_in_update(state: UpdateState, message: &str) -> Service {
         restart_from: None,
         automatic: false,
         forced: false,
+        shortage: 0,
     });
     service
 }

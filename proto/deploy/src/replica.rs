@@ -1,10 +1,12 @@
 //! Says how the tasks of a replica have ended, for updates, releases and problems. Their deadlines
 //! stand side by side here.
 
+use std::borrow::Borrow;
 use std::time::Duration;
-use weft_proto::object::{Service, Task};
+use weft_proto::object::{Service, StartLimit, Task};
 use weft_proto::spec::RestartCondition;
 use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
 
 /// How long a task may take to get a node, and to start: enough for a large image on a slow link.
 pub const START_DEADLINE: Duration = Duration::from_secs(10 * 60);
@@ -28,6 +30,32 @@ pub const SHORT_LIFE: Duration = Duration::from_secs(2 * 60);
 /// A replica is a problem if it has failed this often, with at most this time in between.
 pub const CRASH_SERIES: [(usize, Duration); 2] =
     [(2, Duration::from_secs(15 * 60)), (3, Duration::from_secs(6 * 60 * 60))];
+
+/// Returns how long a task may take until it is ready, from the time at which it could start. The
+/// limit of its node ends first, so that the error says what the task waited for.
+pub fn start_deadline(task: &Task) -> Duration {
+    let by_node = task.start_limit.map(|limit| limit.time() + StartLimit::MIN);
+    let by_check = task.spec.health.as_ref().map(|check| check.start_period);
+    START_DEADLINE.max(by_node.unwrap_or_default()) + by_check.unwrap_or_default()
+}
+
+/// Checks whether a task is on its node, is not serving yet, and still has time.
+pub fn is_within_start(task: &Task, now: Timestamp) -> bool {
+    let is_starting = if task.status.state == TaskState::Running {
+        task.start_limit.is_some() && task.listens_on_no_port() && !task.status.listens_elsewhere
+    } else {
+        task.status.state >= TaskState::Assigned
+    };
+    task.is_wanted() && is_starting && now.since(task.status.at) < start_deadline(task)
+}
+
+/// Checks whether a service gets ahead although no count rises: a task of a job runs, or a task is
+/// starting and still has time. The next attempt after a failure `since` the change is no progress.
+pub fn is_working<T: Borrow<Task>>(tasks: &[T], since: Timestamp, now: Timestamp) -> bool {
+    let mut tasks = tasks.iter().map(Borrow::borrow);
+    let works = |task: &Task| task.iteration > 0 && task.is_running() || is_within_start(task, now);
+    !tasks.clone().any(|task| task.has_failed() && task.status.at > since) && tasks.any(works)
+}
 
 /// Returns the time from a task's creation to its last state. When an ended task began to run is
 /// not stored.

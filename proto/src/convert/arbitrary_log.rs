@@ -40,6 +40,8 @@ pub(super) fn task_status() -> impl Strategy<Value = TaskStatus> {
             exit_code,
             listening: exit_code.iter().map(|_| (crate::spec::Protocol::Udp, 53)).collect(),
             dependents_delay: std::time::Duration::from_secs(7),
+            startup: exit_code.map(|_| std::time::Duration::from_secs(9)),
+            listens_elsewhere: exit_code.is_none(),
             image_port: exit_code.map(|_| 8080),
             container: exit_code.and_then(|code| {
                 let pid = code.unsigned_abs();
@@ -97,6 +99,11 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
             data_epoch: place.5.1,
             defaults: Generation::LATEST,
             checks_image_volumes: place.5.1.is_some(),
+            start_limit: place.5.1.is_some().then_some(crate::object::StartLimit {
+                usual: Some(std::time::Duration::from_secs(9)),
+                alone: true,
+                outlasts_retries: true,
+            }),
             stack: None,
             naming: [TaskNaming::Slot, TaskNaming::Node, TaskNaming::JobSlot][who.4 as usize % 3],
             standalone: place

@@ -285,6 +285,7 @@ fn update_status() -> impl Strategy<Value = UpdateStatus> {
             restart_from: None,
             automatic: state.is_rollback(),
             forced: !state.is_rollback(),
+            shortage: 1,
         }
     })
 }

@@ -63,7 +63,8 @@ same_variants!(
         WrongArchitecture,
         NotListening,
         NodeDown,
-        ExitUnreported
+        ExitUnreported,
+        Overdue
     },
     "expected a reason"
 );

@@ -102,6 +102,8 @@ fn wire_step(step: &ReleaseStep) -> wire::ReleaseStep {
         baseline: step.baseline.as_ref().map(wire_baseline),
         requests_fail: step.requests_fail,
         unverified: step.unverified.clone(),
+        shortage: step.shortage,
+        staged: step.staged,
     }
 }
 
@@ -130,6 +132,8 @@ fn read_step(wire: wire::ReleaseStep) -> Result<ReleaseStep, ConvertError> {
         baseline: wire.baseline.map(read_baseline),
         requests_fail: wire.requests_fail,
         unverified: wire.unverified,
+        shortage: wire.shortage,
+        staged: wire.staged,
         failed_task: field::optional("failed_task_id", &wire.failed_task_id, field::parse)?,
     })
 }

@@ -3,7 +3,8 @@
 use crate::convert::limits::HEALTH_TIMES;
 use crate::convert::{ConvertError, attachment, field, older_records, task_spec, try_from_wire};
 use crate::object::{
-    ContainerId, ContainerStatus, DataEpoch, PortSource, Task, TaskNaming, TaskPort, TaskStatus,
+    ContainerId, ContainerStatus, DataEpoch, PortSource, StartLimit, Task, TaskNaming, TaskPort,
+    TaskStatus,
 };
 use crate::reason::TaskReason;
 use crate::shared::Shared;
@@ -44,6 +45,11 @@ pub(super) fn without_spec(task: &Task) -> wire::Task {
             .collect(),
         ingress_addr: task.ingress_addr.map(|addr| addr.to_string()).unwrap_or_default(),
         ports: task.ports.iter().map(write_port).collect(),
+        start_limit: task.start_limit.map(|limit| wire::StartLimit {
+            usual_ms: limit.usual.map(field::millis),
+            alone: limit.alone,
+            outlasts_retries: limit.outlasts_retries,
+        }),
         gpus: task.gpus.clone(),
         released: task.released,
         moving: task.moving,
@@ -96,6 +102,11 @@ pub(super) fn read_with(
         addresses: field::addresses("addresses", addresses)?,
         ingress_addr: field::optional("ingress_addr", &wire.ingress_addr, field::ipv4)?,
         ports: field::list("ports", wire.ports, read_port)?,
+        start_limit: wire.start_limit.map(|limit| StartLimit {
+            usual: limit.usual_ms.map(read_startup),
+            alone: limit.alone,
+            outlasts_retries: limit.outlasts_retries,
+        }),
         gpus: wire.gpus,
         released: wire.released,
         moving: wire.moving,
@@ -121,6 +132,10 @@ pub(super) fn read_with(
 }
 
 try_from_wire!(Task => Task, read, "task");
+
+fn read_startup(millis: u64) -> Duration {
+    Duration::from_millis(millis).min(StartLimit::MAX_USUAL)
+}
 
 pub(super) fn write_socket((protocol, target): (Protocol, u16)) -> wire::TaskPort {
     let protocol = wire::Protocol::from(protocol).into();
@@ -164,6 +179,8 @@ impl From<&TaskStatus> for wire::TaskStatus {
             exit_code: status.exit_code,
             image_port: status.image_port.map_or(0, u32::from),
             dependents_delay_ms: field::millis(status.dependents_delay),
+            startup_ms: status.startup.map(field::millis),
+            listens_elsewhere: status.listens_elsewhere,
             listening: status.listening.iter().copied().map(write_socket).collect(),
             container_id: container.map(|found| found.id.as_str().to_owned()).unwrap_or_default(),
             container_pid: container.map_or(0, |found| found.pid),
@@ -191,6 +208,8 @@ fn read_status(wire: wire::TaskStatus) -> Result<TaskStatus, ConvertError> {
         exit_code: wire.exit_code,
         image_port: u16::try_from(wire.image_port).ok().filter(|port| *port > 0),
         dependents_delay: Duration::from_millis(wire.dependents_delay_ms).min(*HEALTH_TIMES.end()),
+        startup: wire.startup_ms.map(read_startup),
+        listens_elsewhere: wire.listens_elsewhere,
         listening: wire
             .listening
             .into_iter()

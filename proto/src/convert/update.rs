@@ -73,6 +73,7 @@ impl From<&UpdateStatus> for wire::UpdateStatus {
             restart_from: status.restart_from,
             automatic: status.automatic,
             forced: status.forced,
+            shortage: status.shortage,
         }
     }
 }
@@ -86,6 +87,7 @@ pub(super) fn read_status(wire: wire::UpdateStatus) -> Result<UpdateStatus, Conv
         restart_from: wire.restart_from,
         automatic: wire.automatic,
         forced: wire.forced,
+        shortage: wire.shortage,
     })
 }
 

@@ -30,6 +30,7 @@ mod removed_volume;
 mod secret_or_config;
 mod service;
 mod stack_release;
+mod start_limit;
 mod stored_image;
 mod task;
 mod task_container;
@@ -96,6 +97,7 @@ pub use stack_release::{
     ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, StackRelease, StepAction,
     StepDependency, StepGoal, StepState,
 };
+pub use start_limit::StartLimit;
 pub use stored_image::{Blob, ImageOrigin, StoredImage};
 pub use task::{Task, TaskStatus};
 pub use task_container::{ContainerId, ContainerStatus, TaskNaming};

@@ -152,6 +152,9 @@ pub struct UpdateStatus {
     /// A user has accepted that its tasks get other data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forced: bool,
+    /// Number of replicas that were not running when it began. As many may get no node.
+    #[serde(skip)]
+    pub shortage: u32,
 }
 
 /// State of a rolling update.

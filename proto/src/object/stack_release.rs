@@ -110,6 +110,11 @@ pub struct ReleaseStep {
     pub requests_fail: bool,
     /// Why it is unknown whether its routes work.
     pub unverified: String,
+    /// Number of replicas that were not running when the release started. As many may get no node.
+    pub shortage: u32,
+    /// The service runs without its published ports and routes, until it has shown that it works and
+    /// the release removes the service that has them.
+    pub staged: bool,
 }
 
 /// A step that another one comes after.
@@ -275,6 +280,8 @@ impl ReleaseStep {
             baseline: None,
             requests_fail: false,
             unverified: String::new(),
+            shortage: 0,
+            staged: false,
         }
     }
 

@@ -4,7 +4,9 @@ use crate::Generation;
 use crate::attachment::StandaloneContainer;
 use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::name::Name;
-use crate::object::{ContainerStatus, DataEpoch, Meta, PortSource, TaskNaming, TaskPort};
+use crate::object::{
+    ContainerStatus, DataEpoch, Meta, PortSource, StartLimit, TaskNaming, TaskPort,
+};
 use crate::reason::{TaskMessage, TaskReason};
 use crate::shared::Shared;
 use crate::spec::{Protocol, TaskSpec};
@@ -47,6 +49,9 @@ pub struct Task {
     /// The ports to which the cluster sends traffic. They stay as they are once its spec is outdated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<TaskPort>,
+    /// How long it may take to become ready; `None` before generation 3.
+    #[serde(skip)]
+    pub start_limit: Option<StartLimit>,
     /// CDI names of its GPUs, assigned together with the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,
@@ -100,6 +105,7 @@ impl Task {
             addresses: BTreeMap::new(),
             ingress_addr: None,
             ports: Vec::new(),
+            start_limit: None,
             gpus: Vec::new(),
             released: false,
             moving: false,
@@ -151,6 +157,21 @@ impl Task {
             .any(|it| it.source == PortSource::Route && self.fails_to_listen_on(it.target))
     }
 
+    /// Checks whether it has ports that it should open by itself, and has opened none of its ports.
+    pub fn listens_on_no_port(&self) -> bool {
+        let is_expected = |port: &TaskPort| {
+            port.source != PortSource::Inherited && !port.is_in_range(&self.ports)
+        };
+        self.status.listening.is_empty() && self.ports.iter().any(is_expected)
+    }
+
+    /// Checks whether it is to run, and neither the allocator nor the scheduler has found room for it.
+    pub fn lacks_room(&self) -> bool {
+        self.is_wanted()
+            && self.status.state <= TaskState::Pending
+            && self.status.reason != Some(TaskReason::Queued)
+    }
+
     /// Checks whether it was running when its node went down, and may still stay. To the cluster it
     /// is a task that has to stop, but its node is not told so.
     pub fn is_suspended(&self) -> bool {
@@ -186,6 +207,12 @@ pub struct TaskStatus {
     /// that depend on it wait that long.
     #[serde(skip)]
     pub dependents_delay: Duration,
+    /// How long it took to become ready; `None` until then, and before generation 3.
+    #[serde(skip)]
+    pub startup: Option<Duration>,
+    /// It listens on none of the task's ports, but on another, so it is more than slow.
+    #[serde(skip)]
+    pub listens_elsewhere: bool,
     /// Its container, once its node has created one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<ContainerStatus>,
@@ -205,6 +232,8 @@ impl TaskStatus {
             image_port: None,
             listening: BTreeSet::new(),
             dependents_delay: Duration::ZERO,
+            startup: None,
+            listens_elsewhere: false,
             container: None,
         }
     }
@@ -224,7 +253,8 @@ impl TaskStatus {
         };
         runs(self)
             && runs(known)
-            && (self.reason, &self.listening) != (known.reason, &known.listening)
+            && (self.reason, &self.listening, self.listens_elsewhere)
+                != (known.reason, &known.listening, known.listens_elsewhere)
     }
 
     /// Replaces the message together with its reason.

@@ -31,10 +31,25 @@ pub struct TaskPort {
 impl TaskPort {
     /// Maximum number for one task. A range may have thousands, and tasks are replicated.
     pub const MAX: usize = 16;
+    /// Specs keep a range as single ports. Fewer neighbors than this are usually meant as single ones.
+    pub const MIN_RANGE: usize = 4;
 
     /// Returns protocol and target.
     pub fn socket(&self) -> (Protocol, u16) {
         (self.protocol, self.target)
+    }
+
+    /// Checks whether it is part of a published range, whose ports a program opens on demand.
+    pub fn is_in_range(&self, all: &[TaskPort]) -> bool {
+        let is_published = |target: &u16| {
+            all.iter().any(|port| {
+                matches!(port.source, PortSource::Published(_))
+                    && port.socket() == (self.protocol, *target)
+            })
+        };
+        let above = (self.target..=u16::MAX).take(Self::MIN_RANGE).take_while(is_published);
+        let below = (1..self.target).rev().take(Self::MIN_RANGE).take_while(is_published);
+        self.source != PortSource::Route && above.count() + below.count() >= Self::MIN_RANGE
     }
 
     /// Finds the one of the `old` ports that got the traffic of this one, which is among the `new`.
@@ -62,4 +77,22 @@ pub struct MovedPort {
     pub old: u16,
     /// The number in the service's spec.
     pub new: u16,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn four_published_ports_in_a_row_are_a_range() {
+        let port = |target| TaskPort {
+            protocol: Protocol::Tcp,
+            target,
+            source: PortSource::Published(Some(target)),
+            required: false,
+        };
+        let all = [20, 21, 80, 81, 82, 65532, 65533, 65534, 65535].map(port);
+        let in_range = all.iter().filter(|it| it.is_in_range(&all)).map(|it| it.target);
+        assert_eq!(Vec::from_iter(in_range), [65532, 65533, 65534, 65535]);
+    }
 }

@@ -98,6 +98,7 @@ impl Requires for Task {
             replaces,
             data_epoch: _,
             checks_image_volumes: _,
+            start_limit: _,
             defaults: _,
             naming: _,
             stack: _,
@@ -166,6 +167,8 @@ impl Requires for ReleaseStep {
             baseline: _,
             requests_fail: _,
             unverified: _,
+            shortage: _,
+            staged: _,
         } = self;
         // These are copies, which only managers read. What merely waits is refused when the service is
         // written, and must not block a release that copies it from a running one.

@@ -99,6 +99,17 @@ const MAY_BE_LOST: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "it is only set if all managers have generation 3",
+        &[
+            "ReleaseStep.shortage",
+            "ReleaseStep.staged",
+            "Task.start_limit",
+            "TaskStatus.listens_elsewhere",
+            "TaskStatus.startup_ms",
+            "UpdateStatus.shortage",
+        ],
+    ),
+    (
         "it only adds detail to a message",
         &[
             "Notification.reminder",

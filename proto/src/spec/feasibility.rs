@@ -3,7 +3,7 @@
 use crate::label::KnownLabel;
 use crate::spec::{
     Constraint, IGNORE_DATA_LABEL, Mode, NODE_ACCESS_LABEL, OfflineStartError, Resources,
-    RestartCondition, ServiceSpec, keeps_engine_socket, offline_start,
+    RestartCondition, ServiceSpec, SlowStartError, keeps_engine_socket, offline_start,
 };
 
 /// Minimum memory of a task, as in Docker: no program starts with less.
@@ -51,6 +51,8 @@ pub enum InfeasibleError {
     NodeAccessValue(String),
     #[error(transparent)]
     OfflineStart(#[from] OfflineStartError),
+    #[error(transparent)]
+    SlowStart(#[from] SlowStartError),
     #[error("{0}")]
     DockerSocket(String),
     #[error(
@@ -79,6 +81,7 @@ impl ServiceSpec {
         check_node_access_label(self)?;
         check_container_labels(old, self)?;
         offline_start::check(self)?;
+        self.allows_slow_start()?;
         let resources = |spec: &ServiceSpec| {
             let (limit, reservation) = (spec.task.limits, spec.task.reservations);
             [("limit", limit), ("reservation", reservation)]

@@ -24,6 +24,7 @@ mod prefer;
 mod retention;
 mod secret_or_config;
 mod service;
+mod slow_start;
 mod stack;
 mod task;
 mod update;
@@ -66,6 +67,7 @@ pub use secret_or_config::{
     SecretOrConfigSpec,
 };
 pub use service::{EndpointMode, HostPort, Port, Protocol, ServiceSpec, VipScheduler, bracketed};
+pub use slow_start::SlowStartError;
 pub use stack::{
     CONTAINER_NAME_LABEL, DOCKER_STACK_LABEL, STACK_LABEL, is_only_of_stack, stack_of,
 };

@@ -4,7 +4,7 @@ use super::Reconciler;
 use crate::observed::TaskReport;
 use crate::task::{
     Job, TaskHealth, TaskStep, TaskView, add_hosts, launch, missing_file, next_step, rejected,
-    set_dns_options,
+    set_dns_options, slow_start_message,
 };
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -75,6 +75,10 @@ impl<N: Network> Reconciler<N> {
                 TaskStep::Wait | TaskStep::Prepare(_) | TaskStep::Start(_) => {
                     let progress = self.config.runtime.progress(task.id).map(Into::into);
                     let progress = progress.or_else(|| self.controller.data_wait(task.id));
+                    let progress = progress.or_else(|| {
+                        slow_start_message(health)
+                            .filter(|_| record.reported == TaskState::Starting)
+                    });
                     let now = self.config.clock.timestamp();
                     let progress =
                         progress.map(|message| TaskStatus::new(record.reported, now, message));
@@ -102,6 +106,7 @@ impl<N: Network> Reconciler<N> {
                     }
                     record.reported = status.state;
                     status.listening = self.port_readiness.report(task.id);
+                    status.listens_elsewhere = self.port_readiness.listens_elsewhere(task.id);
                     status.dependents_delay = self.health_checker.dependents_delay(task);
                     record.exit_reported |= status.reason == Some(TaskReason::ExitUnreported);
                     reports.push(TaskReport { task: task.id, status });

@@ -1,13 +1,22 @@
 //! Evaluates the health checks of one task: start period, retries, and the resulting health. Pure.
 
+use std::mem::discriminant;
 use std::time::Duration;
 use tokio::time::Instant;
+use weft_proto::object::StartLimit;
 use weft_proto::spec::HealthCheck;
 use weft_proto::{Behavior, Generation};
 
 /// Maximum interval of health checks until the first success, so that a task gets traffic as soon
 /// as it is ready; only failures at least a regular interval apart count.
 const STARTUP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// After an early check, the task gets this many times the check's duration for itself. Some checks
+/// cost as much as the program's start.
+const EARLY_PAUSE_FACTOR: u32 = 4;
+
+/// The timeout of a check that was not written for a cluster grows to at most this multiple.
+const MAX_TIMEOUT_FACTOR: u32 = 8;
 
 /// Age at which a task that opens no port is taken to have set itself up: Docker's default interval.
 const SETUP_MAX: Duration = Duration::from_secs(30);
@@ -35,6 +44,10 @@ pub enum TaskHealth {
     Unchecked,
     /// No health check has succeeded yet.
     Starting,
+    /// Like `Starting`, and its retries are used up. The message is reported to the user.
+    SlowToPass(String),
+    /// It is not ready within its limit, and keeps starting because no other task serves.
+    Overdue(String),
     /// The task does not listen on these ports yet.
     NotListening(String),
     /// Like `NotListening`, for longer than most programs need. The ports are reported to the user.
@@ -73,6 +86,10 @@ enum EarlyChecks {
 #[derive(Debug)]
 pub(super) struct HealthState {
     check: HealthCheck,
+    /// `None` if the retries of the check end the task's start.
+    limit: Option<StartLimit>,
+    /// Of the next check.
+    timeout: Duration,
     /// Failures before this time do not count. It is one interval after the last counted failure.
     counts_at: Instant,
     started: Instant,
@@ -90,6 +107,7 @@ impl HealthState {
     pub(super) fn new(
         check: HealthCheck,
         defaults: Generation,
+        limit: Option<StartLimit>,
         started: Instant,
         healthy: bool,
         now: Instant,
@@ -107,6 +125,8 @@ impl HealthState {
             started + until_docker_checks(&check, Duration::ZERO)
         };
         HealthState {
+            limit: limit.filter(|limit| limit.outlasts_retries),
+            timeout: check.timeout,
             counts_at,
             early,
             started,
@@ -128,9 +148,16 @@ impl HealthState {
         self.docker_healthy_at.saturating_duration_since(now)
     }
 
-    /// Returns the configured health check.
-    pub(super) fn check(&self) -> &HealthCheck {
-        &self.check
+    /// Returns the command of the health check, and the time that it gets.
+    pub(super) fn next_check(&self) -> (Vec<String>, Duration) {
+        (self.check.command.clone(), self.timeout)
+    }
+
+    fn is_starting(&self) -> bool {
+        matches!(
+            self.health,
+            TaskHealth::Starting | TaskHealth::SlowToPass(_) | TaskHealth::Overdue(_)
+        )
     }
 
     /// Returns the time of the next health check; `None` after the last one.
@@ -140,7 +167,7 @@ impl HealthState {
 
     /// Checks whether [`HealthState::observe_ports`] can bring the next check forward.
     pub(super) fn awaits_port(&self) -> bool {
-        self.early == EarlyChecks::AfterSetup && self.health == TaskHealth::Starting
+        self.early == EarlyChecks::AfterSetup && self.is_starting()
     }
 
     /// Records whether the task has opened a port, while no check is due or running.
@@ -150,13 +177,19 @@ impl HealthState {
         }
     }
 
-    /// Records the result of a health check. Returns true if it changed the task's health.
-    pub(super) fn step(&mut self, now: Instant, result: Result<(), String>) -> bool {
-        let before = self.health.clone();
+    /// Records the result of a health check that `took` so long. Returns true if it changed the
+    /// task's health.
+    pub(super) fn step(
+        &mut self,
+        now: Instant,
+        took: Duration,
+        result: Result<(), String>,
+    ) -> bool {
+        let before = discriminant(&self.health);
         let until_docker = until_docker_checks(&self.check, now - self.started);
         match result {
             Ok(()) => {
-                if before == TaskHealth::Starting && self.early == EarlyChecks::On {
+                if self.is_starting() && self.early == EarlyChecks::On {
                     self.docker_healthy_at = now + until_docker;
                 }
                 self.failures = 0;
@@ -164,35 +197,65 @@ impl HealthState {
                 self.counts_at = now;
             }
             Err(why) if now >= self.counts_at => {
-                self.failures += 1;
+                self.failures = self.failures.saturating_add(1);
                 self.counts_at = now + self.check.interval;
                 if self.failures >= self.check.retries.get() {
-                    let times = match self.failures {
-                        1 => "once".to_owned(),
-                        times => format!("{times} times in a row"),
-                    };
-                    self.health = TaskHealth::Unhealthy(format!(
-                        "unhealthy: its check failed {times}: {why}"
-                    ));
+                    let health = self.after_retries(now, &why);
+                    // Each new message is replicated, and the output of a check often has a time in it.
+                    if discriminant(&health) != before {
+                        self.health = health;
+                    }
                 }
             }
             Err(_) => {}
         }
-        let pause = match self.health {
-            TaskHealth::Starting if self.early != EarlyChecks::On => {
-                // Failures count only an interval apart, so none may come sooner.
-                if self.failures > 0 { self.check.interval } else { until_docker }
-            }
-            TaskHealth::Starting => self.check.interval.min(STARTUP_INTERVAL),
-            TaskHealth::Unchecked
-            | TaskHealth::NotListening(_)
-            | TaskHealth::SlowToListen(_)
-            | TaskHealth::NeverListened(_)
-            | TaskHealth::Healthy
-            | TaskHealth::Unhealthy(_) => self.check.interval,
+        if self.limit.is_some() {
+            // A check that never gets to finish says nothing, and costs the most.
+            self.timeout =
+                (took * 2).clamp(self.check.timeout, self.check.timeout * MAX_TIMEOUT_FACTOR);
+        }
+        self.next = now + self.pause(took, until_docker);
+        discriminant(&self.health) != before
+    }
+
+    /// Returns the health of a task whose check has failed as often as it may.
+    fn after_retries(&self, now: Instant, why: &str) -> TaskHealth {
+        let Some(limit) = self.limit.filter(|_| self.is_starting()) else {
+            let times = match self.failures {
+                1 => "once".to_owned(),
+                times => format!("{times} times in a row"),
+            };
+            return TaskHealth::Unhealthy(format!("unhealthy: its check failed {times}: {why}"));
         };
-        self.next = now + pause;
-        self.health != before
+        let allowed = self.check.start_period + limit.time();
+        if now - self.started < allowed {
+            return TaskHealth::SlowToPass(format!("waiting for its health check to pass: {why}"));
+        }
+        let message = format!(
+            "its health check has not passed after {} s: {why}; if it needs longer, raise \
+             healthcheck.start_period, which also applies to a HEALTHCHECK of the image",
+            allowed.as_secs()
+        );
+        if limit.alone {
+            TaskHealth::Overdue(message)
+        } else {
+            TaskHealth::Unhealthy(format!("unhealthy: {message}"))
+        }
+    }
+
+    /// Returns the time until the next check.
+    fn pause(&self, took: Duration, until_docker: Duration) -> Duration {
+        let interval = self.check.interval;
+        if !self.is_starting() || matches!(self.health, TaskHealth::Overdue(_)) {
+            interval
+        } else if self.early == EarlyChecks::On {
+            interval.min(STARTUP_INTERVAL.max(took * EARLY_PAUSE_FACTOR))
+        } else if self.failures > 0 {
+            // Failures count only an interval apart, so none may come sooner.
+            interval
+        } else {
+            until_docker
+        }
     }
 }
 
@@ -217,7 +280,7 @@ mod tests {
             start_interval: None,
         };
         let start = Instant::now();
-        let mut checks = HealthState::new(check, Generation::FIRST, start, healthy, start);
+        let mut checks = HealthState::new(check, Generation::FIRST, None, start, healthy, start);
         let mut news = Vec::new();
         while let Some(due) = checks.due() {
             let second = (due - start).as_secs();
@@ -225,7 +288,7 @@ mod tests {
                 break;
             }
             let result = say(second).then_some(()).ok_or("exit code 1".to_owned());
-            if checks.step(due, result) {
+            if checks.step(due, Duration::ZERO, result) {
                 news.push((second, checks.health().clone()));
             }
         }
@@ -238,8 +301,8 @@ mod tests {
         // The start period, the first success, and Docker's next check with an interval of 30 s.
         for (period, passes, docker) in [(0, 0, 30), (0, 31, 60), (12, 6, 10), (12, 16, 45)] {
             let check = HealthCheck { start_period: secs(period), ..HealthCheck::off() };
-            let mut checks = HealthState::new(check, Generation::FIRST, start, false, start);
-            checks.step(start + secs(passes), Ok(()));
+            let mut checks = HealthState::new(check, Generation::FIRST, None, start, false, start);
+            checks.step(start + secs(passes), Duration::ZERO, Ok(()));
             assert_eq!(checks.dependents_delay(start), secs(docker));
         }
     }
@@ -252,10 +315,10 @@ mod tests {
             start_interval: Some(secs(4)),
             ..HealthCheck::off()
         };
-        let mut checks = HealthState::new(check, Generation::FIRST, start, false, start);
+        let mut checks = HealthState::new(check, Generation::FIRST, None, start, false, start);
         for at in [4, 8, 38, 68] {
             assert_eq!(checks.due(), Some(start + secs(at)));
-            checks.step(start + secs(at), Err(String::new()));
+            checks.step(start + secs(at), Duration::ZERO, Err(String::new()));
         }
     }
 
@@ -264,7 +327,7 @@ mod tests {
         let (start, secs) = (Instant::now(), Duration::from_secs);
         for (age, listens, due) in [(2, false, 600), (2, true, 2), (30, false, 30)] {
             let check = HealthCheck { interval: secs(600), ..HealthCheck::off() };
-            let mut checks = HealthState::new(check, Generation::LATEST, start, false, start);
+            let mut checks = HealthState::new(check, Generation::LATEST, None, start, false, start);
             checks.observe_ports(listens, start + secs(age));
             assert_eq!(checks.due(), Some(start + secs(due)));
         }
@@ -274,10 +337,58 @@ mod tests {
     fn dependents_do_not_wait_again_after_a_check_at_dockers_time() {
         let start = Instant::now();
         let mut checks =
-            HealthState::new(HealthCheck::off(), Generation::LATEST, start, false, start);
+            HealthState::new(HealthCheck::off(), Generation::LATEST, None, start, false, start);
         let due = checks.due().unwrap();
-        checks.step(due, Ok(()));
+        checks.step(due, Duration::ZERO, Ok(()));
         assert_eq!(checks.dependents_delay(due), Duration::ZERO);
+    }
+
+    /// Plays a check with a timeout of 10 s that `takes` so many seconds, and passes from `ready` on.
+    /// Returns when and how the start ends, and the number of checks.
+    fn start_slowly(limit: StartLimit, takes: u64, ready: u64) -> (u64, &'static str, usize) {
+        let (start, secs) = (Instant::now(), Duration::from_secs);
+        let check = HealthCheck { timeout: secs(10), ..HealthCheck::off() };
+        let mut checks =
+            HealthState::new(check, Generation::FIRST, Some(limit), start, false, start);
+        for count in 1..2000 {
+            let took = secs(takes).min(checks.next_check().1);
+            let now = checks.due().unwrap() + took;
+            let age = (now - start).as_secs();
+            let passes = took == secs(takes) && age >= ready;
+            checks.step(now, took, passes.then_some(()).ok_or(String::new()));
+            if !checks.is_starting() {
+                let is_healthy = *checks.health() == TaskHealth::Healthy;
+                return (age, if is_healthy { "healthy" } else { "stopped" }, count);
+            }
+        }
+        panic!("the start does not end");
+    }
+
+    const BESIDE_OTHERS: StartLimit =
+        StartLimit { usual: None, alone: false, outlasts_retries: true };
+
+    #[test]
+    fn a_slow_task_is_stopped_only_while_another_serves_or_if_its_author_says_so() {
+        let usual = Some(Duration::from_secs(200));
+        for (limit, expected) in [
+            (BESIDE_OTHERS, (180, "stopped")),
+            (StartLimit { usual, ..BESIDE_OTHERS }, (420, "stopped")),
+            (StartLimit { alone: true, ..BESIDE_OTHERS }, (900, "healthy")),
+            (StartLimit { alone: true, outlasts_retries: false, usual }, (90, "stopped")),
+        ] {
+            let (age, end, _) = start_slowly(limit, 0, 900);
+            assert_eq!((age, end), expected, "{limit:?}");
+        }
+    }
+
+    #[test]
+    fn costly_early_checks_leave_most_of_the_time_to_the_program() {
+        assert_eq!(start_slowly(BESIDE_OTHERS, 5, 100), (105, "healthy", 5));
+    }
+
+    #[test]
+    fn a_check_that_times_out_gets_twice_the_time() {
+        assert_eq!(start_slowly(BESIDE_OTHERS, 25, 0), (115, "healthy", 3));
     }
 
     fn unhealthy() -> TaskHealth {

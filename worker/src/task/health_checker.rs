@@ -22,9 +22,17 @@ pub struct HealthChecker {
     runtime: Arc<dyn Runtime>,
     guard: Option<Arc<dyn DataGuard>>,
     tasks: BTreeMap<TaskId, HealthState>,
-    running: JoinSet<(TaskId, Result<(), String>)>,
+    running: JoinSet<Checked>,
     busy: BTreeSet<TaskId>,
     next_port_poll: Instant,
+}
+
+/// The outcome of one check.
+#[derive(Debug)]
+struct Checked {
+    task: TaskId,
+    took: Duration,
+    result: Result<(), String>,
 }
 
 impl HealthChecker {
@@ -44,7 +52,14 @@ impl HealthChecker {
     /// healthy.
     pub fn watch(&mut self, task: &Task, check: &HealthCheck, started: Instant, healthy: bool) {
         self.tasks.entry(task.id).or_insert_with(|| {
-            HealthState::new(check.clone(), task.defaults, started, healthy, Instant::now())
+            HealthState::new(
+                check.clone(),
+                task.defaults,
+                task.start_limit,
+                started,
+                healthy,
+                Instant::now(),
+            )
         });
     }
 
@@ -78,7 +93,7 @@ impl HealthChecker {
             tokio::select! {
                 Some(done) = self.running.join_next(), if !self.running.is_empty() => {
                     // After a panic the task stays marked as busy, and is not checked again.
-                    if let Ok((task, result)) = done && self.record_result(task, result) {
+                    if done.is_ok_and(|checked| self.record_result(checked)) {
                         return;
                     }
                 }
@@ -113,16 +128,17 @@ impl HealthChecker {
                 continue;
             }
             self.busy.insert(*task);
-            let (task, runtime, check) = (*task, Arc::clone(&self.runtime), checks.check().clone());
+            let (task, runtime) = (*task, Arc::clone(&self.runtime));
+            let (command, timeout) = checks.next_check();
             let guard = self.guard.clone();
             self.running.spawn(async move {
                 loop {
                     let begun = Instant::now();
-                    let result = runtime.check(task, &check.command, check.timeout).await;
+                    let result = runtime.check(task, &command, timeout).await;
                     // A check that a pause has failed says nothing about the task.
                     match guard.as_ref().filter(|_| result.is_err()) {
                         Some(guard) if guard.was_paused(task, begun).await => {}
-                        Some(_) | None => return (task, result),
+                        Some(_) | None => return Checked { task, took: begun.elapsed(), result },
                     }
                 }
             });
@@ -130,12 +146,12 @@ impl HealthChecker {
         next
     }
 
-    fn record_result(&mut self, task: TaskId, result: Result<(), String>) -> bool {
+    fn record_result(&mut self, Checked { task, took, result }: Checked) -> bool {
         self.busy.remove(&task);
         if let Err(why) = &result {
             debug!(%task, why, "health check failed");
         }
         let checks = self.tasks.get_mut(&task);
-        checks.is_some_and(|checks| checks.step(Instant::now(), result))
+        checks.is_some_and(|checks| checks.step(Instant::now(), took, result))
     }
 }

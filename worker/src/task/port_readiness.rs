@@ -44,6 +44,7 @@ struct Watched {
     reports_all: bool,
     health: TaskHealth,
     open: BTreeSet<Port>,
+    listens_elsewhere: bool,
     reported: bool,
     poll: AbortHandle,
 }
@@ -106,8 +107,17 @@ impl PortReadiness {
         let first = task.spec.networks.first().and_then(|it| task.addresses.get(&it.id).copied());
         let addresses =
             first.into_iter().chain(first.and(task.ingress_addr).map(Into::into)).collect();
-        let mut wait =
-            PortWait { wanted, addresses, timeout, ready, inherited, ..PortWait::default() };
+        let routed = task.ports.iter().filter(|port| port.source == PortSource::Route);
+        let mut wait = PortWait {
+            wanted,
+            addresses,
+            timeout,
+            ready,
+            inherited,
+            limit: task.start_limit,
+            routed: routed.map(TaskPort::socket).collect(),
+            ..PortWait::default()
+        };
         let open = BTreeSet::new();
         // One that is ready otherwise is not reported before the first look.
         let waits = !ready && !wait.wanted.all.is_empty();
@@ -124,6 +134,7 @@ impl PortReadiness {
             wait,
             health: health.clone(),
             open: open.clone(),
+            listens_elsewhere: false,
         };
         let poll = self.polls.spawn(poll.until_change(Arc::clone(&self.runtime)));
         self.tasks.insert(
@@ -133,6 +144,7 @@ impl PortReadiness {
                 reports_all: inherited,
                 health,
                 open,
+                listens_elsewhere: false,
                 reported: true,
                 poll,
             },
@@ -166,6 +178,11 @@ impl PortReadiness {
             .collect()
     }
 
+    /// Checks whether a task listens on none of its ports, but on another, or on one of them at loopback.
+    pub fn listens_elsewhere(&self, task: TaskId) -> bool {
+        self.tasks.get(&task).is_some_and(|watched| watched.listens_elsewhere)
+    }
+
     /// Removes the tasks for which `known` returns false.
     pub fn retain(&mut self, known: impl Fn(TaskId) -> bool) {
         self.tasks.retain(|task, watched| {
@@ -193,6 +210,7 @@ impl PortReadiness {
                 && watched.poll.id() == id
             {
                 (watched.health, watched.open) = (poll.health.clone(), poll.open.clone());
+                watched.listens_elsewhere = poll.listens_elsewhere;
                 watched.reported = false;
                 if (poll.wait.inherited || poll.open != poll.wait.wanted.all)
                     && !matches!(poll.health, TaskHealth::Unhealthy(_))
@@ -214,6 +232,7 @@ struct Poll {
     wait: PortWait,
     health: TaskHealth,
     open: BTreeSet<Port>,
+    listens_elsewhere: bool,
 }
 
 impl Poll {
@@ -233,12 +252,16 @@ impl Poll {
             let waited = self.begun.elapsed();
             let health = self.wait.step(waited, &open, &listeners);
             self.wait.ready |= health == TaskHealth::Healthy;
+            let listens_elsewhere = matches!(health, TaskHealth::NeverListened(_))
+                && open.is_empty()
+                && self.wait.is_elsewhere(&listeners);
             if is_news
+                || listens_elsewhere != self.listens_elsewhere
                 || self.open.is_empty() && !open.is_empty()
                 || discriminant(&health) != discriminant(&self.health)
                 || matches!(health, TaskHealth::SlowToListen(_)) && health != self.health
             {
-                return Poll { health, open, ..self };
+                return Poll { health, open, listens_elsewhere, ..self };
             }
             let runs = matches!(health, TaskHealth::Healthy | TaskHealth::NeverListened(_));
             let (shortest, longest) = match (runs, self.wait.inherited) {

@@ -4,7 +4,7 @@ use crate::task::health::TaskHealth;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
-use weft_proto::object::TaskPort;
+use weft_proto::object::{StartLimit, TaskPort};
 use weft_proto::spec::Protocol;
 use weft_runtime::Port;
 
@@ -42,6 +42,10 @@ pub(super) struct PortWait {
     pub(super) ready: bool,
     /// The wanted ports are only those that a predecessor had open.
     pub(super) inherited: bool,
+    /// `None` before generation 3.
+    pub(super) limit: Option<StartLimit>,
+    /// Those of the wanted ports that routes lead to.
+    pub(super) routed: BTreeSet<Port>,
     /// When a port was first found only at an address that gets no traffic.
     pub(super) misbound_since: Option<Duration>,
     /// When it first had a port open, and all that are required or awaited.
@@ -60,6 +64,13 @@ impl PortWait {
     pub(super) fn is_misbound(&self, port: Port, listeners: &[SocketAddr]) -> bool {
         let own = || listeners.iter().filter(|it| (Protocol::Tcp, it.port()) == port);
         own().next().is_some() && !own().any(|it| self.is_reached(it))
+    }
+
+    /// Checks whether a task that has opened none of its ports takes connections in another place.
+    /// Other ports on loopback are usually those of a temporary server during its setup.
+    pub(super) fn is_elsewhere(&self, listeners: &[SocketAddr]) -> bool {
+        let is_wanted = |it: &SocketAddr| self.wanted.all.contains(&(Protocol::Tcp, it.port()));
+        listeners.iter().any(|it| self.is_reached(it) || is_wanted(it))
     }
 
     /// Returns the first few ports at which other tasks can connect.
@@ -84,6 +95,12 @@ impl PortWait {
             // A program may drop a port, move it, or choose it at random.
             self.wanted.required.clear();
             self.wanted.awaited.retain(|_| open.len() < self.wanted.all.len());
+        }
+        let limit = self.limit.unwrap_or_default();
+        let deadline = limit.time_or(self.timeout * REQUIRED_FACTOR);
+        if limit.alone && !open.is_empty() {
+            // Nothing else serves, so a port that may be opened on demand must not hold up the others.
+            self.wanted.required.retain(|port| self.routed.contains(port) && waited < deadline);
         }
         let must = !self.wanted.required.is_empty();
         let closed = if must { self.wanted.required.clone() } else { &self.wanted.all - open };
@@ -112,7 +129,6 @@ impl PortWait {
                 "{ports}, and {place} cannot be reached from outside: make it bind 0.0.0.0"
             );
         }
-        let deadline = self.timeout * REQUIRED_FACTOR;
         let hint = if self.inherited {
             "; if it is meant to stop listening there, deploy with --force"
         } else {
@@ -121,11 +137,12 @@ impl PortWait {
         if must && stays_there {
             TaskHealth::Unhealthy(format!("takes no connections on port {ports}{hint}"))
         } else if must && waited >= deadline {
-            TaskHealth::Unhealthy(format!(
+            let why = format!(
                 "after {} s, nothing in it listens on port {ports}: correct the port, or add a \
                  health check with a start period if it needs longer{hint}",
                 deadline.as_secs()
-            ))
+            );
+            if limit.alone { TaskHealth::Overdue(why) } else { TaskHealth::Unhealthy(why) }
         } else if !must && (waited >= self.timeout || self.ready && stays_there) {
             if self.inherited { TaskHealth::Healthy } else { TaskHealth::NeverListened(ports) }
         } else if !must && self.ready {
@@ -241,6 +258,22 @@ mod tests {
                 .unwrap();
             assert_eq!((at, health == TaskHealth::Healthy), (second, is_healthy), "{addrs}");
         }
+    }
+
+    #[test]
+    fn the_only_task_is_neither_stopped_nor_kept_from_its_clients_for_a_closed_port() {
+        let all = BTreeSet::from([(Protocol::Tcp, 80), (Protocol::Tcp, 90)]);
+        let mut wait = PortWait {
+            wanted: WantedPorts { required: all.clone(), awaited: BTreeSet::new(), all },
+            limit: Some(StartLimit { alone: true, ..StartLimit::default() }),
+            timeout: Duration::from_secs(30),
+            ready: true,
+            ..PortWait::default()
+        };
+        let (secs, open) = (Duration::from_secs, BTreeSet::from([(Protocol::Tcp, 80)]));
+        assert!(matches!(wait.step(secs(179), &BTreeSet::new(), &[]), TaskHealth::SlowToListen(_)));
+        assert!(matches!(wait.step(secs(180), &BTreeSet::new(), &[]), TaskHealth::Overdue(_)));
+        assert!(matches!(wait.step(secs(400), &open, &[]), TaskHealth::NeverListened(_)));
     }
 
     #[test]

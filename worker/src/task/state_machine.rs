@@ -126,6 +126,8 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
             | TaskHealth::NotListening(_)
             | TaskHealth::SlowToListen(_)
             | TaskHealth::NeverListened(_)
+            | TaskHealth::SlowToPass(_)
+            | TaskHealth::Overdue(_)
             | TaskHealth::Healthy => final_status::ended(exit, &view.task.spec.limits),
         }),
         // Others only lose their traffic: their exit code decides whether they run again.
@@ -172,7 +174,10 @@ fn while_running(view: &TaskView<'_>, started: Timestamp) -> TaskStep {
     let is_news = view.reported < TaskState::Running || !view.ports_reported;
     match view.health {
         TaskHealth::Unhealthy(_) => TaskStep::Stop,
-        TaskHealth::Starting | TaskHealth::NotListening(_)
+        TaskHealth::Starting
+        | TaskHealth::NotListening(_)
+        | TaskHealth::SlowToPass(_)
+        | TaskHealth::Overdue(_)
             if view.reported < TaskState::Starting =>
         {
             report(view, TaskState::Starting, starting(view))
@@ -193,6 +198,8 @@ fn while_running(view: &TaskView<'_>, started: Timestamp) -> TaskStep {
         | TaskHealth::NotListening(_)
         | TaskHealth::SlowToListen(_)
         | TaskHealth::NeverListened(_)
+        | TaskHealth::SlowToPass(_)
+        | TaskHealth::Overdue(_)
         | TaskHealth::Healthy => TaskStep::Wait,
     }
 }
@@ -233,6 +240,21 @@ fn ready(view: &TaskView<'_>) -> Result<PathBuf, Box<TaskStep>> {
     }
 }
 
+/// Returns the message of a task whose start takes long. It changes without a change of the state.
+pub fn slow_start_message(health: &TaskHealth) -> Option<TaskMessage> {
+    match health {
+        TaskHealth::SlowToPass(why) => Some(why.into()),
+        TaskHealth::Overdue(why) => Some(TaskReason::Overdue.with(why)),
+        TaskHealth::Unchecked
+        | TaskHealth::Starting
+        | TaskHealth::NotListening(_)
+        | TaskHealth::SlowToListen(_)
+        | TaskHealth::NeverListened(_)
+        | TaskHealth::Healthy
+        | TaskHealth::Unhealthy(_) => None,
+    }
+}
+
 /// Describes what a starting task is waiting for.
 fn starting(view: &TaskView<'_>) -> String {
     match view.health {
@@ -247,6 +269,8 @@ fn starting(view: &TaskView<'_>) -> String {
         }
         TaskHealth::Unchecked
         | TaskHealth::NeverListened(_)
+        | TaskHealth::SlowToPass(_)
+        | TaskHealth::Overdue(_)
         | TaskHealth::Starting
         | TaskHealth::Healthy
         | TaskHealth::Unhealthy(_) => "starting".to_owned(),

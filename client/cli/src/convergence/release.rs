@@ -3,7 +3,7 @@
 use crate::cli_context::CliContext;
 use crate::convergence::progress_reporter::ProgressReporter;
 use crate::convergence::wait::{WaitArgs, last_output, poll_interval};
-use crate::error::Interrupted;
+use crate::error::{Interrupted, still_running};
 use crate::output;
 use crate::render::{self, time};
 use anyhow::bail;
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::{Instant, sleep, timeout};
 use weft_client::{Client, release};
 use weft_proto::object::{ReleaseState, StepAction, StepState};
-use weft_proto::{Name, wire};
+use weft_proto::{Generation, Name, wire};
 
 /// Describes `--detach` for the commands that [`watch`] a release.
 pub(crate) fn detach_help(flag: clap::Arg) -> clap::Arg {
@@ -43,6 +43,7 @@ pub(crate) async fn watch(
         bars: BTreeMap::new(),
         said: BTreeSet::new(),
         status: String::new(),
+        defaults: Generation::FIRST,
     };
     let ended = tokio::select! {
         ended = poll(client, stack, number, &mut screen) => ended,
@@ -51,11 +52,14 @@ pub(crate) async fn watch(
     screen.bars.values_mut().for_each(ProgressReporter::finish);
     match ended? {
         Some(release) => Ok(release),
-        None => bail!(
-            "stack {stack} did not converge within {}: {}; {goes_on}",
-            time::span(args.wait_timeout),
-            screen.status
-        ),
+        None => Err(still_running(
+            screen.defaults,
+            format!(
+                "stack {stack} did not converge within {}: {}; {goes_on}",
+                time::span(args.timeout()),
+                screen.status
+            ),
+        )),
     }
 }
 
@@ -70,7 +74,7 @@ async fn poll(
     let begun = Instant::now();
     let mut advanced = begun;
     let (mut states, mut most_done) = (Vec::new(), 0);
-    while let Some(left) = args.wait_timeout.checked_sub(advanced.elapsed()) {
+    while let Some(left) = args.timeout().checked_sub(advanced.elapsed()) {
         match timeout(left, release::get(client, stack.as_str(), number)).await {
             Ok(Ok(listed)) => {
                 screen.show(&listed)?;
@@ -83,7 +87,8 @@ async fn poll(
                 let now: Vec<_> =
                     listed.steps.into_iter().chain(listed.undo).map(|it| it.state).collect();
                 // Monitoring ends by itself, and a timeout is for what may not.
-                if now != states || done > most_done || listed.monitoring {
+                let is_busy = listed.monitoring || listed.working && args.waits_for_work();
+                if now != states || done > most_done || is_busy {
                     advanced = Instant::now();
                     (states, most_done) = (now, done);
                 }
@@ -108,10 +113,13 @@ struct Screen<'a> {
     said: BTreeSet<String>,
     /// What the release waits for.
     status: String,
+    /// Those of the cluster.
+    defaults: Generation,
 }
 
 impl Screen<'_> {
     fn show(&mut self, listed: &wire::ReleaseListing) -> anyhow::Result<()> {
+        self.defaults = Generation::from_wire(listed.defaults);
         let state = release::state(listed);
         let has_acted = |step: &&wire::StepListing| step.action.parse() != Ok(StepAction::Keep);
         for step in listed.steps.iter().filter(has_acted) {

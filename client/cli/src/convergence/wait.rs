@@ -2,17 +2,19 @@
 
 use crate::cli_context::CliContext;
 use crate::convergence::progress_reporter::ProgressReporter;
-use crate::error::Interrupted;
+use crate::error::{Interrupted, still_running};
 use crate::fetch;
 use anyhow::bail;
 use clap::Args;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 use weft_client::{Client, RequestError, release};
 use weft_deploy::plan::is_paused;
 use weft_deploy::progress;
 use weft_deploy::progress::{Goal, Progress};
+use weft_deploy::replica::is_working;
 use weft_proto::object::{Node, NodeState, ReleaseState, Service, Task};
 use weft_proto::spec::stack_of;
 use weft_proto::task_state::TaskState;
@@ -29,6 +31,10 @@ const POLL_MAX: Duration = Duration::from_millis(200);
 /// fail within their first second.
 const STABLE_FOR: Duration = Duration::from_secs(1);
 
+/// Interval at which progress extends the default timeout.
+const PROGRESS_CHECK: Duration = Duration::from_secs(1);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
 /// Options for waiting.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct WaitArgs {
@@ -38,33 +44,54 @@ pub(crate) struct WaitArgs {
     /// Suppress progress output
     #[arg(short, long)]
     quiet: bool,
-    /// Maximum time to wait, e.g. 30s or 10m
-    #[arg(long, value_name = "DURATION", value_parser = weft_units::duration, default_value = "5m")]
-    pub(super) wait_timeout: Duration,
+    /// Maximum time to wait, e.g. 30s or 10m [default: until there is no progress for 5m]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::duration)]
+    wait_timeout: Option<Duration>,
 }
 
 impl WaitArgs {
     /// Returns the timeout; zero if the user does not want to wait.
     pub(crate) fn limit(&self) -> Duration {
-        if self.detach { Duration::ZERO } else { self.wait_timeout }
+        if self.detach { Duration::ZERO } else { self.timeout() }
+    }
+
+    /// Returns the timeout, also with `--detach`.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.wait_timeout.unwrap_or(DEFAULT_TIMEOUT)
+    }
+
+    /// Checks whether the timeout waits for a running job or a starting task. One that the user has
+    /// stated does not.
+    pub(super) fn waits_for_work(&self) -> bool {
+        self.wait_timeout.is_none()
     }
 
     pub(super) fn progress_reporter(&self, context: &CliContext, name: &str) -> ProgressReporter {
         ProgressReporter::new(name, !self.quiet, context.terminal.as_ref())
     }
 
-    /// Awaits `watch`; `None` on timeout.
+    /// Awaits `watch`; `None` on timeout. `watch` may set `progressed`, which extends the default timeout.
     ///
     /// # Errors
     /// The user interrupted the wait. The error describes what continues in the background.
     async fn with_timeout<T>(
         &self,
         watch: impl Future<Output = T>,
+        progressed: &AtomicBool,
         background_note: &str,
     ) -> anyhow::Result<Option<T>> {
+        let timeout = async {
+            let mut deadline = Instant::now() + self.timeout();
+            while Instant::now() < deadline {
+                sleep_until(deadline.min(Instant::now() + PROGRESS_CHECK)).await;
+                if progressed.swap(false, Ordering::Relaxed) && self.waits_for_work() {
+                    deadline = Instant::now() + self.timeout();
+                }
+            }
+        };
         tokio::select! {
             ended = watch => Ok(Some(ended)),
-            () = sleep(self.wait_timeout) => Ok(None),
+            () = timeout => Ok(None),
             stopped = tokio::signal::ctrl_c() => {
                 stopped?;
                 Err(Interrupted(format!("\nNo longer waiting: {background_note}")).into())
@@ -116,23 +143,27 @@ async fn reach(
     let name = &service.spec.name;
     let mut progress_reporter = args.progress_reporter(context, name.as_str());
     let mut last = Progress::default();
-    let watch = watch(client, service, goal, &mut progress_reporter, &mut last);
+    let progressed = AtomicBool::new(false);
+    let watch = watch(client, service, goal, &mut progress_reporter, &mut last, &progressed);
     let background_note = format!(
         "the cluster keeps working on service {name}; check it with \"weft service ps {name}\""
     );
-    let ended = args.with_timeout(watch, &background_note).await?;
+    let ended = args.with_timeout(watch, &progressed, &background_note).await?;
     progress_reporter.finish();
     for warning in &last.warnings {
-        eprintln!("weft: {warning}: check the target port that the service publishes");
+        eprintln!("weft: {warning}");
     }
     match ended {
         Some(ended) => ended,
-        None => bail!(
-            "service {name} did not converge within {}: {}; the cluster keeps trying: check it \
+        None => Err(still_running(
+            service.defaults,
+            format!(
+                "service {name} did not converge within {}: {}; the cluster keeps trying: check it \
              with \"weft service ps {name}\"",
-            crate::render::time::span(args.wait_timeout),
-            last.line()
-        ),
+                crate::render::time::span(args.timeout()),
+                last.line()
+            ),
+        )),
     }
 }
 
@@ -142,10 +173,11 @@ async fn watch(
     mut goal: Goal,
     progress_reporter: &mut ProgressReporter,
     last: &mut Progress,
+    progressed: &AtomicBool,
 ) -> anyhow::Result<()> {
     let name = &service.spec.name;
     let is_held = goal.update.is_some() && is_canary(client, service).await;
-    let mut seen = false;
+    let (mut seen, mut most_done) = (false, 0);
     let begun = Instant::now();
     // Local start times of the monitored tasks: the start of the wait, plus the time from the
     // change to the task's start as measured by the managers' clocks.
@@ -165,6 +197,12 @@ async fn watch(
                 }
                 if last.is_complete() && !last.is_job {
                     last.unprogrammed = now.unprogrammed;
+                }
+                // By the managers' clock, which may differ from this machine's.
+                let time = goal.since.after(begun.elapsed());
+                if last.done.len() > most_done || is_working(&now.tasks, goal.since, time) {
+                    most_done = most_done.max(last.done.len());
+                    progressed.store(true, Ordering::Relaxed);
                 }
                 progress_reporter.show(last);
                 if let Some(reason) = &last.failure {
@@ -298,7 +336,7 @@ pub(crate) async fn removed_everywhere(
     let mut progress_reporter = args.progress_reporter(context, name.as_str());
     let watch = watch_removal(client, service, nodes, &mut progress_reporter);
     let background_note = format!("service {name} was removed, and its tasks are stopping");
-    let ended = args.with_timeout(watch, &background_note).await?;
+    let ended = args.with_timeout(watch, &AtomicBool::new(false), &background_note).await?;
     progress_reporter.finish();
     match ended {
         Some(lost) => {
@@ -310,7 +348,7 @@ pub(crate) async fn removed_everywhere(
         None => bail!(
             "service {name} was removed, but some of its tasks have not stopped after {}: list \
              them with \"weft node ps\" on their nodes",
-            crate::render::time::span(args.wait_timeout)
+            crate::render::time::span(args.timeout())
         ),
     }
 }

@@ -221,6 +221,7 @@ mod tests {
     fn a_pause_is_shown_until_the_service_is_scaled() {
         let paused = |ended_ms| {
             let update = wire::UpdateStatus {
+                shortage: 0,
                 restart_from: None,
                 automatic: false,
                 forced: false,

@@ -91,6 +91,7 @@ pub fn update(
         cluster.settings.node_access = open;
     }
     if let Some(change) = request.log_retention {
+        check_log_sizes(state, &change)?;
         cluster.settings.log_retention = old.settings.log_retention.with(change);
     }
     if let Some(on) = request.image_cache {
@@ -287,6 +288,20 @@ fn read_ttl(millis: u64, development: bool) -> Result<Duration, ApiError> {
         defaults::CERTIFICATE_TTLS
     };
     if allowed.contains(&ttl) { Ok(ttl) } else { Err(ApiError::CertificateTtl(ttl)) }
+}
+
+/// Refuses a size whose unit was forgotten, since the nodes would delete the logs that they keep.
+fn check_log_sizes(state: &State, change: &wire::LogRetention) -> Result<(), ConvertError> {
+    let sizes = [change.service_bytes, change.node_bytes].into_iter().flatten();
+    match sizes.filter(|it| (1..USEFUL_LOG_BYTES).contains(it)).min() {
+        Some(bytes) if state.defaults().has(Behavior::RefusesTinyLogSizes) => {
+            Err(ConvertError::at(
+                "log_retention",
+                format!("a size of {bytes} B would delete almost all logs: give a unit, as in 1G"),
+            ))
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Warns that a change has lowered the limits of logs.

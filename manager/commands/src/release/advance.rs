@@ -9,7 +9,9 @@ use crate::release::members::changes_spec;
 use crate::release::step::Writer;
 use crate::release::traffic::{self, Finding};
 use crate::release::verdict::{Observed, Verdict};
-use crate::release::{members, pacing, probes, rollback, start, step, verdict};
+use crate::release::{
+    members, pacing, probes, pruning, rollback, start, step, step_tasks, verdict,
+};
 use std::sync::Arc;
 use weft_core::caller::{Grant, Scope};
 use weft_core::orchestrator;
@@ -119,7 +121,7 @@ impl Round<'_> {
             if let Some(service) = state.service(step.id).filter(|_| !release.goes_back()) {
                 let completes = || verdict::has_completed(state, &release, step, service);
                 step.has_run |= (step.runs_once() || service.run.is_none() && completes())
-                    && verdict::has_started(state, step);
+                    && step_tasks::has_started(state, step);
             }
             // What the release has changed stays under watch until it ends.
             let is_watched =
@@ -136,7 +138,7 @@ impl Round<'_> {
                 (Some(failed @ Verdict::Failed { .. }), _) => failed,
                 (_, Some(Finding::Failed(error))) => Verdict::Failed {
                     error,
-                    task: verdict::culprit(step, &verdict::tasks(state, step.id)),
+                    task: step_tasks::culprit(step, &step_tasks::tasks(state, step.id)),
                 },
                 (None | Some(Verdict::Works), Some(_)) => Verdict::Monitored,
                 (Some(own), _) => own,
@@ -167,7 +169,7 @@ impl Round<'_> {
             && verdicts.iter().all(|it| matches!(it, Verdict::Stalled | Verdict::Works));
         let is_overruled = next.kind == ReleaseKind::Rollback && !release.goes_back();
         let migrates =
-            release.steps().iter().any(|it| it.awaited && verdict::is_working(self.state, it));
+            release.steps().iter().any(|it| it.awaited && step_tasks::is_working(self.state, it));
         !migrates && (is_stalled || is_overruled || release.state == ReleaseState::Canary)
     }
 
@@ -181,15 +183,20 @@ impl Round<'_> {
 
     /// Takes the steps whose turn has come, up to the first that changes something.
     fn take_turns(&mut self) -> Option<Vec<Change>> {
-        let mut refused = None;
+        let (mut refused, mut others_wait) = (None, false);
         for at in 0..self.release.steps().len() {
             let step = &self.release.steps()[at];
-            if step.state != StepState::Pending {
+            if step.state != StepState::Pending
+                || pruning::is_deferred(self.state, &self.release, step)
+            {
                 continue;
             }
             let taken = match self.turn(step) {
-                Turn::Later => continue,
-                Turn::Now => self.take(step),
+                Turn::Later => {
+                    others_wait = true;
+                    continue;
+                }
+                Turn::Now => self.take(step).or_else(|error| self.stage(step).ok_or(error)),
                 Turn::Skip(because) => {
                     Ok(Decision { changes: Vec::new(), outcome: skipped(step, &because) })
                 }
@@ -205,6 +212,10 @@ impl Round<'_> {
                 Err(error) => refused = refused.or(Some((at, error))),
             }
         }
+        if pruning::next(self.state, &self.release).is_some() || pruning::has_begun(&self.release) {
+            // Those that wait may depend on the refused one, which needs the removal.
+            return self.prune(others_wait && refused.is_none());
+        }
         // A later step may still free the port or the route that this one needs.
         let steps = self.release.steps_mut();
         if let Some((at, error)) = refused
@@ -213,6 +224,84 @@ impl Round<'_> {
             fail(&mut steps[at], &error.to_string());
         }
         None
+    }
+
+    /// Takes a refused step without the ports and routes that a service which is to be removed has.
+    fn stage(&self, step: &ReleaseStep) -> Option<Decision<ReleaseStep>> {
+        let mut taken = self.take(&pruning::staged(self.state, &self.release, step)?).ok()?;
+        taken.outcome.spec.ports.clone_from(&step.spec.ports);
+        taken.outcome.spec.labels.clone_from(&step.spec.labels);
+        taken.outcome.staged = taken.outcome.state == StepState::Applied;
+        Some(taken)
+    }
+
+    /// Removes the next service once the others work, and gives a staged one what that frees.
+    fn prune(&mut self, others_wait: bool) -> Option<Vec<Change>> {
+        let (state, release) = (self.state, &self.release);
+        let next = pruning::next(state, release);
+        if let Some(failed) = pruning::obstacle(release) {
+            let at = next?;
+            self.release.steps_mut()[at] = skipped(&release.steps()[at], &failed.spec.name);
+            return None;
+        }
+        let is_due = next.is_none_or(|at| {
+            pruning::has_begun(release)
+                || pruning::is_in_the_way(state, release, &release.steps()[at].spec, self.seen.now)
+                || !others_wait && pruning::others_work(state, release, self.seen)
+        });
+        if !is_due {
+            return None;
+        }
+        let mut changes = Vec::new();
+        if let Some(at) = next {
+            changes = self.record(at, self.take(&release.steps()[at]))?;
+        }
+        changes.extend(self.hand_over(&changes).unwrap_or_default());
+        Some(changes).filter(|changes| !changes.is_empty())
+    }
+
+    /// Gives a staged service its ports and routes, if they are free after the `removal`.
+    fn hand_over(&mut self, removal: &[Change]) -> Option<Vec<Change>> {
+        let (state, release) = (self.state, &self.release);
+        let complete = |step: &ReleaseStep| -> Result<_, ApiError> {
+            let writer = Writer {
+                scope: &author_scope(state, release)?,
+                now: self.seen.now,
+                new_id: self.new_id,
+            };
+            let after =
+                if removal.is_empty() { state.clone() } else { writer.apply(state, removal)? };
+            let mut taken = writer.take(&after, release, step)?;
+            writer.apply(&after, &taken.changes)?;
+            (taken.outcome.action, taken.outcome.staged) = (step.action, false);
+            Ok(taken)
+        };
+        let may_be_freed_later = pruning::next(state, release).is_some();
+        let staged = release.steps().iter().enumerate().filter(|(_, step)| step.staged);
+        let (at, taken) = staged
+            .map(|(at, step)| (at, complete(step)))
+            .find(|(_, taken)| taken.is_ok() || !may_be_freed_later)?;
+        self.record(at, taken)
+    }
+
+    /// Stores how the step at this position was taken, or that it was refused.
+    fn record(
+        &mut self,
+        at: usize,
+        taken: Result<Decision<ReleaseStep>, ApiError>,
+    ) -> Option<Vec<Change>> {
+        let step = &mut self.release.steps_mut()[at];
+        match taken {
+            Ok(Decision { changes, outcome }) => {
+                *step = outcome;
+                self.took_step = true;
+                Some(changes)
+            }
+            Err(error) => {
+                fail(step, &error.to_string());
+                None
+            }
+        }
     }
 
     fn turn(&self, step: &ReleaseStep) -> Turn {
@@ -286,10 +375,10 @@ impl Round<'_> {
         }
         writer.apply(state, &taken.changes)?;
         let replaced = state.service(step.id).filter(|old| {
-            step::replaces(release, step, old) && verdict::live_tasks(state, old.id) > 0
+            step::replaces(release, step, old) && step_tasks::live_tasks(state, old.id) > 0
         });
         match replaced {
-            _ if verdict::is_working(state, step) => without_changes(step.clone()),
+            _ if step_tasks::is_working(state, step) => without_changes(step.clone()),
             Some(old) if old.stopped => without_changes(step.clone()),
             Some(old) => Ok(Decision {
                 changes: vec![Change::update(orchestrator::stopped(old))],
@@ -385,7 +474,7 @@ impl Round<'_> {
             let is_own_job =
                 step.runs_once() && step.has_acted() && step.state == StepState::Applied;
             let is_in_the_way =
-                (step.awaited || changes_spec(step)) && verdict::is_working(state, step);
+                (step.awaited || changes_spec(step)) && step_tasks::is_working(state, step);
             if is_cancelled && (is_own_job || is_in_the_way) {
                 step.stopped = true;
                 return Some(vec![Change::update(orchestrator::stopped(service))]);
@@ -446,7 +535,11 @@ fn author_scope(state: &State, release: &StackRelease) -> Result<Scope, ReleaseE
 
 /// Returns a step skipped. That is an error only if it would have changed something.
 fn skipped(step: &ReleaseStep, because: &Name) -> ReleaseStep {
-    let verb = if step.before.is_some() { "updated" } else { "created" };
+    let verb = match step.before {
+        _ if step.goal == StepGoal::Remove => "removed",
+        Some(_) => "updated",
+        None => "created",
+    };
     let error = match step.after.iter().any(|it| it.service == *because) {
         _ if !changes_spec(step) => String::new(),
         true => format!("was not {verb}, because it depends on {because}"),
@@ -469,7 +562,7 @@ fn pause(
 ) -> Option<Change> {
     let service = state.service(step.id).filter(|it| {
         // A change on top of a canary, such as a new version of a secret, must not promote it.
-        let is_own = members::same_content(&step.spec, &it.spec)
+        let is_own = members::same_content(&pruning::written_spec(step), &it.spec)
             || action == FailureAction::Pause && state.canary(it).is_some();
         step.has_acted() && !is_paused(it) && is_own
     })?;

@@ -2,9 +2,10 @@
 
 use crate::release::history::{History, is_good};
 use crate::release::verdict::{Observed, Verdict};
-use crate::release::{members, rollback, start, verdict};
+use crate::release::{members, rollback, start, step_tasks, verdict};
 use std::collections::{BTreeMap, BTreeSet};
 use weft_core::store::State;
+use weft_deploy::replica;
 use weft_proto::object::{
     ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepAction, StepGoal, StepState,
 };
@@ -46,8 +47,26 @@ pub fn release(
         has_earlier: history.releases.iter().any(|it| it.number < release.number && is_good(it)),
         monitoring: !release.state.has_ended()
             && release.steps().iter().any(|step| step.requests_fail || is_monitored(step)),
+        working: is_working(state, release, seen),
+        defaults: state.defaults().to_wire(),
         urls: urls(state, release),
     }
+}
+
+/// Checks whether a job runs, or a task is starting and still has time, in the release that has its turn.
+fn is_working(state: &State, release: &StackRelease, seen: &Observed) -> bool {
+    let open = state.open_releases(release.stack.as_str());
+    let Some(current) = open.first().filter(|_| !release.state.has_ended()) else {
+        return false;
+    };
+    current.steps().iter().filter(|step| step.is_open()).any(|step| {
+        let tasks = step_tasks::tasks(state, step.id);
+        // A one-shot service works like a job.
+        let runs_once =
+            step_tasks::is_working(state, step) && tasks.iter().any(|it| it.is_running());
+        runs_once && !tasks.iter().any(|it| it.has_failed() && it.status.at > step.since)
+            || replica::is_working(&tasks, step.since, seen.now)
+    })
 }
 
 /// Shortens an identity of the audit log to the name that people know.
@@ -66,7 +85,7 @@ fn waits_for(state: &State, release: &StackRelease) -> Option<String> {
     let open = state.open_releases(release.stack.as_str());
     let first =
         open.first().filter(|it| release.state == ReleaseState::Waiting && it.id != release.id)?;
-    let job = first.steps().iter().find(|step| verdict::is_working(state, step));
+    let job = first.steps().iter().find(|step| step_tasks::is_working(state, step));
     let job = job.map(|step| format!(", in which {} is running", step.spec.name));
     Some(format!(
         "waiting for release {} by {}{}",
@@ -105,6 +124,9 @@ fn step(
     if step.state == StepState::Applied || step.state == StepState::Ready && step.has_acted() {
         let (verdict, progress) = verdict::judge(state, release, step, seen);
         if verdict == Verdict::Works && !step.has_acted() {
+            listing
+                .warnings
+                .extend(progress.warnings.into_iter().filter(|_| !progress.excused.is_empty()));
             return listing;
         }
         let watch = if step.requests_fail {
@@ -136,14 +158,17 @@ fn step(
         let may_be_one_shot = step.spec.task.restart.condition == RestartCondition::None
             && !step.spec.mode.is_job()
             && state.service(step.id).is_some_and(|service| !start::takes_requests(state, service));
-        if verdict == Verdict::Works && may_be_one_shot && verdict::live_tasks(state, step.id) > 0 {
+        if verdict == Verdict::Works
+            && may_be_one_shot
+            && step_tasks::live_tasks(state, step.id) > 0
+        {
             listing.warnings.push(format!(
                 "{} is still running: if it is meant to complete, give it deploy.mode: replicated-job, \
                  so that releases wait for its exit code",
                 step.spec.name
             ));
         }
-    } else if step.state == StepState::Pending && verdict::is_working(state, step) {
+    } else if step.state == StepState::Pending && step_tasks::is_working(state, step) {
         listing.progress = "waiting for its earlier run to finish".to_owned();
     }
     listing

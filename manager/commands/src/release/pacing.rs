@@ -1,6 +1,6 @@
 //! Holds a step back although the services that it waits for are running. Pure.
 
-use crate::release::verdict;
+use crate::release::step_tasks;
 use std::time::Duration;
 use weft_core::orchestrator;
 use weft_core::store::State;
@@ -15,7 +15,7 @@ use weft_proto::time::Timestamp;
 const REJOIN: Duration = Duration::from_secs(10);
 
 fn running<'a>(state: &'a State, step: &ReleaseStep) -> impl Iterator<Item = &'a Task> + use<'a> {
-    let tasks = verdict::tasks(state, step.id).into_iter();
+    let tasks = step_tasks::tasks(state, step.id).into_iter();
     tasks.filter(|task| task.is_running())
 }
 

@@ -2,7 +2,7 @@
 
 use crate::release::error::ReleaseError;
 use crate::release::history::{History, is_good};
-use crate::release::{members, start, verdict};
+use crate::release::{members, pruning, start, step_tasks};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_core::orchestrator;
@@ -240,6 +240,7 @@ pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Vec<ReleaseS
                 let spec = if goal == StepGoal::Stop { &step.spec } else { before };
                 steps.push(ReleaseStep {
                     stopped: step.stopped,
+                    shortage: step.shortage,
                     ..returning(state, step, goal, spec)
                 });
             }
@@ -253,11 +254,12 @@ pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Vec<ReleaseS
 fn risk(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<String> {
     let name = &step.spec.name;
     let is_own = |spec: &ServiceSpec| {
-        [&step.spec].into_iter().chain(&step.before).any(|own| members::same_content(own, spec))
+        let written = pruning::written_spec(step);
+        [&*written].into_iter().chain(&step.before).any(|own| members::same_content(own, spec))
     };
     if step.has_run {
         Some(format!("{name} has run, so the earlier code may not fit the data"))
-    } else if may_change_data(state, release, step) && verdict::has_started(state, step) {
+    } else if may_change_data(state, release, step) && step_tasks::has_started(state, step) {
         Some(format!("{name} has started on a new image, so the earlier one may not fit its data"))
     } else if let Some((service, before)) = state.service(step.id).zip(step.before.as_ref())
         && let Some(obstacle) = orchestrator::data_obstacle(state, service, before)

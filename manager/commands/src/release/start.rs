@@ -1,11 +1,13 @@
 //! Completes a release when its turn comes, with the stack as it is then.
 
-use crate::release::{members, verdict};
+use crate::release::{members, step_tasks};
 use prost::Message;
 use weft_core::orchestrator;
 use weft_core::store::State;
 use weft_deploy::plan::takes_over;
-use weft_proto::object::{ReleaseState, ReleaseStep, Service, StackRelease, StepGoal, StepState};
+use weft_proto::object::{
+    Feature, ReleaseState, ReleaseStep, Service, StackRelease, StepGoal, StepState,
+};
 use weft_proto::spec::RestartCondition;
 use weft_proto::{Behavior, wire};
 
@@ -20,7 +22,7 @@ pub(super) fn started(state: &State, waiting: &StackRelease) -> StackRelease {
         StackRelease { started: true, state: ReleaseState::Running, ..waiting.clone() };
     let services = members::of_stack(state, &release.stack);
     let others = services.iter().filter(|service| waiting.step(&service.spec.name).is_none());
-    // These come first, because the others may need their ports and routes.
+    // These come first, because the others may need their ports, routes and data.
     release.services.splice(0..0, others.map(|service| unlisted(state, waiting, service)));
     let history = state.releases_of(release.stack.as_str());
     let last = history.iter().rfind(|earlier| earlier.started);
@@ -60,7 +62,7 @@ fn observe(
             && members::same_content(&it.spec, &service.spec)
     };
     step.unproven_before =
-        !verdict::is_rolled_out(state, service) || earlier.is_some_and(has_failed);
+        !step_tasks::is_rolled_out(state, service) || earlier.is_some_and(has_failed);
     // A worker may exit with 0 some day, or in a release that fails for it.
     let is_meant_to = service.spec.task.restart.condition == RestartCondition::None
         || !service.defaults.has(Behavior::ExitIsNotAwaited)
@@ -69,12 +71,17 @@ fn observe(
         && !step.unproven_before
         && state.tasks_of_service(service.id).any(|it| service.is_completed_by(it));
     let has_become_server = earlier.is_some_and(|it| it.state == StepState::Ready)
-        && verdict::live_tasks(state, service.id) > 0;
+        && step_tasks::live_tasks(state, service.id) > 0;
     step.one_shot = (has_completed || earlier.is_some_and(|it| it.one_shot) && !has_become_server)
         && !service.spec.mode.is_job()
         && step.spec.task.restart.condition != RestartCondition::Any
         // A server that has once exited with 0 is still a server.
         && !takes_requests(state, service);
+    // An older manager would drop it.
+    if state.manager_without(Feature::ThirdGeneration).is_none() {
+        let count = orchestrator::count(state, service);
+        step.shortage = count.wanted.saturating_sub(count.running + count.completed);
+    }
     step.id = service.id;
     step.before = Some(service.spec.clone());
     step.stopped = service.stopped && earlier.is_some_and(|it| it.stopped);

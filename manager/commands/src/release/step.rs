@@ -3,7 +3,7 @@
 use crate::error::ApiError;
 use crate::image::registry_login;
 use crate::image::registry_login::NewId;
-use crate::release::{members, verdict};
+use crate::release::{members, step_tasks};
 use crate::service;
 use weft_core::caller::Scope;
 use weft_core::images::registry_logins;
@@ -148,8 +148,8 @@ impl Writer<'_> {
             keep_digest(&mut spec, &old.spec);
         }
         let is_same = spec == old.spec;
-        let has_failed =
-            is_repeated(old, step.awaited) && ended_in_failure(old, &verdict::tasks(state, old.id));
+        let has_failed = is_repeated(old, step.awaited)
+            && ended_in_failure(old, &step_tasks::tasks(state, old.id));
         let action = match (is_same, has_failed) {
             (false, _) => StepAction::Update,
             (true, _) if is_paused(old) => StepAction::Resume,

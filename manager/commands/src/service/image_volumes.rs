@@ -3,36 +3,53 @@
 //! Replicas keep these volumes, which is right for a database. Swarm fills a new one for each task,
 //! and images with code below a `VOLUME` rely on that.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_core::store::State;
 use weft_proto::object::{Service, Task};
 use weft_proto::spec::IGNORE_DATA_LABEL;
 
 /// Returns the warnings for replacing a service of `state` with `new`.
 pub fn warnings(state: &State, new: &Service) -> Vec<String> {
+    warnings_of_all(state, &[new])
+}
+
+/// Like [`warnings`], with one warning for all services that keep the same path.
+pub(super) fn warnings_of_all(state: &State, written: &[&Service]) -> Vec<String> {
     let image = |service: &Service| {
         let image = service.spec.task.image.as_ref()?;
         Some((image.reference.clone(), image.digest.clone()))
     };
-    if state.service(new.id).is_none_or(|old| image(old) == image(new)) {
-        return Vec::new();
+    // By the path, and the value of the label that would give it up.
+    let mut keepers: BTreeMap<(String, String), Vec<&str>> = BTreeMap::new();
+    for new in written {
+        if state.service(new.id).is_none_or(|old| image(old) == image(new)) {
+            continue;
+        }
+        for path in kept_paths(state, new) {
+            let ignored: Vec<&str> =
+                new.spec.task.ignored_targets().chain([path.as_str()]).collect();
+            let ignored = ignored.join(",");
+            keepers.entry((path, ignored)).or_default().push(new.spec.name.as_str());
+        }
     }
-    let name = &new.spec.name;
-    let warning = |path: String| {
-        let ignored: Vec<&str> = new.spec.task.ignored_targets().chain([path.as_str()]).collect();
-        // A volume's name has a hyphen for every character of the path but letters and digits.
-        let spelling = match path.matches('/').count() {
-            1 => "",
-            _ => ", with the path spelled as in the image",
-        };
-        format!(
-            "service {name} keeps its files in {path}, which the image declares as a VOLUME: they \
-             are not replaced by those of the new image. That is right for data; to give each task \
-             the image's files instead, add the container label {IGNORE_DATA_LABEL}={}{spelling}",
-            ignored.join(",")
-        )
+    keepers.iter().map(|((path, ignored), names)| warning(names, path, ignored)).collect()
+}
+
+fn warning(names: &[&str], path: &str, ignored: &str) -> String {
+    let subject = match names {
+        [name] => format!("service {name} keeps its"),
+        names => format!("services {} keep their", names.join(", ")),
     };
-    kept_paths(state, new).into_iter().map(warning).collect()
+    // A volume's name has a hyphen for every character of the path but letters and digits.
+    let spelling = match path.matches('/').count() {
+        1 => "",
+        _ => ", with the path spelled as in the image",
+    };
+    format!(
+        "{subject} files in {path}, which the image declares as a VOLUME: they are not replaced by \
+         those of the new image. That is right for data; to give each task the image's files \
+         instead, add the container label {IGNORE_DATA_LABEL}={ignored}{spelling}"
+    )
 }
 
 /// Returns the paths of the volumes that the image has declared for replicas of a service.

@@ -9,6 +9,7 @@ pub mod follow_tag;
 pub mod image_volumes;
 pub(crate) mod mode_validation;
 pub mod mount_changes;
+mod quorum_hints;
 pub(crate) mod unrunnable_specs;
 pub mod update_order;
 pub mod warnings;

@@ -2,7 +2,9 @@
 
 use crate::http_routes::dependents;
 use crate::image::registry_login;
-use crate::service::{data_check, dns_conflicts, image_volumes, mount_changes, update_order};
+use crate::service::{
+    data_check, dns_conflicts, image_volumes, mount_changes, quorum_hints, update_order,
+};
 use crate::volume::earlier_data;
 use crate::{http_routes, port_validation, service};
 use weft_core::caller::Scope;
@@ -37,11 +39,11 @@ pub(crate) fn release_warnings(
     let mut all = dependents::warnings(Some(before), Some(after), scope, None);
     for service in written {
         all.extend(warnings(after, scope, service, false));
-        if before.service(service.id).is_some() {
-            all.extend(image_volumes::warnings(before, service));
-        }
         all.extend(data_check::warnings(before, after, service));
     }
+    all.extend(image_volumes::warnings_of_all(before, written));
+    let created = written.iter().filter(|it| before.service(it.id).is_none());
+    all.extend(quorum_hints::hints(&Vec::from_iter(created.map(|it| &it.spec))));
     all.extend(earlier_data::of_all(before, after, scope, written.iter().copied()));
     all
 }

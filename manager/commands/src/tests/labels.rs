@@ -38,6 +38,7 @@ fn decide(label: KnownLabel) -> Unreadable {
         | L::Schedule
         | L::FollowTag
         | L::Probe
+        | L::SlowStart
         | L::Prefer
         | L::RescheduleDelay
         | L::MuteProblems
@@ -54,7 +55,7 @@ fn decide(label: KnownLabel) -> Unreadable {
         L::BackupTarget | L::BackupSchedule | L::BackupKeep => OnVolume,
         L::CopyMode | L::CopyMaxPause | L::VolumeStandby => OnVolume,
         L::Ingress | L::PublicAddr => OnNode,
-        L::BackupDump | L::VolumeStandbyNode => AnyText,
+        L::BackupDump | L::VolumeStandbyNode | L::Quorum => AnyText,
         L::Stack | L::DockerStack | L::ContainerName | L::Run | L::Links => AnyText,
         L::RouterCluster | L::BindPath | L::BindFiles | L::Standalone => AnyText,
         L::TaskId | L::NodeId | L::StandIn => Internal,

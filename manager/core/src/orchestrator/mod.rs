@@ -46,6 +46,7 @@ mod slot_history;
 mod slot_index;
 mod slot_tasks;
 mod spec_change;
+mod start_limits;
 mod stopped;
 mod task_reaper;
 mod unhealthy_node;

@@ -4,12 +4,16 @@
 use crate::orchestrator::in_place_update::update_in_place;
 use crate::orchestrator::node_eligibility::is_up;
 use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::replacement_order::{FirstStep, exclusive_data, stops_first_note};
+use crate::orchestrator::replacement_order::{
+    FirstStep, NO_ROOM_NOTE, exclusive_data, stops_first_note,
+};
 use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::rolling_update::UpdateProgress;
 use crate::orchestrator::slot_history::{is_current, may_have_run};
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
-use crate::orchestrator::{canary, handover, replacement_order, required_ports, rolling_update};
+use crate::orchestrator::{
+    canary, handover, replacement_order, required_ports, rolling_update, start_limits,
+};
 use crate::volumes;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -43,6 +47,7 @@ pub(super) fn plan(
     let taken_over = update_in_place(builder.state, service, histories);
     plan_slots(builder, service, &slots, omitted, paused);
     required_ports::plan(builder, service, &slots);
+    start_limits::plan(builder, service, &slots);
     taken_over.into_iter().for_each(|task| builder.update_in_place(task));
 }
 
@@ -184,7 +189,7 @@ impl SlotReconciler<'_, '_> {
             }
             Some(old)
                 if replacement_order::lacks_room_to_overlap(
-                    state,
+                    self.builder,
                     self.progress.config,
                     tasks,
                     current,
@@ -262,6 +267,11 @@ impl SlotReconciler<'_, '_> {
             let data = exclusive_data(state, task, tasks.current.first().unwrap_or(task));
             let reason = match data.filter(|_| unexpected) {
                 Some(data) => format!("{why}; {}", stops_first_note(&data)),
+                None if requested == UpdateOrder::StartFirst
+                    && *cause == ReplaceCause::SpecChanged =>
+                {
+                    format!("{why}; {NO_ROOM_NOTE}")
+                }
                 None => why.clone(),
             };
             self.builder.end(task, DesiredState::Shutdown, &reason);

@@ -1,17 +1,24 @@
 //! Chooses the order in which a task is stopped and its replacement is started.
 
+use crate::orchestrator::handover;
 use crate::orchestrator::node_eligibility::{NodeEligibility, is_up, node_eligibility};
-use crate::orchestrator::plan_builder::{SlotKey, new_task};
+use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey, new_task};
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, SlotTasks};
 use crate::store::State;
 use crate::volumes;
 use std::sync::Arc;
+use std::time::Duration;
 use weft_proto::object::{Feature, Node, Service, Task};
-use weft_proto::reason::TaskReason;
 use weft_proto::spec::{HostPort, ServiceSpec, UpdateConfig, UpdateOrder};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{Behavior, TaskId};
+
+/// How long a stated `start-first` waits for room beside the old task: enough for a daemon to restart.
+const ROOM_WAIT: Duration = Duration::from_secs(10);
+
+/// Tells users why a stated `start-first` does not apply to a task without data.
+pub(super) const NO_ROOM_NOTE: &str = "stopping first, since the new task has no room beside it";
 
 /// How the replacement of a task begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,20 +58,32 @@ pub(super) fn requested(
     if starts_first { UpdateOrder::StartFirst } else { config.order }
 }
 
-/// Returns true if a replacement was to start first only by default, and has found no address or no
-/// node beside the old task.
+/// Returns true if a replacement that was to start first has found no address or no node beside the
+/// old task, and is to take the old task's place instead.
 pub(super) fn lacks_room_to_overlap(
-    state: &State,
+    builder: &mut PlanBuilder<'_>,
     config: UpdateConfig,
     tasks: &SlotTasks,
     new: &Task,
 ) -> bool {
-    config.automatic_order
-        && new.replaces.is_none()
-        && new.status.state <= TaskState::Pending
-        && new.status.reason != Some(TaskReason::Queued)
+    let state = builder.state;
+    let is_blocked = new.replaces.is_none()
+        && new.lacks_room()
         && tasks.outdated.iter().all(|old| old.cause == ReplaceCause::SpecChanged)
-        && supports_preparing(state)
+        && supports_preparing(state);
+    if !is_blocked || config.automatic_order {
+        return is_blocked;
+    }
+    // Who states the order wants no downtime, so the task waits for any room that is about to be freed.
+    let is_on_its_way = |task: &Arc<Task>| {
+        let starts = task.is_wanted()
+            && (TaskState::Assigned..TaskState::Running).contains(&task.status.state);
+        starts || handover::frees_capacity_soon(state, task)
+    };
+    config.order == UpdateOrder::StartFirst
+        && new.defaults.has(Behavior::StopsFirstWithoutRoom)
+        && builder.is_due(new.meta.created_at.after(ROOM_WAIT))
+        && !state.tasks_of_service(new.service).any(is_on_its_way)
 }
 
 /// Chooses how to replace a task with one of `spec`. `can_prepare`: see [`supports_preparing`].

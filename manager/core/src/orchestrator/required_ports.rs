@@ -5,6 +5,7 @@ use crate::orchestrator::slot_history::{SlotHistory, is_current};
 use crate::orchestrator::slot_tasks::Slot;
 use crate::store::State;
 use std::collections::BTreeSet;
+use weft_deploy::plan::is_paused;
 use weft_proto::object::{Feature, PortSource, Service, Task, TaskPort, UpdateState};
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::Protocol;
@@ -17,7 +18,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Sl
     if state.manager_without(Feature::Releases).is_some() {
         return;
     }
-    let plain = state.task_ports(service, &service.spec);
+    let plain = state.task_ports(service, state.staged_spec(service).unwrap_or(&service.spec));
     let ports = match service.update.as_ref().map(|status| status.state) {
         None | Some(UpdateState::Completed | UpdateState::RollbackCompleted) => plain.clone(),
         Some(_) if plain.is_empty() => inherited(state, service, slots),
@@ -35,7 +36,12 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Sl
             .iter()
             .filter(|port| port.source != PortSource::Inherited)
             .map(|port| TaskPort { required: false, ..*port });
-        if is_current(task, service) && !has.eq(plain.iter().copied()) {
+        // Its node would keep it waiting for good.
+        let is_freed = task.status.reason == Some(TaskReason::Overdue)
+            && is_paused(service)
+            && task.ports.iter().any(|port| port.required && port.source == PortSource::Inherited)
+            && !ports.iter().any(|port| port.required);
+        if is_current(task, service) && (is_freed || !has.eq(plain.iter().copied())) {
             let ports = if task.status.state < TaskState::Running { &ports } else { &plain };
             builder.update_in_place(Task { ports: ports.clone(), ..Task::clone(task) });
         }
@@ -75,14 +81,18 @@ pub(super) fn opened(history: &SlotHistory) -> Option<BTreeSet<(Protocol, u16)>>
 }
 
 /// Requires the ports that all replicas have served. Some programs listen only in the replica that is
-/// their leader.
+/// their leader, and the ports of a range are open only while a client needs them.
 fn with_required(ports: &[TaskPort], slots: &[Slot]) -> Vec<TaskPort> {
     let by_all = slots
         .iter()
         .filter_map(|slot| served(ports, &slot.history))
         .reduce(|all, one| all.into_iter().zip(one).map(|(all, one)| all && one).collect())
         .unwrap_or_else(|| vec![false; ports.len()]);
-    ports.iter().zip(by_all).map(|(port, required)| TaskPort { required, ..*port }).collect()
+    let require = |(port, served): (&TaskPort, bool)| TaskPort {
+        required: served && !port.is_in_range(ports),
+        ..*port
+    };
+    ports.iter().zip(by_all).map(require).collect()
 }
 
 /// Returns for each port whether a slot has served it; `None` if that is unknown.

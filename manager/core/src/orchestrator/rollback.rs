@@ -102,6 +102,7 @@ pub(super) fn automatic(
             // An older manager would drop it.
             automatic: state.manager_without(Feature::Problems).is_none(),
             forced: false,
+            shortage: service.update.as_ref().map_or(0, |failed| failed.shortage),
         }),
         ..service.clone()
     })

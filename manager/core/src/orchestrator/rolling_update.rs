@@ -14,8 +14,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_deploy::plan::is_paused;
 use weft_deploy::progress;
-use weft_deploy::replica::{self, PLACEMENT_DEADLINE, START_ALLOWANCE, START_DEADLINE};
-use weft_proto::object::{Service, Task, UpdateState, UpdateStatus};
+use weft_deploy::replica::{self, PLACEMENT_DEADLINE, START_ALLOWANCE};
+use weft_proto::object::{Feature, Service, Task, UpdateState, UpdateStatus};
+use weft_proto::reason::TaskReason;
 use weft_proto::spec::{FailureAction, UpdateConfig, UpdateOrder};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -38,8 +39,8 @@ pub(super) struct UpdateProgress {
     pub(super) config: UpdateConfig,
     /// How long a new task must run before the next slot's turn (minReadySeconds in Kubernetes).
     pub(super) min_ready: Duration,
-    /// Slots whose new task has completed, or has failed within the tolerated ratio. They do not block
-    /// the update.
+    /// Slots whose new task has completed, has failed within the tolerated ratio, or is missing as it
+    /// was before. They do not block the update.
     pub(super) ended_slots: BTreeSet<u32>,
 }
 
@@ -77,6 +78,10 @@ pub(super) fn advance(
     let mut status = old.clone();
     if status.started == Timestamp::default() {
         status.started = builder.now;
+        // An older manager would drop it.
+        if builder.state.manager_without(Feature::ThirdGeneration).is_none() {
+            status.shortage = shortage(slots);
+        }
     }
     let config =
         if status.state.is_rollback() { service.spec.rollback } else { service.spec.update };
@@ -87,10 +92,12 @@ pub(super) fn advance(
         capacity_since: OnceCell::new(),
         min_run: OnceCell::new(),
     };
+    let excused = excused_slots(builder.state, service, tasks, status.shortage);
+    let is_excused = |slot: &Slot| excused.contains(&slot.key.slot);
     let failures: Vec<Option<String>> = slots
         .iter()
         .zip(tasks)
-        .map(|(slot, tasks)| monitor.failure(builder, slot, tasks))
+        .map(|(slot, tasks)| monitor.failure(builder, slot, tasks).filter(|_| !is_excused(slot)))
         .collect();
     let total = slots.len() + omitted;
     let failed = failures.iter().flatten().count();
@@ -112,7 +119,9 @@ pub(super) fn advance(
     }
     let mut open = held;
     for ((slot, tasks), failure) in slots.iter().zip(tasks).zip(&failures) {
-        open += usize::from(!monitor.is_settled(builder, slot, tasks, failure.is_some()));
+        let is_settled =
+            is_excused(slot) || monitor.is_settled(builder, slot, tasks, failure.is_some());
+        open += usize::from(!is_settled);
     }
     let order_note = order_note(builder.state, config, tasks);
     if open == 0 {
@@ -138,10 +147,9 @@ pub(super) fn advance(
         service.update = Some(status);
         builder.service(service);
     }
-    let ended_slots = slots
-        .iter()
-        .zip(&failures)
-        .filter(|(slot, failure)| failure.is_some() || monitor.has_completed(slot));
+    let ended_slots = slots.iter().zip(&failures).filter(|(slot, failure)| {
+        failure.is_some() || is_excused(slot) || monitor.has_completed(slot)
+    });
     Some(UpdateProgress {
         paused: false,
         active: open > 0,
@@ -150,6 +158,36 @@ pub(super) fn advance(
         min_ready: monitor.min_ready(builder, tasks),
         ended_slots: ended_slots.map(|(slot, _)| slot.key.slot).collect(),
     })
+}
+
+/// Counts the replicas that do not run. Those that the update adds have no tasks yet.
+fn shortage(slots: &[Slot]) -> u32 {
+    let is_missing = |slot: &&Slot| {
+        let tasks = &slot.history.tasks;
+        !tasks.is_empty() && !tasks.iter().any(|task| task.is_running())
+    };
+    u32::try_from(slots.iter().filter(is_missing).count()).unwrap_or(u32::MAX)
+}
+
+/// Returns the slots that get no node, up to the `shortage` from before the update. If no replica
+/// runs, nothing would show that the new version works.
+fn excused_slots(
+    state: &State,
+    service: &Service,
+    tasks: &[SlotTasks],
+    shortage: u32,
+) -> BTreeSet<u32> {
+    if shortage == 0 || !state.tasks_of_service(service.id).any(|task| task.is_running()) {
+        return BTreeSet::new();
+    }
+    tasks
+        .iter()
+        .filter(|tasks| tasks.outdated.is_empty())
+        .filter_map(|tasks| tasks.current.first())
+        .filter(|task| task.lacks_room())
+        .map(|task| task.slot)
+        .take(usize::try_from(shortage).unwrap_or(usize::MAX))
+        .collect()
 }
 
 /// Pauses the update or rolls it back, after too many failures.
@@ -182,6 +220,7 @@ pub fn failed_update(
         restart_from: status.restart_from,
         automatic: status.automatic,
         forced: status.forced,
+        shortage: status.shortage,
     });
     service
 }
@@ -268,8 +307,18 @@ impl UpdateMonitor<'_> {
         {
             return Some(format!("was not scheduled within {} s", PLACEMENT_DEADLINE.as_secs()));
         }
-        let due = builder.is_due(slot.history.free_since(task).after(START_DEADLINE));
-        due.then(|| format!("did not run within {} min", START_DEADLINE.as_secs() / 60))
+        if task.status.reason == Some(TaskReason::Overdue) {
+            return self.can_go_back(task).then(|| "is not ready in time".to_owned());
+        }
+        let deadline = replica::start_deadline(task);
+        let due = builder.is_due(slot.history.free_since(task).after(deadline));
+        due.then(|| format!("did not run within {} min", deadline.as_secs() / 60))
+    }
+
+    /// Checks whether an earlier version has worked. Otherwise a slow task is all that there is.
+    fn can_go_back(&self, task: &Task) -> bool {
+        let goes_back = self.service.update.as_ref().is_some_and(|it| it.state.is_rollback());
+        !goes_back && task.start_limit.is_some_and(|limit| limit.usual.is_some())
     }
 
     /// Returns when the service last freed capacity by stopping a task; `None` if it is about to
@@ -373,7 +422,10 @@ impl UpdateMonitor<'_> {
 /// Says why a new task has ended, and what may help. `started_first`: beside the old one, by default.
 pub fn failure_reason(task: &Task, started_first: bool) -> String {
     let state = task.status.state;
-    let hint = if started_first && may_have_run(task) && state != TaskState::Rejected {
+    // A task whose image cannot be pulled has failed too, but has met no lock.
+    let has_run =
+        may_have_run(task) && (task.status.exit_code.is_some() || task.status.container.is_some());
+    let hint = if started_first && has_run {
         OVERLAP_HINT
     } else if state == TaskState::Complete {
         EXIT_HINT

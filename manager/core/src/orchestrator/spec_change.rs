@@ -70,6 +70,7 @@ fn begun(state: UpdateState, message: &str, restart_from: Option<u64>) -> Option
         restart_from,
         automatic: false,
         forced: false,
+        shortage: 0,
     })
 }
 

@@ -2,9 +2,10 @@
 
 use crate::agents::dispatcher::node_hello::shorten;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use weft_core::store::State;
 use weft_proto::command::Change;
-use weft_proto::object::{Feature, Task, TaskStatus};
+use weft_proto::object::{Feature, StartLimit, Task, TaskStatus};
 use weft_proto::reason::TaskReason;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
@@ -76,6 +77,7 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
             updated_status(&task.status, &with_stop_reason(task, &report.status))
                 .or_else(|| updated_ports(task, &report.status).filter(|_| keeps_ports))
         {
+            let startup = startup(task, &report.status);
             let mut task = Task::clone(task);
             // A restarted agent no longer knows the port, and an older manager would drop it.
             let image_port = task.status.image_port.or(status.image_port.filter(|_| keeps_details));
@@ -87,11 +89,40 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
                 true => status.listening.clone(),
                 false => std::mem::take(&mut task.status.listening),
             };
-            task.status = TaskStatus { image_port, container, listening, ..status };
+            let listens_elsewhere = status.listens_elsewhere && task.start_limit.is_some();
+            task.status = TaskStatus {
+                image_port,
+                container,
+                listening,
+                startup,
+                listens_elsewhere,
+                ..status
+            };
             plan.changes.insert(*key, Change::update(task));
         }
     }
     plan
+}
+
+/// Returns how long a task has taken to become ready. One that has opened none of its ports runs
+/// before it is ready, so its start lasts until it opens one.
+fn startup(task: &Task, reported: &TaskStatus) -> Option<Duration> {
+    let known = &task.status;
+    if task.start_limit.is_none() || reported.state != TaskState::Running {
+        return known.startup;
+    }
+    let waited = reported.at.since(known.at);
+    let is_first_port = task.listens_on_no_port() && !reported.listening.is_empty();
+    let startup = if known.state < TaskState::Starting {
+        Duration::ZERO
+    } else if known.state == TaskState::Starting {
+        waited
+    } else if known.state == TaskState::Running && is_first_port {
+        known.startup.unwrap_or_default() + waited
+    } else {
+        return known.startup;
+    };
+    Some(startup.min(StartLimit::MAX_USUAL))
 }
 
 /// Keeps the message of a task that is to stop: it says why, which its node does not know.
@@ -129,4 +160,34 @@ fn updated_status(known: &TaskStatus, reported: &TaskStatus) -> Option<TaskStatu
     let remark = known.state == reported.state && known.message != reported.message;
     (waits && remark && reported.at >= known.at)
         .then(|| TaskStatus { at: known.at, ..reported.clone() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_proto::fixture;
+    use weft_proto::object::{PortSource, TaskPort};
+    use weft_proto::spec::Protocol;
+
+    #[test]
+    fn a_start_lasts_until_the_first_port_is_open() {
+        let service = fixture::service(1, 1);
+        let mut task = Task::new(TaskId::FIRST, service.id, service.spec.name, service.spec.task);
+        let source = PortSource::Published(Some(8080));
+        task.ports =
+            vec![TaskPort { protocol: Protocol::Tcp, target: 80, source, required: false }];
+        task.start_limit = Some(StartLimit::default());
+        task.status.state = TaskState::Starting;
+        for (second, state, listens, expected) in [
+            (30, TaskState::Running, false, 30),
+            (400, TaskState::Running, true, 400),
+            (900, TaskState::Running, true, 400),
+            (999, TaskState::Shutdown, true, 400),
+        ] {
+            let mut reported = TaskStatus::new(state, Timestamp::from_millis(second * 1_000), "");
+            reported.listening.extend(listens.then_some((Protocol::Tcp, 80)));
+            task.status = TaskStatus { startup: startup(&task, &reported), ..reported };
+            assert_eq!(task.status.startup, Some(Duration::from_secs(expected)), "at {second} s");
+        }
+    }
 }

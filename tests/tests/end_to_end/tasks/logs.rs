@@ -46,10 +46,11 @@ fn after_100_crashes_the_first_one_and_the_last_good_release_can_be_read() -> an
     let found = weft(r"service logs --raw -i --grep ^RUN.1\b web")?;
     let task = found.trim().strip_prefix("run 1 of ").context("the first crash is not found")?;
     ensure!(weft(&format!("service logs --raw {task}"))? == found);
-    for (size, has_hint) in [("1", true), ("0", false)] {
+    for (size, is_refused) in [("1", true), ("0", false)] {
         let set =
             cluster.first_manager().weft(&["cluster", "update", "--log-max-service-size", size])?;
-        ensure!(set.success() && set.stderr.contains("give a unit") == has_hint, "{}", set.stderr);
+        ensure!(set.success() != is_refused, "{}", set.stderr);
+        ensure!(set.stderr.contains("give a unit") == is_refused, "{}", set.stderr);
     }
     cluster.down()
 }

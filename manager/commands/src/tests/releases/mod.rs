@@ -6,5 +6,8 @@ mod history;
 mod outcomes;
 mod pacing;
 mod queue;
+mod renames;
+mod shortages;
+mod slow_starts;
 pub(super) mod stack;
 mod verdicts;

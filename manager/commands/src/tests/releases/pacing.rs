@@ -5,7 +5,7 @@ use crate::tests::world::World;
 use std::collections::BTreeSet;
 use weft_core::fixture;
 use weft_core::fixture::node;
-use weft_proto::spec::{Image, Runtime};
+use weft_proto::spec::{Image, Runtime, UpdateOrder};
 use weft_proto::wire;
 
 fn members(command: &str) -> Vec<wire::SubmittedService> {
@@ -48,6 +48,24 @@ fn members_of_a_quorum_get_different_nodes_although_one_is_busier() {
     let view = world.view();
     let nodes = view.tasks().filter(|task| task.spec.image.is_some()).filter_map(|task| task.node);
     assert_eq!(BTreeSet::from_iter(nodes).len(), 3);
+}
+
+#[test]
+fn declared_systems_are_updated_in_turns_each_by_itself() {
+    let stack = |command| {
+        let member = |name: &str| {
+            service(name, command, |spec| {
+                spec.update.order = UpdateOrder::StopFirst;
+                spec.labels.insert("weft.quorum".to_owned(), name[..1].to_owned());
+            })
+        };
+        Vec::from(["a1", "a2", "a3", "b1", "b2", "b3"].map(member))
+    };
+    let mut world = World::with(stack("v1"));
+    let number = world.submit(request(stack("v2"))).unwrap();
+    world.pass(8);
+    assert_eq!(world.running(), "a1:v2 a2:v1 a3:v1 b1:v2 b2:v1 b3:v1");
+    assert_eq!(world.outcome(number), "succeeded");
 }
 
 #[test]

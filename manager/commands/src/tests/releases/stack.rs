@@ -13,7 +13,9 @@ use std::time::Duration;
 use weft_core::caller::Scope;
 use weft_core::fixture;
 use weft_proto::object::{Object, Service};
-use weft_proto::spec::{Mode, RestartCondition, STACK_LABEL, ServiceSpec, TaskSpec, UpdateOrder};
+use weft_proto::spec::{
+    Mode, Port, Protocol, RestartCondition, STACK_LABEL, ServiceSpec, TaskSpec, UpdateOrder,
+};
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;
 use weft_proto::wire::update_release_request::Action;
@@ -35,6 +37,21 @@ pub(crate) fn service(
 
 pub(crate) fn plain(name: &str, command: &str) -> wire::SubmittedService {
     service(name, command, |_| {})
+}
+
+/// A service that publishes ports, each as its published number and its target.
+pub(crate) fn publishing(
+    name: &str,
+    command: &str,
+    ports: &[(u16, u16)],
+) -> wire::SubmittedService {
+    let port = |&(published, target): &(u16, u16)| Port {
+        protocol: Protocol::Tcp,
+        target,
+        published: Some(published),
+        address: None,
+    };
+    service(name, command, |spec| spec.ports = ports.iter().map(port).collect())
 }
 
 /// A job `migrate`, and a service `web` that waits for it.

@@ -59,7 +59,7 @@ fn decide(label: KnownLabel) -> Decision {
         // Admission decides about the ports themselves.
         L::TakeHttpPorts => Own,
         L::Standalone | L::BindPath | L::BindFiles | L::RescheduleDelay | L::Schedule => Own,
-        L::MuteProblems | L::StartWithoutManager => Own,
+        L::MuteProblems | L::StartWithoutManager | L::SlowStart | L::Quorum => Own,
         // A probe has the rights of an anonymous visitor.
         L::Probe => Own,
         L::TaskId | L::NodeId | L::StandIn | L::RouterCluster | L::Ingress | L::PublicAddr => {

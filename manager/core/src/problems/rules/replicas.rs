@@ -141,23 +141,26 @@ pub(in crate::problems) fn describe(task: &Task) -> String {
     format!("{} ({state}){why}", task.name())
 }
 
-/// Checks whether a task's error may have the output of a health check: it ran, and failed without
-/// exiting by itself.
+/// Checks whether a task's status may have the output of a health check: it is slow to start, or it
+/// ran and failed without exiting by itself.
 pub(super) fn may_quote_output(task: &Task) -> bool {
     let may_be_checked =
         task.spec.health.as_ref().map_or(task.spec.image.is_some(), |it| !it.is_off());
-    may_be_checked
-        && task.status.state == TaskState::Failed
+    let is_slow = task.status.state == TaskState::Starting
+        && task.start_limit.is_some_and(|limit| limit.outlasts_retries);
+    let was_stopped = task.status.state == TaskState::Failed
         && task.status.exit_code.is_none()
-        && task.status.reason != Some(TaskReason::NotStarted)
+        && task.status.reason != Some(TaskReason::NotStarted);
+    may_be_checked && (is_slow || was_stopped)
 }
 
 impl Problem {
     /// Adds the task that shows it.
     pub(super) fn shown_by(self, task: Option<&Task>) -> Problem {
-        let unhealthy = task.filter(|task| may_quote_output(task));
+        let has_output = task.is_some_and(may_quote_output);
+        let unhealthy = task.filter(|task| has_output && task.has_failed());
         self.because(unhealthy.map(|task| format!("{} was unhealthy, or was lost.", task.name())))
-            .quoting(task.map(describe), unhealthy.is_some())
+            .quoting(task.map(describe), has_output)
             .with_task(task.map(|task| task.id))
     }
 }

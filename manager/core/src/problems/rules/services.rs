@@ -10,6 +10,7 @@ use crate::problems::rules::replicas::{PLACING, Replica, is_starting, may_quote_
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use weft_deploy::replica::is_within_start;
 use weft_proto::NodeId;
 use weft_proto::object::{Service, Task, UpdateState};
 use weft_proto::problem::Severity;
@@ -101,9 +102,11 @@ fn diagnose(
     let loops = loops.map(|crashes| (crashes.last().and_then(|it| sick_node(state, it)), crashes));
     // One on a healthy node comes first.
     if let Some((sick, crashes)) = loops.min_by_key(|(sick, _)| *sick) {
-        return Some((crashing(service, &crashes), sick.into_iter().collect()));
+        let problem = crashing(service, &crashes).critical_if(!has_got_ready(replicas, &crashes));
+        return Some((problem, sick.into_iter().collect()));
     }
-    let own = not_listening(service, replicas)
+    let own = still_starting(service, replicas, urgent, now)
+        .or_else(|| not_listening(service, replicas))
         .or_else(|| exited(service, replicas, count))
         .or_else(|| unreplaced(service, replicas, count, now));
     if let Some(problem) = own {
@@ -139,6 +142,41 @@ fn crashing(service: &Service, crashes: &[&Task]) -> Problem {
             "Its output may say why. If an update caused it, roll back.",
             &format!("weft service logs {}", service.spec.name),
         )
+}
+
+/// Checks whether the replica serves now, while none of the tasks that failed ever did.
+fn has_got_ready(replicas: &Replicas<'_>, crashes: &[&Task]) -> bool {
+    let replica = crashes.last().and_then(|task| replicas.get(&task.slot));
+    crashes.iter().all(|task| task.status.startup.is_none())
+        && replica.is_some_and(|it| it.wanted.iter().any(|task| task.status.startup.is_some()))
+}
+
+/// Finds a start that takes long, if no replica has other trouble. A deployment waits for it as long.
+fn still_starting(
+    service: &Service,
+    replicas: &Replicas<'_>,
+    urgent: bool,
+    now: Timestamp,
+) -> Option<Problem> {
+    let mut slow = None;
+    for replica in replicas.values() {
+        let task = *replica.wanted.last()?;
+        let runs = task.status.state == TaskState::Running;
+        if runs && !fails_to_listen(task) {
+            continue;
+        }
+        let is_late =
+            runs || task.status.state == TaskState::Starting && !is_starting(task, urgent, now);
+        if task.start_limit.is_none() || !is_within_start(task, now) {
+            return None;
+        }
+        slow = slow.or(is_late.then_some(task));
+    }
+    let problem = of_tasks(service, "is still starting", Some(slow?)).critical_if(urgent);
+    Some(problem.remedy(
+        "Wait, if it is known to start slowly. Its output shows how far it has come.",
+        &format!("weft service logs {}", service.spec.name),
+    ))
 }
 
 /// A service that gets traffic is not done when its tasks are.

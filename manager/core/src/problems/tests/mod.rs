@@ -7,9 +7,13 @@ use super::*;
 use crate::fixture;
 use crate::fixture::{TaskFixture, update_status};
 use crate::store::State;
-use weft_proto::object::{Node, NodeState, Object, PeerPath, Service, UpdateState, UpdateStatus};
-use weft_proto::problem::Mute;
-use weft_proto::spec::{Availability, HealthCheck, STACK_LABEL, TaskSpec};
+use weft_proto::object::{
+    Node, NodeState, Object, PeerPath, PortSource, Service, StartLimit, TaskPort, UpdateState,
+    UpdateStatus,
+};
+use weft_proto::problem::{Mute, Severity};
+use weft_proto::reason::TaskReason;
+use weft_proto::spec::{Availability, HealthCheck, Protocol, STACK_LABEL, TaskSpec};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
@@ -102,6 +106,35 @@ fn a_service_that_keeps_crashing_is_failing_even_while_it_runs() {
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0].title, "Service svc1 is failing");
     assert!(found[0].text(false).contains("exit code 1 Resolved: nothing"), "{found:?}");
+}
+
+#[test]
+fn a_task_that_serves_after_failed_starts_is_only_a_warning() {
+    let mut objects = crash_loop(&fixture::service(1, 1), &fixture::node(1));
+    let Object::Task(running) = &mut objects[2] else { panic!("the running task has moved") };
+    running.status.startup = Some(std::time::Duration::from_secs(40));
+    assert_eq!(reported(objects, None)[0].severity, Severity::Warning);
+}
+
+#[test]
+fn a_slow_start_is_a_warning_for_as_long_as_a_deployment_waits() {
+    let (node, service) = (fixture::node(1), fixture::service(1, 1));
+    for (age, listens_elsewhere, title, severity) in [
+        (500, false, "Service svc1 is still starting", Severity::Warning),
+        (700, false, "Service svc1 does not listen on its port", Severity::Critical),
+        (5, true, "Service svc1 does not listen on its port", Severity::Critical),
+    ] {
+        let mut task =
+            fixture::task(1, &service).on(&node).state(TaskState::Running).at(at(-age).as_millis());
+        let source = PortSource::Published(Some(8080));
+        task.ports =
+            vec![TaskPort { protocol: Protocol::Tcp, target: 80, source, required: false }];
+        task.start_limit = Some(StartLimit::default());
+        task.status.reason = Some(TaskReason::NotListening);
+        task.status.listens_elsewhere = listens_elsewhere;
+        let found = reported(vec![node.clone().into(), service.clone().into(), task.into()], None);
+        assert_eq!((found[0].title.as_str(), found[0].severity), (title, severity));
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::ReleaseId;
 use weft_proto::object::{ReleaseStep, Service, StackRelease};
-use weft_proto::spec::{TaskSpec, stack_of};
+use weft_proto::spec::{ServiceSpec, TaskSpec, stack_of};
 
 impl State {
     /// Returns all releases, by stack and number.
@@ -72,6 +72,12 @@ impl State {
         service.update.as_ref().filter(|update| !update.state.is_rollback())?;
         let release = *self.open_releases(stack_of(&service.spec.labels)?).first()?;
         Some((release, release.step(&service.spec.name).filter(|step| step.has_acted())?))
+    }
+
+    /// Returns the spec with the ports and routes that a release is about to give a service.
+    pub(crate) fn staged_spec(&self, service: &Service) -> Option<&ServiceSpec> {
+        let release = *self.open_releases(stack_of(&service.spec.labels)?).first()?;
+        release.step(&service.spec.name).filter(|step| step.staged).map(|step| &step.spec)
     }
 
     pub(super) fn put_release(&mut self, release: Arc<StackRelease>) {

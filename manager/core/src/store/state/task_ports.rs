@@ -26,21 +26,21 @@ impl State {
         called.retain(|port| {
             self.has_ingress_nodes() && !routed.iter().flatten().any(|own| own == port)
         });
-        routed
+        let ports: Vec<TaskPort> = routed
             .into_iter()
             .flatten()
             .chain(called)
             .map(|port| (Protocol::Tcp, port, PortSource::Route))
             .chain(mesh)
             .chain(host)
-            .take(TaskPort::MAX)
             .map(|(protocol, target, source)| TaskPort {
                 protocol,
                 target,
                 source,
                 required: false,
             })
-            .collect()
+            .collect();
+        if ports.len() > TaskPort::MAX { first_ports(&ports) } else { ports }
     }
 
     /// Returns the one of the `selected` ports of a service that has another number in an outdated
@@ -61,4 +61,24 @@ impl State {
         });
         moved.filter(|_| !service.spec.task.keeps_tasks_of(&task.spec))
     }
+}
+
+/// Chooses as many ports as a task may have. A range must not push out the port at which clients arrive.
+fn first_ports(all: &[TaskPort]) -> Vec<TaskPort> {
+    let runs = all.chunk_by(|one, next| {
+        one.protocol == next.protocol && one.target.checked_add(1) == Some(next.target)
+    });
+    let (ranges, single): (Vec<_>, Vec<_>) = runs.partition(|run| run.len() >= TaskPort::MIN_RANGE);
+    let (routed, ranges): (Vec<_>, Vec<_>) =
+        ranges.into_iter().partition(|run| run.iter().any(|it| it.source == PortSource::Route));
+    let mut ports = [routed, single].concat().concat();
+    ports.truncate(TaskPort::MAX);
+    for range in ranges {
+        // What is left of a range must still look like one.
+        let room = TaskPort::MAX - ports.len();
+        if room >= TaskPort::MIN_RANGE {
+            ports.extend(range.iter().take(room));
+        }
+    }
+    ports
 }

@@ -7,6 +7,7 @@ mod reboot;
 mod relative_binds;
 mod routed_stack;
 mod shop;
+mod slow_start;
 
 use anyhow::{Context, ensure};
 use std::fs;

@@ -11,7 +11,7 @@ use crate::command::stack::{files, unused_binds};
 use crate::fetch;
 use crate::fetch::Deployed;
 use crate::render::volume::{CopyRow, VolumeRow};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_client::{Client, RequestError, is_denied};
 use weft_proto::object::{Feature, Node, NodeState};
 use weft_proto::spec::{Constraint, DOCKER_STACK_LABEL, stack_of};
@@ -88,7 +88,7 @@ pub(super) async fn place(
     files::print_hints(&placed.hints);
     if dry_run {
         placed.sent.iter().for_each(|line| eprintln!("weft: {line}"));
-        placed.data.iter().for_each(|data| eprintln!("weft: {}", describe(data, &volumes)));
+        describe_all(&placed.data, &volumes).iter().for_each(|line| eprintln!("weft: {line}"));
     }
     Ok(placed)
 }
@@ -140,19 +140,31 @@ fn node_data(row: &VolumeRow) -> impl Iterator<Item = NodeData> {
 pub(super) async fn finish(requests: Requests<'_>, stack: &Name, placed: &Placed, converged: bool) {
     if !placed.data.is_empty() {
         let volumes = fetch::volumes(requests.client, "").await.unwrap_or_default();
-        placed.data.iter().for_each(|data| eprintln!("weft: {}", describe(data, &volumes)));
+        describe_all(&placed.data, &volumes).iter().for_each(|line| eprintln!("weft: {line}"));
     }
     if converged && let Err(error) = unused_binds::remove(requests, stack).await {
         eprintln!("weft: cannot remove the files of earlier deployments: {error:#}");
     }
 }
 
-fn describe(data: &DataPlace, volumes: &[VolumeRow]) -> String {
-    let DataPlace { service, written, source, has_files } = data;
-    let row = volumes.iter().find(|row| row.name == *source);
+/// Returns one line for each source.
+fn describe_all(data: &[DataPlace], volumes: &[VolumeRow]) -> Vec<String> {
+    let mut by_source: BTreeMap<&str, Vec<&DataPlace>> = BTreeMap::new();
+    for place in data {
+        by_source.entry(&place.source).or_default().push(place);
+    }
+    by_source.iter().map(|(source, places)| describe(source, places, volumes)).collect()
+}
+
+fn describe(source: &str, places: &[&DataPlace], volumes: &[VolumeRow]) -> String {
+    let services: BTreeSet<&str> = places.iter().map(|it| it.service.as_str()).collect();
+    let written: BTreeSet<&str> = places.iter().map(|it| it.written.as_str()).collect();
+    let row = volumes.iter().find(|row| row.name == source);
     let copies = || row.into_iter().flat_map(|row| &row.copies);
     let is_own = |copy: &&CopyRow| {
-        copy.replicas.iter().any(|it| it.rsplit_once('.').is_some_and(|(name, _)| name == service))
+        copy.replicas
+            .iter()
+            .any(|it| it.rsplit_once('.').is_some_and(|(name, _)| services.contains(name)))
     };
     let mut nodes: BTreeSet<&str> = copies().filter(is_own).map(|copy| &*copy.hostname).collect();
     if nodes.is_empty() {
@@ -164,7 +176,9 @@ fn describe(data: &DataPlace, volumes: &[VolumeRow]) -> String {
         several => format!("on {}, each with its own copy", several.join(", ")),
     };
     let kind = if source.starts_with('/') { "" } else { "volume " };
-    let may_be_read_only = *has_files && !copies().any(may_have_data);
+    let may_be_read_only = places.iter().all(|it| it.has_files) && !copies().any(may_have_data);
     let rule = if may_be_read_only { "; if it writes nothing there, add :ro" } else { "" };
-    format!("{service} keeps {written} in {kind}{source} {place}{rule}")
+    let verb = if services.len() == 1 { "keeps" } else { "keep" };
+    let [services, written] = [services, written].map(|it| Vec::from_iter(it).join(", "));
+    format!("{services} {verb} {written} in {kind}{source} {place}{rule}")
 }

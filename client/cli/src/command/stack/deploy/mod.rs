@@ -32,6 +32,7 @@ use std::collections::BTreeSet;
 use weft_client::RequestError;
 use weft_proto::Behavior;
 use weft_proto::object::ReleaseState;
+use weft_proto::spec::SecretOrConfigKind;
 use weft_stack::Placed;
 
 pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Result<()> {
@@ -61,6 +62,10 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
                     && deployed.defaults.has(Behavior::OneShotsComplete)
         }
         None => deployed.defaults.has(Behavior::OneShotsComplete),
+    });
+    stack.allow_slow_starts(|it| {
+        let old = deployed.service(args.stack.as_str(), &it.spec.name);
+        old.map_or(deployed.defaults, |(old, _)| old.defaults).has(Behavior::WaitsForSlowStarts)
     });
     if !args.service.is_empty() {
         let exists = |it: &weft_stack::Service| {
@@ -174,7 +179,15 @@ async fn finish_rollout(
     let Deployment { requests, stack, args, .. } = *deployment;
     let moved = deployment.moved_tags(&rollout.pinned).await;
     if deployment.announced.is_empty() && !moved && !rollout.has_failed() {
-        let unless = if would_build { ", unless a build gives a new image" } else { "" };
+        let is_secret = |kind| kind == SecretOrConfigKind::Secret;
+        let has_uncompared =
+            args.dry_run && stack.files.iter().any(|it| it.data.is_some() && is_secret(it.kind));
+        let unless = match (would_build, has_uncompared) {
+            (true, true) => ", unless a build gives a new image or a secret has changed",
+            (true, false) => ", unless a build gives a new image",
+            (false, true) => ", unless a secret has changed",
+            (false, false) => "",
+        };
         eprintln!("weft: stack {} is up to date{unless}", stack.name);
     }
     let unbuilt = rollout.unbuilt_hints(stack);

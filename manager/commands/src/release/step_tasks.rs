@@ -1,0 +1,81 @@
+//! Answers questions about the tasks of a step. Pure.
+
+use std::sync::Arc;
+use weft_core::orchestrator;
+use weft_core::store::State;
+use weft_deploy::plan::{ended_in_failure, is_repeated};
+use weft_proto::object::{NodeState, ReleaseStep, Service, Task, UpdateState};
+use weft_proto::reason::TaskReason;
+use weft_proto::spec::RestartCondition;
+use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
+use weft_proto::{Behavior, ServiceId, TaskId};
+
+/// Returns the tasks of a service, except those whose state is unknown while their nodes are down.
+pub(super) fn tasks(state: &State, service: ServiceId) -> Vec<&Task> {
+    let is_known = |task: &&Task| {
+        let node = task.node.and_then(|id| state.node(id));
+        task.status.state.is_terminal()
+            || node.is_none_or(|node| node.status.state != NodeState::Down)
+    };
+    state.tasks_of_service(service).map(|task| &**task).filter(is_known).collect()
+}
+
+/// Counts the tasks of a service that have not stopped.
+pub(super) fn live_tasks(state: &State, service: ServiceId) -> usize {
+    tasks(state, service).iter().filter(|task| !task.status.state.is_terminal()).count()
+}
+
+/// Returns the task whose output is most likely to explain a failure.
+pub(super) fn culprit(step: &ReleaseStep, tasks: &[&Task]) -> Option<TaskId> {
+    let own = tasks.iter().filter(|it| it.spec == step.spec.task && orchestrator::may_have_run(it));
+    own.max_by_key(|task| {
+        (task.has_failed(), task.status.state == TaskState::Complete, task.meta.created_at)
+    })
+    .map(|task| task.id)
+}
+
+/// Checks whether a release waits for a service to exit. With `on-failure`, it may as well be a worker.
+pub(super) fn awaits_exit(step: &ReleaseStep, service: &Service) -> bool {
+    step.one_shot
+        && (step.spec.task.restart.condition == RestartCondition::None
+            || !service.defaults.has(Behavior::ExitIsNotAwaited))
+}
+
+/// Checks whether a job or one-shot service is at work, which a new spec would cut short.
+pub(super) fn is_working(state: &State, step: &ReleaseStep) -> bool {
+    state.service(step.id).filter(|service| !service.stopped).is_some_and(|service| {
+        let run = service.run.filter(|run| !run.closed && service.spec.schedule.is_none());
+        let is_active =
+            |task: &Arc<Task>| task.is_wanted() && is_placeable(task) || task.is_suspended();
+        run.is_some_and(|run| run.started == Timestamp::default())
+            || (run.is_some() || awaits_exit(step, service))
+                && state.tasks_of_service(service.id).any(is_active)
+    })
+}
+
+/// Checks whether a task that a step has caused may have executed its command.
+pub(super) fn has_started(state: &State, step: &ReleaseStep) -> bool {
+    step.has_acted()
+        && state.tasks_of_service(step.id).any(|task| {
+            task.meta.created_at >= step.since
+                && task.spec.image == step.spec.task.image
+                && task.status.state >= TaskState::Running
+                && task.status.state != TaskState::Rejected
+                && orchestrator::may_have_run(task)
+        })
+}
+
+/// Checks whether a service's spec has been rolled out, so that going back to it starts nothing new.
+pub(super) fn is_rolled_out(state: &State, service: &Service) -> bool {
+    let count = orchestrator::count(state, service);
+    let run = service.run.filter(|run| !run.closed && service.spec.schedule.is_none());
+    let update = service.update.as_ref().map(|update| update.state);
+    (run.is_none() || !service.stopped && count.completed >= count.wanted)
+        && !(is_repeated(service, false) && ended_in_failure(service, &tasks(state, service.id)))
+        && !matches!(update, Some(UpdateState::Updating | UpdateState::Paused))
+}
+
+fn is_placeable(task: &Task) -> bool {
+    task.status.state != TaskState::Pending || task.status.reason == Some(TaskReason::Queued)
+}

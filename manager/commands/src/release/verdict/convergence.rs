@@ -1,0 +1,100 @@
+//! Has the step converged? One rule must say that it has, and none that something is left.
+
+use crate::release::verdict::Verdict;
+use crate::release::verdict::facts::Facts;
+use crate::release::{members, step_tasks};
+use std::time::Duration;
+use weft_core::orchestrator;
+use weft_core::store::State;
+use weft_deploy::progress::Progress;
+use weft_proto::Behavior;
+use weft_proto::object::{ReleaseStep, StackRelease, Task, UpdateState};
+use weft_proto::reason::TaskReason;
+use weft_proto::task_state::TaskState;
+
+/// After this, a service that has not converged no longer keeps the next release waiting.
+const STALLED_AFTER: Duration = Duration::from_secs(60);
+
+type Rule = fn(&Facts<'_>) -> bool;
+
+const REACHED: [Rule; 3] = [all_replicas_are_done, canaries_run, only_last_task_is_monitored];
+const LEFT: [Rule; 2] = [port_is_closed, one_shot_still_runs];
+
+pub(super) fn has_converged(facts: &Facts<'_>) -> bool {
+    REACHED.iter().any(|rule| rule(facts)) && !LEFT.iter().any(|rule| rule(facts))
+}
+
+fn all_replicas_are_done(facts: &Facts<'_>) -> bool {
+    facts.progress.is_complete()
+}
+
+/// Whatever happens in the other slots is the old version's doing.
+fn canaries_run(facts: &Facts<'_>) -> bool {
+    let Some(canaries) = facts.state.canary(facts.service) else {
+        return false;
+    };
+    let is_being_replaced = |old: &&Task| {
+        old.spec != facts.service.spec.task
+            && !old.status.state.is_terminal()
+            && facts.done().any(|new| new.slot == old.slot)
+    };
+    (canaries..facts.progress.total).contains(&facts.progress.done.len())
+        && !facts.tasks.iter().any(is_being_replaced)
+}
+
+/// Its dependents need not wait for that, if a failure would undo their steps too.
+pub(super) fn only_last_task_is_monitored(facts: &Facts<'_>) -> bool {
+    facts.update == Some(UpdateState::Updating)
+        && Progress { update_status: None, ..facts.progress.clone() }.is_complete()
+        && facts.service.defaults.has(Behavior::MonitorsFromFirstTask)
+        && is_reversible(facts.state, facts.release)
+}
+
+fn port_is_closed(facts: &Facts<'_>) -> bool {
+    facts.closed_port.is_some()
+}
+
+/// With another command, it may be meant to keep running.
+fn one_shot_still_runs(facts: &Facts<'_>) -> bool {
+    let step = facts.step;
+    step_tasks::awaits_exit(step, facts.service)
+        && step.before.as_ref().is_some_and(|old| old.task.command == step.spec.task.command)
+        && facts.ready().next().is_some()
+}
+
+/// Says whether a step that has not converged will end by itself.
+pub(super) fn unconverged(facts: &Facts<'_>) -> Verdict {
+    let Facts { step, service, tasks, now, .. } = facts;
+    let is_overdue =
+        |task: &&Task| task.is_wanted() && task.status.reason == Some(TaskReason::Overdue);
+    let is_stuck = |task: &&Task| {
+        task.has_failed() && task.status.at > step.since
+            || task.lacks_room()
+                && task.status.state == TaskState::Pending
+                && !facts.progress.excused.contains(&task.id)
+    };
+    // A rolling update has deadlines of its own, unless it has nothing to go back to.
+    let is_updating = service.update.as_ref().is_some_and(|update| !update.state.has_ended());
+    let stalls = if is_updating {
+        tasks.iter().any(is_overdue)
+    } else {
+        now.since(step.since) > STALLED_AFTER || tasks.iter().any(is_stuck)
+    };
+    if stalls { Verdict::Stalled } else { Verdict::Converging }
+}
+
+/// Checks whether a failure would undo all that the release does, however far it has come.
+fn is_reversible(state: &State, release: &StackRelease) -> bool {
+    let keeps_no_data = |step: &ReleaseStep| {
+        state.service(step.id).is_some_and(|it| {
+            step.before.as_ref().is_some_and(|old| old.task.mounts == step.spec.task.mounts)
+                && orchestrator::exclusive_data_of_service(state, it).is_none()
+        })
+    };
+    !release.goes_back()
+        && release.steps().iter().filter(|it| it.has_acted() || members::changes_spec(it)).all(
+            |step| {
+                step.rolls_back && !step.runs_once() && !step.unproven_before && keeps_no_data(step)
+            },
+        )
+}

@@ -1,0 +1,109 @@
+//! Judges whether a service works after a release has written it. Pure.
+//!
+//! [`facts`] derives once what is known about a step. Three questions follow, each with a list of
+//! rules: has it failed ([`failure`]), has it converged ([`convergence`]), and has it run long enough
+//! ([`monitoring`])? `docs/reference/release-rules.md` states the same rules for users.
+
+mod closed_port;
+mod convergence;
+mod facts;
+mod failure;
+mod monitoring;
+
+pub(super) use facts::has_completed;
+
+use crate::release::samples::Traffic;
+use crate::release::step_tasks;
+use crate::service::applied_endpoints;
+use facts::Facts;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use weft_core::caller::Scope;
+use weft_core::store::State;
+use weft_deploy::progress::Progress;
+use weft_proto::object::{ReleaseStep, StackRelease, StepGoal};
+use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, TaskId};
+
+/// What a verdict depends on besides the state.
+#[derive(Debug, Default)]
+pub struct Observed {
+    /// The time.
+    pub now: Timestamp,
+    /// The revision that each node's kernel has applied, if that is known.
+    pub(crate) applied: Option<BTreeMap<NodeId, u64>>,
+    /// The latest requests to the routes of open releases.
+    pub(crate) traffic: Arc<Traffic>,
+}
+
+impl Observed {
+    /// Returns observations without traffic.
+    pub fn at(now: Timestamp, applied: Option<BTreeMap<NodeId, u64>>) -> Self {
+        Observed { now, applied, traffic: Arc::default() }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// It is on its way.
+    Converging,
+    /// It may take any time, so a newer release need not wait for it.
+    Stalled,
+    /// It has converged, but its new tasks have not run for long enough.
+    Monitored,
+    Works,
+    Failed {
+        error: String,
+        task: Option<TaskId>,
+    },
+}
+
+/// Judges a step that has been taken.
+pub(super) fn judge(
+    state: &State,
+    release: &StackRelease,
+    step: &ReleaseStep,
+    seen: &Observed,
+) -> (Verdict, Progress) {
+    if matches!(step.goal, StepGoal::Stop | StepGoal::Remove) {
+        let surplus = step_tasks::live_tasks(state, step.id);
+        let verdict = if surplus == 0 { Verdict::Works } else { Verdict::Converging };
+        return (verdict, Progress { surplus, ..Progress::default() });
+    }
+    let service = match failure::own_service(state, step) {
+        Ok(service) => service,
+        Err(failed) => return (failed, Progress::default()),
+    };
+    let mut facts = Facts::derive(state, release, step, service, seen.now);
+    (verdict(&mut facts, seen), facts.progress)
+}
+
+fn verdict(facts: &mut Facts<'_>, seen: &Observed) -> Verdict {
+    if facts.service.stopped {
+        return Verdict::Works;
+    }
+    if let Some(error) = failure::find(facts) {
+        return Verdict::Failed { error, task: step_tasks::culprit(facts.step, &facts.tasks) };
+    }
+    if !convergence::has_converged(facts) {
+        return convergence::unconverged(facts);
+    }
+    let Some(unprogrammed) = unprogrammed_nodes(facts, seen) else {
+        return Verdict::Converging;
+    };
+    if !unprogrammed.is_empty() {
+        facts.progress.unprogrammed = unprogrammed;
+        return convergence::unconverged(facts);
+    }
+    if monitoring::has_run_long_enough(facts) { Verdict::Works } else { Verdict::Monitored }
+}
+
+/// Names the nodes that do not send traffic to the step's new tasks yet; `None` if that is unknown.
+fn unprogrammed_nodes(facts: &Facts<'_>, seen: &Observed) -> Option<Vec<String>> {
+    if !facts.step.has_acted() || facts.progress.is_job {
+        return Some(Vec::new());
+    }
+    let (id, applied) = (facts.service.id.as_str(), seen.applied.as_ref()?);
+    let behind = applied_endpoints::behind(facts.state, &Scope::Root, id, applied).ok()?;
+    Some(behind.behind_hostnames)
+}
