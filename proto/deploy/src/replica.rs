@@ -53,7 +53,12 @@ pub fn is_within_start(task: &Task, now: Timestamp) -> bool {
 /// starting and still has time. The next attempt after a failure `since` the change is no progress.
 pub fn is_working<T: Borrow<Task>>(tasks: &[T], since: Timestamp, now: Timestamp) -> bool {
     let mut tasks = tasks.iter().map(Borrow::borrow);
-    let works = |task: &Task| task.iteration > 0 && task.is_running() || is_within_start(task, now);
+    let works = |task: &Task| {
+        // A job never passes a health check that its image has for a server.
+        let runs_job =
+            task.iteration > 0 && task.is_wanted() && task.status.state >= TaskState::Starting;
+        runs_job || is_within_start(task, now)
+    };
     !tasks.clone().any(|task| task.has_failed() && task.status.at > since) && tasks.any(works)
 }
 

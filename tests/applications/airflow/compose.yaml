@@ -6,6 +6,8 @@ x-airflow: &airflow
     AIRFLOW__CORE__FERNET_KEY: ""
     AIRFLOW__CORE__DAGS_ARE_PAUSED_AT_CREATION: "false"
     AIRFLOW__DATABASE__SQL_ALCHEMY_CONN: postgresql+psycopg2://postgres:example@postgres/postgres
+    # On a slow machine, the scheduler hangs on a pooled connection that it shares with a child.
+    AIRFLOW__DATABASE__SQL_ALCHEMY_POOL_ENABLED: "false"
     AIRFLOW__CELERY__RESULT_BACKEND: db+postgresql://postgres:example@postgres/postgres
     AIRFLOW__CELERY__BROKER_URL: redis://redis:6379/0
     AIRFLOW__CELERY__WORKER_CONCURRENCY: 1

@@ -500,7 +500,10 @@ fn outages(state: &State, steps: &[ReleaseStep]) -> String {
             && !state.tasks_of_service(step.id).any(is_old)
     };
     let text = |step: &ReleaseStep| {
-        format!("; {} has no old task left, and stays broken until you act", step.spec.name)
+        let is_slow = state.tasks_of_service(step.id).any(|task| step_tasks::is_overdue(task));
+        let outlook =
+            if is_slow { "its new task keeps starting" } else { "stays broken until you act" };
+        format!("; {} has no old task left, and {outlook}", step.spec.name)
     };
     steps.iter().filter(is_down).map(text).collect()
 }

@@ -60,7 +60,7 @@ pub(super) fn has_started(state: &State, step: &ReleaseStep) -> bool {
         && state.tasks_of_service(step.id).any(|task| {
             task.meta.created_at >= step.since
                 && task.spec.image == step.spec.task.image
-                && task.status.state >= TaskState::Running
+                && (task.status.state >= TaskState::Running || is_overdue(task))
                 && task.status.state != TaskState::Rejected
                 && orchestrator::may_have_run(task)
         })
@@ -78,4 +78,9 @@ pub(super) fn is_rolled_out(state: &State, service: &Service) -> bool {
 
 fn is_placeable(task: &Task) -> bool {
     task.status.state != TaskState::Pending || task.status.reason == Some(TaskReason::Queued)
+}
+
+/// Checks whether a task's process runs, but is not ready within its limit.
+pub(super) fn is_overdue(task: &Task) -> bool {
+    task.is_wanted() && task.status.reason == Some(TaskReason::Overdue)
 }

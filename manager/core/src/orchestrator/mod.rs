@@ -146,7 +146,10 @@ fn plan_service(builder: &mut PlanBuilder<'_>, id: ServiceId, selected: &Selecti
             _ if service.stopped => stopped::plan(builder, service),
             Mode::Replicated { replicas } => replicated::plan(builder, service, replicas, selected),
             Mode::Global => global::plan(builder, service, selected),
-            Mode::ReplicatedJob { .. } | Mode::GlobalJob => job::plan(builder, service),
+            Mode::ReplicatedJob { .. } | Mode::GlobalJob => {
+                job::plan(builder, service);
+                start_limits::plan(builder, service, &[]);
+            }
         }
     }
     orphan::plan(builder, selected);

@@ -19,7 +19,8 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Sl
     // A new task replaces at most one, so two are enough to find another.
     let serving: Vec<_> = state
         .tasks_of_service(service.id)
-        .filter(|task| task.is_running() && lost_with(state, task).is_none())
+        // The tasks of a job do not stand in for each other.
+        .filter(|task| task.iteration == 0 && task.is_running() && lost_with(state, task).is_none())
         .take(2)
         .collect();
     let of_others = serving.iter().filter_map(|task| startup(task)).max();

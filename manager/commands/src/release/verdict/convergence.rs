@@ -9,7 +9,6 @@ use weft_core::store::State;
 use weft_deploy::progress::Progress;
 use weft_proto::Behavior;
 use weft_proto::object::{ReleaseStep, StackRelease, Task, UpdateState};
-use weft_proto::reason::TaskReason;
 use weft_proto::task_state::TaskState;
 
 /// After this, a service that has not converged no longer keeps the next release waiting.
@@ -65,8 +64,6 @@ fn one_shot_still_runs(facts: &Facts<'_>) -> bool {
 /// Says whether a step that has not converged will end by itself.
 pub(super) fn unconverged(facts: &Facts<'_>) -> Verdict {
     let Facts { step, service, tasks, now, .. } = facts;
-    let is_overdue =
-        |task: &&Task| task.is_wanted() && task.status.reason == Some(TaskReason::Overdue);
     let is_stuck = |task: &&Task| {
         task.has_failed() && task.status.at > step.since
             || task.lacks_room()
@@ -76,7 +73,7 @@ pub(super) fn unconverged(facts: &Facts<'_>) -> Verdict {
     // A rolling update has deadlines of its own, unless it has nothing to go back to.
     let is_updating = service.update.as_ref().is_some_and(|update| !update.state.has_ended());
     let stalls = if is_updating {
-        tasks.iter().any(is_overdue)
+        tasks.iter().any(|task| step_tasks::is_overdue(task))
     } else {
         now.since(step.since) > STALLED_AFTER || tasks.iter().any(is_stuck)
     };

@@ -2,7 +2,8 @@
 
 use super::stack::{migrating, publishing, request, service};
 use crate::tests::world::World;
-use weft_proto::spec::UpdateOrder;
+use weft_core::fixture;
+use weft_proto::spec::{Image, Runtime, UpdateOrder};
 use weft_proto::wire;
 
 fn stopping_first(command: &str) -> Vec<wire::SubmittedService> {
@@ -31,6 +32,31 @@ fn a_version_that_is_much_slower_than_the_last_is_rolled_back() {
     assert_eq!(world.deploy(stopping_first("v2 slow")), "rolled-back");
     assert!(world.release(2).steps[0].error.contains("is not ready in time"));
     assert_eq!(world.running(), "app:v1");
+}
+
+#[test]
+fn a_slow_start_on_a_new_image_keeps_its_data_and_is_not_stopped() {
+    let database = |command, version: u8| {
+        vec![service("db", command, |spec| {
+            let reference = format!("postgres:{version}@sha256:{version:064}");
+            spec.task.image = Some(Image::of(reference.parse().unwrap()));
+            spec.task.runtime = Runtime::Container;
+            spec.task.mounts = vec![fixture::volume_mount("db", "/data")];
+        })]
+    };
+    let mut world = World::with(database("v1", 1));
+    assert_eq!(world.deploy(database("v2 slow", 2)), "paused");
+    assert!(world.release(2).reason.contains("keeps starting"), "{:?}", world.release(2));
+    world.pass(230);
+    assert_eq!(world.running(), "db:v2");
+}
+
+#[test]
+fn a_job_outlasts_the_health_check_of_its_image() {
+    let world = World::with(migrating("v1 1 0", "v1"));
+    let view = world.view();
+    let limit = view.tasks().find(|task| task.iteration > 0).unwrap().start_limit.unwrap();
+    assert!(limit.alone && limit.outlasts_retries);
 }
 
 #[test]
