@@ -12,6 +12,12 @@ x-airflow: &airflow
     AIRFLOW__CELERY__BROKER_URL: redis://redis:6379/0
     AIRFLOW__CELERY__WORKER_CONCURRENCY: 1
     AIRFLOW__WEBSERVER__WORKERS: 1
+    # Airflow's own limits, which a fifth of a core exceeds.
+    AIRFLOW__WEBSERVER__WEB_SERVER_MASTER_TIMEOUT: 900
+    AIRFLOW__WEBSERVER__WEB_SERVER_WORKER_TIMEOUT: 900
+    AIRFLOW__CORE__DAGBAG_IMPORT_TIMEOUT: 300
+    AIRFLOW__CORE__DAG_FILE_PROCESSOR_TIMEOUT: 300
+    AIRFLOW__CELERY__OPERATION_TIMEOUT: 60
     AIRFLOW__API__AUTH_BACKENDS: airflow.api.auth.backend.basic_auth
     AIRFLOW__SCHEDULER__ENABLE_HEALTH_CHECK: "true"
   volumes: ["./dags:/opt/airflow/dags", "logs:/opt/airflow/logs"]
