@@ -44,7 +44,7 @@ pub enum TaskHealth {
     Unchecked,
     /// No health check has succeeded yet.
     Starting,
-    /// Like `Starting`, and its retries are used up. The message is reported to the user.
+    /// Like `Starting`, after a failure that counts. The message is reported to the user.
     SlowToPass(String),
     /// It is not ready within its limit, and keeps starting because no other task serves.
     Overdue(String),
@@ -199,12 +199,11 @@ impl HealthState {
             Err(why) if now >= self.counts_at => {
                 self.failures = self.failures.saturating_add(1);
                 self.counts_at = now + self.check.interval;
-                if self.failures >= self.check.retries.get() {
-                    let health = self.after_retries(now, &why);
-                    // Each new message is replicated, and the output of a check often has a time in it.
-                    if discriminant(&health) != before {
-                        self.health = health;
-                    }
+                // Each new message is replicated, and the output of a check often has a time in it.
+                if let Some(health) =
+                    self.after_failure(now, &why).filter(|it| discriminant(it) != before)
+                {
+                    self.health = health;
                 }
             }
             Err(_) => {}
@@ -218,29 +217,33 @@ impl HealthState {
         discriminant(&self.health) != before
     }
 
-    /// Returns the health of a task whose check has failed as often as it may.
-    fn after_retries(&self, now: Instant, why: &str) -> TaskHealth {
+    /// Returns the health after a failure that counts; `None` if it stays as it is.
+    fn after_failure(&self, now: Instant, why: &str) -> Option<TaskHealth> {
+        let has_retries = self.failures < self.check.retries.get();
         let Some(limit) = self.limit.filter(|_| self.is_starting()) else {
             let times = match self.failures {
                 1 => "once".to_owned(),
                 times => format!("{times} times in a row"),
             };
-            return TaskHealth::Unhealthy(format!("unhealthy: its check failed {times}: {why}"));
+            let why = format!("unhealthy: its check failed {times}: {why}");
+            return (!has_retries).then_some(TaskHealth::Unhealthy(why));
         };
         let allowed = self.check.start_period + limit.time();
-        if now - self.started < allowed {
-            return TaskHealth::SlowToPass(format!("waiting for its health check to pass: {why}"));
+        if has_retries || now - self.started < allowed {
+            return Some(TaskHealth::SlowToPass(format!(
+                "waiting for its health check to pass: {why}"
+            )));
         }
         let message = format!(
             "its health check has not passed after {} s: {why}; if it needs longer, raise \
              healthcheck.start_period, which also applies to a HEALTHCHECK of the image",
             allowed.as_secs()
         );
-        if limit.alone {
+        Some(if limit.alone {
             TaskHealth::Overdue(message)
         } else {
             TaskHealth::Unhealthy(format!("unhealthy: {message}"))
-        }
+        })
     }
 
     /// Returns the time until the next check.

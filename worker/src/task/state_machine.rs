@@ -259,7 +259,7 @@ pub fn slow_start_message(health: &TaskHealth) -> Option<TaskMessage> {
 fn starting(view: &TaskView<'_>) -> String {
     match view.health {
         _ if view.task.replaces.is_some() => {
-            "ready, and starts once the task that it replaces has stopped".to_owned()
+            "prepared, and starts once the task that it replaces has stopped".to_owned()
         }
         TaskHealth::NotListening(ports) | TaskHealth::SlowToListen(ports) => {
             format!("waiting until it listens on port {ports}")

@@ -130,11 +130,14 @@ pub fn bypasses(state: &State, service: &Service) -> BTreeSet<Bypass> {
             let above = task.data_paths(place, &[]).at(Path::new(path)).filter(|it| it.writable);
             let unused =
                 mounts.first().filter(|_| all_empty && has_data).map(|it| it.source.clone());
+            // That they belong into an empty mount elsewhere is only a guess.
+            let doubt =
+                if above.is_none() { ", unless that mount is meant for other files" } else { "" };
             found.extend(above.map(|it| it.source).or(unused).map(|mounted| Bypass {
                 text: format!(
                     "the files in {path} of {} are not in {}, but in the anonymous volume \
                      {anonymous}, because the image declares that path as a VOLUME: mount a named \
-                     volume exactly there, after copying into it what you need",
+                     volume exactly there, after copying into it what you need{doubt}",
                     task.name(),
                     mounted.describe()
                 ),

@@ -117,12 +117,19 @@ fn describe_failure(code: Option<i64>, output: &[u8]) -> String {
         None => "it has no exit code".to_owned(),
     };
     let text = String::from_utf8_lossy(output);
-    let text = text.trim();
+    let text = without_progress_meter(text.trim());
     let skip = text.chars().count().saturating_sub(REPORTED_CHARS);
     match text.chars().skip(skip).collect::<String>() {
         text if text.is_empty() => how,
         text => format!("{how}: {text}"),
     }
+}
+
+/// Returns what follows the last line that was redrawn, as by curl without `-s`, if anything does.
+fn without_progress_meter(text: &str) -> &str {
+    let mut returns = text.rmatch_indices('\r').map(|(at, _)| &text[at + 1..]);
+    let redrawn = returns.find(|rest| !rest.starts_with('\n'));
+    redrawn.and_then(|rest| rest.split_once('\n')).map_or(text, |(_, after)| after)
 }
 
 #[cfg(test)]
@@ -145,6 +152,8 @@ mod tests {
     #[test]
     fn a_failed_check_reports_the_end_of_its_output() {
         assert_eq!(describe_failure(Some(1), b" \n"), "exit code 1");
+        let curl = b"  % Total\n\r  0  0 --:--:--\r  0  0 --:--:--\ncurl: (7) refused\r\nby it\n";
+        assert_eq!(describe_failure(Some(7), curl), "exit code 7: curl: (7) refused\r\nby it");
         let long = ["x".repeat(300), "refused\n".to_owned()].concat();
         let text = describe_failure(Some(7), long.as_bytes());
         assert!(text.starts_with("exit code 7: xxx") && text.ends_with("xrefused"), "{text}");

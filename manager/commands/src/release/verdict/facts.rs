@@ -54,8 +54,10 @@ impl<'a> Facts<'a> {
             is_dependency: dependencies.any(|it| it.waits && it.service == step.spec.name),
             shortage: step.shortage,
         };
-        let progress = progress::evaluate(service, tasks.iter().copied(), &goal);
+        let mut progress = progress::evaluate(service, tasks.iter().copied(), &goal);
         let closed_port = ClosedPort::find(state, release, step, service, &tasks);
+        let waits = closed_port.map(|it| format!("{}: waiting until it listens", it.task.name()));
+        progress.reasons.extend(waits);
         Facts { state, release, step, service, now, tasks, update, min_run, progress, closed_port }
     }
 
