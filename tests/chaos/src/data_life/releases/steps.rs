@@ -191,7 +191,11 @@ impl User<'_> {
 
     fn remove_and_restore(&mut self) -> anyhow::Result<()> {
         let Some(volume) = self.stack.home() else { return Ok(()) };
-        self.require(&format!("volume backup {volume} --to {TARGET}"))?;
+        // Right after its first record, a volume counts as empty until its node has reported it.
+        let back_up = format!("volume backup {volume} --to {TARGET}");
+        if poll::until(NOTICE, || self.attempt(&back_up).ok()).is_none() {
+            self.require(&back_up)?;
+        }
         self.require("service stop app_db")?;
         self.remove_volume(volume, "--force");
         self.require(&format!("volume restore {volume}"))?;
