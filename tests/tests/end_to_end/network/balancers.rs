@@ -143,6 +143,7 @@ frontend f
   bind :9000
   default_backend tasks
 backend tasks
+  retry-on conn-failure empty-response
   server-template task 10 tasks.target:8000 check inter 1s fall 2 rise 1 resolvers weft init-addr none
 ";
 
