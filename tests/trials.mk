@@ -22,7 +22,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 	- test(requests_stay_encrypted)
 
 .PHONY: release-check released-tests test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
-	applications verdicts stacks compose-judge traefik-judge docker-py discovery from-swarm log-shipping \
+	applications verdicts stacks compose-judge traefik-judge swarm-judge swarm-tools docker-py discovery from-swarm log-shipping \
 	sim chaos soak releases nat outages fuzz data figures bench cost large
 
 ## Before a release
@@ -113,6 +113,17 @@ docker-py: deps ## run docker-py's own tests of Swarm mode on Weft [PEER=1: on D
 	$(BUILD_WEFT) --example docker_py
 	dir=$$(tests/scripts/fetch-docker-py.sh) && \
 		$(EXAMPLES)/docker_py "$$dir/venv/bin/python" "$$dir/source" $(if $(PEER),--peer)
+
+SWARM_JUDGE = PYTHONPATH=tests/from_swarm python3 -B tests/swarm_judge
+swarm-judge: ## compare Docker's API with Swarm mode, and record its answers [SEED=..] [CASES=..]: only compare [WEFT_BINARY=..]
+	@deploy/install-deps.sh swarm
+	$(if $(WEFT_BINARY),,$(BUILD_WEFT))
+	$(SWARM_JUDGE)/judge.py ask $(or $(WEFT_BINARY),$(WEFT)) $(if $(SEED)$(CASES),$(or $(SEED),1) $(CASES))
+
+swarm-tools: ## run OpenTofu, Ansible and a pipeline on Swarm mode and on Weft [WEFT_BINARY=..]
+	@deploy/install-deps.sh swarm
+	$(if $(WEFT_BINARY),,$(BUILD_WEFT))
+	tools=$$(tests/scripts/fetch-swarm-tools.sh) && $(SWARM_JUDGE)/tools.py $(or $(WEFT_BINARY),$(WEFT)) "$$tools"
 
 discovery: deps ## run real Traefik and Prometheus with Docker's socket through an upgrade of the daemon [FROM=COMMIT]
 	$(BUILD_WEFT)

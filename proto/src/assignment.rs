@@ -399,6 +399,8 @@ pub struct HttpRouterRecord {
     pub challenges: Vec<AcmeChallenge>,
     /// Whether it logs each request.
     pub access_log: bool,
+    /// Whether it capitalizes the names of HTTP/1 headers, as in `Content-Length`.
+    pub title_case: bool,
 }
 
 /// A service with HTTP routes.

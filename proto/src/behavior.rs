@@ -199,6 +199,19 @@ behaviors! {
         "A limit below 64 KiB for the logs that nodes keep",
         "Prints a warning",
         "Is refused";
+    CreatedSpecsReadBack = THIRD,
+        "The spec of a service that a Docker client has created",
+        "Is returned with all defaults, until a Docker client updates it",
+        "Is returned [as it was written](swarm-differences.md#what-a-client-reads-back)";
+    TitleCaseHeaders = THIRD,
+        "Header names that the router sends over HTTP/1",
+        "`content-length`",
+        "`Content-Length`";
+    ChecksSessions = THIRD,
+        "[Checking sessions](../guides/identity-providers.md#when-someone-leaves) at the identity \
+         provider",
+        "Only for issuers with `--scope offline_access`",
+        "On";
 }
 
 #[cfg(test)]

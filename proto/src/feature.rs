@@ -267,6 +267,13 @@ features! {
     History = "history", V0_6, Managers,
         "noticing that the managers' disks were put back",
         harmless: "the history starts again after the next upgrade";
+    /// The [requests](crate::object::DockerRequest) of Docker's clients.
+    DockerRequests = "docker-requests", V0_6, Managers,
+        "returning specs to Docker's clients as they wrote them",
+        harmless: "specs are returned in normalized form again";
+    /// The [grants](crate::object::RefreshGrant) of people who have signed in.
+    RefreshTokens = "refresh-tokens", V0_6, Managers,
+        "checking sessions at the identity provider";
 }
 
 impl Feature {

@@ -67,7 +67,9 @@ class Provider(ABC):
     fields: tuple[str, str]
     issuer_path = ""
 
-    def __init__(self, directory: Path, address: str, port: int, redirect_uris: list[str]) -> None:
+    def __init__(self, directory: Path, address: str, port: int, redirect_uris: list[str], lifetime: int = 0) -> None:
+        """With a `lifetime` of its access tokens, in seconds, the client may use refresh tokens."""
+        self.lifetime = lifetime
         self.directory = directory.absolute() / f"{type(self).__name__.lower()}-{port}"
         self.address, self.port, self.redirect_uris = address, port, redirect_uris
         self.site = f"https://{address}:{port}"
@@ -138,6 +140,14 @@ class Provider(ABC):
     def rotate_keys(self) -> None:
         """Replaces the signing key of the running provider, without an overlap."""
 
+    @abstractmethod
+    def set_groups(self, name: str, groups: list[str]) -> None:
+        """Changes a person's account."""
+
+    @abstractmethod
+    def remove(self, name: str) -> None:
+        """Deletes a person's account."""
+
 
 class OidcProvider(Provider):
     """npm's oidc-provider, from $OIDC_PROVIDER. A restart forgets its sessions, codes and access tokens."""
@@ -148,7 +158,9 @@ class OidcProvider(Provider):
     def set_up(self) -> None:
         client = {"client_id": self.client_id, "client_secret": self.client_secret, "redirect_uris": self.redirect_uris}
         server = {"address": self.address, "port": self.port, "cert": str(self.cert_file), "key": str(self.key_file)}
-        settings = {"url": self.url, "client": client, "people": PEOPLE, **server}
+        grants = ["authorization_code", *(["refresh_token"] if self.lifetime else [])]
+        settings = {"url": self.url, "client": {**client, "grant_types": grants}, "lifetime": self.lifetime, **server}
+        self.write_people(PEOPLE)
         (self.directory / "settings.json").write_text(json.dumps(settings))
         (self.directory / "tokens").touch()
         self.new_key()
@@ -166,8 +178,19 @@ class OidcProvider(Provider):
         self.stop()
         self.start()
 
+    def write_people(self, people: dict[str, dict[str, Any]]) -> None:
+        self.people = people
+        (self.directory / "people.new").write_text(json.dumps(people))
+        (self.directory / "people.new").rename(self.directory / "people.json")
+
+    def set_groups(self, name: str, groups: list[str]) -> None:
+        self.write_people({**self.people, name: {**self.people[name], "groups": groups}})
+
+    def remove(self, name: str) -> None:
+        self.write_people({other: person for other, person in self.people.items() if other != name})
+
     def tokens(self) -> list[str]:
-        """Returns every authorization code, access token and ID token so far, also from before a restart."""
+        """Returns every authorization code and token so far, also from before a restart."""
         return (self.directory / "tokens").read_text().split()
 
 
@@ -198,7 +221,7 @@ class Glewlwyd(Provider):
             "confidential": True,
             "client_secret": self.client_secret,
             "redirect_uri": self.redirect_uris,
-            "authorization_type": ["code"],
+            "authorization_type": ["code", *(["refresh_token"] if self.lifetime else [])],
             # Without a method it refuses the client. Contrary to RFC 6749, it does not form-decode this one.
             "token_endpoint_auth_method": ["client_secret_basic"],
             "scope": [],
@@ -254,7 +277,7 @@ class Glewlwyd(Provider):
             "jwt-type": "rsa",
             "jwt-key-size": "256",
             "jwks-show": True,
-            "access-token-duration": 3600,
+            "access-token-duration": self.lifetime or 3600,
             "refresh-token-duration": 1209600,
             "code-duration": 600,
             **{f"auth-type-{kind}-enabled": True for kind in ["code", "id-token", "refresh"]},
@@ -288,3 +311,11 @@ class Glewlwyd(Provider):
         self.become_admin()
         self.api("PUT", "mod/plugin/oidc", self.plugin())
         self.api("PUT", "mod/plugin/oidc/reset")
+
+    def set_groups(self, name: str, groups: list[str]) -> None:
+        self.become_admin()
+        self.api("PUT", f"user/{name}", {**self.api("GET", f"user/{name}"), "groups": groups})
+
+    def remove(self, name: str) -> None:
+        self.become_admin()
+        self.api("DELETE", f"user/{name}")

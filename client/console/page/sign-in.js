@@ -15,8 +15,8 @@ export const askForAccount = () => sessionStorage.setItem('ask-account', 'yes');
 async function begin(issuer, user) {
   try {
     sessionStorage.setItem('return-to', location.hash);
-    const url = await request('/api/sign-in/begin', { issuer, user });
-    location.assign(sessionStorage.getItem('ask-account') ? `${url}&prompt=login` : url);
+    const switchAccount = Boolean(sessionStorage.getItem('ask-account'));
+    location.assign(await request('/api/sign-in/begin', { issuer, user, switch_account: switchAccount }));
   } catch (error) {
     store.trouble = error.message;
     refresh();

@@ -76,17 +76,25 @@ fn login(attempt: &str, headers: &HeaderMap) -> Option<wire::Login> {
 struct Begin {
     issuer: Name,
     user: Option<Name>,
+    #[serde(default)]
+    switch_account: bool,
 }
 
 async fn begin(
     State(console): State<Console>,
     headers: HeaderMap,
-    Json(Begin { issuer, user }): Json<Begin>,
+    Json(Begin { issuer, user, switch_account }): Json<Begin>,
 ) -> Result<impl IntoResponse> {
     let attempt =
         format!("{}:{issuer}:{}", console.secret(), user.as_ref().map_or("", Name::as_str));
-    let request = wire::BeginLoginRequest { login: login(&attempt, &headers) };
-    let begun = manager(&console, &headers).await?.begin_login(request).await?.into_inner();
+    let request = wire::BeginLoginRequest {
+        login: login(&attempt, &headers),
+        switch_account: Some(switch_account),
+    };
+    let mut begun = manager(&console, &headers).await?.begin_login(request).await?.into_inner();
+    if switch_account && !begun.switches_account {
+        begun.url += "&prompt=login";
+    }
     Ok(([(SET_COOKIE, cookie(&begun.state, &attempt, ATTEMPT_SECONDS))], Json(begun.url)))
 }
 

@@ -280,6 +280,7 @@ fn service() -> wire::Service {
         automatic: false,
         forced: false,
         shortage: 0,
+        superseded: false,
     });
     service
 }

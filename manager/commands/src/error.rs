@@ -177,7 +177,7 @@ pub enum ApiError {
     OtherData { service: Name, changes: String },
     #[error("only admins may change the role of a node")]
     RoleChangeNeedsAdmin,
-    #[error("service {name} has no previous spec to roll back to: {why}")]
+    #[error("service {name} does not have a previous spec to roll back to: {why}")]
     NoPrevious { name: Name, why: &'static str },
     #[error(
         "service {name} cannot be rolled back, because its network {network} was removed: create \

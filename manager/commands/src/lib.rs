@@ -6,6 +6,7 @@
 pub mod audit;
 pub mod cluster;
 pub mod controller;
+mod docker_request;
 pub mod dry_run;
 pub mod enrollment;
 pub mod error;

@@ -1,7 +1,7 @@
 //! Creates, extends, lists and removes networks.
 
 use crate::error::ApiError;
-use crate::lookup;
+use crate::{docker_request, lookup};
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,6 +42,17 @@ pub fn create(
     id: NetworkId,
     spec: &NetworkSpec,
 ) -> Result<Decision<Network>, ApiError> {
+    create_with_json(state, scope, id, spec, "")
+}
+
+/// As [`create`], and stores the request of a Docker client with it.
+pub fn create_with_json(
+    state: &State,
+    scope: &Scope,
+    id: NetworkId,
+    spec: &NetworkSpec,
+    docker_json: &str,
+) -> Result<Decision<Network>, ApiError> {
     admission::check_network(state, scope, spec)?;
     if let Some(created) = state.network(id) {
         return Ok(Decision { changes: Vec::new(), outcome: Network::clone(created) });
@@ -60,7 +71,7 @@ pub fn create(
         return Err(ApiError::CannotEncrypt(spec.name.clone()));
     }
     let subnet = choose_subnet(state, spec.subnet)?;
-    let network = Network {
+    let mut network = Network {
         meta: Meta::default(),
         id,
         spec: spec.clone(),
@@ -68,7 +79,9 @@ pub fn create(
         subnet,
         subnet6: choose_subnet6(state, spec, subnet)?,
         added_subnets: Vec::new(),
+        docker_json: String::new(),
     };
+    docker_request::created_network(state, &mut network, docker_json)?;
     // Only a subnet that the user chose can overlap.
     check_overlap(state, &network, "choose another --subnet, or omit it to get a free one")?;
     Ok(Decision { changes: vec![Change::create(network.clone())], outcome: network })

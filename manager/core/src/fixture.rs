@@ -81,6 +81,7 @@ pub fn update_status(state: UpdateState, started: Timestamp) -> UpdateStatus {
         automatic: false,
         forced: false,
         shortage: 0,
+        superseded: false,
     }
 }
 

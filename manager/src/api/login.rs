@@ -20,7 +20,7 @@ use weft_core::transaction::Decision;
 use weft_pki::{peer_of, source_network};
 use weft_proto::console_caller::ConsoleCaller;
 use weft_proto::reason::overloaded;
-use weft_proto::wire;
+use weft_proto::{SecretOrConfigId, wire};
 
 /// Maximum size of a request. A token with 200 groups has about 12 KiB.
 const MAX_REQUEST_BYTES: usize = 32 << 10;
@@ -133,7 +133,7 @@ pub(super) async fn begin(
 ) -> RpcResult<wire::BeginLoginResponse> {
     let (from, request) = api.logins.admit(request).await?;
     let (view, login) = (api.proposer.local_view(), request.login.unwrap_or_default());
-    let begun = api.authenticator(&view, &login)?.begin(&login).await;
+    let begun = api.authenticator(&view, &login)?.begin(&login, request.switch_account).await;
     Ok(begun.inspect_err(|error| api.logins.log_refusal(from, None, error))?)
 }
 
@@ -145,7 +145,10 @@ pub(super) async fn finish(
     let (view, login) = (api.proposer.local_view(), request.login.clone().unwrap_or_default());
     let authenticator = api.authenticator(&view, &login)?;
     let applicant = match request.id_token.as_str() {
-        "" => authenticator.person(&login, &request.callback).await,
+        "" => {
+            let grant_id = SecretOrConfigId::from_entropy(api.bits());
+            authenticator.person(&login, &request.callback, grant_id).await
+        }
         token => authenticator.pipeline(token, &issuers::audience(&view)?).await,
     };
     let applicant = applicant.inspect_err(|error| api.logins.log_refusal(from, None, error))?;

@@ -20,8 +20,10 @@ pub(super) async fn create(
     let spec = request.spec.ok_or(ApiError::Incomplete("network spec"))?;
     let call = "create network";
     let id = NetworkId::from_entropy(name.object(call, || api.bits()));
-    let create =
-        |state: &State| network::create(state, scope, id, &network::read(state, spec.clone())?);
+    let create = |state: &State| {
+        let read = network::read(state, spec.clone())?;
+        network::create_with_json(state, scope, id, &read, &spec.docker_json)
+    };
     let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
     let (decided, view) = done.parts();
     if let Some(network) = &decided {

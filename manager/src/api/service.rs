@@ -225,7 +225,10 @@ pub(super) async fn rollback(
     let mut before = None;
     let rollback = |state: &State| {
         before = Some(state.clone());
-        let mut decision = service::rollback(state, scope, target, version)?;
+        let mut decision = match &request.docker {
+            Some(json) => service::undo_docker_request(state, scope, target, version, json)?,
+            None => service::rollback(state, scope, target, version)?,
+        };
         let old = state.service(decision.outcome.id).map(|old| &**old);
         data_check::check(state, old, &mut decision, request.force)?;
         warnings = image_volumes::warnings(state, &decision.outcome);

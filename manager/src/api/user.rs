@@ -5,13 +5,14 @@ use crate::request_context;
 use tonic::{Request, Status};
 use weft_commands::idempotency::RequestId;
 use weft_commands::user::error::UserError;
+use weft_commands::user::oidc::{grants, issuers};
 use weft_commands::user::{certificate, change, sign_in};
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_core::volume_jobs::lapsed_dumps;
 use weft_pki::peer_of;
 use weft_proto::console_caller::{ConsoleCaller, SessionToken};
-use weft_proto::object::User;
+use weft_proto::object::{RefreshGrant, User};
 use weft_proto::{UserId, wire};
 
 pub(super) async fn create(
@@ -51,7 +52,16 @@ pub(super) async fn list(
         target => vec![change::find(&view, target)?],
     };
     users.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(wire::ListUsersResponse { users: users.iter().map(|user| (&**user).into()).collect() })
+    let without_issuer = issuers::users_without_issuer(&view);
+    let is_listed = |grant: &RefreshGrant| {
+        users.iter().any(|user| user.sessions.iter().any(|session| grant.covers(user, session)))
+    };
+    let grants = grants::list(&view).map(|(_, grant)| grant).filter(|grant| is_listed(grant));
+    Ok(wire::ListUsersResponse {
+        users: users.iter().map(|user| (&**user).into()).collect(),
+        without_issuer: without_issuer.iter().map(|user| user.name.to_string()).collect(),
+        grants: grants.map(Into::into).collect(),
+    })
 }
 
 pub(super) async fn update(

@@ -181,6 +181,7 @@ impl LeaderTerm {
         loops.spawn(self.clone().follow_tags());
         loops.spawn(self.clone().order_certificates());
         loops.spawn(self.clone().follow_nodes_in_dns());
+        loops.spawn(self.clone().check_sessions());
         loops
     }
 

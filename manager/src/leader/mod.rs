@@ -1,5 +1,5 @@
 //! Runs the control loops while this manager is the Raft leader: the controllers, node liveness,
-//! Raft membership, certificates, DNS names and followed tags.
+//! Raft membership, certificates, DNS names, followed tags and the sessions of people.
 //!
 //! A loop that outlives its leadership for a moment does no harm: proposals are fenced by term, and
 //! carry the versions of what they read (optimistic concurrency), so a newer leader's changes make
@@ -24,6 +24,7 @@ mod membership;
 mod node_conditions;
 mod rejected_changes;
 mod session_balance;
+mod session_checks;
 mod submit;
 
 pub(crate) use control_loops::ControlLoops;

@@ -1,12 +1,13 @@
-//! Talks to identity providers, and only when someone signs in: one that is down affects nothing else.
+//! Talks to identity providers when someone signs in, and to check their sessions. One that is down
+//! affects nothing else.
 
 mod cache;
 
 use crate::acme::http_client::{AuthorityClients, Client, Purpose};
 use crate::oidc::cache::Cache;
-use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, LOCATION};
 use http::request::Builder;
-use http::{Request, StatusCode};
+use http::{Request, Response, StatusCode};
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -14,18 +15,23 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use weft_commands::user::oidc::claims::Claims;
-use weft_commands::user::oidc::code_flow::{CodeFlow, denial};
+use weft_commands::user::oidc::code_flow::{CodeFlow, denial, refuses_scope};
 use weft_commands::user::oidc::error::LoginError;
+use weft_commands::user::oidc::grants::{self, Answer, Confirmation, NewGrant};
 use weft_commands::user::oidc::issuers::Stored;
 use weft_commands::user::oidc::provider::{Discovery, Provider};
 use weft_commands::user::oidc::session::Applicant;
+use weft_commands::user::oidc::token_request;
 use weft_core::store::State;
-use weft_proto::object::Issuer;
+use weft_proto::object::{Data, Issuer, RefreshGrant};
 use weft_proto::time::Clock;
 use weft_proto::{SecretOrConfigId, wire};
 
 /// A sign-in usually makes two to four requests in a row, and its connection lasts 30 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
+
+/// A refresh token may work only once, so the response of a slow provider is worth waiting for.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A provider, and the client that trusts its certificate.
 #[derive(Debug)]
@@ -56,14 +62,15 @@ async fn send(
     client: &Client,
     request: Builder,
     body: String,
-) -> Result<(StatusCode, Value), LoginError> {
+    limit: Duration,
+) -> Result<Response<Value>, LoginError> {
     let url = url_of(&request);
     let failed = |why: String| LoginError::Provider(format!("{url}: {why}"));
     let request = request
         .header(ACCEPT, "application/json")
         .body(body.into_bytes())
         .map_err(|error| failed(error.to_string()))?;
-    let response = timeout(REQUEST_TIMEOUT, client.send(request))
+    let response = timeout(limit, client.send(request))
         .await
         .unwrap_or_else(|_| Err("request timed out".to_owned()))
         .map_err(|why| {
@@ -73,15 +80,45 @@ async fn send(
                 why
             })
         })?;
-    Ok((response.status(), serde_json::from_slice(response.body()).unwrap_or_default()))
+    // The error page of a proxy must not look like the empty response of a provider.
+    let unreadable = |body: &[u8]| if body.is_empty() { Value::Null } else { "not JSON".into() };
+    Ok(response.map(|body| serde_json::from_slice(&body).unwrap_or_else(|_| unreadable(&body))))
 }
 
 async fn get(client: &Client, request: Builder) -> Result<Value, LoginError> {
     let url = url_of(&request);
-    match send(client, request, String::new()).await? {
+    let response = send(client, request, String::new(), REQUEST_TIMEOUT).await?;
+    match (response.status(), response.into_body()) {
         (StatusCode::OK, body @ Value::Object(_)) => Ok(body),
         (StatusCode::OK, _) => Err(LoginError::Provider(format!("{url} returns no JSON"))),
         (status, _) => Err(LoginError::Provider(format!("{url} returns {status}"))),
+    }
+}
+
+impl Discovered {
+    /// Begins a sign-in, to see whether the provider refuses the issuer's scopes for its client.
+    /// Discovery lists only what some client may have.
+    pub(crate) async fn refuses_scopes(&self, issuer: &Issuer) -> bool {
+        let login = wire::Login {
+            origin: format!("http://localhost:{}", Issuer::LOGIN_PORT),
+            verifier: "0".repeat(64),
+            ..wire::Login::default()
+        };
+        let Ok(flow) = CodeFlow::new(issuer, &login) else { return false };
+        let request = Request::get(flow.url(&self.provider.discovery, Some(false)));
+        let response = send(&self.client, request, String::new(), REQUEST_TIMEOUT).await;
+        response.is_ok_and(|response| {
+            let location = response.headers().get(LOCATION).and_then(|it| it.to_str().ok());
+            location.is_some_and(refuses_scope)
+        })
+    }
+
+    /// Asks UserInfo with the access token of this response, if there are both.
+    async fn user_info(&self, tokens: &Value) -> Option<Result<Value, LoginError>> {
+        let url = self.provider.discovery.userinfo_endpoint.as_ref()?;
+        let token = tokens["access_token"].as_str()?;
+        let request = Request::get(url).header(AUTHORIZATION, format!("Bearer {token}"));
+        Some(get(&self.client, request).await)
     }
 }
 
@@ -131,83 +168,124 @@ impl<'a> Authenticator<'a> {
             return Err(LoginError::ForPeople(issuer.name.clone()));
         }
         let claims = self.verify(token, audience).await?;
-        Ok(Applicant { issuer: self.issuer, claims, attempt: None, incomplete: None })
+        Ok(Applicant { issuer: self.issuer, claims, attempt: None, incomplete: None, grant: None })
     }
 
     pub(crate) async fn begin(
         &self,
         login: &wire::Login,
+        switch_account: Option<bool>,
     ) -> Result<wire::BeginLoginResponse, LoginError> {
         let flow = CodeFlow::new(self.issuer.1, login)?;
-        let url = flow.url(&self.discovered(None).await?.provider.discovery);
-        Ok(wire::BeginLoginResponse { url, state: flow.state() })
+        let url = flow.url(&self.discovered(None).await?.provider.discovery, switch_account);
+        let switches_account = switch_account == Some(true);
+        Ok(wire::BeginLoginResponse { url, state: flow.state(), switches_account })
     }
 
+    /// Authenticates a person. `grant_id` is for the secret with their refresh token.
     pub(crate) async fn person(
         &self,
         login: &wire::Login,
         callback: &str,
+        grant_id: SecretOrConfigId,
     ) -> Result<Applicant<'a>, LoginError> {
         let flow = CodeFlow::new(self.issuer.1, login)?;
         let code = flow.code(callback)?;
         let found = self.discovered(None).await?;
-        let tokens = self.exchange(&found, &flow, &code).await?;
+        let response = self.exchange(&found, &flow.token_form(&code), REQUEST_TIMEOUT).await?;
+        if !response.status().is_success() {
+            return Err(refusal(response, &code));
+        }
+        let tokens = response.into_body();
         let id_token = tokens["id_token"]
             .as_str()
             .ok_or_else(|| denial(&Value::Null, "it sent no ID token"))?;
         let mut claims = self.verify(id_token, flow.client_id).await?;
         flow.check(&claims)?;
-        let mut incomplete = None;
-        if let (Some(url), Some(token)) =
-            (&found.provider.discovery.userinfo_endpoint, tokens["access_token"].as_str())
-        {
-            match get(
-                &found.client,
-                Request::get(url).header(AUTHORIZATION, format!("Bearer {token}")),
-            )
-            .await
-            {
-                Ok(info) => claims = claims.with_user_info(info)?,
-                // Fewer claims never match more users.
-                Err(error) => incomplete = Some(error.to_string()),
-            }
+        let interval = grants::interval(&tokens, Some(&claims));
+        let (user_info, incomplete) = match found.user_info(&tokens).await.transpose() {
+            Ok(info) => (info, None),
+            // Fewer claims never match more users.
+            Err(error) => (None, Some(error.to_string())),
+        };
+        if let Some(info) = &user_info {
+            claims = claims.with_user_info(info.clone())?;
         }
-        Ok(Applicant { issuer: self.issuer, claims, attempt: Some(flow.digest()), incomplete })
+        let grant = grants::refresh_token(&tokens).map(|token| NewGrant {
+            id: grant_id,
+            token,
+            interval,
+            user_info,
+        });
+        let attempt = Some(flow.digest());
+        Ok(Applicant { issuer: self.issuer, claims, attempt, incomplete, grant })
     }
 
+    /// Asks whether the person with this refresh token still has access. `store` gets a token that
+    /// replaces it, before anything else can fail.
+    pub(crate) async fn check<F: Future<Output = ()>>(
+        &self,
+        grant: &RefreshGrant,
+        token: &Data,
+        store: impl FnOnce(Data) -> F,
+    ) -> Result<Answer, LoginError> {
+        let found = self.discovered(None).await?;
+        let form = token_request::refresh_form(token.bytes());
+        let response = self.exchange(&found, &form, REFRESH_TIMEOUT).await?;
+        if !response.status().is_success() {
+            if grants::is_revocation(grant, response.status().as_u16(), response.body()) {
+                return Ok(Answer::Revoked("the provider has revoked their sign-in".to_owned()));
+            }
+            return Err(refusal(response, &String::from_utf8_lossy(token.bytes())));
+        }
+        let tokens = response.into_body();
+        if let Some(next) = grants::refresh_token(&tokens).filter(|next| next != token) {
+            store(next).await;
+        }
+        let client_id = self.issuer.1.client_id.as_deref().unwrap_or_default();
+        let id_token = match tokens["id_token"].as_str() {
+            Some(id_token) => Some(self.verify(id_token, client_id).await?),
+            None => None,
+        };
+        let user_info = found.user_info(&tokens).await.and_then(Result::ok);
+        Ok(Answer::Confirmed(Confirmation {
+            interval: grants::interval(&tokens, id_token.as_ref()),
+            user_info: user_info.map(Claims::of_user_info),
+            id_token,
+        }))
+    }
+
+    /// Sends a form to the token endpoint, and returns the response to the last way that was tried.
     async fn exchange(
         &self,
         found: &Discovered,
-        flow: &CodeFlow<'_>,
-        code: &str,
-    ) -> Result<Value, LoginError> {
-        let secret = self.issuer.0.data().map(|data| data.bytes());
-        let (mut status, mut body) = (StatusCode::default(), Value::Null);
-        for attempt in flow.token_requests(&found.provider.discovery, code, secret) {
+        form: &str,
+        limit: Duration,
+    ) -> Result<Response<Value>, LoginError> {
+        let mut response = Response::default();
+        for attempt in token_request::attempts(self.issuer, &found.provider.discovery, form) {
             let request = Request::post(attempt.url)
                 .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
             let request = attempt
                 .authorization
                 .into_iter()
                 .fold(request, |request, value| request.header(AUTHORIZATION, value));
-            (status, body) = send(&found.client, request, attempt.form).await?;
-            if status.is_success() {
-                return Ok(body);
-            }
-            let may_be_method = matches!(
-                body["error"].as_str(),
-                None | Some(
-                    "invalid_client" | "unauthorized_client" | "invalid_request" | "access_denied"
-                )
-            );
-            if !may_be_method {
+            response = send(&found.client, request, attempt.form, limit).await?;
+            if response.status().is_success()
+                || !token_request::may_be_about_the_client(response.body())
+            {
                 break;
             }
         }
-        // Some providers quote the code.
-        if let Some(Value::String(text)) = body.get_mut("error_description") {
-            *text = text.replace(code, "CODE");
-        }
-        Err(denial(&body, &format!("its token endpoint returns {status}")))
+        Ok(response)
     }
+}
+
+/// Explains a refusal of the token endpoint, without the code or token that some providers quote.
+fn refusal(response: Response<Value>, secret: &str) -> LoginError {
+    let (status, mut body) = (response.status(), response.into_body());
+    if let Some(Value::String(text)) = body.get_mut("error_description") {
+        *text = text.replace(secret, "…");
+    }
+    denial(&body, &format!("its token endpoint returns {status}"))
 }

@@ -206,6 +206,7 @@ fn service_in_update(state: UpdateState, message: &str) -> Service {
         automatic: false,
         forced: false,
         shortage: 0,
+        superseded: false,
     });
     service
 }

@@ -501,6 +501,7 @@ pub(super) fn network() -> impl Strategy<Value = Network> {
             subnet,
             subnet6,
             added_subnets,
+            docker_json: "{}".to_owned(),
         },
     )
 }
@@ -544,6 +545,7 @@ pub(super) fn secret_or_config() -> impl Strategy<Value = SecretOrConfig> {
             acme,
             receiver: receiver.map(Box::new),
             issuer: None,
+            grant: None,
         })
         .boxed()
 }

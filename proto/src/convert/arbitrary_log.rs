@@ -138,6 +138,7 @@ pub(super) fn user() -> impl Strategy<Value = User> {
                 holder: (ttl % 2 == 0).then(|| crate::object::SessionHolder {
                     subject: "7".to_owned(),
                     name: "alice".to_owned(),
+                    aliases: vec!["alice@example.com".to_owned()],
                     attempt: issuer.map(KeyDigest::from_bytes),
                 }),
             })),
@@ -428,6 +429,7 @@ fn http_router_record() -> impl Strategy<Value = HttpRouterRecord> {
         trusted_proxies: vec!["2001:db8::/32".parse().unwrap()],
         challenges: vec![acme_challenge()],
         access_log,
+        title_case: !access_log,
     })
 }
 

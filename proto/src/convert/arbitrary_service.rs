@@ -286,6 +286,7 @@ fn update_status() -> impl Strategy<Value = UpdateStatus> {
             automatic: state.is_rollback(),
             forced: !state.is_rollback(),
             shortage: 1,
+            superseded: ended.is_some(),
         }
     })
 }
@@ -313,7 +314,13 @@ pub(super) fn service() -> impl Strategy<Value = Service> {
     (meta(), service_id(), service_spec(), vips, ports(), history)
         .prop_map(|(meta, id, spec, vips, ports, ((previous, update, run, routes), stopped))| {
             let spec_version = Some(meta.version / 2).filter(|version| version % 2 == 1);
+            let docker = spec_version.map(|_| crate::object::DockerRequest {
+                json: "{}".to_owned(),
+                previous_json: "[]".to_owned(),
+                replaced: previous.as_deref().cloned(),
+            });
             Service {
+                docker: docker.map(Into::into),
                 meta,
                 id,
                 spec,

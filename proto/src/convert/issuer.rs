@@ -1,9 +1,11 @@
-//! Converts issuers, and the rules of their users.
+//! Converts issuers, the rules of their users, and the grants of people.
 
 use crate::convert::{ConvertError, field, try_from_wire};
 use crate::name::PlainName;
-use crate::object::{ClaimRule, Issuer};
+use crate::object::{ClaimRule, Issuer, RefreshGrant};
+use crate::time::Timestamp;
 use crate::wire;
+use std::time::Duration;
 
 /// Maximum number of claims of a rule: each sign-in compares them.
 const MAX_CLAIMS: usize = 20;
@@ -64,3 +66,31 @@ fn read_rule(wire: wire::ClaimRule) -> Result<ClaimRule, ConvertError> {
 }
 
 try_from_wire!(ClaimRule => ClaimRule, read_rule, "rule");
+
+impl From<&RefreshGrant> for wire::RefreshGrant {
+    fn from(grant: &RefreshGrant) -> Self {
+        wire::RefreshGrant {
+            issuer: grant.issuer.to_string(),
+            issuer_url: grant.issuer_url.clone(),
+            client_id: grant.client_id.clone(),
+            subject: grant.subject.clone(),
+            user_info_claims: grant.user_info_claims.iter().cloned().collect(),
+            checked_ms: grant.checked.map(Timestamp::as_millis),
+            interval_ms: field::millis(grant.interval),
+        }
+    }
+}
+
+fn read_grant(wire: wire::RefreshGrant) -> Result<RefreshGrant, ConvertError> {
+    Ok(RefreshGrant {
+        issuer: field::parse("issuer", &wire.issuer)?,
+        issuer_url: wire.issuer_url,
+        client_id: wire.client_id,
+        subject: wire.subject,
+        user_info_claims: wire.user_info_claims.into_iter().collect(),
+        checked: wire.checked_ms.map(Timestamp::from_millis),
+        interval: Duration::from_millis(wire.interval_ms),
+    })
+}
+
+try_from_wire!(RefreshGrant => RefreshGrant, read_grant, "grant");

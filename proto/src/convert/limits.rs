@@ -10,6 +10,9 @@ pub const MAX_REPLICAS: u32 = 10_000;
 /// entry and each contains the spec, so several must fit into an entry. This is also Linux's limit
 /// for one program argument (`MAX_ARG_STRLEN`). Larger data belongs in a config.
 pub const MAX_SPEC_BYTES: usize = 128 << 10;
+/// Maximum size of a request in Docker's format that is stored with its object, in bytes. JSON is
+/// larger than the spec, and a service's log entry has two.
+pub const MAX_DOCKER_JSON_BYTES: usize = 160 << 10;
 /// Maximum grace period of a task: draining a node must finish within a day.
 pub const MAX_STOP_GRACE: Duration = Duration::from_secs(24 * 3600);
 /// Range of health check durations: each check starts a process, so more than a few per second cost
@@ -20,7 +23,7 @@ pub(crate) const HEALTH_TIMES: RangeInclusive<Duration> =
 /// message and kept in the memory of every manager.
 pub const MAX_SECRET_OR_CONFIG_BYTES: usize = 500 << 10;
 /// Permission bits that a mounted secret or config can have: those of owner, group and others.
-pub(super) const MAX_FILE_MODE: u32 = 0o777;
+pub const MAX_FILE_MODE: u32 = 0o777;
 /// Range of the rotation interval of data-plane keys. All nodes must acknowledge each new key,
 /// which takes up to a second; longer than a month would defeat the purpose.
 pub const KEY_ROTATIONS: RangeInclusive<Duration> =

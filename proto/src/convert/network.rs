@@ -22,6 +22,7 @@ impl From<&Network> for wire::Network {
             subnet: network.subnet.to_string(),
             subnet6: field::shown_or_empty(network.subnet6),
             added_subnets: field::texts(&network.added_subnets),
+            docker_json: network.docker_json.clone(),
         }
     }
 }
@@ -36,6 +37,7 @@ pub(super) fn read(wire: wire::Network) -> Result<Network, ConvertError> {
         subnet: field::subnet("subnet", &wire.subnet)?,
         subnet6: field::optional("subnet6", &wire.subnet6, field::subnet6)?,
         added_subnets: added_subnets("added_subnets", &wire.added_subnets)?,
+        docker_json: wire.docker_json,
     })
 }
 
@@ -75,6 +77,7 @@ impl From<&NetworkSpec> for wire::NetworkSpec {
             subnet6: field::shown_or_empty(spec.subnet6),
             ipv4_only: spec.ipv4_only,
             default_ipv6: false,
+            docker_json: String::new(),
             ip_range: field::shown_or_empty(spec.ip_range),
             reserved: spec
                 .reserved

@@ -36,6 +36,7 @@ impl From<&SecretOrConfig> for wire::Material {
             acme: secret_or_config.acme.as_ref().map(Into::into),
             receiver: secret_or_config.receiver.as_deref().map(Into::into),
             issuer: secret_or_config.issuer.as_deref().map(Into::into),
+            grant: secret_or_config.grant.as_deref().map(Into::into),
         }
     }
 }
@@ -69,6 +70,7 @@ pub(super) fn read(wire: wire::Material) -> Result<SecretOrConfig, ConvertError>
         acme,
         receiver: receiver.map(Box::new),
         issuer: wire.issuer.map(TryInto::try_into).transpose()?.map(Box::new),
+        grant: wire.grant.map(TryInto::try_into).transpose()?.map(Box::new),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use crate::convert::{ConvertError, field, mode, task_spec, try_from_wire, update};
 use crate::id::NetworkId;
-use crate::object::{FollowedTag, RoutesChange, Service};
+use crate::object::{DockerRequest, FollowedTag, RoutesChange, Service};
 use crate::shared::Shared;
 use crate::spec::{
     EndpointMode, FailureAction, HostPort, PREFER_LABEL, Port, Prefer, Protocol, Schedule,
@@ -12,6 +12,7 @@ use crate::time::Timestamp;
 use crate::{Generation, defaults, wire};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 impl From<&Service> for wire::Service {
     fn from(service: &Service) -> Self {
@@ -61,6 +62,13 @@ pub(super) fn without_specs(service: &Service) -> wire::Service {
             failing_since_ms: followed.failing_since.unwrap_or_default().as_millis(),
             error: followed.error.clone(),
         }),
+        docker: service.docker.as_deref().map(|request| wire::DockerRequest {
+            json: Some(wire::DockerJson {
+                spec: request.json.clone(),
+                previous: request.previous_json.clone(),
+            }),
+            replaced: request.replaced.as_ref().map(Into::into),
+        }),
     }
 }
 
@@ -101,7 +109,17 @@ pub(super) fn read_with(
             .map(|one| Ok((one.key, field::parse("dump_authors", &one.value)?)))
             .collect::<Result<_, ConvertError>>()?,
         followed: wire.followed.map(read_followed).transpose()?,
+        docker: wire.docker.map(read_docker).transpose().map_err(|e| e.within("docker"))?,
     })
+}
+
+fn read_docker(wire: wire::DockerRequest) -> Result<Arc<DockerRequest>, ConvertError> {
+    let json = wire.json.unwrap_or_default();
+    Ok(Arc::new(DockerRequest {
+        json: json.spec,
+        previous_json: json.previous,
+        replaced: wire.replaced.map(read_spec).transpose()?,
+    }))
 }
 
 fn read_followed(wire: wire::FollowedTag) -> Result<Box<FollowedTag>, ConvertError> {
@@ -195,6 +213,29 @@ pub(super) fn read_spec_with(
 try_from_wire!(ServiceSpec => ServiceSpec, read_spec, "service");
 
 impl wire::ServiceSpec {
+    /// Fills in what a request implies: the settings in its labels, and the defaults of its mode.
+    ///
+    /// # Errors
+    /// One of these labels is invalid.
+    pub fn complete(&mut self) -> Result<(), ConvertError> {
+        self.take_prefer_label()?;
+        self.apply_schedule_label()?;
+        self.set_job_defaults();
+        Ok(())
+    }
+
+    /// Defaults the restart condition of a job to on-failure: a task that exited successfully is done.
+    fn set_job_defaults(&mut self) {
+        let is_job = self.replicated_job.is_some() || self.global_job.is_some();
+        if let (true, Some(task)) = (is_job, &mut self.task) {
+            let default = wire::RestartPolicy::from(&defaults::JOB_RESTART);
+            let restart = task.restart.get_or_insert(default);
+            if restart.condition == i32::from(wire::RestartCondition::Unspecified) {
+                restart.condition = default.condition;
+            }
+        }
+    }
+
     /// Sets the schedule that the label `weft.schedule` has. The label stays, so that a deployment
     /// can tell a schedule that was removed from the file from one that never was in it.
     ///

@@ -74,6 +74,7 @@ impl From<&UpdateStatus> for wire::UpdateStatus {
             automatic: status.automatic,
             forced: status.forced,
             shortage: status.shortage,
+            superseded: status.superseded,
         }
     }
 }
@@ -88,6 +89,7 @@ pub(super) fn read_status(wire: wire::UpdateStatus) -> Result<UpdateStatus, Conv
         automatic: wire.automatic,
         forced: wire.forced,
         shortage: wire.shortage,
+        superseded: wire.superseded,
     })
 }
 

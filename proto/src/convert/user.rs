@@ -36,6 +36,7 @@ impl From<&UserSession> for wire::UserSession {
             holder: session.holder.as_ref().map(|holder| wire::SessionHolder {
                 subject: holder.subject.clone(),
                 name: holder.name.clone(),
+                aliases: holder.aliases.clone(),
                 attempt_sha256: holder.attempt.map_or_else(Vec::new, |it| it.as_bytes().to_vec()),
             }),
         }
@@ -53,6 +54,7 @@ fn holder(wire: wire::SessionHolder) -> Result<SessionHolder, ConvertError> {
     Ok(SessionHolder {
         subject: wire.subject,
         name: wire.name,
+        aliases: wire.aliases,
         attempt: attempt.map(|bytes| digest("attempt_sha256", bytes)).transpose()?,
     })
 }

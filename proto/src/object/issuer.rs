@@ -1,11 +1,13 @@
 //! Defines OpenID Connect providers, and the claims by which users sign in at them.
 
-use crate::object::KeyDigest;
+use crate::object::{KeyDigest, User, UserSession};
+use crate::time::Timestamp;
 use crate::{ClusterId, Name};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 /// A provider that the cluster trusts. It is part of an internal secret, which holds its client secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +30,18 @@ impl Issuer {
     /// Start of the path to which a browser returns. The issuer's name follows, so that one provider
     /// cannot get another's codes (RFC 9700, section 4.4.2.2).
     pub const CALLBACK_PATH: &str = "/sign-in/";
+
+    /// The port on which `weft login` waits for the browser. Most providers accept only the one that
+    /// was registered.
+    pub const LOGIN_PORT: u16 = 8377;
+
+    /// The scope that asks for a refresh token.
+    pub const OFFLINE_ACCESS: &str = "offline_access";
+
+    /// Checks whether it is asked for refresh tokens. Some providers issue them unasked.
+    pub fn has_offline_access(&self) -> bool {
+        self.scopes.iter().any(|scope| scope == Self::OFFLINE_ACCESS)
+    }
 
     /// Returns the audience of the tokens of pipelines.
     pub fn audience(cluster: ClusterId) -> String {
@@ -101,4 +115,46 @@ pub struct SessionHolder {
     pub name: String,
     /// Digest of the browser's `state`, which is good for one session; `None` for a pipeline.
     pub attempt: Option<KeyDigest>,
+    /// A person's email address and user name, by which admins find the session. People may be able to
+    /// choose them, so they prove nothing.
+    pub aliases: Vec<String>,
+}
+
+/// Lets the leader ask an issuer whether a person still has access. It is part of an internal secret,
+/// which holds the refresh token.
+///
+/// All sessions of a person share it, since some providers honor only their newest token.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RefreshGrant {
+    /// Name of the issuer.
+    pub issuer: Name,
+    /// Its URL, so that the token does not pass to another provider with that name.
+    pub issuer_url: String,
+    /// The client that the token was issued to.
+    pub client_id: String,
+    /// As in [`SessionHolder::subject`].
+    pub subject: String,
+    /// Names of the claims that UserInfo had at the sign-in. The others came from the ID token.
+    pub user_info_claims: BTreeSet<String>,
+    /// When the issuer last accepted the token; `None` before the first check, which follows at once.
+    pub checked: Option<Timestamp>,
+    /// Time between two checks.
+    pub interval: Duration,
+}
+
+impl RefreshGrant {
+    /// Checks whether its token was issued by this issuer, to the client that it has now.
+    pub fn is_of(&self, issuer: &Issuer) -> bool {
+        self.issuer == issuer.name
+            && self.issuer_url == issuer.url
+            && issuer.client_id.as_ref() == Some(&self.client_id)
+    }
+
+    /// Checks whether a session of this user belongs to the grant's person.
+    pub fn covers(&self, user: &User, session: &UserSession) -> bool {
+        let is_of_issuer =
+            |rule: &ClaimRule| rule.issuer == self.issuer && rule.issuer_url == self.issuer_url;
+        user.rule.as_ref().is_some_and(is_of_issuer)
+            && session.holder.as_ref().is_some_and(|holder| holder.subject == self.subject)
+    }
 }

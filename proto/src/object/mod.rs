@@ -12,6 +12,7 @@ mod cluster;
 mod connectivity;
 mod data;
 mod data_paths;
+mod docker_request;
 mod history;
 mod hostname_template;
 mod issuer;
@@ -65,9 +66,10 @@ pub use data::{
     ReplacedFile, Replica, SpareCopy, SpareRole,
 };
 pub use data_paths::{DataChange, DataPaths, ImageDataCheck, Location};
+pub use docker_request::DockerRequest;
 pub use history::{History, HistoryEpoch};
 pub use hostname_template::HOSTNAME_MAX;
-pub use issuer::{ClaimRule, Issuer, ParseClaimError, RequiredClaim, SessionHolder};
+pub use issuer::{ClaimRule, Issuer, ParseClaimError, RefreshGrant, RequiredClaim, SessionHolder};
 pub use join_token::{IssuedToken, PendingNode};
 pub use key_ring::{KeyBase, KeyEpoch, KeyPhase, KeyRing};
 pub use network::Network;

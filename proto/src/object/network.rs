@@ -28,6 +28,9 @@ pub struct Network {
     /// The subnets that it has grown by, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub added_subnets: Vec<Ipv4Net>,
+    /// The request of the Docker client that created it, in Docker's format; otherwise empty.
+    #[serde(skip)]
+    pub docker_json: String,
 }
 
 impl Network {

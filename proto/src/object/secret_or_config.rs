@@ -1,7 +1,7 @@
 //! Defines secrets and configs: named, versioned data that is mounted into tasks as files.
 
 use crate::id::SecretOrConfigId;
-use crate::object::{AcmeRecord, Issuer, Meta, ObjectKey, Receiver};
+use crate::object::{AcmeRecord, Issuer, Meta, ObjectKey, Receiver, RefreshGrant};
 use crate::spec::{SecretOrConfigKind, SecretOrConfigSpec};
 use crate::time::Timestamp;
 use serde::Serialize;
@@ -33,6 +33,9 @@ pub struct SecretOrConfig {
     /// The issuer whose client secret it holds. Such a secret is internal too.
     #[serde(skip)]
     pub issuer: Option<Box<Issuer>>,
+    /// Set for the internal secret whose data is a person's refresh token.
+    #[serde(skip)]
+    pub grant: Option<Box<RefreshGrant>>,
 }
 
 /// One version of the data.
@@ -52,6 +55,7 @@ impl SecretOrConfig {
         self.acme.is_some()
             || self.receiver.is_some()
             || self.issuer.is_some()
+            || self.grant.is_some()
             || self.login_service().is_some()
     }
 

@@ -4,7 +4,7 @@
 use crate::Generation;
 use crate::id::{NetworkId, ServiceId};
 use crate::label::KnownLabel;
-use crate::object::{Author, Meta, Task};
+use crate::object::{Author, DockerRequest, Meta, Task};
 use crate::spec::{Digest, Port, RestartCondition, ServiceSpec};
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 /// Label of a service whose tasks run while its ports stay with the program that has them. Any value
 /// but `false` sets it.
@@ -67,6 +68,9 @@ pub struct Service {
     /// The defaults that it was created with. Not part of the spec, so that no update changes them.
     #[serde(default, skip_serializing_if = "Generation::is_first")]
     pub defaults: Generation,
+    /// The last request of a Docker client, if any has written it.
+    #[serde(skip)]
+    pub docker: Option<Arc<DockerRequest>>,
 }
 
 /// The last check of the tag that a service follows.
@@ -93,6 +97,16 @@ impl Service {
                     && spec.restart.condition != RestartCondition::Any
                     && spec.keeps_tasks_of(&task.spec)
             }
+    }
+
+    /// Returns this service with another spec, which the last request of a Docker client then no
+    /// longer explains.
+    #[must_use]
+    pub fn with_spec(mut self, spec: ServiceSpec) -> Service {
+        if let Some(request) = self.docker.as_mut().filter(|_| spec != self.spec) {
+            Arc::make_mut(request).replaced = None;
+        }
+        Service { spec, ..self }
     }
 
     /// See [`UpdateStatus::restart_from`].
@@ -155,6 +169,10 @@ pub struct UpdateStatus {
     /// Number of replicas that were not running when it began. As many may get no node.
     #[serde(skip)]
     pub shortage: u32,
+    /// A later request has changed the service without starting an update, so this is not its
+    /// outcome.
+    #[serde(skip)]
+    pub superseded: bool,
 }
 
 /// State of a rolling update.

@@ -125,7 +125,16 @@ impl Requires for KeyRing {
 
 impl Requires for Network {
     fn requires(&self, found: &mut Requirements) {
-        let Self { meta: _, id: _, spec, vni: _, subnet: _, subnet6: _, added_subnets } = self;
+        let Self {
+            meta: _,
+            id: _,
+            spec,
+            vni: _,
+            subnet: _,
+            subnet6: _,
+            added_subnets,
+            docker_json: _,
+        } = self;
         spec.requires(found);
         found.add_if(!added_subnets.is_empty(), Feature::NetworkGrowth);
     }

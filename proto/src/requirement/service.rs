@@ -27,10 +27,12 @@ impl Requires for Service {
             followed,
             dump_authors,
             defaults,
+            docker,
         } = self;
         spec.requires(found);
         // A rollback would bring it back.
         previous.requires(found);
+        docker.iter().for_each(|request| request.replaced.requires(found));
         found.add_if(*stopped, Feature::StoppedServices);
         // Routes are labels, which every release keeps. This record prevents their conflicts.
         found.add_if(routes.is_some(), Feature::HttpRouting);

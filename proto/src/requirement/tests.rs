@@ -4,7 +4,7 @@
 use crate::convert::arbitrary_log;
 use crate::feature::{Feature, Release};
 use crate::fixture::{cluster, node, secret, service};
-use crate::object::{DataChoice, Issuer, Object, RemovedVolume, VolumeRemoval};
+use crate::object::{DataChoice, Issuer, Object, RefreshGrant, RemovedVolume, VolumeRemoval};
 use crate::requirement::{Requirements, Requires};
 use crate::spec::{DataSource, Image, Mount, MountSource, TREE_MODE, TaskSpec, TmpfsSource};
 use crate::{Generation, ImageId, ReleaseId, VolumeId, fixture, wire};
@@ -48,7 +48,14 @@ const MAY_BE_LOST: &[(&str, &[&str])] = &[
     ),
     (
         "it is only in requests, or is filled in when a task is sent to its node",
-        &["Image.login", "NetworkSpec.default_ipv6", "Task.naming", "Task.stack"],
+        &[
+            "Image.login",
+            "NetworkSpec.default_ipv6",
+            "NetworkSpec.docker_json",
+            "ServiceSpec.docker",
+            "Task.naming",
+            "Task.stack",
+        ],
     ),
     (
         "a spec is stored without it while a manager is older, and then works as it did there",
@@ -110,6 +117,10 @@ const MAY_BE_LOST: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "it is only set if all managers have it, and Docker's clients then see what they saw before",
+        &["Network.docker_json", "Service.docker", "UpdateStatus.superseded"],
+    ),
+    (
         "it only adds detail to a message",
         &[
             "Notification.reminder",
@@ -117,6 +128,7 @@ const MAY_BE_LOST: &[(&str, &[&str])] = &[
             "OpenProblem.effects",
             "OpenProblem.severity",
             "OpenProblem.told_at_ms",
+            "SessionHolder.aliases",
             "User.issuer_sha256",
             "Volume.replaced_at_ms",
         ],
@@ -273,6 +285,17 @@ fn rare_objects() -> Vec<Object> {
         required_claim: None,
     }));
 
+    let mut grant = secret(1, 1);
+    grant.grant = Some(Box::new(RefreshGrant {
+        issuer: fixture::name("team"),
+        issuer_url: "https://id.test".to_owned(),
+        client_id: "weft".to_owned(),
+        subject: "7".to_owned(),
+        user_info_claims: [].into(),
+        checked: None,
+        interval: std::time::Duration::from_secs(60),
+    }));
+
     let release = wire::StackRelease {
         id: ReleaseId::FIRST.to_string(),
         stack: "shop".to_owned(),
@@ -289,6 +312,7 @@ fn rare_objects() -> Vec<Object> {
         tmpfs(TmpfsSource { owner: Some((0, 1)), ..TmpfsSource::default() }),
         node.into(),
         issuer.into(),
+        grant.into(),
         Object::Release(release.try_into().unwrap()),
     ]
 }

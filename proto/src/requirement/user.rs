@@ -47,11 +47,12 @@ impl Requires for User {
 
 impl Requires for SecretOrConfig {
     fn requires(&self, found: &mut Requirements) {
-        let Self { meta: _, id: _, kind, spec, versions, acme, receiver, issuer } = self;
-        // An older manager would take these three for secrets of users, and expose them.
+        let Self { meta: _, id: _, kind, spec, versions, acme, receiver, issuer, grant } = self;
+        // An older manager would take these four for secrets of users, and expose them.
         found.add_if(acme.is_some(), Feature::HttpRouting);
         receiver.requires(found);
         found.add_if(issuer.is_some(), Feature::Issuers);
+        found.add_if(grant.is_some(), Feature::RefreshTokens);
         // An older agent would pull without it, and an older manager would not send it.
         found.add_if(
             self.is_scoped_login(),

@@ -52,14 +52,15 @@ const KEYS: &str = "node.id, node.hostname, node.role, node.labels.KEY, node.pla
 /// Returns the node attribute that a key refers to; `None` if it is unknown. Swarm mode also has
 /// engine labels; here a node has a single set of labels.
 fn known_key(key: &str) -> Option<String> {
-    let key = match key.strip_prefix("engine.labels.") {
-        Some(label) => format!("node.labels.{label}"),
-        None => key.to_owned(),
-    };
+    // As in Swarm mode, case matters only in the name of a label.
+    let lower = key.to_ascii_lowercase();
+    let prefix = ["node.labels.", "engine.labels."].into_iter().find(|it| lower.starts_with(it));
+    if let Some(prefix) = prefix {
+        let label = key.get(prefix.len()..).filter(|label| !label.is_empty())?;
+        return Some(format!("node.labels.{label}"));
+    }
     let fixed = ["node.id", "node.hostname", "node.role", "node.platform.os", "node.platform.arch"];
-    let label = key.strip_prefix("node.labels.");
-    let known = fixed.contains(&&*key) || label.is_some_and(|label| !label.is_empty());
-    known.then_some(key)
+    fixed.contains(&&*lower).then_some(lower)
 }
 
 /// Splits a constraint into its key, `true` for equality, and the values.

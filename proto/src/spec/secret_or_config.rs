@@ -18,6 +18,17 @@ named_enum! {
     }
 }
 
+impl SecretOrConfigKind {
+    /// Makes a path absolute as Swarm mode does: secrets go to their directory, configs to the root.
+    pub fn absolute_path(self, target: &str) -> String {
+        match self {
+            _ if target.starts_with('/') => target.to_owned(),
+            SecretOrConfigKind::Secret => format!("{}/{target}", crate::defaults::SECRETS_DIR),
+            SecretOrConfigKind::Config => format!("/{target}"),
+        }
+    }
+}
+
 /// Spec of a secret or config, without its data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretOrConfigSpec {

@@ -18,10 +18,12 @@ mod response;
 fn read(bytes: &[u8], size: usize) -> Option<impl PartialEq + std::fmt::Debug> {
     let mut pieces = bytes.chunks(size);
     let mut received = Bytes::new();
-    let mut head = loop {
+    let mut head = 'head: loop {
         received = [&received, pieces.next()?].concat().into();
-        if let Some(head) = Head::take(&mut received, false).ok()? {
-            break head;
+        while let Some(head) = Head::take(&mut received, false).ok()? {
+            if !response::is_interim(head.response.status()) {
+                break 'head head;
+            }
         }
     };
     let length = head.rest.length();

@@ -16,6 +16,7 @@ const OTHERS: &[&str] = &[
     "weft.invalid",
     "weft.issuer.",
     "weft.notify.",
+    "weft.sign-in.",
     // Labels of containers, for other tools.
     "weft.slot",
     "weft.task.name",

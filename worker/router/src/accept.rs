@@ -74,6 +74,7 @@ impl Shared {
                 trusted_proxies: Vec::new(),
                 challenges: Vec::new(),
                 access_log: true,
+                title_case: false,
             },
             table: Table::default(),
             services: Default::default(),

@@ -17,6 +17,7 @@ mod draining;
 mod filter;
 #[cfg(test)]
 mod fixture;
+mod header_case;
 mod hot_restart;
 mod listeners;
 mod metrics;

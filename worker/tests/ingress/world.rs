@@ -187,6 +187,7 @@ impl World {
             trusted_proxies: Vec::new(),
             challenges: Vec::new(),
             access_log: true,
+            title_case: false,
         });
         let service = HttpServiceRecord {
             service: ServiceId::from_entropy(1),

@@ -1,7 +1,6 @@
 //! `weft issuer`.
 
 use crate::cli_context::CliContext;
-use crate::command::login;
 use crate::multi_target::each;
 use crate::output::{self, FormatArgs};
 use crate::render::table;
@@ -10,6 +9,7 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use std::path::PathBuf;
+use weft_client::terminal_text::one_line;
 use weft_client::{Client, Control, text_file};
 use weft_proto::object::Issuer;
 use weft_proto::wire;
@@ -22,7 +22,8 @@ Examples:
 
   # For pipelines
   weft issuer add github https://token.actions.githubusercontent.com
-  weft user create ci --role operator --stack shop --issuer github --claim repository_id=4711";
+  weft user create ci --role operator --stack shop --issuer github \\
+      --claim repository_id=4711 --claim ref=refs/heads/main --claim event_name=push";
 
 /// Subcommands of `weft issuer`.
 #[derive(Debug, Subcommand)]
@@ -57,7 +58,8 @@ pub(crate) struct AddArgs {
     /// Read the client secret from standard input
     #[arg(long, requires = "client_id")]
     client_secret_stdin: bool,
-    /// Scopes to ask for, separated by commas [default: email, profile and groups, if supported]
+    /// Scopes to ask for, separated by commas [default: email, profile, groups and offline_access, if
+    /// supported]
     #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "client_id")]
     scope: Vec<String>,
     /// Trust only these root certificates (PEM) for the provider's HTTPS
@@ -66,6 +68,9 @@ pub(crate) struct AddArgs {
     /// Replace all settings of the issuer with this name and URL, and keep its sessions
     #[arg(long)]
     replace: bool,
+    /// Keep the users of the issuer with this name although its URL has changed; they sign in again
+    #[arg(long)]
+    move_users: bool,
 }
 
 /// Issuer in a list. The keys of its JSON are stable.
@@ -127,10 +132,18 @@ async fn add(context: &CliContext, client: &Client, args: AddArgs) -> anyhow::Re
             .transpose()?
             .unwrap_or_default(),
         replace: args.replace,
+        move_users: args.move_users,
         request_id: context.request_id(),
     };
-    let audience = client.send(&request, Control::add_issuer).await?.audience;
-    let (port, path) = (login::PORT, Issuer::CALLBACK_PATH);
+    let wire::AddIssuerResponse { audience, warnings, moved_users } =
+        client.send(&request, Control::add_issuer).await?;
+    output::warnings(&warnings);
+    if !moved_users.is_empty() {
+        eprintln!("These users now sign in at the new URL: {}", one_line(&moved_users.join(", ")));
+    } else if args.move_users {
+        output::warnings(&["no user was moved".to_owned()]);
+    }
+    let (port, path) = (Issuer::LOGIN_PORT, Issuer::CALLBACK_PATH);
     match args.client_id {
         Some(_) => eprintln!(
             "Register these redirect URIs at the provider:\n  http://localhost:{port}{path}{name}\n  \

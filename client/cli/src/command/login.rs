@@ -18,10 +18,10 @@ use tokio::time::timeout;
 use weft_client::Control;
 use weft_client::contexts::{BUNDLE_VARIABLE, Bundle, Remote};
 use weft_client::terminal_text::one_line;
+use weft_proto::object::Issuer;
 use weft_proto::{Hex, Name, wire};
 
-/// Fixed, because most providers accept only the registered port.
-pub(super) const PORT: u16 = 8377;
+const PORT: u16 = Issuer::LOGIN_PORT;
 
 /// How long a person may take at the provider.
 const TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -34,7 +34,7 @@ pub(crate) struct LoginArgs {
     /// Only print the address to open, and start no browser
     #[arg(long)]
     no_browser: bool,
-    /// Have the provider ask who you are, even if the browser is signed in there
+    /// Have the provider ask which account to use; if it offers no choice, sign out there first
     #[arg(long)]
     switch_account: bool,
 }
@@ -104,11 +104,12 @@ async fn ask_person(bundle: &Bundle, args: &LoginArgs) -> anyhow::Result<wire::F
         origin: format!("http://localhost:{PORT}"),
         verifier: Hex(&rand::random::<[u8; 32]>()).to_string(),
     });
-    let request = wire::BeginLoginRequest { login: login.clone() };
+    let request =
+        wire::BeginLoginRequest { login: login.clone(), switch_account: Some(args.switch_account) };
     let mut begun =
         session::client(&bundle.signed_out())?.send(&request, Control::begin_login).await?;
     ensure!(begun.url.starts_with("https://"), "the manager sent no HTTPS address");
-    if args.switch_account {
+    if args.switch_account && !begun.switches_account {
         begun.url += "&prompt=login";
     }
     let (sender, mut returned) = mpsc::channel(1);

@@ -195,6 +195,7 @@ fn spec(args: CreateArgs) -> anyhow::Result<wire::NetworkSpec> {
         subnet6: text(&v6),
         ipv4_only: args.ipv6 == Some(false),
         default_ipv6: args.ipv6.is_none(),
+        docker_json: String::new(),
         ip_range: args.ip_range.map_or_else(String::new, |range| range.to_string()),
         reserved: args.aux_address.into_iter().map(Into::into).collect(),
         internal: args.internal,
@@ -276,6 +277,7 @@ mod tests {
                 subnet6: "fd00:1::/64".to_owned(),
                 ipv4_only: false,
                 default_ipv6: true,
+                docker_json: String::new(),
                 ip_range: "10.1.2.128/25".to_owned(),
                 reserved: vec![wire::ReservedAddress {
                     name: "printer".to_owned(),

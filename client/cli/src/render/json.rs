@@ -10,11 +10,12 @@ use std::io::Write;
 use weft_proto::time::Timestamp;
 
 /// Names of the fields that are times.
-const TIMES: [&str; 38] = [
+const TIMES: [&str; 39] = [
     "asked",
     "at",
     "born",
     "certificate_expires_ms",
+    "checked",
     "claimed_at",
     "created",
     "created_at",

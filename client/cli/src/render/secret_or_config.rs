@@ -148,6 +148,7 @@ mod tests {
             acme: None,
             receiver: None,
             issuer: None,
+            grant: None,
         };
         (secret_or_config, vec!["web".to_owned()])
     }

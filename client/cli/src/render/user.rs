@@ -2,7 +2,7 @@
 
 use crate::render::{table, time};
 use serde::Serialize;
-use weft_proto::object::{ClaimRule, User, UserRole};
+use weft_proto::object::{ClaimRule, RefreshGrant, User, UserRole};
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, UserId};
 
@@ -18,10 +18,13 @@ pub(crate) struct UserRow {
     /// Absent for a user with a key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rule: Option<ClaimRule>,
+    /// The user cannot sign in, because no issuer has the rule's name and URL.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) issuer_missing: bool,
 }
 
 /// Converts users to rows, by name.
-pub(crate) fn rows(users: &[User]) -> Vec<UserRow> {
+pub(crate) fn rows(users: &[User], without_issuer: &[String]) -> Vec<UserRow> {
     let mut rows: Vec<UserRow> = users
         .iter()
         .map(|user| UserRow {
@@ -31,6 +34,7 @@ pub(crate) fn rows(users: &[User]) -> Vec<UserRow> {
             stack: user.stack.clone(),
             expires: user.expires,
             rule: user.rule.clone(),
+            issuer_missing: without_issuer.iter().any(|name| name == user.name.as_str()),
         })
         .collect();
     rows.sort_by(|a, b| a.name.cmp(&b.name));
@@ -44,10 +48,13 @@ pub(crate) fn table(rows: &[UserRow], now: Timestamp) -> String {
             row.name.to_string(),
             row.role.to_string(),
             stack(row.stack.as_ref()),
-            row.rule.as_ref().map_or_else(
-                || ends(row.expires, now),
-                |rule| format!("from {}, for {}", rule.issuer, claims(rule)),
-            ),
+            match &row.rule {
+                Some(rule) if row.issuer_missing => {
+                    format!("cannot sign in: no issuer {} at {}", rule.issuer, rule.issuer_url)
+                }
+                Some(rule) => format!("from {}, for {}", rule.issuer, claims(rule)),
+                None => ends(row.expires, now),
+            },
         ]
     };
     table::table(["NAME", "ROLE", "STACK", "CERTIFICATE"], rows.iter().map(line))
@@ -67,10 +74,13 @@ pub(crate) struct SessionRow {
     /// The person or job; absent after a sign-in with a password.
     #[serde(skip_serializing_if = "Option::is_none")]
     holder: Option<String>,
+    /// When the issuer last confirmed the person; absent if it cannot be asked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    checked: Option<Timestamp>,
 }
 
 /// Lists the sessions that have not expired.
-pub(crate) fn sessions(users: &[User], now: Timestamp) -> Vec<SessionRow> {
+pub(crate) fn sessions(users: &[User], grants: &[RefreshGrant], now: Timestamp) -> Vec<SessionRow> {
     let all =
         users.iter().flat_map(|user| user.sessions.iter().map(move |session| (user, session)));
     all.filter(|(_, session)| session.expires > now)
@@ -80,6 +90,7 @@ pub(crate) fn sessions(users: &[User], now: Timestamp) -> Vec<SessionRow> {
             started: session.started,
             expires: session.expires,
             holder: session.holder.as_ref().map(|it| it.name.clone()),
+            checked: grants.iter().find(|it| it.covers(user, session)).and_then(|it| it.checked),
         })
         .collect()
 }
@@ -93,16 +104,17 @@ pub(crate) fn session_table(rows: &[SessionRow]) -> String {
             time::rfc3339(row.started),
             time::rfc3339(row.expires),
             row.holder.clone().unwrap_or_default(),
+            row.checked.map_or_else(|| "-".to_owned(), time::rfc3339),
         ]
     };
     let (header, lines) =
-        (["USER", "SESSION", "SIGNED IN", "EXPIRES", "WHO"], rows.iter().map(line));
+        (["USER", "SESSION", "SIGNED IN", "EXPIRES", "WHO", "CHECKED"], rows.iter().map(line));
     if rows.iter().any(|row| row.holder.is_some()) {
         return table::table(header, lines);
     }
     // Without single sign-on, scripts see the columns of earlier releases.
-    let [header @ .., _] = header;
-    table::table(header, lines.map(|[cells @ .., _]| cells))
+    let [header @ .., _, _] = header;
+    table::table(header, lines.map(|[cells @ .., _, _]| cells))
 }
 
 fn stack(stack: Option<&Name>) -> String {
@@ -198,10 +210,10 @@ mod tests {
 
     #[test]
     fn users_are_listed_by_name_with_their_permissions() {
-        let rows = rows(&[
-            user("bob", UserRole::Viewer, Some("shop")),
-            user("alice", UserRole::Admin, None),
-        ]);
+        let rows = rows(
+            &[user("bob", UserRole::Viewer, Some("shop")), user("alice", UserRole::Admin, None)],
+            &[],
+        );
         assert_eq!(
             table(&rows, Timestamp::from_millis(1_795_187_045_677)),
             "NAME    ROLE     STACK   CERTIFICATE\n\
@@ -232,8 +244,8 @@ mod tests {
     }
 
     #[test]
-    fn only_single_sign_on_adds_a_column_to_the_sessions() {
-        for (holder, last) in [(None, "EXPIRES"), (Some("bob@example.com".to_owned()), "WHO")] {
+    fn only_single_sign_on_adds_columns_to_the_sessions() {
+        for (holder, last) in [(None, "EXPIRES"), (Some("bob@example.com".to_owned()), "CHECKED")] {
             let (started, expires) = Default::default();
             let row = SessionRow {
                 id: "1".to_owned(),
@@ -241,6 +253,7 @@ mod tests {
                 started,
                 expires,
                 holder,
+                checked: None,
             };
             assert!(session_table(&[row]).lines().next().unwrap().trim_end().ends_with(last));
         }

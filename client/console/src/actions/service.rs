@@ -196,6 +196,7 @@ async fn roll_back(caller: Caller, Path(target): Path<String>) -> Result<Notes> 
         version: 0,
         request_id: caller.request_id(),
         force: false,
+        docker: None,
     };
     let sent = caller.client.send(&request, Control::rollback_service);
     Ok(Json(sent.await?.warnings))

@@ -7,6 +7,7 @@ mod merge;
 mod network;
 mod network_handlers;
 mod network_prune;
+mod read_back;
 mod registry_auth;
 mod removal;
 mod secret_or_config;

@@ -2,12 +2,13 @@
 
 use crate::error::{ApiError, Result};
 use crate::objects::units::{labels, wire_labels};
-use crate::objects::unknown_fields::{Unknown, unsupported};
+use crate::objects::unknown_fields::{self, Unknown, unsupported};
 use crate::time::rfc3339;
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use weft_proto::spec::{HOST_NETWORK, Labels};
+use weft_proto::spec::{HOST_NETWORK, Labels, NetworkSpec};
 use weft_proto::{defaults, wire};
 
 pub(super) const OVERLAY: &str = "overlay";
@@ -16,8 +17,8 @@ const ENCRYPTED: &str = "encrypted";
 /// Name under which the gateway address is reserved. Weft needs no gateway, and never assigns that
 /// address.
 const GATEWAY: &str = "gateway";
-/// Driver option that has no effect here: Weft detects the MTU automatically.
-const IGNORED_OPTION: &str = "com.docker.network.driver.mtu";
+const MTU: &str = "com.docker.network.driver.mtu";
+const VXLAN_IDS: &str = "com.docker.network.driver.overlay.vxlanid_list";
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -68,8 +69,15 @@ struct Pool {
     unknown: Unknown,
 }
 
+impl Pool {
+    fn parsed_subnet(&self) -> Option<IpNet> {
+        self.subnet.parse().ok().map(|subnet: IpNet| subnet.trunc())
+    }
+}
+
 impl From<wire::Network> for Network {
     fn from(network: wire::Network) -> Self {
+        let written = NewNetwork::of(&network);
         let spec = network.spec.unwrap_or_default();
         let mut reserved: Labels =
             spec.reserved.into_iter().map(|owner| (owner.name, owner.addr)).collect();
@@ -83,8 +91,14 @@ impl From<wire::Network> for Network {
         // Clients expect the first IPv4 and IPv6 subnets in the first two places.
         let others = [network.subnet6].into_iter().chain(network.added_subnets);
         let others = others.map(|subnet| Pool { subnet, ..Pool::default() });
-        let config: Vec<_> =
-            [first].into_iter().chain(others).filter(|pool| !pool.subnet.is_empty()).collect();
+        let mut config = written.as_ref().map(|it| it.ipam.config.clone()).unwrap_or_default();
+        for pool in [first].into_iter().chain(others) {
+            if !config.iter().any(|written| written.parsed_subnet() == pool.parsed_subnet()) {
+                config.push(pool);
+            }
+        }
+        config.retain(|pool| !pool.subnet.is_empty());
+        let options = written.map(|it| it.options).filter(|options| !options.is_empty());
         let has = |colon| config.iter().any(|pool| pool.subnet.contains(':') == colon);
         let encrypted = (ENCRYPTED.to_owned(), String::new());
         Network {
@@ -102,7 +116,8 @@ impl From<wire::Network> for Network {
             config_from: [("Network".to_owned(), String::new())].into(),
             config_only: false,
             containers: BTreeMap::new(),
-            options: spec.encrypted.then_some(encrypted).into_iter().collect(),
+            options: options
+                .unwrap_or_else(|| spec.encrypted.then_some(encrypted).into_iter().collect()),
             labels: labels(&spec.labels),
         }
     }
@@ -139,6 +154,7 @@ pub(super) struct NewNetwork {
     ipam: Ipam,
     internal: bool,
     attachable: bool,
+    ingress: bool,
     options: Labels,
     labels: Labels,
     /// Ignored: names are always unique here.
@@ -149,9 +165,28 @@ pub(super) struct NewNetwork {
 }
 
 impl NewNetwork {
+    /// Returns the options and pools as a client wrote them, if they mean those of the network. Like
+    /// the [JSON of a service](super::read_back), they are only that client's claim.
+    fn of(network: &wire::Network) -> Option<NewNetwork> {
+        let stored = network.spec.clone()?;
+        let json = serde_json::from_str(&network.docker_json).ok()?;
+        let written = NewNetwork { name: stored.name.clone(), ..unknown_fields::read(json).ok()? };
+        let meaning = |spec: wire::NetworkSpec| {
+            let spec = NetworkSpec::try_from(spec).ok()?;
+            Some((spec.encrypted, spec.subnet, spec.subnet6, spec.ip_range, spec.reserved))
+        };
+        (meaning(written.read(&mut Vec::new()).ok()?)? == meaning(stored)?).then_some(written)
+    }
+
     /// Converts the request. Ignored settings are added to `warnings`.
     pub(super) fn read(&self, warnings: &mut Vec<String>) -> Result<wire::NetworkSpec> {
-        self.unknown.reject("the network's")?;
+        self.unknown.reject("Network")?;
+        if self.ingress {
+            return Err(ApiError::unsupported(
+                "Weft does not support Ingress networks, since its routing mesh needs none: choose \
+                 its addresses with \"weft cluster init --ingress-addr-pool\"",
+            ));
+        }
         if !matches!(self.driver.as_str(), "" | OVERLAY) {
             return Err(unsupported(&format!(
                 "networks of driver {}, only {OVERLAY}",
@@ -172,6 +207,7 @@ impl NewNetwork {
             encrypted: self.encrypted(warnings)?,
             ipv4_only: self.enable_ipv6 == Some(false),
             default_ipv6: self.enable_ipv6.is_none(),
+            docker_json: json!({"IPAM": self.ipam, "Options": self.options}).to_string(),
             ..wire::NetworkSpec::default()
         };
         self.ipam.read(&mut spec)?;
@@ -190,10 +226,14 @@ impl NewNetwork {
                         format!("invalid option encrypted {other:?}: expected true or false");
                     return Err(ApiError::invalid(problem));
                 }
-                (IGNORED_OPTION, _) => warnings.push(format!(
-                    "option {option} is ignored: Weft detects the MTU automatically"
-                )),
-                _ => return Err(unsupported(&format!("option {option} of networks"))),
+                (name, _) => {
+                    let reason = match name {
+                        MTU => "Weft detects the MTU automatically",
+                        VXLAN_IDS => "Weft chooses the VXLAN ID",
+                        _ => "overlay networks have no such option",
+                    };
+                    warnings.push(format!("option {name} is ignored: {reason}"));
+                }
             }
         }
         Ok(encrypted)

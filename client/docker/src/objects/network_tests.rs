@@ -55,7 +55,6 @@ fn unsupported_networks_are_rejected() {
         (json!({"ConfigFrom": {"Network": "other"}}), "ConfigFrom"),
         (json!({"EnableIPv4": false}), "without IPv4"),
         (json!({"IPAM": {"Driver": "dhcp"}}), "dhcp"),
-        (json!({"Options": {"vlan": "7"}}), "vlan"),
     ] {
         let error = read(request).unwrap_err();
         assert_eq!(error.status.as_u16(), 501, "{error}");

@@ -45,6 +45,7 @@ pub(super) struct Spec {
 #[serde(rename_all = "PascalCase", default)]
 struct Driver {
     name: String,
+    #[serde(skip_serializing_if = "Labels::is_empty")]
     options: Labels,
 }
 

@@ -3,10 +3,11 @@
 use crate::object_meta::ObjectMeta;
 use crate::object_version;
 use crate::objects::addresses::Networks;
-use crate::objects::spec::{EndpointSpec, Mode, Port, ServiceSpec};
-use crate::objects::stopped;
+use crate::objects::spec::{EndpointSpec, Mode, Port};
+use crate::objects::{read_back, stopped, unknown_fields};
 use crate::time::rfc3339;
 use serde::Serialize;
+use serde_json::Value;
 use weft_client::terminal_text::one_line;
 use weft_proto::wire;
 use weft_proto::wire::update_status::State;
@@ -18,10 +19,9 @@ pub(crate) struct Service {
     id: String,
     #[serde(flatten)]
     meta: ObjectMeta,
-    pub(crate) spec: ServiceSpec,
-    /// Equals the current spec until the first change. shepherd reads it after a no-op update,
-    /// which Swarm counts as a change.
-    previous_spec: ServiceSpec,
+    spec: Value,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    previous_spec: Option<Value>,
     endpoint: Endpoint,
     #[serde(skip_serializing_if = "Option::is_none")]
     update_status: Option<UpdateStatus>,
@@ -83,22 +83,59 @@ pub(crate) struct Iteration {
     pub(crate) index: u64,
 }
 
+/// What a client wants beside the service.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Extras {
+    /// Its task counts.
+    pub(crate) status: bool,
+    /// The defaults in its spec.
+    pub(crate) defaults: bool,
+}
+
+/// Returns a service's spec as a Docker client wrote it, if one has.
+pub(super) fn written_spec(service: &wire::Service) -> Option<Value> {
+    let json = service.docker.as_ref()?.json.as_ref()?;
+    read_back::as_written(&stopped::shown_spec(service), &json.spec, &json.previous)
+}
+
+/// Returns the spec before the last request of a Docker client, or else before the last update.
+fn previous(service: &wire::Service) -> Option<&wire::ServiceSpec> {
+    let replaced = service.docker.as_ref().and_then(|request| request.replaced.as_ref());
+    replaced.or(service.previous.as_ref())
+}
+
+/// As [`written_spec`], for the previous one.
+pub(super) fn written_previous_spec(service: &wire::Service) -> Option<Value> {
+    let json = service.docker.as_ref()?.json.as_ref()?;
+    read_back::as_written(previous(service)?, &json.previous, &json.spec)
+}
+
 impl Service {
-    /// Converts a service. `with_status` adds its task counts.
+    /// Converts a service.
     pub(crate) fn show(
         listing: &wire::ServiceListing,
         networks: &Networks,
-        with_status: bool,
+        extras: Extras,
     ) -> Service {
         let service = listing.service.clone().unwrap_or_default();
         let stored = stopped::shown_spec(&service);
-        let spec = ServiceSpec::from(&stored);
+        let mut written = written_spec(&service);
+        if let Some(written) = written.as_mut().filter(|_| extras.defaults) {
+            read_back::insert_defaults(written, &stored);
+        }
+        let endpoint = endpoint(&stored, &service, networks).arranged_as(written.as_ref());
+        let spec = written.unwrap_or_else(|| read_back::normalized(&stored));
+        let previous_spec = written_previous_spec(&service)
+            .or_else(|| previous(&service).map(read_back::normalized))
+            // shepherd reads it after an update that changes nothing, which a cluster with an older
+            // manager does not record.
+            .or_else(|| service.docker.is_none().then(|| spec.clone()));
         let is_job = Mode::from(&stored).is_job();
         Service {
             id: service.id,
             meta: Some(object_version::of_spec(service.meta, service.spec_version)).into(),
-            previous_spec: service.previous.as_ref().map_or_else(|| spec.clone(), Into::into),
-            endpoint: endpoint(&stored, &service.ports, &service.vips, networks),
+            previous_spec,
+            endpoint,
             update_status: if service.stopped {
                 Some(nothing_to_wait_for())
             } else {
@@ -107,7 +144,7 @@ impl Service {
                     .as_ref()
                     .and_then(|update| shown_update(update, listing.running == listing.wanted))
             },
-            service_status: with_status.then_some(ServiceStatus {
+            service_status: extras.status.then_some(ServiceStatus {
                 running_tasks: listing.running,
                 desired_tasks: listing.wanted,
                 completed_tasks: listing.completed,
@@ -129,15 +166,10 @@ fn at(millis: i64) -> Option<String> {
     (millis != 0).then(|| rfc3339(millis))
 }
 
-fn endpoint(
-    spec: &wire::ServiceSpec,
-    ports: &[wire::Port],
-    vips: &[wire::VirtualIp],
-    networks: &Networks,
-) -> Endpoint {
+fn endpoint(spec: &wire::ServiceSpec, service: &wire::Service, networks: &Networks) -> Endpoint {
     let of_host = spec.task.iter().flat_map(|task| &task.host_ports);
-    let ports = ports.iter().map(Port::from_ingress);
-    let virtual_ips = vips.iter().map(|vip| VirtualIp {
+    let ports = service.ports.iter().map(Port::from_ingress);
+    let virtual_ips = service.vips.iter().map(|vip| VirtualIp {
         network_id: vip.network_id.clone(),
         addr: networks.with_prefix(&vip.network_id, &vip.addr),
     });
@@ -145,6 +177,20 @@ fn endpoint(
         spec: spec.into(),
         ports: ports.chain(of_host.map(Port::of_host)).collect(),
         virtual_ips: virtual_ips.collect(),
+    }
+}
+
+impl Endpoint {
+    /// Gives the ports the order and the names that a client wrote. Terraform reads them here.
+    fn arranged_as(self, written: Option<&Value>) -> Endpoint {
+        let arranged = || {
+            let spec = unknown_fields::read(written?.get("EndpointSpec")?.clone()).ok()?;
+            Some((self.spec.arrange(&self.ports, &spec)?, spec))
+        };
+        match arranged() {
+            Some((ports, spec)) => Endpoint { spec, ports, ..self },
+            None => self,
+        }
     }
 }
 
@@ -158,15 +204,19 @@ fn nothing_to_wait_for() -> UpdateStatus {
     }
 }
 
-/// Converts the latest update. Docker clears it on every change, while Weft retains it when a
-/// service is only scaled. Waiting clients would mistake an old "completed" for success, and an old
-/// "paused" for failure.
+/// Converts the latest update. Docker clears it on every request, while Weft retains it until the next
+/// update. Waiting clients would mistake an old "completed" for success, and an old "paused" or
+/// "rollback_completed" for failure.
 fn shown_update(update: &wire::UpdateStatus, converged: bool) -> Option<UpdateStatus> {
     let state = match update.state() {
         State::Unspecified => return None,
         State::Completed if !converged => return None,
         // The service has been scaled since.
         State::Paused | State::RollbackPaused if update.ended_ms.is_none() => return None,
+        State::Completed | State::RollbackCompleted if update.superseded => return None,
+        // The request has asked for the spec that the rollback leads to.
+        State::RollingBack if update.superseded => "updating",
+        State::RollbackPaused if update.superseded => "paused",
         State::Updating => "updating",
         State::Paused => "paused",
         State::Completed => "completed",
@@ -196,7 +246,7 @@ mod tests {
             ..wire::Network::default()
         };
         let networks = Networks::from(vec![network]);
-        let shown = Service::show(&listing, &networks, true);
+        let shown = Service::show(&listing, &networks, Extras { status: true, defaults: false });
         serde_json::to_value(shown).unwrap()
     }
 
@@ -222,6 +272,7 @@ mod tests {
         let paused = |ended_ms| {
             let update = wire::UpdateStatus {
                 shortage: 0,
+                superseded: false,
                 restart_from: None,
                 automatic: false,
                 forced: false,
@@ -235,6 +286,23 @@ mod tests {
         };
         assert_eq!(paused(Some(2)).unwrap()["State"], "paused");
         assert_eq!(paused(None), None);
+    }
+
+    #[test]
+    fn a_rollback_is_not_the_outcome_of_a_later_request() {
+        let state = |state: State| {
+            let update = Some(wire::UpdateStatus {
+                state: state.into(),
+                ended_ms: Some(2),
+                superseded: true,
+                ..wire::UpdateStatus::default()
+            });
+            shown(wire::Service { update, ..wire::Service::default() }, 3)["UpdateStatus"]["State"]
+                .clone()
+        };
+        assert_eq!(state(State::RollbackCompleted), Value::Null);
+        assert_eq!(state(State::RollingBack), "updating");
+        assert_eq!(state(State::RollbackPaused), "paused");
     }
 
     #[test]

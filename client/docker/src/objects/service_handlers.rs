@@ -7,7 +7,8 @@ use crate::filters::Filters;
 use crate::object_version;
 use crate::object_version::ATTEMPTS;
 use crate::objects::addresses::Networks;
-use crate::objects::service::Service;
+use crate::objects::read_back::{self, Stored};
+use crate::objects::service::{Extras, Service, written_previous_spec, written_spec};
 use crate::objects::spec::ServiceSpec;
 use crate::objects::{concurrent_create, registry_auth, stopped, unknown_fields};
 use crate::query::Flag;
@@ -20,7 +21,8 @@ use serde_json::Value;
 use tonic::{Code, Status};
 use weft_client::STALE;
 use weft_client::terminal_text::one_line;
-use weft_proto::{spec, wire};
+use weft_proto::convert::MAX_DOCKER_JSON_BYTES;
+use weft_proto::wire;
 
 /// Maximum length of a service name.
 const NAME_MAX: usize = 63;
@@ -62,10 +64,11 @@ async fn list(
     let known = ["id", "label", "mode", "name", "runtime"];
     let filters = Filters::parse(query.filters.as_deref(), &known)?;
     let (services, networks) = fetch(&cluster, "").await?;
+    let extras = Extras { status: query.status.is_on(), defaults: false };
     let shown = services
         .iter()
         .filter(|listing| matches(&filters, listing))
-        .map(|listing| Service::show(listing, &networks, query.status.is_on()));
+        .map(|listing| Service::show(listing, &networks, extras));
     Ok(Json(shown.collect()))
 }
 
@@ -79,10 +82,21 @@ fn matches(filters: &Filters, listing: &wire::ServiceListing) -> bool {
         && filters.labels("label", &spec.labels)
 }
 
-async fn inspect(State(cluster): State<Cluster>, Path(id): Path<String>) -> Result<Json<Service>> {
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct InspectQuery {
+    insert_defaults: Flag,
+}
+
+async fn inspect(
+    State(cluster): State<Cluster>,
+    Path(id): Path<String>,
+    Query(query): Query<InspectQuery>,
+) -> Result<Json<Service>> {
     let (services, networks) = fetch(&cluster, &id).await?;
     let listing = services.first().ok_or_else(|| not_found(&id))?;
-    Ok(Json(Service::show(listing, &networks, false)))
+    let extras = Extras { status: false, defaults: query.insert_defaults.is_on() };
+    Ok(Json(Service::show(listing, &networks, extras)))
 }
 
 fn not_found(id: &str) -> ApiError {
@@ -102,13 +116,15 @@ async fn create(
     headers: HeaderMap,
     Body(body): Body<Value>,
 ) -> Result<(StatusCode, Json<Created>)> {
-    let sent: ServiceSpec = unknown_fields::read(body)?;
+    let sent: ServiceSpec = unknown_fields::read(body.clone())?;
     let mut warnings = Vec::new();
     let mut spec = sent.apply_to(&wire::ServiceSpec::default(), &mut warnings)?;
     if spec.name.is_empty() {
         let image = &sent.task_template.container_spec.image;
         spec.name = generated_name(image, cluster.now().as_millis().unsigned_abs());
     }
+    let json = read_back::of_request(&body, &spec, &networks_of(&cluster, &sent).await?);
+    spec.docker = Some(to_store(Some(json), None, &mut warnings));
     warnings.extend(registry_auth::attach(&cluster, &headers, &mut spec).await?);
     let request = wire::CreateServiceRequest { spec: Some(spec), request_id: String::new() };
     let id = match cluster.control().create_service(request).await {
@@ -125,6 +141,27 @@ async fn create(
         }
     };
     Ok((StatusCode::CREATED, Json(Created { id, warnings: printable(&warnings) })))
+}
+
+/// Returns what a service is to remember of a request, and of the spec before it.
+fn to_store(
+    spec: Option<Value>,
+    previous: Option<Value>,
+    warnings: &mut Vec<String>,
+) -> wire::DockerJson {
+    let [mut spec, mut previous] =
+        [spec, previous].map(|json| json.map(|it| it.to_string()).unwrap_or_default());
+    if spec.len() > MAX_DOCKER_JSON_BYTES {
+        spec.clear();
+        warnings.push(format!(
+            "the spec has more than {} KiB of JSON, so it is returned in normalized form",
+            MAX_DOCKER_JSON_BYTES >> 10
+        ));
+    }
+    if previous.len() > MAX_DOCKER_JSON_BYTES {
+        previous.clear();
+    }
+    wire::DockerJson { spec, previous }
 }
 
 /// Docker's CLI prints warnings as they are, and they may quote a registry or a label.
@@ -197,7 +234,7 @@ async fn update(
     headers: HeaderMap,
     Body(body): Body<Value>,
 ) -> Result<Json<Updated>> {
-    let sent: ServiceSpec = unknown_fields::read(body)?;
+    let sent: ServiceSpec = unknown_fields::read(body.clone())?;
     let rolls_back = match query.rollback.as_deref() {
         None | Some("") => false,
         Some("previous") => true,
@@ -224,12 +261,7 @@ async fn update(
             roll_back(&cluster, &service).await
         } else {
             let mut warnings = Vec::new();
-            let mut spec = if has_fixed_address(&stored) {
-                with_network_ids(&cluster, &sent).await?.apply_to(&stored, &mut warnings)?
-            } else {
-                sent.apply_to(&stored, &mut warnings)?
-            };
-            stopped::keep_replicas(&service, &mut spec);
+            let mut spec = updated_spec(&cluster, &service, &body, &sent, &mut warnings).await?;
             warnings.extend(registry_auth::attach(&cluster, &headers, &mut spec).await?);
             write(&cluster, &service, &sent, spec, warnings).await
         };
@@ -242,37 +274,61 @@ async fn update(
     }
 }
 
+/// Returns the spec that a request asks for. `sent` is its parsed `body`.
+async fn updated_spec(
+    cluster: &Cluster,
+    service: &wire::Service,
+    body: &Value,
+    sent: &ServiceSpec,
+    warnings: &mut Vec<String>,
+) -> Result<wire::ServiceSpec> {
+    let stored = stopped::shown_spec(service);
+    let networks = networks_of(cluster, sent).await?;
+    let with_ids = sent.with_network_ids(&networks);
+    let applied = if has_fixed_address(&stored) { &with_ids } else { sent };
+    let mut spec = applied.apply_to(&stored, warnings)?;
+    stopped::keep_replicas(service, &mut spec);
+    let shown = written_spec(service);
+    let shown_image = shown.as_ref().map(|it| &it["TaskTemplate"]["ContainerSpec"]["Image"]);
+    if shown_image.is_some_and(|image| *image == sent.task_template.container_spec.image)
+        && !wants_newest_image(cluster, &with_ids, &stored)
+    {
+        read_back::keep_digest(&mut spec, &stored);
+    }
+    spec.docker =
+        Some(to_store(Some(read_back::of_request(body, &spec, &networks)), shown, warnings));
+    Ok(spec)
+}
+
+/// Decides whether a tag that comes back as it was shown is resolved again. In Swarm mode, new tasks
+/// pull the newest image of a tag, and running ones stay.
+///
+/// Docker's CLI asks for the newest image by sending its digest. It cannot find that without an engine,
+/// or for a pushed image. An update that changes nothing else can then have no other purpose.
+fn wants_newest_image(cluster: &Cluster, sent: &ServiceSpec, stored: &wire::ServiceSpec) -> bool {
+    let Some((meant, stored)) =
+        Stored::new(stored).and_then(|it| Some((it.meaning(sent)?, it.spec)))
+    else {
+        return true;
+    };
+    let is_pushed = stored.task.image.as_ref().is_some_and(|image| image.stored.is_some());
+    let cannot_resolve = is_pushed || cluster.engine().socket().is_none();
+    !meant.task.keeps_tasks_of(&stored.task) || (cannot_resolve && meant == stored)
+}
+
 /// Reports whether the stored spec already matches what the client sent.
 async fn is_already_applied(
     cluster: &Cluster,
     sent: &ServiceSpec,
     stored: &wire::ServiceSpec,
 ) -> Result<bool> {
-    let sent = with_network_ids(cluster, sent).await?;
+    let sent = sent.with_network_ids(&networks_of(cluster, sent).await?);
     let mut applied = sent.apply_to(stored, &mut Vec::new())?;
-    keep_digest(&mut applied, stored);
-    if ServiceSpec::from(&applied) == ServiceSpec::from(stored) {
-        return Ok(true);
-    }
+    read_back::keep_digest(&mut applied, stored);
     // Managers normalize some values, so equal specs may be spelled differently.
-    let read = |spec: &wire::ServiceSpec| spec::ServiceSpec::try_from(spec.clone()).ok();
-    Ok(match (read(&applied), read(stored)) {
-        (Some(applied), Some(stored)) => applied.written_like(&stored) == stored,
-        (_, _) => false,
-    })
-}
-
-/// Copies the resolved digest and architectures if the image reference is unchanged.
-fn keep_digest(spec: &mut wire::ServiceSpec, stored: &wire::ServiceSpec) {
-    let image = spec.task.as_mut().and_then(|task| task.image.as_mut());
-    let known = stored.task.as_ref().and_then(|task| task.image.as_ref());
-    if let (Some(image), Some(known)) = (image, known)
-        && image.digest.is_empty()
-        && image.reference == known.reference
-    {
-        image.digest.clone_from(&known.digest);
-        image.processors.clone_from(&known.processors);
-    }
+    let means_the_same = |stored: Stored<'_>| stored.meaning(&sent).as_ref() == Some(&stored.spec);
+    Ok(ServiceSpec::from(&applied) == ServiceSpec::from(stored)
+        || Stored::new(stored).is_some_and(means_the_same))
 }
 
 /// Reports whether an attachment has a fixed address, which Docker's format cannot express. `docker
@@ -281,13 +337,13 @@ fn has_fixed_address(stored: &wire::ServiceSpec) -> bool {
     stored.task.iter().flat_map(|task| &task.networks).any(|network| !network.address.is_empty())
 }
 
-/// Replaces network names with IDs, which stored specs use.
-async fn with_network_ids(cluster: &Cluster, sent: &ServiceSpec) -> Result<ServiceSpec> {
-    let mut sent = sent.clone();
-    let request = wire::ListNetworksRequest { target: String::new(), read: STALE };
-    let known = cluster.control().list_networks(request).await?.into_inner();
-    sent.task_template.set_network_ids(&known.networks);
-    Ok(sent)
+/// Lists the networks that a spec may name. One of them may have been created a moment ago.
+async fn networks_of(cluster: &Cluster, sent: &ServiceSpec) -> Result<Vec<wire::Network>> {
+    if !sent.has_networks() {
+        return Ok(Vec::new());
+    }
+    let request = wire::ListNetworksRequest { target: String::new(), read: None };
+    Ok(cluster.control().list_networks(request).await?.into_inner().networks)
 }
 
 fn version(service: &wire::Service) -> u64 {
@@ -317,7 +373,9 @@ async fn write(
 }
 
 async fn roll_back(cluster: &Cluster, service: &wire::Service) -> Result<Vec<String>, Status> {
+    let json = to_store(written_previous_spec(service), written_spec(service), &mut Vec::new());
     let request = wire::RollbackServiceRequest {
+        docker: Some(json),
         target: service.id.clone(),
         version: version(service),
         request_id: String::new(),

@@ -51,10 +51,15 @@ fn is_set(value: &Value) -> bool {
 }
 
 /// Parses a request body. `null` counts as missing: Go clients send it for empty lists.
-pub(crate) fn read<T: serde::de::DeserializeOwned>(mut body: Value) -> Result<T> {
-    remove_nulls(&mut body);
-    loose_json::from_value(body)
+pub(crate) fn read<T: serde::de::DeserializeOwned>(body: Value) -> Result<T> {
+    loose_json::from_value(without_nulls(body))
         .map_err(|error| ApiError::invalid(format!("invalid request: {error}")))
+}
+
+/// Removes the fields that are `null`, at any depth.
+pub(crate) fn without_nulls(mut body: Value) -> Value {
+    remove_nulls(&mut body);
+    body
 }
 
 fn remove_nulls(value: &mut Value) {

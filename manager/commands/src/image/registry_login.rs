@@ -169,6 +169,7 @@ fn put(
             acme: None,
             receiver: None,
             issuer: None,
+            grant: None,
         })]);
     };
     let all = Scope::Root;

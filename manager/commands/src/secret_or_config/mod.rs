@@ -146,6 +146,7 @@ pub fn create(
         acme: None,
         receiver: None,
         issuer: None,
+        grant: None,
     };
     Ok(Decision {
         changes: vec![Change::create(secret_or_config.clone())],

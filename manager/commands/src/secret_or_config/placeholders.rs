@@ -8,16 +8,7 @@ use weft_core::store::{Claim, State};
 use weft_proto::object::{ObjectKey, SecretOrConfig, Task};
 use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec, TaskSpec, TemplatePlace};
 use weft_proto::template::{Field, Template, TemplateContext};
-use weft_proto::{NodeId, ServiceId, defaults};
-
-/// Makes a path absolute as Swarm mode does: secrets go to their directory, configs to the root.
-pub(crate) fn absolute_path(kind: SecretOrConfigKind, target: &str) -> String {
-    match kind {
-        _ if target.starts_with('/') => target.to_owned(),
-        SecretOrConfigKind::Secret => format!("{}/{target}", defaults::SECRETS_DIR),
-        SecretOrConfigKind::Config => format!("/{target}"),
-    }
-}
+use weft_proto::{NodeId, ServiceId};
 
 /// Validates every placeholder, and copies the service labels that placeholders refer to into the
 /// task spec. `newer` is a version that is about to replace the one in the state.
@@ -114,7 +105,7 @@ fn check_placeholders(
 ) -> Result<(), SecretOrConfigError> {
     let task = &spec.task;
     let has = |kind: SecretOrConfigKind, target: &str| {
-        let target = absolute_path(kind, target);
+        let target = kind.absolute_path(target);
         task.files.iter().any(|other| other.kind == kind && other.target == target)
     };
     let has_env = |name: &str| {

@@ -3,7 +3,6 @@
 use crate::error::ApiError;
 use crate::lookup;
 use crate::secret_or_config::SecretOrConfigError;
-use crate::secret_or_config::placeholders::absolute_path;
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::command::{Change, Precondition};
@@ -62,7 +61,7 @@ fn resolve_one(
     if file.target.is_empty() {
         file.target.clone_from(&file.name);
     }
-    file.target = absolute_path(kind, &file.target);
+    file.target = kind.absolute_path(&file.target);
     Ok(())
 }
 

@@ -18,7 +18,7 @@ use crate::error::ApiError;
 use crate::image::registry_login;
 use crate::secret_or_config::placeholders;
 use crate::volume::dump_author;
-use crate::{feature_gate, http_routes, lookup, port_validation, size_limit};
+use crate::{docker_request, feature_gate, http_routes, lookup, port_validation, size_limit};
 use std::sync::Arc;
 use weft_core::allocator::{GivenPorts, Growth, Vips, check_host_ports, choose_ports, choose_vips};
 use weft_core::caller::Scope;
@@ -66,10 +66,14 @@ fn create_as(
         return Ok(Decision { changes: Vec::new(), outcome: Service::clone(created) });
     }
     let copied = registry_login::predecessor(state, scope, None, spec);
+    let docker = spec.docker.as_ref();
     let mut spec = read(state, scope, spec, None)?;
     own_networks_first(state, &mut spec);
     let admitted = admission::create(state, scope, id, spec, copied.as_deref())?;
     let mut service = Service { stopped, ..orchestrator::created(id, admitted) };
+    if let Some(json) = docker {
+        docker_request::created(state, &mut service, json)?;
+    }
     let spec = &service.spec;
     let taken = state.holder(&Claim::ServiceName(spec.name.folded()));
     if let Some(ObjectKey::Service(other)) = taken {
@@ -104,6 +108,7 @@ pub fn update(
     spec: &wire::ServiceSpec,
 ) -> Result<Decision<Service>, ApiError> {
     let old = find_at_version(state, scope, target, version)?;
+    let docker = spec.docker.as_ref();
     let mut spec = read(state, scope, spec, Some(&old.spec.task))?;
     crate::image::digest::keep_digest(&mut spec, &old.spec);
     if spec.name != old.spec.name {
@@ -112,7 +117,11 @@ pub fn update(
     mode_validation::same_mode(&old, &spec)?;
     unrunnable_specs::check(state, Some(&old.spec), &spec)?;
     let admitted = admission::update(state, scope, &old, spec)?;
-    write(state, scope, &old, orchestrator::updated(state, &old, admitted))
+    let mut service = orchestrator::updated(state, &old, admitted);
+    if let Some(json) = docker {
+        docker_request::updated(state, &old, &mut service, json)?;
+    }
+    write(state, scope, &old, service)
 }
 
 /// Finds running tasks that the scheduler would place elsewhere today, in chunks that fit one
@@ -144,9 +153,29 @@ pub fn rollback(
     version: u64,
 ) -> Result<Decision<Service>, ApiError> {
     let old = find_at_version(state, scope, target, version)?;
-    let target = orchestrator::rollback_target(&old)
-        .map_err(|none| ApiError::NoPrevious { name: old.spec.name.clone(), why: none.0 })?;
-    restore(state, scope, &old, target)
+    restore(state, scope, &old, rollback_target(&old)?)
+}
+
+fn rollback_target(old: &Service) -> Result<ServiceSpec, ApiError> {
+    orchestrator::rollback_target(old)
+        .map_err(|none| ApiError::NoPrevious { name: old.spec.name.clone(), why: none.0 })
+}
+
+/// Rolls back as Swarm mode does: undoes the last request of a Docker client, whatever it has changed.
+/// After any other change, it is the same as [`rollback`].
+pub fn undo_docker_request(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+    version: u64,
+    json: &wire::DockerJson,
+) -> Result<Decision<Service>, ApiError> {
+    let old = find_at_version(state, scope, target, version)?;
+    let replaced = old.docker.as_ref().and_then(|request| request.replaced.clone());
+    let target = replaced.map_or_else(|| rollback_target(&old), Ok)?;
+    let mut service = rolled_back(state, scope, &old, target)?;
+    docker_request::rolled_back(state, &old, &mut service, json)?;
+    write(state, scope, &old, service)
 }
 
 /// Rolls a service back to a spec that it has had.
@@ -156,6 +185,15 @@ pub(crate) fn restore(
     old: &Service,
     target: ServiceSpec,
 ) -> Result<Decision<Service>, ApiError> {
+    write(state, scope, old, rolled_back(state, scope, old, target)?)
+}
+
+fn rolled_back(
+    state: &State,
+    scope: &Scope,
+    old: &Service,
+    target: ServiceSpec,
+) -> Result<Service, ApiError> {
     let admitted = admission::rollback(state, scope, old, target)?;
     let service = orchestrator::rolled_back(state, old, admitted);
     let networks = &service.spec.task.networks;
@@ -163,7 +201,7 @@ pub(crate) fn restore(
         return Err(ApiError::RollbackImpossible { name: old.spec.name.clone(), network: gone.id });
     }
     file_refs::check_files_exist(state, &service)?;
-    write(state, scope, old, service)
+    Ok(service)
 }
 
 /// Stops or starts a service. Does nothing if it is already in that state.
@@ -291,9 +329,7 @@ pub(crate) fn read(
     held: Option<&TaskSpec>,
 ) -> Result<ServiceSpec, ApiError> {
     let mut spec = spec.clone();
-    spec.take_prefer_label().map_err(ApiError::Field)?;
-    spec.apply_schedule_label().map_err(ApiError::Field)?;
-    mode_validation::set_defaults(&mut spec);
+    spec.complete().map_err(ApiError::Field)?;
     file_refs::resolve(state, scope, held, &mut spec)?;
     let lookup = |target: &str| find_network(state, scope, held, target);
     host_network(&mut spec, |name| lookup(name).is_ok());

@@ -13,8 +13,8 @@ use weft_proto::wire::ManagerMember;
 pub enum QuorumLoss {
     /// No manager would be left.
     #[error(
-        "{node} is the last manager, and removing it destroys the cluster: make another node a \
-         manager first (weft node promote)"
+        "attempting to demote the last manager of the swarm, or to remove it: {node} is the last \
+         manager, so make another node a manager first (weft node promote)"
     )]
     Last {
         /// The manager.

@@ -40,6 +40,7 @@ pub fn new_secret(
         versions: only_version(1, &Data::new(lines.join("\n").into_bytes())),
         acme: None,
         issuer: None,
+        grant: None,
         receiver: Some(Box::new(receiver)),
     })
 }

@@ -65,7 +65,8 @@ pub use rollback::{data_obstacle, is_there, restored};
 pub use rolling_update::{failed_update, failure_reason};
 pub use slot_history::may_have_run;
 pub use spec_change::{
-    NoPrevious, created, first_run, refreshed, rollback_target, rolled_back, updated,
+    NoPrevious, created, first_run, refreshed, rollback_target, rolled_back, supersede_update,
+    updated,
 };
 pub use stopped::{started, stopped, stopped_warning};
 pub use work_queue::{Dirty, RequeueTimers, affected};

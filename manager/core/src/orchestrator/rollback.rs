@@ -90,7 +90,6 @@ pub(super) fn automatic(
     Ok(Service {
         ports: spec.ports.iter().filter_map(kept).collect(),
         vips,
-        spec,
         // A failed spec is no target for a rollback.
         previous: restart_from.and(service.previous.clone()),
         update: Some(UpdateStatus {
@@ -103,7 +102,8 @@ pub(super) fn automatic(
             automatic: state.manager_without(Feature::Problems).is_none(),
             forced: false,
             shortage: service.update.as_ref().map_or(0, |failed| failed.shortage),
+            superseded: false,
         }),
-        ..service.clone()
+        ..service.clone().with_spec(spec)
     })
 }

@@ -221,6 +221,7 @@ pub fn failed_update(
         automatic: status.automatic,
         forced: status.forced,
         shortage: status.shortage,
+        superseded: status.superseded,
     });
     service
 }

@@ -28,6 +28,7 @@ pub fn created(id: ServiceId, spec: Admitted) -> Service {
         spec_version: None,
         followed: None,
         dump_authors: BTreeMap::new(),
+        docker: None,
         defaults: weft_proto::Generation::FIRST,
         spec,
         previous: None,
@@ -71,6 +72,7 @@ fn begun(state: UpdateState, message: &str, restart_from: Option<u64>) -> Option
         automatic: false,
         forced: false,
         shortage: 0,
+        superseded: false,
     })
 }
 
@@ -91,9 +93,11 @@ fn with_spec(state: &State, old: &Service, spec: ServiceSpec) -> Service {
     }
     let rolls = spec.task != old.spec.task;
     let restart_from = set_previous(state, &mut service, &spec);
-    let state = old.update.as_ref().map(|status| status.state);
-    let paused =
-        state.filter(|state| matches!(state, UpdateState::Paused | UpdateState::RollbackPaused));
+    let paused = old
+        .update
+        .as_ref()
+        .map(|status| status.state)
+        .filter(|state| matches!(state, UpdateState::Paused | UpdateState::RollbackPaused));
     let only_scaled = paused.is_some()
         && spec != old.spec
         && spec == ServiceSpec { mode: spec.mode, ..old.spec.clone() };
@@ -109,8 +113,21 @@ fn with_spec(state: &State, old: &Service, spec: ServiceSpec) -> Service {
         // Do not report the earlier pause as the outcome of this scaling.
         update.ended = None;
     }
-    service.spec = spec;
-    service
+    if spec != old.spec {
+        supersede_update(state, &mut service);
+    }
+    service.with_spec(spec)
+}
+
+/// Records that the status of a service's update is not the outcome of the request that changes it
+/// now. An update that is still in progress is, since it has the same goal.
+pub fn supersede_update(state: &State, service: &mut Service) {
+    if let Some(update) = &mut service.update
+        && update.state != UpdateState::Updating
+        && state.manager_without(Feature::DockerRequests).is_none()
+    {
+        update.superseded = true;
+    }
 }
 
 /// Sets the spec that a rollback returns to, for a service that is about to get `spec`. Returns
@@ -147,7 +164,7 @@ fn set_previous(state: &State, service: &mut Service, spec: &ServiceSpec) -> Opt
 /// update. A job continues its run, and new tasks get the new versions.
 pub fn refreshed(state: &State, old: &Service, spec: impl Into<Admitted>) -> Service {
     let spec = spec.into().into_spec();
-    if spec.mode.is_job() { Service { spec, ..old.clone() } } else { with_spec(state, old, spec) }
+    if spec.mode.is_job() { old.clone().with_spec(spec) } else { with_spec(state, old, spec) }
 }
 
 /// Returns the spec that a rollback returns to.
@@ -169,7 +186,7 @@ pub fn rollback_target(old: &Service) -> Result<ServiceSpec, NoPrevious> {
 /// Returns the service with a rollback to its [`rollback_target`] started.
 pub fn rolled_back(state: &State, old: &Service, target: Admitted) -> Service {
     let update = old.update.as_ref().map(|status| status.state);
-    let mut service = Service { spec: target.into_spec(), ..old.clone() };
+    let mut service = old.clone().with_spec(target.into_spec());
     // Toggles between two specs whose updates completed; forgets one that did not.
     let succeeded = match update {
         None | Some(UpdateState::Completed | UpdateState::RollbackCompleted) => true,

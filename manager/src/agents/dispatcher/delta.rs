@@ -328,7 +328,10 @@ impl DeltaBuilder<'_> {
     }
 
     fn cluster(&mut self) {
-        let routing = |state: &State| Some(state.cluster()?.settings.http.clone());
+        let routing = |state: &State| {
+            let settings = &state.cluster()?.settings;
+            Some((settings.http.clone(), settings.defaults))
+        };
         self.delta.routers.all |= routing(self.old) != routing(self.new);
         // Settings are part of the context of routes.
         self.services.extend(self.new.routed_services().map(|(service, _)| service.id));

@@ -125,7 +125,7 @@ async fn update_can_be_rolled_back_but_scaling_cannot() {
     let created = harness.create(forced(0)).await.unwrap();
     assert_eq!((state(&created), created.previous), (None, None));
     let never = harness.rollback("svc1").await;
-    refused(never, Code::FailedPrecondition, &["no previous spec", "not changed since"]);
+    refused(never, Code::FailedPrecondition, &["not have a previous spec", "not changed since"]);
 
     let changed = harness.update("svc1", 0, forced(1)).await.unwrap();
     assert_eq!(state(&changed), Some(wire::update_status::State::Updating));

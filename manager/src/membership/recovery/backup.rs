@@ -1,5 +1,6 @@
 //! Takes a backup of the state. The file format is in [`weft_proto::backup`].
 
+use weft_commands::user::oidc::grants;
 use weft_core::store::State;
 use weft_proto::backup::Backup;
 use weft_proto::feature::Release;
@@ -11,6 +12,7 @@ pub fn create_backup(state: &State, taken_at: Timestamp, release: &str) -> Optio
     let mut snapshot = state.to_snapshot();
     // Only needed for retries of commands in flight, which a restored cluster never sees.
     snapshot.recent = Vec::new();
+    grants::leave_out_of_backup(state, &mut snapshot.objects);
     Some(Backup { cluster: state.cluster()?.id, taken_at, release: release.to_owned(), snapshot })
 }
 

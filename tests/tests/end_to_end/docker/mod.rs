@@ -4,3 +4,4 @@ pub(crate) mod applications;
 pub(crate) mod docker_api;
 pub(crate) mod docker_objects;
 pub(crate) mod docker_socket;
+mod swarm_answers;

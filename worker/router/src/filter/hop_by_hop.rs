@@ -53,10 +53,10 @@ pub(crate) fn end_to_end_headers(
     for (name, value) in original {
         match name.as_str() {
             // gRPC servers require it.
-            "te" if value.as_bytes().eq_ignore_ascii_case(b"trailers") => {
+            "te" if list(value).any(|coding| coding.eq_ignore_ascii_case(b"trailers")) => {
                 put(name, &HeaderValue::from_static("trailers"));
             }
-            // The router sends `100 Continue` itself, as soon as a task reads the body.
+            // It is added again for a task whose answer the router can pass on.
             "expect" => {}
             "host" | "te" | "proxy-authorization" | "http2-settings" => {}
             name if is_hop_by_hop(name) || is_listed(name) => {}

@@ -172,6 +172,7 @@ impl AuthServer {
             // Only a TLS handshake could lead to HTTP/2.
             http1: self.secure,
             body: false,
+            header_case: client.header_case,
         };
         let unsent =
             |_| Failure { problem: UNREACHABLE, progress: Progress::Unsent, reused: false };
@@ -179,11 +180,12 @@ impl AuthServer {
         let reused = lease.reused;
         let failure = |problem, progress| Failure { problem, progress, reused };
         let Ok(mut reply) = lease.send(question);
-        let mut head = poll_fn(|cx| reply.poll_head(cx)).await.map_err(|lost| match lost {
-            _ if lost.malformed => failure(NO_ANSWER, Progress::NotRetryable),
-            _ if lost.unsent => failure(NO_ANSWER, Progress::Unsent),
-            _ => failure(NO_ANSWER, Progress::FullySent),
-        })?;
+        let mut head =
+            poll_fn(|cx| reply.poll_final_head(cx)).await.map_err(|lost| match lost {
+                _ if lost.malformed => failure(NO_ANSWER, Progress::NotRetryable),
+                _ if lost.unsent => failure(NO_ANSWER, Progress::Unsent),
+                _ => failure(NO_ANSWER, Progress::FullySent),
+            })?;
         if head.status().is_informational() {
             return Err(failure(NO_ANSWER, Progress::NotRetryable));
         }

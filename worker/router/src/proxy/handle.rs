@@ -16,7 +16,7 @@ use crate::proxy::tunnel::tunnel;
 use crate::proxy::upstream_request::{Upgrade, UpstreamRequest};
 use crate::upstream::{Transfer, UpstreamResponse};
 use http::header::{EXPECT, SET_COOKIE};
-use http::{HeaderValue, Request, Response, StatusCode, Version};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Version};
 use http_body::Body;
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
@@ -98,7 +98,7 @@ async fn respond(
     let worker = context.client.worker.clone();
     let mut attempts = Attempts::default();
     let mut admitted: Option<Rc<RouteBackend>> = None;
-    if let Some(response) = acme_challenge(context) {
+    if let Some(response) = acme_challenge(context).or_else(|| server_options(context)) {
         return Ok((response, None));
     }
     loop {
@@ -165,6 +165,13 @@ fn acme_challenge(context: &RequestContext) -> Option<Response<Payload>> {
         routes.settings().challenges.iter().find(|challenge| challenge.token == token)?;
     let (kind, body) = ("application/octet-stream", challenge.answer.clone());
     Some(text_response(StatusCode::OK, &context.head, kind, body))
+}
+
+/// Responds to `OPTIONS *`, which asks about the server and matches no route (RFC 9110, 9.3.7).
+fn server_options(context: &RequestContext) -> Option<Response<Payload>> {
+    let head = &context.head;
+    (head.method == Method::OPTIONS && head.uri.path() == "*")
+        .then(|| text_response(StatusCode::OK, head, "text/plain", String::new()))
 }
 
 /// Returns the response for routes that need no task: redirects and denials.
@@ -272,6 +279,10 @@ fn client_response(
         Upgrade::None | Upgrade::Header(_) | Upgrade::Stream => {}
     }
     let headers = response.headers_mut();
+    if upstream_request.transfer.is_some_and(|transfer| transfer.release()) && !switched {
+        // The client may or may not send the body now, so nothing after it can be read.
+        headers.insert(http::header::CONNECTION, HeaderValue::from_static("close"));
+    }
     set_sticky_cookie(context, upstream, task, headers);
     let compress = compression(context, upstream).is_some_and(|compression| {
         let request = &context.head.headers;

@@ -9,8 +9,9 @@ use weft_proto::http2::{CONNECTION_WINDOW, STREAM_WINDOW};
 pub(crate) const HEAD_MAX: u16 = 65_535;
 /// Maximum buffer size per connection, in bytes.
 const BUFFER_MAX: usize = 128 * 1024;
-/// Maximum number of concurrent streams per HTTP/2 connection, as in nginx.
-const STREAMS_MAX: u32 = 128;
+/// Maximum number of concurrent streams per HTTP/2 connection. A gRPC client has a single connection
+/// for all of its streams, and waits for a free one until its deadline.
+const STREAMS_MAX: u32 = 1_000;
 /// Maximum size of the send buffer per stream, in bytes.
 const SEND_BUFFER_MAX: usize = 64 * 1024;
 /// Maximum number of streams that a client may reset before they are accepted (rapid reset).

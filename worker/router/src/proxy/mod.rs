@@ -17,6 +17,7 @@ mod retry;
 mod route_backend;
 mod routes;
 mod send;
+mod spliced_io;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -26,10 +27,12 @@ mod upstream_request;
 mod validation;
 mod worker;
 
+use crate::header_case::HeaderCase;
 use crate::proxy::client_connection::{Client, drive};
 use crate::proxy::handle::handle;
 use crate::proxy::http2_streams::{StreamExecutor, WithStreams};
 use crate::proxy::metered_io::MeteredIo;
+use crate::proxy::spliced_io::SplicedIo;
 use crate::repair::{Repaired, RequestNotes, Requests};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
@@ -91,12 +94,16 @@ where
     } else {
         let notes = Arc::<RequestNotes>::default();
         let requests = Requests::new(usize::from(limits::HEAD_MAX), notes.clone());
-        let io = TokioIo::new(Repaired::new(metered, requests));
+        let spliced = SplicedIo::new(metered, client.splices.clone());
+        let io = TokioIo::new(Repaired::new(spliced, requests));
         let service = service_fn(move |mut request| {
             notes.complete(&mut request);
             handle(served.clone(), request)
         });
-        let served = limits::http1().serve_connection(io, service).with_upgrades();
+        let served = limits::http1()
+            .title_case_headers(client.header_case == HeaderCase::Title)
+            .serve_connection(io, service)
+            .with_upgrades();
         drive(served, http1::UpgradeableConnection::graceful_shutdown, &client).await;
     }
     client.wait_for_tunnel().await;

@@ -5,6 +5,7 @@ use crate::proxy::client_connection::Client;
 use crate::proxy::forwarded_headers::Origin;
 use crate::proxy::request_state::Passage;
 use crate::proxy::route_backend::RouteBackend;
+use crate::proxy::spliced_io::Splices;
 use crate::upstream::ActiveRequest;
 use http::header::HOST;
 use http::request::Parts;
@@ -83,6 +84,11 @@ impl RequestContext {
         let target = self.head.uri.authority().map(|host| host.as_str());
         let header = || self.head.headers.get(HOST)?.to_str().ok();
         target.or_else(header).unwrap_or_default()
+    }
+
+    /// Returns the way to send interim responses and trailers, if the client uses HTTP/1.1.
+    pub(crate) fn splices(&self) -> Option<&Splices> {
+        (self.head.version == Version::HTTP_11).then_some(&self.client.splices)
     }
 
     /// Returns the name of the matched service.

@@ -5,6 +5,7 @@ use crate::proxy::Timer;
 use crate::proxy::client_connection::WaitsForClient;
 use crate::proxy::error::ProxyError;
 use crate::proxy::request_context::RequestContext;
+use crate::proxy::spliced_io::Splices;
 use crate::upstream::{Transfer, UpstreamResponse};
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
@@ -12,7 +13,7 @@ use std::error::Error;
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 /// The source of a response body.
@@ -43,13 +44,22 @@ pub(crate) struct ResponseBody {
     timer: Option<Timer>,
     /// Set if a frame was returned and the next one has not been polled for yet.
     waits_for_client: Option<WaitsForClient>,
+    /// The connection has the trailers, so only the end is left.
+    has_spliced_trailers: bool,
     ended: bool,
 }
 
 impl ResponseBody {
     /// `context` is `None` if the request is tracked elsewhere.
     pub(crate) fn new(payload: Payload, context: Option<Box<RequestContext>>) -> Self {
-        Self { payload, context, timer: None, waits_for_client: None, ended: false }
+        Self {
+            payload,
+            context,
+            timer: None,
+            waits_for_client: None,
+            has_spliced_trailers: false,
+            ended: false,
+        }
     }
 
     /// Checks whether a frame would exceed the route's size limit, and records that.
@@ -75,6 +85,19 @@ impl ResponseBody {
         if !ended {
             self.waits_for_client = Some(context.client.wait_for_read());
         }
+    }
+
+    fn splices(&self) -> Option<&Splices> {
+        self.context.as_ref()?.splices()
+    }
+
+    /// Ends the body once the connection is ready to add the trailers.
+    fn poll_end<T>(&mut self, cx: &Context<'_>) -> Poll<Option<T>> {
+        if let Some(splices) = self.splices() {
+            ready!(splices.poll_taken(cx));
+        }
+        self.ended = true;
+        Poll::Ready(None)
     }
 
     /// Called when the task has no data. Ready once the idle timeout expires.
@@ -105,6 +128,9 @@ impl Body for ResponseBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let this = &mut *self;
+        if this.has_spliced_trailers {
+            return this.poll_end(cx);
+        }
         if this.waits_for_client.take().is_some()
             && let (Some(timer), Payload::Task(download)) = (&this.timer, &this.payload)
         {
@@ -121,6 +147,13 @@ impl Body for ResponseBody {
         match polled {
             Poll::Ready(Some(Ok(frame))) if this.exceeds_limit(&frame) => {
                 Poll::Ready(Some(Err("the response exceeds the size limit".into())))
+            }
+            Poll::Ready(Some(Ok(frame))) if frame.is_trailers() && this.splices().is_some() => {
+                if let (Some(splices), Ok(trailers)) = (this.splices(), frame.into_trailers()) {
+                    splices.add_trailers(trailers);
+                }
+                this.has_spliced_trailers = true;
+                this.poll_end(cx)
             }
             Poll::Ready(Some(Ok(frame))) => {
                 this.record_frame(&frame);

@@ -5,13 +5,20 @@ use crate::proxy::error::ProxyError;
 use crate::proxy::request_context::RequestContext;
 use crate::proxy::retry::{Failure, Progress};
 use crate::proxy::upstream_request::{Upgrade, UpstreamRequest};
-use crate::upstream::{ConnectOptions, SendError, Side, Target, Transfer, UpstreamResponse};
-use http::Response;
+use crate::upstream::{
+    ConnectOptions, SendError, Side, Target, Transfer, UpstreamResponse, is_interim,
+};
+use http::header::CONTENT_TYPE;
+use http::request::Parts;
+use http::{Response, StatusCode};
 use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use weft_routes::Protocol;
+use weft_routes::{Protocol, Timeouts};
+
+/// How long a body waits for the task's `100 Continue`, which some servers never send. As in Traefik.
+const CONTINUE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sends a request to a task and returns its response.
 pub(crate) async fn send_request(
@@ -33,6 +40,7 @@ pub(crate) async fn send_request(
             fresh: is_retry,
             http1: *upgrade != Upgrade::None,
             body: transfer.is_some(),
+            header_case: client.header_case,
         };
         target.connect(&options).await
     };
@@ -52,13 +60,64 @@ pub(crate) async fn send_request(
     let mut reply = lease.send(&(&*context, upstream_request)).map_err(last)?;
     context.mark_sent();
     let mut deadline = Deadline { sent_at: client.worker.timers.now(), timer: None };
-    let head = poll_fn(|cx| match reply.poll_head(cx) {
-        Poll::Ready(head) => Poll::Ready(head.map_err(|lost| failure(&lost, transfer, reused))),
-        Poll::Pending => deadline.poll(context, upstream_request, cx).map(last).map(Err),
+    let head = poll_fn(|cx| {
+        loop {
+            if let Some(splices) = context.splices() {
+                // A client that does not read has a timeout of its own.
+                ready!(splices.poll_taken(cx));
+            }
+            let Poll::Ready(head) = reply.poll_head(cx) else {
+                return deadline.poll(context, upstream_request, cx).map(last).map(Err);
+            };
+            let head = head.map_err(|lost| failure(&lost, transfer, reused))?;
+            if !is_interim(head.status()) {
+                return Poll::Ready(Ok(head));
+            }
+            deadline.sent_at = client.worker.timers.now();
+            pass_on(head, context, transfer);
+        }
     })
     .await?;
     context.mark_headers_received();
     Ok(head.map(|()| reply))
+}
+
+/// Passes an interim response on, if the client can get it.
+fn pass_on(interim: Response<()>, context: &RequestContext, transfer: Option<&Rc<Transfer>>) {
+    if interim.status() == StatusCode::CONTINUE {
+        // hyper sends it when the body is read.
+        transfer.iter().for_each(|transfer| _ = transfer.release());
+    } else if let Some(splices) = context.splices() {
+        splices.add_interim(interim);
+    }
+}
+
+/// Returns how long a task may take to respond. A gRPC server sends its headers with the first message
+/// of a stream, so such a request may wait as long as the stream may be idle, up to its own deadline.
+fn response_timeout(head: &Parts, timeouts: &Timeouts) -> Duration {
+    let kind = head.headers.get(CONTENT_TYPE);
+    if !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
+        return timeouts.response;
+    }
+    let deadline = head.headers.get("grpc-timeout").and_then(|it| grpc_timeout(it.to_str().ok()?));
+    let is_default = timeouts.response == Timeouts::default().response;
+    let wanted = deadline.or(is_default.then_some(Duration::MAX)).unwrap_or_default();
+    wanted.min(timeouts.idle).max(timeouts.response)
+}
+
+/// Parses a number with one of gRPC's units, such as `100S`.
+fn grpc_timeout(text: &str) -> Option<Duration> {
+    let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let unit = match unit {
+        "H" => Duration::from_secs(3600),
+        "M" => Duration::from_secs(60),
+        "S" => Duration::from_secs(1),
+        "m" => Duration::from_millis(1),
+        "u" => Duration::from_micros(1),
+        "n" => Duration::from_nanos(1),
+        _ => return None,
+    };
+    unit.checked_mul(number.parse().ok()?)
 }
 
 /// Classifies a send error for the retry policy.
@@ -90,7 +149,7 @@ fn failure(lost: &SendError, transfer: Option<&Rc<Transfer>>, reused: bool) -> F
 /// The response timeout, counted from the end of the request. During the upload, the timeout of the
 /// side that is stalling applies.
 struct Deadline {
-    /// When the request was sent, in milliseconds of the thread's clock.
+    /// When the request was sent, or the last interim response came, in milliseconds of the thread's clock.
     sent_at: u64,
     timer: Option<Timer>,
 }
@@ -110,17 +169,23 @@ impl Deadline {
             true => timeouts.idle,
             false => worker.limits.body,
         });
-        let first = || worker.timers.timer(timeouts.response.min(for_client));
+        let held = upstream_request.transfer.filter(|transfer| transfer.is_held());
+        let first = || {
+            let limit = timeouts.response.min(for_client);
+            worker.timers.timer(held.map_or(limit, |_| limit.min(CONTINUE_TIMEOUT)))
+        };
         let timer = self.timer.get_or_insert_with(first);
         while timer.poll(cx).is_ready() {
+            held.iter().for_each(|transfer| _ = transfer.release());
+            let response = response_timeout(&context.head, &timeouts);
             let since = Duration::from_millis(worker.timers.now().saturating_sub(self.sent_at));
             let (side, silent) = upstream_request
                 .transfer
                 .map(|transfer| transfer.stalled_side())
                 .unwrap_or((Side::Task, since));
-            let (limit, error) = match side {
-                Side::Client => (for_client, ProxyError::SlowClient),
-                Side::Task => (timeouts.response, ProxyError::TimedOut),
+            let (silent, limit, error) = match side {
+                Side::Client => (silent, for_client, ProxyError::SlowClient),
+                Side::Task => (silent.min(since), response, ProxyError::TimedOut),
             };
             if silent >= limit {
                 return Poll::Ready(error);

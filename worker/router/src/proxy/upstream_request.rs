@@ -9,7 +9,9 @@ use crate::proxy::validation::is_websocket;
 use crate::upstream::{Direct, OutgoingRequest, Transfer, Upload};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http::header::{CONNECTION, HOST, SEC_WEBSOCKET_KEY, TRANSFER_ENCODING, UPGRADE};
+use http::header::{
+    CONNECTION, CONTENT_LENGTH, EXPECT, HOST, SEC_WEBSOCKET_KEY, TRANSFER_ENCODING, UPGRADE,
+};
 use http::request::Parts;
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri, Version};
@@ -20,6 +22,8 @@ use weft_routes::{Protocol, normalize};
 
 /// Number of headers that the router adds to most requests.
 const ADDED: usize = 7;
+
+static NO_BODY: HeaderValue = HeaderValue::from_static("0");
 
 /// The protocol upgrade that a request asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,6 +76,9 @@ impl OutgoingRequest for (&RequestContext, &UpstreamRequest<'_>) {
         let (context, upstream_request) = *self;
         let target = target(&context.head, upstream_request.upstream, upstream_request.path)?;
         to.start_request(&context.head.method, &target, |lines| {
+            if lacks_length(&context.head) {
+                lines.add(&CONTENT_LENGTH, &NO_BODY);
+            }
             task_headers(context, upstream_request.upstream, |name, value| lines.add(name, value))
         })
     }
@@ -99,6 +106,9 @@ impl OutgoingRequest for (&RequestContext, &UpstreamRequest<'_>) {
         }
         let target = target(head, upstream, upstream_request.path)?.into_owned();
         let uri = if http2 {
+            // hyper does not report the interim responses of HTTP/2, and an earlier attempt may have
+            // waited for one.
+            upstream_request.transfer.iter().for_each(|transfer| _ = transfer.release());
             let secure = matches!(upstream.forward.protocol, Protocol::Https { .. });
             let host = headers.remove(HOST);
             absolute(target, host.as_ref(), secure)?
@@ -107,6 +117,14 @@ impl OutgoingRequest for (&RequestContext, &UpstreamRequest<'_>) {
             if !sized {
                 // Set explicitly, because hyper assumes that some methods have no body.
                 headers.insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
+            }
+            match upstream_request.transfer {
+                None if lacks_length(head) => drop(headers.insert(CONTENT_LENGTH, NO_BODY.clone())),
+                Some(transfer) if expects_continue(head) => {
+                    headers.insert(EXPECT, HeaderValue::from_static("100-continue"));
+                    transfer.hold();
+                }
+                Some(_) | None => {}
             }
             Uri::from(target)
         };
@@ -117,6 +135,19 @@ impl OutgoingRequest for (&RequestContext, &UpstreamRequest<'_>) {
         *request.version_mut() = if http2 { Version::HTTP_2 } else { Version::HTTP_11 };
         Ok(request)
     }
+}
+
+/// Checks whether a request without a body needs a length, which HTTP/2 clients leave out. Some servers
+/// insist on it with these methods.
+fn lacks_length(head: &Parts) -> bool {
+    matches!(head.method, Method::POST | Method::PUT | Method::PATCH)
+        && !head.headers.contains_key(CONTENT_LENGTH)
+}
+
+/// Checks whether the client waits for `100 Continue`, which only HTTP/1.1 clients can be sent.
+fn expects_continue(head: &Parts) -> bool {
+    let expected = head.headers.get(EXPECT).filter(|_| head.version == Version::HTTP_11);
+    expected.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"))
 }
 
 /// Calls `put` for each header of the request to the chosen task.

@@ -1,8 +1,10 @@
 //! Opens connections to tasks.
 
+use crate::header_case::HeaderCase;
 use crate::listeners::configure;
 use crate::repair::{Expectation, Repaired, Responses};
 use crate::upstream::http1_client::Direct;
+use crate::upstream::interim::InterimResponses;
 use crate::upstream::pool::{Transport, UpstreamProtocol};
 use crate::upstream::request_body::Upload;
 use crate::upstream::target::ConnectOptions;
@@ -35,6 +37,7 @@ pub(crate) enum Dialed {
 pub(crate) struct Http1Sender {
     pub(crate) requests: http1::SendRequest<Upload>,
     pub(crate) expectation: Arc<Expectation>,
+    pub(crate) interim: InterimResponses,
 }
 
 impl fmt::Debug for Dialed {
@@ -61,9 +64,11 @@ pub(crate) async fn dial(
     let stream = options.batcher.attach(stream);
     match &transport.kind {
         UpstreamProtocol::Http1 if options.direct() => {
-            Ok(Dialed::Direct(Box::new(Direct::new(stream))))
+            Ok(Dialed::Direct(Box::new(Direct::new(stream, options.header_case))))
         }
-        UpstreamProtocol::Http1 => Ok(Dialed::Http1(handshake_http1(stream).await?)),
+        UpstreamProtocol::Http1 => {
+            Ok(Dialed::Http1(handshake_http1(stream, options.header_case).await?))
+        }
         UpstreamProtocol::Http2 => handshake_http2(stream).await,
         UpstreamProtocol::Https { name, verify } => {
             let config =
@@ -75,19 +80,19 @@ pub(crate) async fn dial(
             if session.alpn_protocol() == Some(tls::HTTP2) {
                 handshake_http2(stream).await
             } else {
-                Ok(Dialed::Http1(handshake_http1(stream).await?))
+                Ok(Dialed::Http1(handshake_http1(stream, options.header_case).await?))
             }
         }
     }
 }
 
 /// Hands a connection to hyper's HTTP/1 client.
-pub(crate) async fn handshake_http1<I>(io: I) -> Result<Http1Sender, hyper::Error>
+pub(crate) async fn handshake_http1<I>(io: I, case: HeaderCase) -> Result<Http1Sender, hyper::Error>
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let mut http = http1::Builder::new();
-    http.max_buf_size(BUFFER_MAX);
+    http.max_buf_size(BUFFER_MAX).title_case_headers(case == HeaderCase::Title);
     let expectation = Arc::<Expectation>::default();
     let io = Repaired::new(io, Responses(expectation.clone()));
     let (requests, connection) = http.handshake(TokioIo::new(io)).await?;
@@ -96,7 +101,7 @@ where
         // Requests on the connection get the error too.
         let _ended = connection.await;
     });
-    Ok(Http1Sender { requests, expectation })
+    Ok(Http1Sender { requests, expectation, interim: InterimResponses::default() })
 }
 
 async fn handshake_http2<I>(io: I) -> Result<Dialed, Box<dyn Error + Send + Sync>>

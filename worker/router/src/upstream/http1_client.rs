@@ -3,9 +3,10 @@
 //! Most requests have no body, so they need neither a background task for the connection nor
 //! channels to it. Requests where both sides may send concurrently go through hyper.
 
+use crate::header_case::HeaderCase;
 use crate::upstream::chunked::Part;
 use crate::upstream::lease::SendError;
-use crate::upstream::response::{BodyDecoder, Head};
+use crate::upstream::response::{BodyDecoder, Head, is_interim};
 use crate::write_batcher::Batched;
 use bytes::{Bytes, BytesMut};
 use http::header::CONTENT_LENGTH;
@@ -28,6 +29,7 @@ const READ_SIZE: (usize, usize) = (8 << 10, 128 << 10);
 #[derive(Debug)]
 pub(crate) struct Direct {
     io: Batched,
+    case: HeaderCase,
     /// The buffer for the next read, and the size of that read.
     buffer: BytesMut,
     size: usize,
@@ -51,9 +53,10 @@ pub(crate) struct Direct {
 type BodyError = Box<dyn Error + Send + Sync>;
 
 impl Direct {
-    pub(crate) fn new(io: Batched) -> Self {
+    pub(crate) fn new(io: Batched, case: HeaderCase) -> Self {
         Self {
             io,
+            case,
             buffer: BytesMut::new(),
             size: READ_SIZE.0,
             received: Bytes::new(),
@@ -91,12 +94,12 @@ impl Direct {
         for part in [method.as_str(), " ", target.as_str(), " HTTP/1.1\r\n"] {
             self.head.extend_from_slice(part.as_bytes());
         }
-        let written = headers(&mut HeaderWriter(&mut self.head));
+        let written = headers(&mut HeaderWriter(&mut self.head, self.case));
         self.head.extend_from_slice(b"\r\n");
         written
     }
 
-    /// Sends the rest of the request and reads the response headers. The state lives here instead
+    /// Sends the rest of the request and reads the headers of a response, which may be interim. The state lives here instead
     /// of in a future, because a request's future is moved several times.
     pub(crate) fn poll_response(
         &mut self,
@@ -106,8 +109,10 @@ impl Direct {
             if !self.received.is_empty() {
                 let head = Head::take(&mut self.received, self.is_head);
                 if let Some(head) = head.map_err(SendError::malformed)? {
-                    self.last |= head.last || self.sent < self.head.len();
-                    self.rest = head.rest;
+                    if !is_interim(head.response.status()) {
+                        self.last |= head.last || self.sent < self.head.len();
+                        self.rest = head.rest;
+                    }
                     return Poll::Ready(Ok(head.response));
                 }
                 // The headers span several reads, which is rare.
@@ -225,18 +230,13 @@ impl Direct {
 
 /// Writes the headers of a request.
 #[derive(Debug)]
-pub(crate) struct HeaderWriter<'a>(&'a mut Vec<u8>);
+pub(crate) struct HeaderWriter<'a>(&'a mut Vec<u8>, HeaderCase);
 
 impl HeaderWriter<'_> {
     pub(crate) fn add(&mut self, name: &HeaderName, value: &HeaderValue) {
-        self.0.extend_from_slice(name.as_str().as_bytes());
-        self.0.extend_from_slice(b": ");
-        match name == CONTENT_LENGTH {
-            // There is no body, whatever length the client declared.
-            true => self.0.push(b'0'),
-            false => self.0.extend_from_slice(value.as_bytes()),
-        }
-        self.0.extend_from_slice(b"\r\n");
+        // There is no body, whatever length the client declared.
+        let value = if name == CONTENT_LENGTH { b"0" } else { value.as_bytes() };
+        self.1.write(self.0, name, value);
     }
 }
 

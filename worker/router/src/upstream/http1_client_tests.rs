@@ -17,7 +17,7 @@ async fn pair() -> (Direct, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let io = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let io = WriteBatcher::default().attach(io);
-    (Direct::new(io), listener.accept().await.unwrap().0)
+    (Direct::new(io, HeaderCase::Lower), listener.accept().await.unwrap().0)
 }
 
 fn begin(connection: &mut Direct, method: &str, name: &str, value: &str) {
@@ -47,8 +47,13 @@ async fn ask(method: &str, raw: &'static str) -> Result<Read, Box<dyn Error + Se
     };
     let reading = async {
         begin(&mut connection, method, "host", "a.io");
-        let response =
-            poll_fn(|cx| connection.poll_response(cx)).await.map_err(|lost| lost.error)?;
+        let response = loop {
+            let head = poll_fn(|cx| connection.poll_response(cx)).await;
+            let head = head.map_err(|lost| lost.error)?;
+            if !is_interim(head.status()) {
+                break head;
+            }
+        };
         let mut body = Vec::new();
         while let Some(frame) = poll_fn(|cx| connection.poll_body(cx)).await {
             body.extend(frame?.into_data().unwrap_or_default());

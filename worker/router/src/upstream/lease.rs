@@ -1,9 +1,10 @@
 //! Sends a request over an exclusive or multiplexed connection, and reads the response.
 
+use crate::header_case::HeaderCase;
 use crate::upstream::connect::{Http1Sender, handshake_http1};
 use crate::upstream::http1_client::Direct;
 use crate::upstream::request_body::Upload;
-use crate::upstream::response::{BodyDecoder, Malformed};
+use crate::upstream::response::{BodyDecoder, Malformed, is_interim};
 use crate::upstream::target::{IdleSender, Target, Unreachable};
 use bytes::Bytes;
 use http::{Request, Response};
@@ -105,10 +106,10 @@ impl SendError {
 
 impl Lease {
     /// Hands a direct connection to hyper, so that it supports bodies and upgrades.
-    pub(crate) async fn prepare(mut self) -> Result<Self, Unreachable> {
+    pub(crate) async fn prepare(mut self, case: HeaderCase) -> Result<Self, Unreachable> {
         self.sender = match self.sender {
             Sender::Direct(connection) => {
-                let driven = handshake_http1(connection.into_io()).await;
+                let driven = handshake_http1(connection.into_io(), case).await;
                 Sender::Http1(driven.map_err(|_| Unreachable::default())?)
             }
             driven @ (Sender::Http1(_) | Sender::Http2(..)) => driven,
@@ -127,7 +128,8 @@ impl Lease {
                 Source::Direct
             }
             Sender::Http1(sender) => {
-                let request = outgoing.request(false)?;
+                let mut request = outgoing.request(false)?;
+                sender.interim.collect(&mut request);
                 sender.expectation.expect_response();
                 Source::Awaited(Box::pin(sender.requests.try_send_request(request)))
             }
@@ -171,12 +173,30 @@ impl fmt::Debug for UpstreamResponse {
 }
 
 impl UpstreamResponse {
-    /// Polls for the status and headers. They are returned only once.
+    /// As [`UpstreamResponse::poll_head`], but skips interim responses.
+    pub(crate) fn poll_final_head(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Response<()>, SendError>> {
+        loop {
+            let head = ready!(self.poll_head(cx))?;
+            if !is_interim(head.status()) {
+                return Poll::Ready(Ok(head));
+            }
+        }
+    }
+
+    /// Polls for the status and headers of each interim response, and then of the final one.
     pub(crate) fn poll_head(
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Response<()>, SendError>> {
         if let Source::Awaited(pending) = &mut self.source {
+            if let Some(Lease { sender: Sender::Http1(sender), .. }) = &self.lease
+                && let Some(interim) = sender.interim.next(cx)
+            {
+                return Poll::Ready(Ok(interim));
+            }
             let mut response = ready!(pending.as_mut().poll(cx)).map_err(SendError::of)?;
             if let Some(Lease { sender: Sender::Http1(sender), .. }) = &self.lease {
                 sender.expectation.complete(response.headers_mut());

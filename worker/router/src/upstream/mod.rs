@@ -3,6 +3,7 @@
 mod chunked;
 mod connect;
 mod http1_client;
+mod interim;
 mod lease;
 mod pool;
 mod request_body;
@@ -15,4 +16,5 @@ pub(crate) use http1_client::Direct;
 pub(crate) use lease::{OutgoingRequest, SendError, UpstreamResponse};
 pub(crate) use pool::{Pool, Transport};
 pub(crate) use request_body::{LingeringBodies, Side, Transfer, Upload};
+pub(crate) use response::is_interim;
 pub(crate) use target::{ActiveRequest, ConnectOptions, Target};

@@ -9,7 +9,7 @@ use std::error::Error;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 /// How long an unwanted request body is read and discarded (lingering close, as in nginx). A client
@@ -63,6 +63,10 @@ pub(crate) struct Transfer {
     /// Remaining bytes before the size limit is exceeded.
     allowed: Cell<u64>,
     too_large: Cell<bool>,
+    /// True while the task has not agreed to take it. Reading it would send the client `100 Continue`.
+    held: Cell<bool>,
+    /// The connection that waits for that.
+    reader: RefCell<Option<Waker>>,
     timers: Timers,
     lingering: Option<Rc<LingeringBodies>>,
 }
@@ -83,6 +87,8 @@ impl Transfer {
                 last_progress: Cell::new(timers.now()),
                 allowed: Cell::new(u64::MAX),
                 too_large: Cell::new(false),
+                held: Cell::new(false),
+                reader: RefCell::default(),
                 timers: timers.clone(),
                 lingering: lingering.cloned(),
             })
@@ -100,6 +106,21 @@ impl Transfer {
     pub(crate) fn limit(&self, bytes: u64) -> bool {
         self.allowed.set(bytes);
         self.size().is_none_or(|size| size <= bytes)
+    }
+
+    /// Keeps the body from being read until [`Transfer::release`].
+    pub(crate) fn hold(&self) {
+        self.held.set(true);
+    }
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.held.get()
+    }
+
+    /// Lets the body be read. Returns true if it was held.
+    pub(crate) fn release(&self) -> bool {
+        self.reader.take().into_iter().for_each(Waker::wake);
+        self.held.replace(false)
     }
 
     /// Returns true if the body exceeded the size limit.
@@ -188,6 +209,10 @@ impl Body for Upload {
         let (Some(body), Some(transfer)) = (&mut this.body, &this.transfer) else {
             return Poll::Ready(None);
         };
+        if transfer.is_held() {
+            transfer.reader.replace(Some(cx.waker().clone()));
+            return Poll::Pending;
+        }
         let polled = Pin::new(&mut *body).poll_frame(cx);
         transfer.awaiting_client.set(polled.is_pending());
         match polled {

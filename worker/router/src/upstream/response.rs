@@ -14,6 +14,11 @@ const HEAD_MAX: usize = 128 << 10;
 #[error("the response is not valid HTTP/1: {0}")]
 pub(crate) struct Malformed(&'static str);
 
+/// Checks whether another response follows one with this status.
+pub(crate) fn is_interim(status: StatusCode) -> bool {
+    status.is_informational() && status != StatusCode::SWITCHING_PROTOCOLS
+}
+
 /// The status and headers of a response.
 #[derive(Debug)]
 pub(crate) struct Head {
@@ -57,11 +62,6 @@ impl Head {
                 .and_then(|code| StatusCode::from_u16(code).ok())
                 .ok_or(Malformed("the status code is invalid"))?;
             let switches = status == StatusCode::SWITCHING_PROTOCOLS;
-            if status.is_informational() && !switches {
-                // Skip informational responses, such as early hints.
-                received.advance(length);
-                continue;
-            }
             let mut response = Response::new(());
             *response.status_mut() = status;
             let framing = read_headers(head.headers, received, response.headers_mut())?;
@@ -70,7 +70,7 @@ impl Head {
             }
             let http10 = head.version == Some(0);
             let empty = matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
-            let rest = if is_head || switches || empty {
+            let rest = if is_head || status.is_informational() || empty {
                 BodyDecoder::Length(0)
             } else {
                 framing.rest(http10)?

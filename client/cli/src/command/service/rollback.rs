@@ -53,6 +53,7 @@ pub(super) async fn run(context: &CliContext, args: &RollbackArgs) -> anyhow::Re
         version: 0,
         request_id: context.request_id(),
         force: args.force,
+        docker: None,
     };
     let response = client.send(&request, Control::rollback_service).await?;
     let service = Service::try_from(response.service.unwrap_or_default())?;

@@ -30,6 +30,7 @@ fn secret(newest: u64) -> SecretOrConfig {
         acme: None,
         receiver: None,
         issuer: None,
+        grant: None,
     }
 }
 

@@ -41,7 +41,7 @@ pub(crate) enum UserCommand {
     Password(sign_in::PasswordArgs),
     /// List who is signed in, to the shared console or with single sign-on
     Sessions(sign_in::SessionsArgs),
-    /// End a user's sessions, with their open shells and logs
+    /// End the sessions of a user or a person, with their open shells and logs
     SignOut(sign_in::SignOutArgs),
 }
 
@@ -154,7 +154,8 @@ pub(super) async fn run(context: &CliContext, command: UserCommand) -> anyhow::R
         UserCommand::Create(args) => create(context, args).await,
         UserCommand::Ls(args) => {
             let client = context.connect().await?;
-            let rows = render::rows(&fetch(&client, "", args.stale).await?);
+            let listing = fetch(&client, "", args.stale).await?;
+            let rows = render::rows(&listing.users, &listing.without_issuer);
             if args.quiet && !args.output.is_json() {
                 let names: Vec<&Name> = rows.iter().map(|row| &row.name).collect();
                 return output::lines(&names);
@@ -289,7 +290,7 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
         if target.is_empty() {
             bail!("missing user name");
         }
-        users.extend(fetch(&client, target, false).await?);
+        users.extend(fetch(&client, target, false).await?.users);
         Ok(())
     })
     .await;

@@ -2,15 +2,26 @@
 
 use crate::cli_context::CliContext;
 use weft_client::{Client, Control, RequestError};
-use weft_proto::object::User;
+use weft_proto::object::{RefreshGrant, User};
 use weft_proto::wire;
 
-pub(super) async fn fetch(client: &Client, target: &str, stale: bool) -> anyhow::Result<Vec<User>> {
+/// Users, and what their issuers mean for them.
+pub(super) struct Listing {
+    pub(super) users: Vec<User>,
+    /// Names of those whose issuer was removed, or has moved.
+    pub(super) without_issuer: Vec<String>,
+    pub(super) grants: Vec<RefreshGrant>,
+}
+
+pub(super) async fn fetch(client: &Client, target: &str, stale: bool) -> anyhow::Result<Listing> {
     let request = wire::ListUsersRequest { target: target.to_owned(), stale };
-    let users =
-        client.control().list_users(request).await.map_err(RequestError::from)?.into_inner().users;
-    let users: Result<_, _> = users.into_iter().map(User::try_from).collect();
-    Ok(users?)
+    let listed =
+        client.control().list_users(request).await.map_err(RequestError::from)?.into_inner();
+    Ok(Listing {
+        users: listed.users.into_iter().map(User::try_from).collect::<Result<_, _>>()?,
+        without_issuer: listed.without_issuer,
+        grants: listed.grants.into_iter().map(RefreshGrant::try_from).collect::<Result<_, _>>()?,
+    })
 }
 
 pub(super) async fn send_update(

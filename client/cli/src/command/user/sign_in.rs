@@ -1,12 +1,15 @@
 //! `weft user password`, `sessions` and `sign-out`.
 
 use crate::cli_context::CliContext;
-use crate::command::user::requests::{fetch, send_update};
+use crate::command::user::requests::{Listing, fetch, send_update};
+use crate::multi_target::each;
 use crate::output::{self, FormatArgs};
 use crate::render::user as render;
 use anyhow::ensure;
 use clap::Args;
-use weft_proto::object::User;
+use std::collections::BTreeSet;
+use weft_client::Client;
+use weft_proto::object::{User, UserSession};
 use weft_proto::wire;
 
 /// 32 characters, without those that look like others.
@@ -26,7 +29,7 @@ pub(crate) struct PasswordArgs {
 /// Options of `weft user sessions`.
 #[derive(Debug, Args)]
 pub(crate) struct SessionsArgs {
-    /// Only list the sessions of this user
+    /// Only list the sessions of this user, or of the person with this email address, user name or sub
     #[arg(value_name = "USER")]
     target: Option<String>,
     #[command(flatten)]
@@ -35,8 +38,9 @@ pub(crate) struct SessionsArgs {
 
 /// Options of `weft user sign-out`.
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  weft user sign-out bob@example.com")]
 pub(crate) struct SignOutArgs {
-    /// Username
+    /// Username, or a person's email address, user name or sub at an issuer
     #[arg(value_name = "USER")]
     target: String,
     /// IDs of the sessions to end [default: all]
@@ -72,17 +76,80 @@ pub(super) async fn password(context: &CliContext, args: PasswordArgs) -> anyhow
     output::text(&text)
 }
 
+/// Keeps only the sessions of the people with this name, as whichever user. An account is theirs if
+/// any of its sessions has the name.
+fn keep_person(users: &mut Vec<User>, name: &str) {
+    let account = |user: &User, session: &UserSession| {
+        Some((user.rule.as_ref()?.issuer.clone(), session.holder.as_ref()?.subject.clone()))
+    };
+    let is_named = |session: &&UserSession| {
+        session.holder.as_ref().is_some_and(|holder| {
+            let mut names = holder.aliases.iter().chain([&holder.name]);
+            holder.subject == name || names.any(|it| it.eq_ignore_ascii_case(name))
+        })
+    };
+    let accounts: BTreeSet<_> = users
+        .iter()
+        .flat_map(|user| user.sessions.iter().filter(is_named).filter_map(|it| account(user, it)))
+        .collect();
+    for user in users.iter_mut() {
+        let mut sessions = std::mem::take(&mut user.sessions);
+        sessions.retain(|session| account(user, session).is_some_and(|it| accounts.contains(&it)));
+        user.sessions = sessions;
+    }
+    users.retain(|user| !user.sessions.is_empty());
+}
+
+/// Lists the sessions of a person; `None` if the target is a user, or nobody who is signed in.
+async fn find_person(client: &Client, target: &str) -> anyhow::Result<Option<Listing>> {
+    let mut listing = fetch(client, "", false).await?;
+    if listing.users.iter().any(|user| [user.name.as_str(), user.id.as_str()].contains(&target)) {
+        return Ok(None);
+    }
+    keep_person(&mut listing.users, target);
+    let is_found = !listing.users.is_empty();
+    ensure!(
+        is_found || !target.contains('@'),
+        "nobody is signed in as {target}: \"weft user sessions\" shows who is"
+    );
+    Ok(is_found.then_some(listing))
+}
+
 pub(super) async fn sessions(context: &CliContext, args: &SessionsArgs) -> anyhow::Result<()> {
-    let target = args.target.as_deref().unwrap_or_default();
-    let users = fetch(&context.connect().await?, target, false).await?;
-    let rows = render::sessions(&users, context.now());
+    let client = context.connect().await?;
+    let person = match &args.target {
+        Some(target) => find_person(&client, target).await?,
+        None => None,
+    };
+    let listing = match person {
+        Some(listing) => listing,
+        None => fetch(&client, args.target.as_deref().unwrap_or_default(), false).await?,
+    };
+    let rows = render::sessions(&listing.users, &listing.grants, context.now());
     args.output.print(&rows, |_| Vec::new(), render::session_table)
 }
 
 pub(super) async fn sign_out(context: &CliContext, args: SignOutArgs) -> anyhow::Result<()> {
-    let sign_out = Some(wire::Words { words: args.sessions });
-    let request = wire::UpdateUserRequest { target: args.target, sign_out, ..Default::default() };
-    output::text(update(context, request).await?.name.as_str())
+    let client = context.connect().await?;
+    let person = match args.sessions.as_slice() {
+        [] => find_person(&client, &args.target).await?,
+        _ => None,
+    };
+    let targets = match person {
+        Some(Listing { users, .. }) => users
+            .iter()
+            .map(|user| {
+                (user.name.to_string(), user.sessions.iter().map(UserSession::id).collect())
+            })
+            .collect(),
+        None => vec![(args.target, args.sessions)],
+    };
+    each(targets, async |(target, words)| {
+        let sign_out = Some(wire::Words { words });
+        let request = wire::UpdateUserRequest { target, sign_out, ..Default::default() };
+        output::text(update(context, request).await?.name.as_str())
+    })
+    .await
 }
 
 #[cfg(test)]

@@ -173,6 +173,7 @@ impl ContainerSpec {
             |sent, _| sent.read(),
         )?;
         spec.files = files::apply_to(&self.secrets, &self.configs, &spec.files)?;
+        warnings.extend(files::warnings(&self.secrets, &self.configs));
         let mut options = spec.options.take().unwrap_or_default();
         self.apply_options(&mut options, &shown)?;
         spec.options = (options != wire::ContainerOptions::default()).then_some(options);

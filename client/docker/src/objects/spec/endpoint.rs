@@ -106,6 +106,23 @@ impl From<&wire::ServiceSpec> for EndpointSpec {
 }
 
 impl EndpointSpec {
+    /// Returns the published ports with the order and the names of `written`, which means the same
+    /// spec. `published` has one for each port of this spec.
+    pub(crate) fn arrange(&self, published: &[Port], written: &EndpointSpec) -> Option<Vec<Port>> {
+        let mut left: Vec<_> = self.ports.iter().zip(published).collect();
+        let mut take = |port: &Port| {
+            let nameless = Port { name: String::new(), ..port.clone() };
+            let (_, published) = left.remove(left.iter().position(|(it, _)| **it == nameless)?);
+            Some(Port { name: port.name.clone(), ..published.clone() })
+        };
+        written
+            .ports
+            .iter()
+            .map(&mut take)
+            .collect::<Option<_>>()
+            .filter(|_| self.ports.len() == published.len())
+    }
+
     /// Applies it to a stored spec.
     pub(super) fn apply_to(&self, spec: &mut wire::ServiceSpec) -> Result<()> {
         self.unknown.reject("EndpointSpec")?;

@@ -5,6 +5,7 @@ use crate::objects::merge::merge_items;
 use crate::objects::unknown_fields::{Unknown, unsupported};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use weft_proto::convert::MAX_FILE_MODE;
 use weft_proto::wire::MaterialKind;
 use weft_proto::{defaults, wire};
 
@@ -68,6 +69,16 @@ impl File {
         }
     }
 
+    /// Explains a mode with more than permissions, which is mostly an octal number read as decimal.
+    fn mode_warning(&self, name: &str) -> Option<String> {
+        let mode = self.mode.filter(|mode| *mode > MAX_FILE_MODE)?;
+        Some(format!(
+            "the mode {mode} of {name} is {mode:o} in octal, so its file gets the permissions {:04o}: \
+             write an octal mode with a leading zero, as in 0600",
+            mode & MAX_FILE_MODE
+        ))
+    }
+
     fn read(&self, kind: MaterialKind, id: &str, name: &str) -> Result<wire::FileReference> {
         let owner = |field: &str, text: &str| match text {
             "" => Ok(0),
@@ -84,7 +95,7 @@ impl File {
             target: self.name.clone(),
             uid: owner("UID", &self.uid)?,
             gid: owner("GID", &self.gid)?,
-            mode: self.mode,
+            mode: self.mode.map(|mode| mode & MAX_FILE_MODE),
             // Managers restore it if the service has this tree already.
             tree: false,
         })
@@ -120,6 +131,13 @@ pub(super) fn show<T: for<'a> From<&'a wire::FileReference>>(
     kind: MaterialKind,
 ) -> Vec<T> {
     files.iter().filter(|file| file.kind() == kind).map(T::from).collect()
+}
+
+/// Returns the warnings about the modes of these files.
+pub(super) fn warnings(secrets: &[SecretReference], configs: &[ConfigReference]) -> Vec<String> {
+    let secrets = secrets.iter().map(|secret| (&secret.file, &secret.name));
+    let configs = configs.iter().map(|config| (&config.file, &config.name));
+    secrets.chain(configs).filter_map(|(file, name)| file.mode_warning(name)).collect()
 }
 
 /// Applies the files of a task. An unchanged file keeps the version of its data.

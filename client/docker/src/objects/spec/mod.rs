@@ -18,4 +18,4 @@ mod update;
 pub(crate) use endpoint::{EndpointSpec, Port};
 pub(crate) use mode::Mode;
 pub(crate) use service::ServiceSpec;
-pub(crate) use task::TaskSpec;
+pub(crate) use task::{TaskSpec, network_id};

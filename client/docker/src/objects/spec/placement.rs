@@ -4,7 +4,7 @@ use crate::error::Result;
 use crate::objects::units::count;
 use crate::objects::unknown_fields::{Unknown, unsupported};
 use serde::{Deserialize, Serialize};
-use weft_proto::spec::image_architecture;
+use weft_proto::spec::{SpreadPreference, image_architecture};
 use weft_proto::wire;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -73,15 +73,24 @@ impl From<&wire::TaskSpec> for Placement {
 
 impl Placement {
     /// Applies it to a stored spec.
-    pub(super) fn apply_to(&self, spec: &mut wire::TaskSpec) -> Result<()> {
+    pub(super) fn apply_to(
+        &self,
+        spec: &mut wire::TaskSpec,
+        warnings: &mut Vec<String>,
+    ) -> Result<()> {
         self.unknown.reject("Placement")?;
         spec.constraints.clone_from(&self.constraints);
-        let preferences = self.preferences.iter().map(|preference| {
+        spec.preferences.clear();
+        for preference in &self.preferences {
             preference.unknown.reject("Placement.Preferences")?;
-            let key = preference.spread.spread_descriptor.clone();
-            Ok(wire::SpreadPreference { key })
-        });
-        spec.preferences = preferences.collect::<Result<_>>()?;
+            match preference.spread.key() {
+                Some(key) => spec.preferences.push(wire::SpreadPreference { key }),
+                None => warnings.push(format!(
+                    "placement preference {:?} is ignored: expected a key such as node.labels.zone",
+                    preference.spread.spread_descriptor
+                )),
+            }
+        }
         spec.max_per_node = count("Placement.MaxReplicas", self.max_replicas)?;
         if !self.platforms.is_empty() && !self.platforms.iter().any(Platform::is_linux) {
             return Err(unsupported("Placement.Platforms without linux"));
@@ -104,16 +113,22 @@ impl Placement {
         names.iter().any(|name| !name.is_empty()).then_some(names)
     }
 
-    /// Returns a warning if the `stored` spec allows nodes that the platforms rule out. They are
-    /// stored with the image, and change only with it.
-    pub(super) fn platform_warning(&self, stored: &wire::TaskSpec) -> Option<String> {
+    /// Returns the architectures, if the `stored` spec allows nodes that they rule out. They are stored
+    /// with the image, and change only with it.
+    pub(super) fn ignored_platforms(&self, stored: &wire::TaskSpec) -> Option<Vec<String>> {
         let wanted = self.processors().filter(|names| !names.contains(&String::new()))?;
         let kept = stored.image.as_ref().map_or(&[][..], |image| &image.processors);
-        (kept.is_empty() || kept.iter().any(|name| !wanted.contains(name))).then(|| {
-            "Placement.Platforms is ignored, since it changes only together with an image: use a \
-             constraint such as node.platform.arch==x86_64"
-                .to_owned()
-        })
+        (kept.is_empty() || kept.iter().any(|name| !wanted.contains(name))).then_some(wanted)
+    }
+}
+
+impl Spread {
+    /// Returns the key; `None` if nodes have no such attribute, which Swarm mode ignores too. The
+    /// manual of Terraform's provider has the strategy in it.
+    fn key(&self) -> Option<String> {
+        let text = &self.spread_descriptor;
+        let parsed = text.parse::<SpreadPreference>().or_else(|_| format!("spread={text}").parse());
+        parsed.ok().map(|preference| preference.key)
     }
 }
 
@@ -135,11 +150,11 @@ mod tests {
         let sent: Placement = loose_json::from_str(sent).unwrap();
         let mut spec =
             wire::TaskSpec { image: Some(wire::Image::default()), ..wire::TaskSpec::default() };
-        sent.apply_to(&mut spec).unwrap();
+        sent.apply_to(&mut spec, &mut Vec::new()).unwrap();
         assert_eq!(spec.image.as_ref().unwrap().processors, ["amd64"]);
         let shown = serde_json::to_value(Placement::from(&spec)).unwrap();
         assert_eq!(shown["Platforms"][0]["Architecture"], "amd64");
-        Placement::default().apply_to(&mut spec).unwrap();
+        Placement::default().apply_to(&mut spec, &mut Vec::new()).unwrap();
         assert_eq!(spec.image.unwrap().processors, ["amd64"], "not said");
     }
 
@@ -154,14 +169,14 @@ mod tests {
             wire::TaskSpec { image, ..wire::TaskSpec::default() }
         };
         let arm = sent(r#"{"Architecture":"aarch64"}"#);
-        assert_eq!(arm.platform_warning(&stored(&["arm64"])), None);
+        assert_eq!(arm.ignored_platforms(&stored(&["arm64"])), None);
         for wider in [stored(&[]), stored(&["amd64", "arm64"]), wire::TaskSpec::default()] {
-            assert!(arm.platform_warning(&wider).unwrap().contains("node.platform.arch"));
+            assert_eq!(arm.ignored_platforms(&wider).unwrap(), ["arm64"]);
         }
         let (any, mut spec) = (sent(r#"{"OS":"linux"}"#), stored(&[]));
-        any.apply_to(&mut spec).unwrap();
-        assert_eq!((any.platform_warning(&spec), &spec), (None, &stored(&[])));
-        let error = sent(r#"{"OS":"windows"}"#).apply_to(&mut spec).unwrap_err();
+        any.apply_to(&mut spec, &mut Vec::new()).unwrap();
+        assert_eq!((any.ignored_platforms(&spec), &spec), (None, &stored(&[])));
+        let error = sent(r#"{"OS":"windows"}"#).apply_to(&mut spec, &mut Vec::new()).unwrap_err();
         assert!(error.message.contains("without linux"), "{error}");
     }
 }

@@ -51,7 +51,30 @@ impl From<&wire::ServiceSpec> for ServiceSpec {
 impl ServiceSpec {
     /// Returns a warning if the service that was written does not keep to the platforms.
     pub(crate) fn platform_warning(&self, written: Option<&wire::Service>) -> Option<String> {
-        self.task_template.placement.platform_warning(written?.spec.as_ref()?.task.as_ref()?)
+        self.ignored_platforms(written?.spec.as_ref()?).map(|_| {
+            "Placement.Platforms is ignored, since it changes only together with an image: use a \
+             constraint such as node.platform.arch==x86_64"
+                .to_owned()
+        })
+    }
+
+    /// Returns the architectures of the platforms, if the `stored` spec allows others.
+    pub(crate) fn ignored_platforms(&self, stored: &wire::ServiceSpec) -> Option<Vec<String>> {
+        self.task_template.placement.ignored_platforms(stored.task.as_ref()?)
+    }
+
+    /// Reports whether it attaches its tasks to any overlay network.
+    pub(crate) fn has_networks(&self) -> bool {
+        self.networks.iter().chain(&self.task_template.networks).any(|it| !it.is_host())
+    }
+
+    /// Replaces network names with IDs, which stored specs use.
+    pub(crate) fn with_network_ids(&self, known: &[wire::Network]) -> ServiceSpec {
+        let mut spec = self.clone();
+        for network in spec.networks.iter_mut().chain(&mut spec.task_template.networks) {
+            network.set_id(known);
+        }
+        spec
     }
 
     /// Applies this spec to `stored`, which is what the client was shown, or empty for a new
@@ -86,6 +109,13 @@ impl ServiceSpec {
             task.preferences.clear();
             warnings.push(
                 "placement preferences are ignored: a global service has one task on every node"
+                    .to_owned(),
+            );
+        }
+        let is_new = stored.is_none_or(|stored| stored.max_per_node != task.max_per_node);
+        if !self.mode.has_slots() && is_new && std::mem::take(&mut task.max_per_node) > 0 {
+            warnings.push(
+                "Placement.MaxReplicas is ignored: a global service has one task on every node"
                     .to_owned(),
             );
         }

@@ -61,7 +61,28 @@ impl From<&wire::NetworkAttachment> for NetworkAttachment {
     }
 }
 
+/// Finds a network by its name, or else by the start of its ID.
+pub(crate) fn network_id<'a>(known: &'a [wire::Network], target: &str) -> Option<&'a str> {
+    if target.is_empty() || target == HOST_NETWORK {
+        return None;
+    }
+    let is_named = |it: &&wire::Network| it.spec.iter().any(|spec| spec.name == target);
+    let by_id = || known.iter().find(|it| it.id.starts_with(target));
+    Some(&known.iter().find(is_named).or_else(by_id)?.id)
+}
+
 impl NetworkAttachment {
+    pub(super) fn is_host(&self) -> bool {
+        self.target == HOST_NETWORK
+    }
+
+    /// Replaces the name of its network with the ID.
+    pub(super) fn set_id(&mut self, known: &[wire::Network]) {
+        if let Some(id) = network_id(known, &self.target) {
+            id.clone_into(&mut self.target);
+        }
+    }
+
     /// The host network, which Docker lists like any other attachment.
     fn of_node() -> Self {
         NetworkAttachment { target: HOST_NETWORK.to_owned(), ..NetworkAttachment::default() }
@@ -91,17 +112,6 @@ impl From<&wire::TaskSpec> for TaskSpec {
 }
 
 impl TaskSpec {
-    /// Replaces network names with IDs.
-    pub(crate) fn set_network_ids(&mut self, known: &[wire::Network]) {
-        for network in &mut self.networks {
-            let is_it =
-                |known: &&wire::Network| known.spec.iter().any(|spec| spec.name == network.target);
-            if let Some(known) = known.iter().find(is_it) {
-                network.target.clone_from(&known.id);
-            }
-        }
-    }
-
     /// Applies it to a stored spec.
     pub(super) fn apply_to(
         &self,
@@ -118,9 +128,9 @@ impl TaskSpec {
             Some(restart) => Some(restart.apply_to(spec.restart.as_ref())?),
             None => None,
         };
-        self.placement.apply_to(spec)?;
+        self.placement.apply_to(spec, warnings)?;
         let (of_node, networks): (Vec<_>, Vec<_>) =
-            self.networks.iter().cloned().partition(|network| network.target == HOST_NETWORK);
+            self.networks.iter().cloned().partition(NetworkAttachment::is_host);
         if !of_node.is_empty() || spec.options.is_some() {
             spec.options.get_or_insert_default().host_network = !of_node.is_empty();
         }

@@ -54,7 +54,28 @@ impl Claims {
         self.get("sub").unwrap_or_default()
     }
 
-    fn has(&self, name: &str, wanted: &str) -> bool {
+    /// Returns the subject as sessions store it. The standard allows 255 characters.
+    pub(super) fn short_subject(&self) -> String {
+        shortened(&self.subject(), 255)
+    }
+
+    /// Returns the names by which an admin may know the person.
+    pub(super) fn aliases(&self) -> Vec<String> {
+        let names = [EMAIL, "preferred_username"].into_iter().filter_map(|name| self.get(name));
+        names.map(|name| shortened(&name, 255)).collect()
+    }
+
+    /// Returns how long their token is valid.
+    pub(super) fn lifetime_secs(&self) -> Option<u64> {
+        self.0.get("exp")?.as_u64()?.checked_sub(self.0.get("iat")?.as_u64()?)
+    }
+
+    /// Reads a response of UserInfo.
+    pub fn of_user_info(info: Value) -> Self {
+        Claims(serde_json::from_value(info).unwrap_or_default())
+    }
+
+    pub(super) fn has(&self, name: &str, wanted: &str) -> bool {
         let is_it = |value| text(value).is_some_and(|it| it == wanted);
         // Keycloak nests its roles, and Zitadel has an object for each. Auth0's names have dots.
         let nested = || {
@@ -74,7 +95,7 @@ impl Claims {
 
     /// Adds the claims of UserInfo that the token lacks.
     pub fn with_user_info(mut self, info: Value) -> Result<Self, LoginError> {
-        let mut info = Claims(serde_json::from_value(info).unwrap_or_default());
+        let mut info = Claims::of_user_info(info);
         if info.subject() != self.subject() {
             return Err(LoginError::UserInfo);
         }

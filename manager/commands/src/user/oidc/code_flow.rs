@@ -7,8 +7,8 @@ use crate::user::oidc::claims::Claims;
 use crate::user::oidc::error::{LoginError, shortened};
 use crate::user::oidc::provider::Discovery;
 use crate::user::sign_in::sha256;
-use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
-use form_urlencoded::{Serializer, byte_serialize};
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use form_urlencoded::Serializer;
 use serde_json::Value;
 use weft_proto::object::{Issuer, KeyDigest};
 use weft_proto::wire;
@@ -20,17 +20,6 @@ pub struct CodeFlow<'a> {
     login: &'a wire::Login,
     /// The audience of the ID token.
     pub client_id: &'a str,
-}
-
-/// A request to the token endpoint.
-#[expect(missing_debug_implementations, reason = "it has the client secret")]
-pub struct TokenRequest {
-    /// The endpoint.
-    pub url: String,
-    /// Value of the header `Authorization`.
-    pub authorization: Option<String>,
-    /// The body.
-    pub form: String,
 }
 
 impl<'a> CodeFlow<'a> {
@@ -69,20 +58,37 @@ impl<'a> CodeFlow<'a> {
         self.login.origin.clone() + &self.path()
     }
 
-    /// Returns the address at which the person signs in.
-    pub fn url(&self, discovery: &Discovery) -> String {
+    /// Returns the address at which the person signs in. Without `switch_account`, it has no `prompt`,
+    /// since an older client may append its own.
+    pub fn url(&self, discovery: &Discovery, switch_account: Option<bool>) -> String {
         let endpoint = discovery.authorization_endpoint.as_deref().unwrap_or_default();
-        let query = Serializer::new(String::new())
+        let is_offline = self.issuer.has_offline_access();
+        let mut scopes = self.issuer.scopes.clone();
+        let mut query = Serializer::new(String::new());
+        if is_offline && discovery.is_google() {
+            scopes.retain(|scope| scope != Issuer::OFFLINE_ACCESS);
+            query.append_pair("access_type", "offline");
+        }
+        query
             .append_pair("response_type", "code")
             .append_pair("client_id", self.client_id)
             .append_pair("redirect_uri", &self.redirect_uri())
-            .append_pair("scope", &self.issuer.scopes.join(" "))
+            .append_pair("scope", &scopes.join(" "))
             .append_pair("state", &self.state())
             .append_pair("nonce", &self.derive("nonce:"))
             .append_pair("code_challenge", &self.derive(""))
-            .append_pair("code_challenge_method", "S256")
-            .finish();
-        format!("{endpoint}{}{query}", if endpoint.contains('?') { '&' } else { '?' })
+            .append_pair("code_challenge_method", "S256");
+        let mut prompts = Vec::new();
+        if switch_account == Some(true) {
+            prompts.push(discovery.account_prompt());
+        }
+        if switch_account.is_some() && is_offline && discovery.needs_consent() {
+            prompts.push("consent");
+        }
+        if !prompts.is_empty() {
+            query.append_pair("prompt", &prompts.join(" "));
+        }
+        format!("{endpoint}{}{}", if endpoint.contains('?') { '&' } else { '?' }, query.finish())
     }
 
     /// Returns the code in the path and query with which the browser has returned.
@@ -101,41 +107,14 @@ impl<'a> CodeFlow<'a> {
             .ok_or_else(|| denial(&response, "it sent no code"))
     }
 
-    /// Returns the requests to try. Discovery does not say how this client is meant to send its secret.
-    pub fn token_requests(
-        &self,
-        discovery: &Discovery,
-        code: &str,
-        secret: Option<&[u8]>,
-    ) -> Vec<TokenRequest> {
-        let form = Serializer::new(String::new())
+    /// Returns the form that exchanges a code.
+    pub fn token_form(&self, code: &str) -> String {
+        Serializer::new(String::new())
             .append_pair("grant_type", "authorization_code")
             .append_pair("code", code)
             .append_pair("redirect_uri", &self.redirect_uri())
             .append_pair("code_verifier", &self.login.verifier)
-            .finish();
-        let request = |authorization, form| TokenRequest {
-            url: discovery.token_endpoint.clone().unwrap_or_default(),
-            authorization,
-            form,
-        };
-        let id: String = byte_serialize(self.client_id.as_bytes()).collect();
-        let Some(raw) = secret else {
-            return vec![request(None, format!("{form}&client_id={id}"))];
-        };
-        let secret: String = byte_serialize(raw).collect();
-        let basic = |id: &str, secret: &[u8]| {
-            let pair = BASE64_STANDARD.encode([id.as_bytes(), b":", secret].concat());
-            request(Some(format!("Basic {pair}")), form.clone())
-        };
-        let mut all = vec![
-            basic(&id, secret.as_bytes()),
-            // Glewlwyd does not decode them, as RFC 6749 asks.
-            basic(self.client_id, raw),
-            request(None, format!("{form}&client_id={id}&client_secret={secret}")),
-        ];
-        all.dedup_by(|a, b| a.authorization == b.authorization);
-        all
+            .finish()
     }
 
     /// Checks that a token was issued for this attempt.
@@ -148,6 +127,13 @@ impl<'a> CodeFlow<'a> {
         }
         Ok(())
     }
+}
+
+/// Checks whether the provider has sent a browser to this address because it refuses a scope.
+pub fn refuses_scope(location: &str) -> bool {
+    let (_, query) = location.split_once('?').unwrap_or_default();
+    form_urlencoded::parse(query.as_bytes())
+        .any(|pair| pair == ("error".into(), "invalid_scope".into()))
 }
 
 /// Explains an error response (RFC 6749, sections 4.1.2.1 and 5.2).

@@ -31,7 +31,8 @@ pub enum IssuerError {
     #[error("there is no issuer {0:?}: \"weft issuer ls\" shows all")]
     NotFound(String),
     #[error(
-        "issuer {0} already exists: --replace changes its settings, but for another URL remove it first"
+        "issuer {0} already exists: --replace changes its settings, and together with --move-users \
+         its URL"
     )]
     Exists(Name),
     #[error(
@@ -120,15 +121,56 @@ pub fn read(request: &wire::AddIssuerRequest) -> Result<Issuer, ConvertError> {
     Ok(issuer)
 }
 
-/// Stores an issuer. Replacing one keeps the sessions of its users.
+/// Lists the users who cannot sign in, because their issuer was removed or has another URL.
+pub fn users_without_issuer(state: &State) -> Vec<&User> {
+    let issuers = list(state);
+    let has_none = |user: &&User| !issuers.iter().any(|(_, issuer)| signs_in_at(user, issuer));
+    let mut users: Vec<_> =
+        state.users().map(|user| &**user).filter(|it| it.rule.is_some()).filter(has_none).collect();
+    users.sort_by_key(|user| &user.name);
+    users
+}
+
+/// Warns of the users that name an issuer, but at another URL.
+pub fn stranded_users_warning(state: &State, issuer: &Issuer) -> Option<String> {
+    let names: Vec<_> = at_other_url(state, issuer).map(|(user, _)| user.name.as_str()).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "these users were made for issuer {} at another URL, and cannot sign in: {}; if it is \
+             the same provider, repeat this command with --replace --move-users",
+            issuer.name,
+            names.join(", ")
+        )
+    })
+}
+
+fn at_other_url<'a>(
+    state: &'a State,
+    issuer: &'a Issuer,
+) -> impl Iterator<Item = (&'a User, &'a ClaimRule)> {
+    let with_rule = state.users().filter_map(|user| Some((&**user, user.rule.as_ref()?)));
+    with_rule.filter(|(_, rule)| rule.issuer == issuer.name && !rule.is_of(issuer))
+}
+
+/// Gives these users the issuer's URL. Their claims and recorded accounts stay, but not their sessions.
+fn moved_users(state: &State, issuer: &Issuer) -> Result<Vec<User>, IssuerError> {
+    let moved = |(user, rule): (&User, &ClaimRule)| {
+        let rule = ClaimRule { issuer_url: issuer.url.clone(), ..rule.clone() };
+        Ok(User { rule: Some(checked(issuer, rule)?), sessions: Vec::new(), ..user.clone() })
+    };
+    at_other_url(state, issuer).map(moved).collect()
+}
+
+/// Stores an issuer, and returns the names of the users that move to it. Replacing one at the same URL
+/// keeps the sessions of its users.
 pub fn add(
     state: &State,
     id: SecretOrConfigId,
     issuer: &Issuer,
     request: &wire::AddIssuerRequest,
-) -> Result<Decision<()>, ApiError> {
+) -> Result<Decision<Vec<String>>, ApiError> {
     let mut changes = match find(state, issuer.name.as_str()) {
-        Ok((old, known)) if request.replace && known.url == issuer.url => {
+        Ok((old, known)) if request.replace && (known.url == issuer.url || request.move_users) => {
             // A forgotten option would lock everybody out.
             if known.client_id.is_some() != issuer.client_id.is_some()
                 || old.data().is_some() && request.client_secret.is_empty()
@@ -154,8 +196,12 @@ pub fn add(
         acme: None,
         receiver: None,
         issuer: Some(Box::new(issuer.clone())),
+        grant: None,
     }));
-    Ok(Decision { changes, outcome: () })
+    let moved = if request.move_users { moved_users(state, issuer)? } else { Vec::new() };
+    let outcome = moved.iter().map(|user| user.name.to_string()).collect();
+    changes.extend(moved.into_iter().map(Change::update));
+    Ok(Decision { changes, outcome })
 }
 
 /// Removes an issuer, and ends the sessions of its users. Returns their names.
@@ -188,6 +234,10 @@ pub(in crate::user) fn read_rule(
         claims: rule.claims.clone(),
         subject: String::new(),
     })?;
+    checked(issuer, rule)
+}
+
+fn checked(issuer: &Issuer, rule: ClaimRule) -> Result<ClaimRule, IssuerError> {
     match issuer.required_claim.clone().filter(|claim| !rule.requires(claim)) {
         Some(claim) => Err(IssuerError::TooWide(rule.issuer, claim)),
         None => Ok(rule),

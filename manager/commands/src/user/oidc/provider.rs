@@ -10,12 +10,16 @@ use serde_json::Value;
 use std::time::Duration;
 use weft_proto::object::Issuer;
 use weft_proto::time::Timestamp;
+use weft_proto::{Behavior, Generation};
 
 /// By how much the clocks of provider and manager may differ.
 const LEEWAY: Duration = Duration::from_secs(60);
 
 /// Maximum number of keys that one token is tried with.
 const MAX_TRIED_KEYS: usize = 16;
+
+/// It has its own parameter for refresh tokens, and does not list the prompts that it supports.
+const GOOGLE: &str = "https://accounts.google.com";
 
 const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 
@@ -31,6 +35,9 @@ pub struct Discovery {
     pub userinfo_endpoint: Option<String>,
     scopes_supported: Option<Vec<String>>,
     claims_supported: Option<Vec<String>>,
+    prompt_values_supported: Option<Vec<String>>,
+    /// Only Entra ID has it.
+    cloud_instance_name: Option<Value>,
 }
 
 impl Discovery {
@@ -71,8 +78,30 @@ impl Discovery {
         Ok(found)
     }
 
+    pub(super) fn is_google(&self) -> bool {
+        self.issuer == GOOGLE
+    }
+
+    fn is_entra(&self) -> bool {
+        self.cloud_instance_name.is_some()
+    }
+
+    /// Checks whether a request for a refresh token needs `prompt=consent`, as the standard says. Entra
+    /// ID needs none, and would then turn away everybody who may not consent for the organization.
+    pub(super) fn needs_consent(&self) -> bool {
+        !self.is_entra()
+    }
+
+    /// Returns the prompt for a choice of accounts. Some providers refuse one that they do not know,
+    /// and all know `login`, though it may only ask the same person again.
+    pub(super) fn account_prompt(&self) -> &'static str {
+        const SELECT: &str = "select_account";
+        let is_listed = self.prompt_values_supported.iter().flatten().any(|it| it == SELECT);
+        if is_listed || self.is_google() || self.is_entra() { SELECT } else { "login" }
+    }
+
     /// Fills in the settings of a new issuer that follow from its provider.
-    pub fn complete(&self, issuer: Issuer) -> Issuer {
+    pub fn complete(&self, issuer: Issuer, defaults: Generation) -> Issuer {
         if issuer.client_id.is_none() {
             // The claims also identify self-hosted instances. GitLab does not list its ID among them.
             let has = |claim| self.claims_supported.iter().flatten().any(|it| it == claim);
@@ -93,6 +122,11 @@ impl Discovery {
             scopes.extend(
                 ["email", "profile", "groups"].map(str::to_owned).into_iter().filter(is_supported),
             );
+            let is_listed =
+                self.scopes_supported.iter().flatten().any(|it| it == Issuer::OFFLINE_ACCESS);
+            if defaults.has(Behavior::ChecksSessions) && (is_listed || self.is_google()) {
+                scopes.push(Issuer::OFFLINE_ACCESS.to_owned());
+            }
         }
         scopes.retain(|scope| scope != "openid");
         scopes.insert(0, "openid".to_owned());

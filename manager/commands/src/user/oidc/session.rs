@@ -4,6 +4,7 @@ use crate::error::ApiError;
 use crate::user::certificate;
 use crate::user::oidc::claims::{Claims, EMAIL, Mismatch};
 use crate::user::oidc::error::{LoginError, shortened};
+use crate::user::oidc::grants::{self, NewGrant};
 use crate::user::oidc::issuers::Stored;
 use crate::user::sign_in::{MAX_SESSIONS, sha256};
 use std::time::{Duration, SystemTime};
@@ -32,6 +33,8 @@ pub struct Applicant<'a> {
     pub attempt: Option<KeyDigest>,
     /// Why the claims of UserInfo are missing.
     pub incomplete: Option<String>,
+    /// Set if the issuer can be asked about them again.
+    pub grant: Option<NewGrant>,
 }
 
 impl Applicant<'_> {
@@ -63,6 +66,10 @@ impl Applicant<'_> {
             reason.extend(
                 self.incomplete.iter().map(|why| format!(", and UserInfo is missing ({why})")),
             );
+            if self.attempt.is_some() {
+                // Not every provider offers a choice of accounts when it is asked to.
+                reason += ". To use another account, sign out at the provider first";
+            }
             return Err(LoginError::NoMatch {
                 reason,
                 claims: self.claims.describe(),
@@ -80,7 +87,7 @@ impl Applicant<'_> {
         request: &wire::FinishLoginRequest,
         now: SystemTime,
     ) -> Result<Decision<wire::FinishLoginResponse>, ApiError> {
-        let (stored, _) = self.issuer;
+        let (stored, issuer) = self.issuer;
         state.secret_or_config(stored.id).ok_or(LoginError::NoIssuer)?;
         let mut holders = state.users().flat_map(|user| &user.sessions).flat_map(|it| &it.holder);
         if self.attempt.is_some() && holders.any(|it| it.attempt == self.attempt) {
@@ -105,7 +112,12 @@ impl Applicant<'_> {
         let user = self.with_session(user.clone(), secret, now.into(), ttl)?;
         let guard =
             Change::Guard { key: stored.key(), expect: Precondition::Version(stored.meta.version) };
-        Ok(Decision { changes: vec![guard, Change::update(user)], outcome })
+        let mut changes = vec![guard, Change::update(user)];
+        if let Some(grant) = &self.grant {
+            let subject = self.claims.short_subject();
+            changes.extend(grants::replace(state, issuer, &subject, grant)?);
+        }
+        Ok(Decision { changes, outcome })
     }
 
     fn with_session(
@@ -118,7 +130,7 @@ impl Applicant<'_> {
         if let Some(rule) = user.rule.as_mut().filter(|rule| rule.requires(EMAIL)) {
             rule.subject = Some(self.claims.subject());
         }
-        let subject = shortened(&self.claims.subject(), 255);
+        let subject = self.claims.short_subject();
         user.sessions.retain(|old| old.expires > now && old.secret != secret);
         // Only a person's own sessions make room. Jobs share their subject, and may all be running.
         let is_own = |old: &UserSession| {
@@ -132,8 +144,12 @@ impl Applicant<'_> {
         if user.sessions.len() >= MAX_SHARED_SESSIONS {
             return Err(LoginError::TooManySessions(user.name, MAX_SHARED_SESSIONS));
         }
-        let holder =
-            Some(SessionHolder { subject, name: self.claims.holder(), attempt: self.attempt });
+        let holder = Some(SessionHolder {
+            subject,
+            name: self.claims.holder(),
+            attempt: self.attempt,
+            aliases: self.claims.aliases(),
+        });
         user.sessions.push(UserSession { secret, started: now, expires: now.after(ttl), holder });
         Ok(user)
     }

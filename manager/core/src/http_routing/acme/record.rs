@@ -120,6 +120,7 @@ pub fn internal_secret(
         acme: Some(acme),
         receiver: None,
         issuer: None,
+        grant: None,
     })
 }
 

@@ -13,4 +13,5 @@ mod middlewares;
 mod retries;
 mod rig;
 mod safety;
+mod transparency;
 mod upgrades;

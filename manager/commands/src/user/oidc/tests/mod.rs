@@ -1,10 +1,14 @@
 //! Signs in with real signatures, and with one thing wrong at a time.
 
+mod grants;
+mod prompts;
+
 use crate::error::ApiError;
 use crate::user::change;
 use crate::user::change::UserUpdate;
 use crate::user::oidc::claims::Claims;
 use crate::user::oidc::code_flow::CodeFlow;
+use crate::user::oidc::grants::NewGrant;
 use crate::user::oidc::issuers;
 use crate::user::oidc::provider::{Discovery, Provider};
 use crate::user::oidc::session::{Applicant, MAX_SHARED_SESSIONS};
@@ -20,7 +24,7 @@ use weft_core::fixture;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_proto::command::Change;
-use weft_proto::object::{Issuer, ObjectKey, User};
+use weft_proto::object::{Data, Issuer, ObjectKey, User};
 use weft_proto::time::Timestamp;
 use weft_proto::{SecretOrConfigId, wire};
 
@@ -62,6 +66,7 @@ struct Attempt {
     callback: String,
     claims: Value,
     info: Option<Value>,
+    refresh_token: Option<&'static str>,
     algorithm: Algorithm,
     key: EncodingKey,
     tamper: fn(String) -> String,
@@ -130,8 +135,9 @@ impl Cluster {
         };
         let mut claims =
             json!({ "iss": URL, "aud": "weft", "sub": "1", "iat": NOW, "exp": NOW + 300 });
-        let url =
-            CodeFlow::new(&issuer("team", "weft"), &login).unwrap().url(&self.provider.discovery);
+        let url = CodeFlow::new(&issuer("team", "weft"), &login)
+            .unwrap()
+            .url(&self.provider.discovery, None);
         let asked: Value = form_urlencoded::parse(url.as_bytes()).collect();
         let own = match user {
             "ci" | "wide" => {
@@ -148,6 +154,7 @@ impl Cluster {
             callback,
             claims,
             info: None,
+            refresh_token: None,
             algorithm: Algorithm::ES256,
             key: self.key.clone(),
             tamper: |token| token,
@@ -167,8 +174,19 @@ impl Cluster {
             flow.check(&claims)?;
         }
         let claims = attempt.info.clone().into_iter().try_fold(claims, Claims::with_user_info)?;
-        let applicant =
-            Applicant { issuer, claims, attempt: flow.map(|it| it.digest()), incomplete: None };
+        let grant = attempt.refresh_token.map(|token| NewGrant {
+            id: SecretOrConfigId::from_entropy(self.state.revision().into()),
+            token: Data::new(token.into()),
+            interval: Duration::from_secs(60),
+            user_info: attempt.info.clone(),
+        });
+        let applicant = Applicant {
+            issuer,
+            claims,
+            attempt: flow.map(|it| it.digest()),
+            incomplete: None,
+            grant,
+        };
         let request = wire::FinishLoginRequest {
             login: Some(attempt.login.clone()),
             secret: format!("{:064}", self.state.revision()),
@@ -339,13 +357,18 @@ fn rules_do_not_pass_to_another_provider_with_the_same_name() {
     cluster.commit(issuers::remove(&cluster.state, "team").unwrap());
     cluster.add(&Issuer { url: "https://other.test".into(), ..issuer("team", "weft") });
     assert!(cluster.sign_in("devs", "1").unwrap_err().message().contains("issuer was removed"));
+    assert_eq!(issuers::users_without_issuer(&cluster.state).len(), 2);
 }
 
 #[test]
 fn a_rule_needs_claims_and_at_github_or_gitlab_an_id() {
     for (advertised, id) in [("repository_id", "repository_id"), ("groups_direct", "project_id")] {
         let (mut cluster, new) = (Cluster::new(), issuer("new", ""));
-        cluster.add(&Discovery::read(&new, document(&[advertised])).unwrap().complete(new));
+        cluster.add(
+            &Discovery::read(&new, document(&[advertised]))
+                .unwrap()
+                .complete(new, cluster.state.defaults()),
+        );
         let read = |issuer, claims: &[&str]| {
             issuers::read_rule(&cluster.state, &rule(issuer, claims), None)
         };

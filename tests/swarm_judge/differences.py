@@ -1,0 +1,57 @@
+"""Compares Weft's answers with Swarm's, and knows the differences that the manual lists."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from api import Json
+
+PAGE = Path(__file__).resolve().parents[2] / "docs/reference/swarm-differences.md"
+VXLAN_IDS = "com.docker.network.driver.overlay.vxlanid_list"
+
+
+@dataclass
+class Difference:
+    path: str
+    swarm: Json
+    weft: Json
+
+
+def compare(swarm: Json, weft: Json, path: str = "") -> Iterator[Difference]:
+    """Go's clients cannot tell null from an absent field."""
+    if isinstance(swarm, dict) and isinstance(weft, dict):
+        for name in sorted({*swarm, *weft}):
+            yield from compare(swarm.get(name), weft.get(name), f"{path}/{name}")
+    elif isinstance(swarm, list) and isinstance(weft, list) and len(swarm) == len(weft):
+        for one, other in zip(swarm, weft):
+            yield from compare(one, other, f"{path}/*")
+    elif swarm != weft:
+        yield Difference(path, swarm, weft)
+
+
+def row_for(case: Json, step: int, difference: Difference) -> str | None:
+    """Returns text from the first cell of the page's row that explains a difference."""
+    path, first = difference.path, case["requests"][0]
+    is_job = any("Job" in mode for mode in first.get("Mode", {}))
+    if path == "/status" and difference.weft == 400 and "RTMIN" in str(case["requests"][step]):
+        return "Real-time signals"
+    if is_job and path.endswith("/RestartPolicy/Condition") and difference.swarm == "any":
+        return "Restart condition `any`"
+    if is_job and path == "/IsRollback" and difference.swarm:
+        return "`UpdateStatus` of a job"
+    # Only an update can be ignored.
+    if "/Placement/Platforms" in path and step > 0:
+        return "`Placement.Platforms`"
+    if path == "/Options/encrypted" and not first.get("Options"):
+        return "Overlay encryption"
+    if path == f"/Options/{VXLAN_IDS}" and VXLAN_IDS not in (first.get("Options") or {}):
+        return "`vxlanid_list`"
+    if path == "/Pools/*/Gateway" and "Gateway" not in first["IPAM"]["Config"][0]:
+        return "`docker network create --gateway`"
+    return None
+
+
+def check_row(text: str) -> None:
+    cells = re.findall(r"^\| (.*?) \| ", PAGE.read_text(), flags=re.M)
+    assert sum(text in cell for cell in cells) == 1, f"{PAGE.name} needs exactly one row about {text}"
