@@ -212,6 +212,10 @@ behaviors! {
          provider",
         "Only for issuers with `--scope offline_access`",
         "On";
+    RoutesFromLabels = THIRD,
+        "Route labels under `labels` in a Compose file",
+        "Stay on the containers, with a hint",
+        "[Define routes](../guides/from-compose.md#routes-under-labels)";
 }
 
 #[cfg(test)]

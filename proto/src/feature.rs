@@ -274,6 +274,9 @@ features! {
     /// The [grants](crate::object::RefreshGrant) of people who have signed in.
     RefreshTokens = "refresh-tokens", V0_6, Managers,
         "checking sessions at the identity provider";
+    /// Tasks that run in the network namespace of another service's task.
+    SharedNetworks = "shared-networks", V0_6, ManagersAndItsNodes,
+        "services that share a network";
 }
 
 impl Feature {

@@ -36,6 +36,8 @@ pub(super) fn options(options: &ContainerOptions) -> Group {
         labels: _,
         disk_bytes,
         host_network,
+        network_owner,
+        shares_network,
     } = options;
     let ulimits = ulimits.iter().map(|Ulimit { name, soft, hard }| format!("{name}={soft}:{hard}"));
     let hosts = extra_hosts.iter().map(|ExtraHost { name, addr }| format!("{name}:{addr}"));
@@ -47,6 +49,8 @@ pub(super) fn options(options: &ContainerOptions) -> Group {
         flag("ipc host", *host_ipc),
         flag("privileged", *privileged),
         flag("network host", *host_network),
+        named("network of", network_owner.iter().map(|owner| &owner.service)),
+        flag("shares its network", *shares_network),
         flag("node-access", options.node_access_label() == Some(true)),
         named("group", groups),
         named("cap-add", cap_add),

@@ -85,6 +85,7 @@ mod tests {
                 })
                 .collect(),
             awaited: false,
+            states_routes: false,
             gpus_as_generic: None,
             dialect: None,
             failure_action: None,

@@ -67,7 +67,7 @@ pub(crate) fn stack(text: &str) -> Result<Stack, String> {
 pub(crate) fn service(keys: &str) -> Result<(wire::ServiceSpec, Vec<String>), String> {
     let keys: String = keys.lines().map(|line| format!("    {line}\n")).collect();
     let mut stack = stack(&format!("services:\n  web:\n    image: nginx\n{keys}"))?;
-    Ok((stack.services.remove(0).spec, stack.hints))
+    Ok((stack.services.remove(0).spec, [stack.hints, stack.migration_hints].concat()))
 }
 
 /// Reads the task of a service.

@@ -25,12 +25,14 @@ mod preserve;
 mod project;
 mod report;
 mod restart_default;
+mod route_labels;
 mod scalars;
 #[cfg(test)]
 mod schema_tests;
 mod scope;
 mod secrets_and_configs;
 mod service;
+mod shared_network;
 mod slow_start;
 mod stack;
 mod static_addresses;

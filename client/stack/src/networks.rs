@@ -144,10 +144,8 @@ fn network(entry: Field<'_>, stack: &str) -> Network {
 
 fn driver(field: Field<'_>, external: bool) {
     match field.text() {
-        None | Some("overlay" | "default" | "") => {}
-        Some("bridge") if !external => {
-            field.hint("a bridge network cannot span nodes: an overlay network is created instead");
-        }
+        // A bridge cannot span nodes, so it becomes an overlay network.
+        None | Some("overlay" | "bridge" | "default" | "") => {}
         Some(_) if external => {}
         Some(other) => field.reject(format!("unknown network driver {other:?}: expected overlay")),
     }

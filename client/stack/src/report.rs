@@ -56,6 +56,8 @@ pub(crate) type Unset = BTreeMap<Place, BTreeSet<String>>;
 pub(crate) struct Report {
     problems: RefCell<BTreeSet<Problem>>,
     hints: RefCell<Vec<String>>,
+    /// Hints for stacks that another tool or version has deployed.
+    migration_hints: RefCell<Vec<String>>,
     /// The same hints, to find repetitions.
     noted: RefCell<BTreeSet<String>>,
     /// Variables that services list without a value, each with its first place.
@@ -93,6 +95,18 @@ impl Report {
     /// Records a setting that is valid but may not behave as intended.
     pub(crate) fn hint(&self, place: &Place, text: impl fmt::Display) {
         self.note(format!("{place}: {text}"));
+    }
+
+    /// Records a value that `docker stack` or an older Weft read differently.
+    pub(crate) fn migration_hint(&self, place: &Place, text: impl fmt::Display) {
+        let text = format!("{place}: {text}");
+        if self.noted.borrow_mut().insert(text.clone()) {
+            self.migration_hints.borrow_mut().push(text);
+        }
+    }
+
+    pub(crate) fn take_migration_hints(&self) -> Vec<String> {
+        self.migration_hints.take()
     }
 
     /// Records that a value refers to an unset variable.

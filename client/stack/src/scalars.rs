@@ -51,7 +51,7 @@ fn visit(node: &mut Node, path: &[&str], report: &Report) {
                 // The value may be a password.
                 let text = format!(
                     "the value of {name} is read as a number, a boolean or a date, as in Docker, \
-                     which changes its spelling: put it in quotes to keep it, as Weft 0.2.0 did"
+                     which changes its spelling: put it in quotes to keep it"
                 );
                 report.hint(&node.place, text);
             }

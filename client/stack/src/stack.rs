@@ -12,7 +12,7 @@ use crate::variable_lookup::Values;
 use crate::volumes::Volume;
 use crate::{
     Project, Sources, dependency_order, networks, object_name, secrets_and_configs, service,
-    volumes,
+    shared_network, volumes,
 };
 use std::collections::BTreeSet;
 use weft_proto::spec::SecretOrConfigKind;
@@ -37,6 +37,8 @@ pub struct Stack {
     pub binds: Vec<Bind>,
     /// Settings that are valid but may not behave as intended, in addition to the project's hints.
     pub hints: Vec<String>,
+    /// Like [`Project::migration_hints`].
+    pub migration_hints: Vec<String>,
 }
 
 impl Stack {
@@ -166,14 +168,15 @@ impl Project {
         let default = || networks::default(&self.tree, name, &report);
         scope.networks.entry(DEFAULT.to_owned()).or_insert_with(default);
         scope.networks.extend(networks::isolated(&entries, name));
-        let services = entries.into_iter().filter_map(|entry| {
+        let services = entries.iter().copied().filter_map(|entry| {
             let mut service = service::read(entry, &scope)?;
             links::read(entry, &scope, &mut service);
             foreign_templates::keep_as_text(entry, &mut service.spec);
             service.gaps = gaps::find(entry.node, &report.unset.borrow());
             Some(service)
         });
-        let services: Vec<Service> = services.collect();
+        let mut services: Vec<Service> = services.collect();
+        shared_network::connect(&entries, name, &mut services);
         if report.is_clean() {
             dependency_order::check_profiles(&services, &report);
         }
@@ -181,6 +184,7 @@ impl Project {
         if report.is_clean() {
             // Otherwise validation would repeat known problems.
             services.iter().for_each(|service| check(service, &report));
+            shared_network::check(&entries, &services);
         }
         let mut volumes = used_volumes(&scope, &services);
         let tasks = services.iter_mut().filter_map(|service| service.spec.task.as_mut());
@@ -194,11 +198,15 @@ impl Project {
             networks: used_networks(scope, &services),
             services,
             hints: Vec::new(),
+            migration_hints: report.take_migration_hints(),
         };
         let (mut stack, hints) = report.finish(stack)?;
         stack.hints = hints;
         // `.env` is read again, by its absolute path, if it is also an `env_file`.
         stack.hints.retain(|hint| !self.hints.iter().any(|given| hint.ends_with(given)));
+        stack
+            .migration_hints
+            .retain(|hint| !self.migration_hints.iter().any(|it| hint.ends_with(it)));
         Ok(stack)
     }
 }

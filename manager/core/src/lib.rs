@@ -23,6 +23,7 @@ pub mod public_dns;
 pub mod retry_after;
 pub mod scheduler;
 pub mod secret_or_config;
+pub mod shared_network;
 pub mod store;
 pub mod transaction;
 pub mod volume_jobs;

@@ -39,6 +39,7 @@ const KEYS: &[(&str, &str)] = &[
     ("task.options.disk_bytes", "storage_opt"),
     ("task.options.open_stdin", "stdin_open"),
     ("task.options.host_pid", "pid"),
+    ("task.options.network_owner", "network_mode"),
     ("task.options.host_ipc", "ipc"),
     ("task.options.labels.weft.link", "links"),
     ("task.options.gpus.ids", "gpus.device_ids"),

@@ -134,6 +134,11 @@ fn some_options() -> impl Strategy<Value = ContainerOptions> {
             shm_bytes,
             disk_bytes,
             host_network,
+            network_owner: tty.then(|| crate::spec::NetworkOwner {
+                service: "shop_vpn".parse().unwrap(),
+                healthy: read_only,
+            }),
+            shares_network: open_stdin,
             oom_score_adj,
             devices: devices
                 .into_iter()

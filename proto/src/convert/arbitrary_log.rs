@@ -96,6 +96,7 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
             released: place.4.0,
             moving: place.4.1,
             replaces: place.5.0,
+            network_task: place.5.0,
             data_epoch: place.5.1,
             defaults: Generation::LATEST,
             checks_image_volumes: place.5.1.is_some(),

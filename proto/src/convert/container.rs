@@ -6,7 +6,7 @@ use crate::convert::task_spec::without_nul;
 use crate::convert::{ConvertError, field};
 use crate::spec::{
     ContainerOptions, Device, DnsOptions, ExtraHost, HOST_GATEWAY, HostAddress, Labels, LogDriver,
-    NodeAccess, Ulimit,
+    NetworkOwner, NodeAccess, Ulimit,
 };
 use crate::wire;
 use std::ops::RangeInclusive;
@@ -112,6 +112,11 @@ impl From<&ContainerOptions> for wire::ContainerOptions {
             labels: field::wire_labels(&options.labels),
             disk_bytes: options.disk_bytes,
             host_network: options.host_network,
+            network_owner: options.network_owner.as_ref().map(|owner| wire::NetworkOwner {
+                service: owner.service.to_string(),
+                healthy: owner.healthy,
+            }),
+            shares_network: options.shares_network,
         }
     }
 }
@@ -165,7 +170,17 @@ pub(super) fn read(wire: wire::ContainerOptions) -> Result<ContainerOptions, Con
         labels: field::labels(wire.labels)?,
         disk_bytes: wire.disk_bytes,
         host_network: wire.host_network,
+        network_owner: wire
+            .network_owner
+            .map(read_network_owner)
+            .transpose()
+            .map_err(within("network_owner"))?,
+        shares_network: wire.shares_network,
     })
+}
+
+fn read_network_owner(wire: wire::NetworkOwner) -> Result<NetworkOwner, ConvertError> {
+    Ok(NetworkOwner { service: field::parse("service", &wire.service)?, healthy: wire.healthy })
 }
 
 /// Validates a value for a whitespace-separated file: not empty, and without whitespace.

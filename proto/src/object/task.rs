@@ -65,6 +65,9 @@ pub struct Task {
     /// prepares it and then reports it as starting, but does not start it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<TaskId>,
+    /// The task whose network namespace it joins, assigned together with that task's node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network_task: Option<TaskId>,
     /// Epoch with which its node records the replica as the user of its data. `None` for tasks that
     /// cannot change to another node's data: those of jobs and global services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -110,6 +113,7 @@ impl Task {
             released: false,
             moving: false,
             replaces: None,
+            network_task: None,
             data_epoch: None,
             checks_image_volumes: false,
             defaults: Generation::FIRST,

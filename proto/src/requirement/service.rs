@@ -98,6 +98,7 @@ impl Requires for Task {
             released: _,
             moving: _,
             replaces,
+            network_task,
             data_epoch: _,
             checks_image_volumes: _,
             start_limit: _,
@@ -109,6 +110,7 @@ impl Requires for Task {
         // A task may outlive its service.
         spec.requires(found);
         found.add_name(service_name.as_str());
+        found.add_if(network_task.is_some(), Feature::SharedNetworks);
         // An older agent would start it at once.
         found.add_if(
             replaces.is_some() && self.is_wanted(),

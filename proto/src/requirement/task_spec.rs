@@ -126,12 +126,15 @@ impl Requires for ContainerOptions {
             labels: _,
             disk_bytes: _,
             host_network: _,
+            network_owner: _,
+            shares_network: _,
         } = self;
         found.add_if(!self.is_default(), Feature::TaskOptions);
         if *host_pid || *host_ipc {
             found.add(compose_option("the PID or IPC namespace of the node".to_owned()));
         }
         found.add_if(gpus.is_some(), Feature::Gpus);
+        found.add_if(self.is_in_shared_network(), Feature::SharedNetworks);
         found.add_if(!self.requested_node_access().is_none(), Feature::NodeAccess);
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::access::AttachedStreams;
 use crate::label::KnownLabel;
+use crate::name::Name;
 use crate::spec::{GpuRequest, HostAddress, Labels, NodeAccess};
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -111,12 +112,32 @@ pub struct ContainerOptions {
     /// Uses the node's network namespace instead of its own.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub host_network: bool,
+    /// Uses the network namespace of this service's task instead of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub network_owner: Option<NetworkOwner>,
+    /// Other services of its stack may join its network namespace.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub shares_network: bool,
+}
+
+/// The service whose network namespace a task joins, as with Compose's `network_mode: service:NAME`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NetworkOwner {
+    /// Its name.
+    pub service: Name,
+    /// The task starts only once the owner's is healthy, and not as soon as that runs.
+    pub healthy: bool,
 }
 
 impl ContainerOptions {
     /// Whether every option has its default value.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Whether the task owns or joins a network namespace that services share.
+    pub fn is_in_shared_network(&self) -> bool {
+        self.shares_network || self.network_owner.is_some()
     }
 }
 

@@ -3,7 +3,8 @@
 use crate::label::KnownLabel;
 use crate::spec::{
     Constraint, IGNORE_DATA_LABEL, Mode, NODE_ACCESS_LABEL, OfflineStartError, Resources,
-    RestartCondition, ServiceSpec, SlowStartError, keeps_engine_socket, offline_start,
+    RestartCondition, ServiceSpec, SharedNetworkError, SlowStartError, keeps_engine_socket,
+    offline_start,
 };
 
 /// Minimum memory of a task, as in Docker: no program starts with less.
@@ -52,6 +53,8 @@ pub enum InfeasibleError {
     #[error(transparent)]
     OfflineStart(#[from] OfflineStartError),
     #[error(transparent)]
+    SharedNetwork(#[from] SharedNetworkError),
+    #[error(transparent)]
     SlowStart(#[from] SlowStartError),
     #[error("{0}")]
     DockerSocket(String),
@@ -78,6 +81,7 @@ impl ServiceSpec {
     pub fn check_feasible(&self, old: Option<&ServiceSpec>) -> Result<(), InfeasibleError> {
         check_mode(self)?;
         check_host_network(self)?;
+        self.check_shared_network()?;
         check_node_access_label(self)?;
         check_container_labels(old, self)?;
         offline_start::check(self)?;

@@ -24,6 +24,7 @@ mod prefer;
 mod retention;
 mod secret_or_config;
 mod service;
+mod shared_network;
 mod slow_start;
 mod stack;
 mod task;
@@ -33,8 +34,8 @@ mod volume;
 pub use architecture::{image_architecture, runs_images_for};
 pub use compose_options::{LINK_LABEL_PREFIX, TemplatePlace};
 pub use container::{
-    ContainerOptions, Device, DnsOptions, ExtraHost, HOST_NETWORK, LogDriver, RUN_LABEL, Ulimit,
-    keeps_engine_socket,
+    ContainerOptions, Device, DnsOptions, ExtraHost, HOST_NETWORK, LogDriver, NetworkOwner,
+    RUN_LABEL, Ulimit, keeps_engine_socket,
 };
 pub use cron::{ParseScheduleError, Schedule};
 pub use data::{
@@ -67,6 +68,7 @@ pub use secret_or_config::{
     SecretOrConfigSpec,
 };
 pub use service::{EndpointMode, HostPort, Port, Protocol, ServiceSpec, VipScheduler, bracketed};
+pub use shared_network::SharedNetworkError;
 pub use slow_start::SlowStartError;
 pub use stack::{
     CONTAINER_NAME_LABEL, DOCKER_STACK_LABEL, STACK_LABEL, is_only_of_stack, stack_of,

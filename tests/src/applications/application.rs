@@ -11,6 +11,9 @@ use std::path::PathBuf;
 
 const SETTINGS: &str = "application.yaml";
 
+/// A project that does under Compose what Weft's router does.
+pub(super) const PROXY: &str = "proxy.yaml";
+
 /// How many applications may work differently on Weft.
 const MAX_DIFFERENCES: usize = 2;
 
@@ -34,6 +37,8 @@ pub(super) struct Settings {
     release: Vec<String>,
     /// Text by which Weft's deployment names the cure for a difference from Compose.
     pub(super) difference: Option<String>,
+    /// Text by which it names the cure that `cured.yaml` applies.
+    pub(super) cure: Option<String>,
 }
 
 impl Application {
@@ -62,7 +67,8 @@ impl Application {
         let read = |file| fs::read_to_string(folder.join(file)).with_context(|| failed(file));
         let settings =
             serde_saphyr::from_str(&read(SETTINGS)?).with_context(|| failed(SETTINGS))?;
-        let images = read("compose.yaml")?
+        let files = read("compose.yaml")? + &read(PROXY).unwrap_or_default();
+        let images = files
             .split_whitespace()
             .filter_map(|word| Some(word.strip_prefix(REGISTRY)?.split_once(':')?.0.to_owned()))
             .collect();

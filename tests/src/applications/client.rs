@@ -69,6 +69,7 @@ impl Client<'_> {
             .arg(self.images.layers(&self.application.settings.client))
             .arg(&self.application.folder)
             .args([format!("HOST={address}"), format!("KEY={key}")])
+            .arg(format!("FIRST_HOST={}", self.site.address(0)))
             .args(["sh", "-eu", "check.sh", verb]);
         let output = self.site.client()?.run_within(REQUEST_TIMEOUT, command)?;
         ensure!(output.success(), "cannot {verb} {key:?} at {address}: {}", output.combined());

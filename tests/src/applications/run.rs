@@ -120,7 +120,7 @@ fn take(step: Step, client: &Client, outcome: &mut Outcome, mut log: &File) -> a
     let Client { site, application, .. } = client;
     match step {
         Step::Deploy => {
-            let output = site.deploy(application)?;
+            let output = site.install(application)?;
             writeln!(log, "{output}")?;
             let difference = application.settings.difference.as_ref();
             outcome.difference_named = difference.is_some_and(|text| output.contains(text));

@@ -1,5 +1,6 @@
 //! The machines on which applications run, and what their operator types there.
 
+use super::application::PROXY;
 use super::run::in_parallel;
 use super::{Application, Images, cpu_limit};
 use crate::{Cluster, Docker, Machines, TIMEOUT};
@@ -126,6 +127,23 @@ impl Site {
         self.command(&application.name, "up --detach", "deploy")
     }
 
+    /// Deploys an application for the first time. Under Compose, its proxy comes first. On Weft, it
+    /// then gets the cure that the deployment has printed.
+    pub(super) fn install(&self, application: &Application) -> anyhow::Result<String> {
+        let is_weft = matches!(self.orchestrator, Orchestrator::Weft(_));
+        if !is_weft && application.folder.join(PROXY).exists() {
+            self.command(&application.name, &format!("-f {PROXY} -p proxy up --detach"), "")?;
+        }
+        let output = self.deploy(application)?;
+        let Some(cure) = application.settings.cure.as_ref().filter(|_| is_weft) else {
+            return Ok(output);
+        };
+        ensure!(output.contains(cure), "the deployment does not say {cure:?}:\n{output}");
+        let project = self.project(&application.name);
+        fs::rename(project.join("cured.yaml"), project.join("compose.yaml"))?;
+        Ok(output + &self.deploy(application)?)
+    }
+
     pub(super) fn release(&self, application: &Application) -> anyhow::Result<String> {
         let project = self.project(&application.name);
         fs::write(project.join("compose.override.yaml"), application.release())?;
@@ -155,6 +173,8 @@ impl Site {
             .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
             .env("HOME", host.dir())
             .env("WEFT_SOCKET", host.socket())
+            .env("FIRST_HOST", host.addr().to_string())
+            .env("DOCKER_SOCKET", self.engines[0].socket())
             .env("DOCKER_HOST", format!("unix://{}", self.engines[0].socket().display()));
         let output = host.run_within(self.command_timeout, command)?;
         ensure!(output.success(), "{line}: {}\n{}", output.status, output.combined());

@@ -56,7 +56,7 @@ const CRATES: &[(&str, &[&str])] = &[
         ],
     ),
     // Translates files to specs, without a cluster.
-    ("client/stack", &["proto", "units", "archive", "deploy"]),
+    ("client/stack", &["proto", "units", "routes", "archive", "deploy"]),
     ("client/docker", &["proto", "client", "http"]),
     ("client/console", &["proto", "routes", "client"]),
     ("daemon", ANY),

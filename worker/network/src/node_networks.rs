@@ -152,6 +152,8 @@ pub struct TaskNet {
     pub dns_servers: Vec<IpAddr>,
     /// True for a standalone container: its engine made the namespace, and resolves other names.
     pub standalone: bool,
+    /// True if other tasks may join the namespace, so that no lookup may bypass its routes.
+    pub shared: bool,
     /// True if its programs may set firewall rules in the namespace.
     pub own_firewall: bool,
     /// True if it starts with IPv4 forwarding on, as a VPN server does under Docker.
@@ -354,6 +356,7 @@ fn task_net(
         links,
         dns_servers: task.spec.options.dns.servers.clone(),
         standalone: task.standalone.is_some(),
+        shared: task.spec.options.shares_network,
         own_firewall: super::task::may_have_firewall(task),
         forwards: super::task::may_have_firewall(task)
             && task.defaults.has(Behavior::ForwardingWithNetAdmin),

@@ -62,6 +62,10 @@ pub struct TaskLaunch {
     pub limits: Limits,
     /// Path of a network namespace that the caller created. `None` means the host's own.
     pub netns: Option<PathBuf>,
+    /// The task that owns that namespace, if it is another one. A container gets the very same
+    /// resolv.conf and hosts file, since VPN clients rewrite them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network_task: Option<TaskId>,
     /// TCP ports whose clients are announced by a PROXY protocol header.
     #[serde(default, rename = "introduced")]
     pub proxy_protocol_ports: BTreeSet<u16>,
@@ -106,6 +110,7 @@ impl TaskLaunch {
             user: None,
             limits: Limits::default(),
             netns: None,
+            network_task: None,
             proxy_protocol_ports: BTreeSet::new(),
             resolv_conf: String::new(),
             hosts: "127.0.0.1 localhost\n::1 localhost\n".to_owned(),

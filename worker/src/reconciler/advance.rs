@@ -3,8 +3,8 @@
 use super::Reconciler;
 use crate::observed::TaskReport;
 use crate::task::{
-    Job, TaskHealth, TaskStep, TaskView, add_hosts, launch, missing_file, next_step, rejected,
-    set_dns_options, slow_start_message,
+    Job, Sharing, TaskHealth, TaskStep, TaskView, add_hosts, launch, missing_file, next_step,
+    rejected, set_dns_options, slow_start_message,
 };
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -29,6 +29,7 @@ impl<N: Network> Reconciler<N> {
         &mut self,
         task: &Task,
         netns: Option<&Result<PathBuf, String>>,
+        sharing: Sharing,
         seen: Option<&TaskObservation>,
         desired: &Desired,
     ) -> Vec<TaskReport> {
@@ -52,6 +53,7 @@ impl<N: Network> Reconciler<N> {
                 task,
                 reported: record.reported,
                 netns,
+                sharing,
                 network_timed_out,
                 drain_timed_out,
                 seen,
@@ -75,6 +77,7 @@ impl<N: Network> Reconciler<N> {
                 TaskStep::Wait | TaskStep::Prepare(_) | TaskStep::Start(_) => {
                     let progress = self.config.runtime.progress(task.id).map(Into::into);
                     let progress = progress.or_else(|| self.controller.data_wait(task.id));
+                    let progress = progress.or_else(|| sharing.wait_message(task));
                     let progress = progress.or_else(|| {
                         slow_start_message(health)
                             .filter(|_| record.reported == TaskState::Starting)
@@ -146,7 +149,16 @@ impl<N: Network> Reconciler<N> {
                 return Some(TaskReport { task: task.id, status });
             }
         };
-        complete(&mut launch, task, desired, &self.config.resolv_conf.borrow());
+        let owner = task.network_task.and_then(|id| desired.tasks.get(&id));
+        if let Some(owner) = owner {
+            launch.hostname = owner.hostname(self.config.node.id, &self.config.node.hostname);
+            launch.network_task = Some(owner.id);
+        }
+        let resolvers = self.config.resolv_conf.borrow().clone();
+        add_name_resolution(&mut launch, owner.unwrap_or(task), desired, &resolvers);
+        if let Some(container) = &mut launch.image {
+            container.logins = desired.registry_logins(task.service, &container.image);
+        }
         let launch = Box::new(launch);
         let job = if task.replaces.is_none() { Job::Start(launch) } else { Job::Prepare(launch) };
         self.controller.begin(task.id, job);
@@ -164,18 +176,14 @@ fn has_passed(since: Option<Instant>, timeout: Duration) -> bool {
     since.is_some_and(|since| since.elapsed() >= timeout)
 }
 
-/// Adds what depends on the cluster's state: name resolution files, and the registry credentials
-/// for the task's image.
-fn complete(launch: &mut TaskLaunch, task: &Task, desired: &Desired, node: &ResolvConf) {
+/// Adds the hosts file and the resolv.conf of the `task` that has the network namespace.
+fn add_name_resolution(launch: &mut TaskLaunch, task: &Task, desired: &Desired, node: &ResolvConf) {
     if let Some(files) = task_files(desired, task.id, &launch.hostname, node) {
         (launch.hosts, launch.resolv_conf) = (files.hosts, files.resolv_conf);
     }
     let this = task.node.and_then(|id| desired.peers.get(&id));
     add_hosts(&mut launch.hosts, task, this.and_then(|this| this.slices().next()));
     set_dns_options(&mut launch.resolv_conf, task);
-    if let Some(container) = &mut launch.image {
-        container.logins = desired.registry_logins(task.service, &container.image);
-    }
 }
 
 /// Reports the progress of an image pull, or what else the start waits for, since it may take

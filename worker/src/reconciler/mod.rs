@@ -12,6 +12,7 @@ mod local_restart;
 mod machine_stop;
 mod problems;
 mod round_counts;
+mod shared_network;
 mod task_record;
 
 pub use config::{DRAIN_TIMEOUT, LISTEN_TIMEOUT, NETWORK_TIMEOUT, ReconcilerConfig};
@@ -24,6 +25,7 @@ use futures::FutureExt;
 use held_addresses::HeldAddresses;
 use local_restart::{Contact, LocalRestarts};
 use problems::Problems;
+use shared_network::Neighbors;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -157,6 +159,7 @@ impl<N: Network> Reconciler<N> {
         let busy: BTreeSet<_> = self.controller.busy().collect();
         let (on_host_network, active) = active_tasks::active_tasks(desired, &seen, reported, &busy)
             .into_iter()
+            .filter(|task| !is_joiner(desired, *task))
             .partition::<BTreeSet<_>, _>(|task| uses_host_network(desired, *task));
         let mut round = self.configure_networks(desired, active).await;
         let nodes_own = |task| (task, Ok(PathBuf::from(HOST_NETNS)));
@@ -210,6 +213,9 @@ impl<N: Network> Reconciler<N> {
             return plan.next;
         }
         let seen = self.config.runtime.observe();
+        let neighbors = Neighbors { desired: assigned, seen: &seen, records: &self.tasks };
+        plan.restart
+            .retain(|id| assigned.tasks.get(id).is_some_and(|it| !neighbors.has_joiners(it)));
         for id in plan.restart {
             let Some((task, record)) = assigned.tasks.get(&id).zip(self.tasks.get_mut(&id)) else {
                 continue;
@@ -239,10 +245,14 @@ impl<N: Network> Reconciler<N> {
         self.check(desired, seen);
         let mut reports = Vec::new();
         let held = HeldAddresses::find(desired, seen);
-        for task in desired.tasks.values() {
+        // Joiners come last, since their steps depend on what their owners have just reported.
+        let (joiners, others): (Vec<_>, Vec<_>) =
+            desired.tasks.values().partition(|task| task.network_task.is_some());
+        for task in others.into_iter().chain(joiners) {
+            let sharing = Neighbors { desired, seen, records: &self.tasks }.sharing(task);
             let networks = networks.filter(|_| !held.blocks(task));
-            let netns = networks.and_then(|networks| networks.tasks.get(&task.id));
-            reports.extend(self.advance(task, netns, seen.get(&task.id), desired));
+            let netns = networks.and_then(|it| it.tasks.get(&task.network_task.unwrap_or(task.id)));
+            reports.extend(self.advance(task, netns, sharing, seen.get(&task.id), desired));
         }
         for report in reports {
             self.count_end(desired, &report);
@@ -298,7 +308,9 @@ impl<N: Network> Reconciler<N> {
                 self.health_checker.watch(task, check, started, served);
             }
             if check.is_none() || *self.health_checker.health(task.id) == TaskHealth::Healthy {
-                self.port_readiness.watch(task, check.is_some(), served, || desired.targets(task));
+                // An owner's ports are opened by its joiners, which wait for it.
+                let is_ready = check.is_some() || task.spec.options.shares_network;
+                self.port_readiness.watch(task, is_ready, served, || desired.targets(task));
             }
         }
     }
@@ -370,6 +382,11 @@ impl<N: Network> Reconciler<N> {
 fn uses_host_network(desired: &Desired, task: TaskId) -> bool {
     let task = desired.tasks.get(&task);
     task.is_some_and(|task| task.spec.options.host_network)
+}
+
+/// Returns true if a task uses the network namespace of another one, and must never get its own.
+fn is_joiner(desired: &Desired, task: TaskId) -> bool {
+    desired.tasks.get(&task).is_some_and(|task| task.spec.options.network_owner.is_some())
 }
 
 /// Stop policy of a task whose spec is unknown.

@@ -83,6 +83,13 @@ pub(super) fn lost_while_waiting(at: Timestamp) -> TaskStatus {
     TaskStatus { state: TaskState::Orphaned, ..failed(error.to_owned(), at) }
 }
 
+/// Builds the status of a task that has ended with the one whose network it used. As after a reboot,
+/// that is not its fault.
+pub(super) fn lost_network(exit: &Exit) -> TaskStatus {
+    let error = "the task whose network it used has ended".to_owned();
+    TaskStatus { state: TaskState::Orphaned, ..failed(error, exit.at.into()) }
+}
+
 /// Builds the status of a task whose network cannot be configured.
 pub(super) fn no_network(reason: &str, now: Timestamp) -> TaskStatus {
     failed(format!("network: {reason}"), now)

@@ -22,5 +22,5 @@ pub use health_checker::HealthChecker;
 pub use launch::{NodeFacts, launch, stop_policy};
 pub use port_readiness::PortReadiness;
 pub use process::{add_hosts, set_dns_options};
-pub use state_machine::{TaskStep, TaskView, next_step, slow_start_message};
+pub use state_machine::{Sharing, TaskStep, TaskView, next_step, slow_start_message};
 pub use templates::{FileLookup, missing_file};

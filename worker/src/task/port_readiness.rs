@@ -94,7 +94,8 @@ impl PortReadiness {
             && !task.takes_requests()
             && wanted.all.len() == task.ports.len()
             && task.iteration == 0
-            && !task.spec.networks.is_empty();
+            // A joiner's ports are exact, since another program's would pass for its own.
+            && (!task.spec.networks.is_empty() || task.network_task.is_some() && task.ports.is_empty());
         if wanted.all.is_empty() && old.is_none() && !inherited {
             return;
         }

@@ -18,6 +18,8 @@ pub struct TaskView<'a> {
     pub reported: TaskState,
     /// The path of its network namespace, or an error message; `None` before the first round.
     pub netns: Option<&'a Result<PathBuf, String>>,
+    /// What the other tasks in that namespace mean for it.
+    pub sharing: Sharing,
     /// True when connection draining has timed out.
     pub drain_timed_out: bool,
     /// True when its network could not be configured for so long that the cluster should reschedule
@@ -43,6 +45,32 @@ pub struct TaskView<'a> {
     pub failure: Option<&'a JobFailure>,
     /// The current time.
     pub now: Timestamp,
+}
+
+/// How the other tasks in its network namespace hold a task back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sharing {
+    /// They do not, or there are none.
+    Free,
+    /// It owns the namespace, and must not stop before the others have.
+    HasJoiners,
+    /// The owner runs, but has yet to become healthy, so it must not start.
+    OwnerIsStarting,
+    /// The owner does not run or is to stop, so it must not run either.
+    OwnerIsDown,
+}
+
+impl Sharing {
+    /// Says what a joiner that has not started waits for.
+    pub fn wait_message(self, task: &Task) -> Option<TaskMessage> {
+        let owner = &task.spec.options.network_owner.as_ref()?.service;
+        let state = match self {
+            Sharing::Free | Sharing::HasJoiners => return None,
+            Sharing::OwnerIsStarting => "is healthy",
+            Sharing::OwnerIsDown => "runs",
+        };
+        Some(format!("waiting until {owner}.1, whose network it uses, {state}").into())
+    }
 }
 
 /// The next step for a task.
@@ -87,6 +115,9 @@ fn towards_shutdown(view: &TaskView<'_>) -> TaskStep {
         None if view.busy => TaskStep::Wait,
         None => TaskStep::Report(final_status::never_started(view.now)),
         Some(TaskObservation::Exited(exit)) => TaskStep::Report(final_status::shut_down(exit)),
+        Some(TaskObservation::Running { .. }) if view.sharing == Sharing::HasJoiners => {
+            TaskStep::Wait
+        }
         // Connection draining: the cluster confirms when no node sends to it anymore.
         Some(TaskObservation::Running { .. })
             if view.reported == TaskState::Running
@@ -110,6 +141,9 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
         // Somebody started its container by hand, beside the task that it replaces.
         Some(TaskObservation::Running { .. }) if waits => TaskStep::Stop,
         Some(TaskObservation::Running { .. }) if view.abandoned => TaskStep::Stop,
+        Some(TaskObservation::Running { .. }) if view.sharing == Sharing::OwnerIsDown => {
+            TaskStep::Stop
+        }
         // It may be on its way to being prepared again.
         Some(TaskObservation::Exited(exit))
             if view.busy && matches!(exit.reason, ExitReason::NotStarted(_)) =>
@@ -118,6 +152,9 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
         }
         Some(TaskObservation::Exited(_)) if waits => {
             TaskStep::Report(final_status::lost_while_waiting(view.now))
+        }
+        Some(TaskObservation::Exited(exit)) if view.sharing == Sharing::OwnerIsDown => {
+            TaskStep::Report(final_status::lost_network(exit))
         }
         Some(TaskObservation::Exited(exit)) => TaskStep::Report(match view.health {
             TaskHealth::Unhealthy(why) => final_status::unhealthy(why, exit),
@@ -170,7 +207,13 @@ fn is_always_restarted(task: &Task) -> bool {
 /// Decides about a task whose process runs. It is reported as running once it is ready: by its
 /// health check, or because it listens on its published ports.
 fn while_running(view: &TaskView<'_>, started: Timestamp) -> TaskStep {
-    let running = |at| TaskStep::Report(TaskStatus::new(TaskState::Running, at, "running"));
+    let running = |at| {
+        let message = match &view.task.spec.options.network_owner {
+            Some(owner) => format!("in the network of {}.1", owner.service),
+            None => "running".to_owned(),
+        };
+        TaskStep::Report(TaskStatus::new(TaskState::Running, at, message))
+    };
     let is_news = view.reported < TaskState::Running || !view.ports_reported;
     match view.health {
         TaskHealth::Unhealthy(_) => TaskStep::Stop,
@@ -230,6 +273,9 @@ fn prepared(view: &TaskView<'_>) -> TaskStep {
 fn ready(view: &TaskView<'_>) -> Result<PathBuf, Box<TaskStep>> {
     if let Some(failure) = view.failure {
         return Err(Box::new(TaskStep::Report(final_status::start_failed(failure, view))));
+    }
+    if matches!(view.sharing, Sharing::OwnerIsStarting | Sharing::OwnerIsDown) {
+        return Err(Box::new(TaskStep::Wait));
     }
     match view.netns {
         Some(Ok(path)) => Ok(path.clone()),

@@ -60,6 +60,7 @@ impl World {
 
     fn view(&self) -> TaskView<'_> {
         TaskView {
+            sharing: Sharing::Free,
             vanished: false,
             exit_reported: false,
             abandoned: false,

@@ -239,6 +239,7 @@ fn spec(
     // Clear what clients use to find the service, and what applies only to multiple tasks.
     task.hostname.clear();
     task.host_ports.clear();
+    task.options.get_or_insert_default().shares_network = false;
     task.proxy_protocol.clear();
     task.preferences.clear();
     task.max_per_node = 0;

@@ -119,13 +119,16 @@ impl Project {
             project.hints.extend(chosen.and_then(|it| env_file_hint(&project.tree, &dot_env, it)));
         }
         if lacks_pwd && variables.is_used(PWD) {
-            project.hints.push(format!(
+            project.migration_hints.push(format!(
                 "{PWD} is not set, and defaults to the current directory; Weft 0.2.0 left it empty, \
                  so set it if a path must stay the same"
             ));
         }
         if variables.is_used(PROJECT_NAME) {
-            project.hints.extend(name_hint(own_name, &name, selection.stack.is_some()));
+            let is_stack = selection.stack.is_some();
+            let was_unset = own_name.is_none() && is_stack;
+            let hints = if was_unset { &mut project.migration_hints } else { &mut project.hints };
+            hints.extend(name_hint(own_name, &name, is_stack));
         }
         Ok(project)
     }

@@ -8,10 +8,6 @@ use std::net::{IpAddr, Ipv4Addr};
 use weft_proto::spec::{HOST_GATEWAY, HostAddress};
 use weft_proto::wire;
 
-/// Labels that proxies read from services. As in Swarm, they have no effect on containers.
-const SERVICE_LABELS: [&str; 5] =
-    ["weft.http.", "traefik.", "com.docker.lb.", "com.docker.ucp.mesh.http", "com.df."];
-
 /// Default driver for log options, as in Docker.
 const LOG_DRIVER: &str = "json-file";
 
@@ -76,6 +72,8 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
         labels: container_labels(fields, scope),
         disk_bytes: storage.unwrap_or_default(),
         host_network: false,
+        network_owner: None,
+        shares_network: false,
         granted_node_access: wire::NodeAccess::Unspecified.into(),
     }
 }
@@ -239,14 +237,6 @@ fn container_labels(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<wire::Lab
     }
     if let Some(field) = fields.get("labels") {
         let own = labels::read(field);
-        let meant = |label: &&wire::Label| SERVICE_LABELS.iter().any(|p| label.key.starts_with(p));
-        if let Some(label) = own.iter().find(meant) {
-            field.hint(format!(
-                "label {} is on the containers only, and routes are read from services: move it to \
-                 deploy.labels",
-                label.key
-            ));
-        }
         found.retain(|label: &wire::Label| own.iter().all(|other| other.key != label.key));
         found.extend(own);
     }

@@ -67,7 +67,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
         if env.variables.remove(name).is_some() {
             let text = format!(
                 "{name} has no value here, so it is not set in the service: remove it here to get the \
-                 value of the env_file, as in Weft 0.2.0"
+                 value of the env_file"
             );
             scope.report.hint(&pair.node.place, text);
         } else {

@@ -5,6 +5,12 @@ use crate::yaml::Content;
 use weft_proto::spec::ALL_GPUS;
 use weft_proto::wire;
 
+/// Name of NVIDIA's driver, and of its container runtime.
+pub(crate) const NVIDIA: &str = "nvidia";
+
+/// The variable by which that runtime chooses GPUs.
+const VISIBLE_DEVICES: &str = "NVIDIA_VISIBLE_DEVICES=";
+
 /// What a service asks for.
 #[derive(Default)]
 pub(crate) struct Devices {
@@ -53,7 +59,7 @@ impl Devices {
         if is_off {
             return;
         }
-        if request.driver == "nvidia" || capabilities.iter().any(|name| name == "gpu") {
+        if request.driver == NVIDIA || capabilities.iter().any(|name| name == "gpu") {
             self.gpus_as_generic = generic;
             self.request(item, request);
         } else if let Some(generic) = generic {
@@ -66,6 +72,22 @@ impl Devices {
         } else {
             item.hint("this has no capabilities and no effect: for a GPU, add capabilities: [gpu]");
         }
+    }
+
+    /// Reads `runtime: nvidia` as a request for the GPUs in the service's `environment`, or else for
+    /// all, unless the service has a request already.
+    pub(crate) fn read_runtime(&mut self, fields: &mut Fields<'_>, environment: &[String]) {
+        let runtime = fields.get("runtime").and_then(|field| field.node.text());
+        if runtime != Some(NVIDIA) || self.gpus.is_some() {
+            return;
+        }
+        let visible = environment.iter().find_map(|entry| entry.strip_prefix(VISIBLE_DEVICES));
+        let ids = match visible.map(str::trim) {
+            None | Some(ALL_GPUS) => Vec::new(),
+            Some("" | "void" | "none") => return,
+            Some(list) => list.split(',').map(|id| id.trim().to_owned()).collect(),
+        };
+        self.gpus = Some(wire::GpuRequest { driver: NVIDIA.to_owned(), count: 0, ids });
     }
 
     fn request(&mut self, item: Field<'_>, request: wire::GpuRequest) {
@@ -136,6 +158,18 @@ mod tests {
             assert_eq!(gpus(&format!("gpus: [{entry}]")), expected, "{entry}");
         }
         assert_eq!(gpus(&reserved("{count: 0, capabilities: [gpu]}")), None);
+    }
+
+    #[test]
+    fn the_nvidia_runtime_asks_for_the_visible_gpus() {
+        let visible = |value: &str| {
+            gpus(&format!("runtime: nvidia, environment: {{NVIDIA_VISIBLE_DEVICES: '{value}'}}"))
+        };
+        let all = Some(("nvidia".to_owned(), 0, vec![]));
+        assert_eq!([gpus("runtime: nvidia"), visible("all")], [all.clone(), all]);
+        assert_eq!(visible("0, 2").unwrap().2, ["0", "2"]);
+        assert_eq!([visible("none"), visible("void"), visible("")], [None, None, None]);
+        assert_eq!(gpus("runtime: nvidia, gpus: [{count: 1}]").unwrap().1, 1);
     }
 
     #[test]

@@ -59,6 +59,8 @@ pub struct Service {
     pub failure_action: Option<FailureAction>,
     /// The `monitor` that its `update_config` states.
     pub monitor: Option<Duration>,
+    /// Its `deploy.labels` have a route label.
+    pub(crate) states_routes: bool,
     /// The tool that its keys are meant for, if they show that.
     pub(crate) dialect: Option<Dialect>,
     /// Where it is declared.
@@ -71,6 +73,11 @@ impl Service {
     /// Returns the name that it has in the cluster if the file is deployed as `stack`.
     pub fn name_in(&self, stack: &str) -> String {
         crate::object_name::of_service(stack, &self.name)
+    }
+
+    /// Returns the options of its containers.
+    pub fn options(&self) -> Option<&wire::ContainerOptions> {
+        self.spec.task.as_ref()?.options.as_ref()
     }
 
     /// Reports whether a constraint pins the service to one node.
@@ -142,6 +149,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     let dialect = Dialect::of(&mut fields);
     let stated = deploy::read(&mut fields, &mut spec, &mut devices);
     let task = spec.task.get_or_insert_default();
+    devices.read_runtime(&mut fields, &task.env);
     task.reserved_generic.extend(devices.generic);
     task.options.get_or_insert_default().gpus = devices.gpus;
     network_attachments::read(&mut fields, entry.name, scope, &mut spec);
@@ -159,6 +167,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     image?;
     Some(Service {
         name: entry.name.to_owned(),
+        states_routes: spec.labels.iter().any(|label| weft_routes::is_route_label(&label.key)),
         spec,
         build,
         profiles: if profiles.iter().any(String::is_empty) { Vec::new() } else { profiles },

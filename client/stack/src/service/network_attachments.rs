@@ -3,6 +3,7 @@
 use crate::field::{Field, Fields, nearest};
 use crate::networks::{DEFAULT, Network, isolated_key};
 use crate::scope::Scope;
+use crate::shared_network::names_owner;
 use crate::yaml::Content;
 use std::net::IpAddr;
 use weft_proto::{DnsName, wire};
@@ -18,6 +19,12 @@ pub(crate) fn read(
     let mode = fields.get("network_mode");
     let field = fields.get("networks");
     let task = spec.task.get_or_insert_default();
+    if mode.and_then(|mode| mode.node.text()).is_some_and(names_owner) {
+        if let Some(field) = field {
+            field.reject("the service uses the network of another one: move its networks there");
+        }
+        return;
+    }
     if mode.is_some_and(is_host) {
         if let Some(field) = field {
             field.reject("network_mode: host and networks are mutually exclusive: remove one");
@@ -146,10 +153,8 @@ fn is_host(field: Field<'_>) -> bool {
     match mode {
         "bridge" | "default" | "host" | "none" => {}
         other => field.reject(format!(
-            "tasks cannot join the network of {other}: run both programs in one container. Without \
-             network_mode, this service would reach the other one only by name, and its traffic would \
-             leave outside any VPN that the other one runs"
-)),
+            "unknown network_mode {other}: expected bridge, host, none or service:NAME"
+        )),
     }
     mode == "host"
 }

@@ -53,14 +53,13 @@ pub(crate) fn words(field: Field<'_>) -> Vec<String> {
     match operator {
         Some(Operator::Ends(sign)) => field.hint(format!(
             "this {name} is not run by a shell: as in Compose, it ends before {sign}, and the rest \
-             is dropped; write [sh, -c, \"...\"] to use a shell, or a list to pass every word as \
-             Weft 0.2.0 did"
+             is dropped; write [sh, -c, \"...\"] to use a shell, or a list to pass every word"
         )),
         Some(Operator::InWord(sign)) => field.hint(format!(
             "this {name} is not run by a shell, so {sign} is part of an argument; Compose would \
              drop the rest: put the argument in quotes"
         )),
-        None if shlex::split(&text).is_some_and(|before| before != words) => field.hint(format!(
+        None if shlex::split(&text).is_some_and(|before| before != words) => field.report.migration_hint(&field.node.place, format!(
             "this {name} is split as in Compose, and Weft 0.2.0 gave it other arguments: write it \
              as a list to choose them"
         )),

@@ -2,6 +2,7 @@
 //! them would weaken isolation or break the service.
 
 use crate::field::{Field, Fields};
+use crate::service::gpus::NVIDIA;
 use crate::yaml::Content;
 
 /// Keys that are only informational, or that are handled elsewhere.
@@ -71,13 +72,12 @@ pub(crate) fn read(fields: &mut Fields<'_>) {
         }
     }
     if let Some(field) = fields.get("runtime")
-        && let Some(name) = field.text().filter(|name| !RUNTIMES.contains(name))
+        && let Some(name) = field.text().filter(|name| !RUNTIMES.contains(name) && *name != NVIDIA)
     {
-        let remedy = match name {
-            "nvidia" => "write gpus: all instead",
-            _ => "remove it, if the service may run without its isolation",
-        };
-        field.reject(format!("runtime {name} is not supported, nodes use the default: {remedy}"));
+        field.reject(format!(
+            "runtime {name} is not supported, nodes use the default: remove it, if the service may \
+             run without its isolation"
+        ));
     }
     if let Some(field) = fields.get("isolation")
         && field.text() != Some("default")

@@ -155,7 +155,12 @@ impl EnvFile<'_> {
             }
         }
         for (remark, (line, names)) in remarks {
-            self.report.hint(&self.place(line), remark.hint(&list(&names)));
+            let (place, text) = (self.place(line), remark.hint(&list(&names)));
+            if matches!(remark, Remark::Changed | Remark::NotLiteral) {
+                self.report.migration_hint(&place, text);
+            } else {
+                self.report.hint(&place, text);
+            }
         }
         read
     }

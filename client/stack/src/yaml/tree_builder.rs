@@ -190,7 +190,7 @@ impl<'a> Composer<'a> {
             if (style.is_literal() || style.is_folded()) && self.lacks_line_break(span) {
                 let text = "the file ends without a line break, so this text does too, as in Docker: \
                             add one to keep the value that Weft 0.2.0 read";
-                self.report.hint(&place, text);
+                self.report.migration_hint(&place, text);
             }
             self.scalar(&dialect::restore(text), style.is_plain(), event.tag(), span)
         } else if matches!(event, Event::SequenceStart { .. }) {

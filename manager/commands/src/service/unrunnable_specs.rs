@@ -3,8 +3,9 @@
 
 use crate::error::ApiError;
 use weft_core::allocator::{service_demand, shortage};
+use weft_core::shared_network;
 use weft_core::store::State;
-use weft_proto::spec::{Constraint, InfeasibleError, ServiceSpec};
+use weft_proto::spec::{Constraint, InfeasibleError, ServiceSpec, SharedNetworkError};
 
 /// Checks the settings in which `spec` differs from the service's previous spec.
 pub(crate) fn check(
@@ -13,6 +14,7 @@ pub(crate) fn check(
     spec: &ServiceSpec,
 ) -> Result<(), ApiError> {
     spec.check_feasible(old)?;
+    check_joiner(state, old, spec).map_err(InfeasibleError::from)?;
     if spec.task.options.host_network
         && spec.labels.keys().any(|it| weft_routes::is_route_label(it))
     {
@@ -31,6 +33,25 @@ pub(crate) fn check(
         if let Some(short) = short {
             return Err(ApiError::Addresses(Box::new(short)));
         }
+    }
+    Ok(())
+}
+
+/// Checks a service that uses the network of another one. If that is removed later, its tasks wait.
+fn check_joiner(
+    state: &State,
+    old: Option<&ServiceSpec>,
+    spec: &ServiceSpec,
+) -> Result<(), SharedNetworkError> {
+    let Some(named) = &spec.task.options.network_owner else { return Ok(()) };
+    let owner = named.service.clone();
+    if spec.labels.keys().any(|it| weft_routes::is_route_label(it)) {
+        return Err(SharedNetworkError::OfOwner { owner, setting: "HTTP routes" });
+    }
+    let is_new = old.is_none_or(|old| old.task.options.network_owner.as_ref() != Some(named));
+    let found = shared_network::owner(state, spec);
+    if is_new && !found.is_some_and(|it| it.spec.task.options.shares_network) {
+        return Err(SharedNetworkError::NoOwner(owner));
     }
     Ok(())
 }

@@ -1,8 +1,10 @@
 //! Decides who may act inside a task, and who may read the data of a volume.
 
+use crate::admission::refusal::Reach;
 use crate::admission::team::Team;
 use crate::admission::{Refusal, privileges, volumes, weft_files};
 use crate::caller::Scope;
+use crate::shared_network;
 use crate::store::State;
 use std::collections::BTreeSet;
 use weft_proto::ServiceId;
@@ -28,7 +30,10 @@ pub fn check_task_access(state: &State, scope: &Scope, task: &Task) -> Result<()
     let node = task.node.and_then(|id| state.node(id));
     let place = node.map(|node| (node.id, node.description.hostname.as_str()));
     let volumes = || task.volumes(place).into_iter().map(|(name, _)| name).collect();
-    check_reach(state, scope, &task.spec, volumes)
+    check_reach(state, scope, &task.spec, volumes)?;
+    // By the task's own spec, since its service may have left the network meanwhile.
+    let spec = service.map(|it| ServiceSpec { task: task.spec.clone(), ..it.spec.clone() });
+    spec.map_or(Ok(()), |spec| check_partners(state, scope, &spec))
 }
 
 /// Checks that the caller may change the files of a service's tasks.
@@ -36,6 +41,21 @@ pub fn check_task_access(state: &State, scope: &Scope, task: &Task) -> Result<()
 /// # Errors
 /// Access is strict, and they reach more of their nodes than the caller could let them.
 pub fn check_access(state: &State, scope: &Scope, spec: &ServiceSpec) -> Result<(), Refusal> {
+    check_own_access(state, scope, spec)?;
+    check_partners(state, scope, spec)
+}
+
+/// Checks the services that a spec shares a network with.
+fn check_partners(state: &State, scope: &Scope, spec: &ServiceSpec) -> Result<(), Refusal> {
+    for partner in shared_network::partners(state, spec) {
+        if let Err(Refusal::NoAccess(what)) = check_own_access(state, scope, &partner.spec) {
+            return Err(Refusal::NoAccess(Reach::of(what).through_network_of(partner).what));
+        }
+    }
+    Ok(())
+}
+
+fn check_own_access(state: &State, scope: &Scope, spec: &ServiceSpec) -> Result<(), Refusal> {
     let volumes = || volumes::mounted(state, ServiceId::FIRST, spec).into_keys().collect();
     check_reach(state, scope, &spec.task, volumes)
 }

@@ -31,6 +31,7 @@ pub use refusal::Refusal;
 pub use volumes::check_volume;
 
 use crate::caller::Scope;
+use crate::shared_network;
 use crate::store::State;
 use refusal::Reach;
 use std::collections::BTreeSet;
@@ -159,7 +160,14 @@ fn admit(
             check_claims(team, old, &spec)?;
         }
         None => {
-            let privileges = |spec: &ServiceSpec| weft_files::in_task(state, scope, &spec.task);
+            let privileges = |spec: &ServiceSpec| {
+                let mut found = weft_files::in_task(state, scope, &spec.task);
+                for partner in shared_network::partners(state, spec) {
+                    let its = weft_files::in_task(state, scope, &partner.spec.task).into_iter();
+                    found.extend(its.map(|reach| reach.through_network_of(partner)));
+                }
+                found
+            };
             check_privileges(old, &spec, privileges, |reach| Refusal::AdminOnly(reach.what))?;
             volumes::check_not_taken_first(state, id, old, &spec)?;
             images::check_pusher(state, id, old, &spec)?;

@@ -3,6 +3,7 @@
 use crate::admission::refusal::Reach;
 use crate::admission::team::Team;
 use crate::admission::{node_access, volumes};
+use crate::shared_network;
 use std::collections::BTreeSet;
 use weft_proto::ServiceId;
 use weft_proto::object::Allowance;
@@ -14,8 +15,24 @@ const NO_NEW_PRIVILEGES: &str = "no-new-privileges";
 /// Limits that, above zero, let a process take the CPU from the node's own programs.
 const PRIORITY_LIMITS: [&str; 2] = ["rtprio", "nice"];
 
-/// Lists the privileges on nodes, and the objects of others that the tasks use.
+/// Lists the privileges on nodes, and the objects of others that the tasks use. Services that share
+/// a network can read and redirect each other's traffic, so each counts as having those of all.
 pub(super) fn all(team: &Team<'_>, id: ServiceId, spec: &ServiceSpec) -> BTreeSet<Reach> {
+    let mut found = own(team, id, spec);
+    for partner in shared_network::partners(team.state, spec) {
+        let its = own(team, partner.id, &partner.spec).into_iter();
+        found.extend(its.map(|reach| reach.through_network_of(partner)));
+    }
+    let owner = spec.task.options.network_owner.as_ref();
+    if let Some(owner) = owner.and_then(|it| shared_network::named(team.state, &it.service))
+        && !team.owns(&owner.spec.labels)
+    {
+        found.insert(Reach::of(format!("the network of service {}", owner.spec.name)));
+    }
+    found
+}
+
+fn own(team: &Team<'_>, id: ServiceId, spec: &ServiceSpec) -> BTreeSet<Reach> {
     let mut found = on_node(team, &spec.task);
     found.extend(volumes::foreign(team, id, spec));
     for file in &spec.task.files {

@@ -1,6 +1,7 @@
 //! Explains why a caller may not write something.
 
 use weft_proto::Name;
+use weft_proto::object::Service;
 use weft_proto::spec::{ImageRef, STACK_LABEL};
 
 /// Something that reaches beyond what a caller may touch.
@@ -12,6 +13,11 @@ pub(super) struct Reach {
 }
 
 impl Reach {
+    /// Describes this privilege of a service for those that share a network with it.
+    pub(super) fn through_network_of(self, partner: &Service) -> Self {
+        Reach::of(format!("one network with {}, which has {}", partner.spec.name, self.what))
+    }
+
     /// Something for which an admin can make no exception.
     pub(super) fn of(what: impl Into<String>) -> Self {
         Self::with_remedy(what, "ask a user without this limit")

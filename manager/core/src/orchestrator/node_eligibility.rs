@@ -2,11 +2,14 @@
 
 use crate::orchestrator::unhealthy_node::reason_to_leave;
 use crate::store::State;
-use crate::volumes;
+use crate::{shared_network, volumes};
 use std::sync::Arc;
+use weft_proto::Name;
 use weft_proto::object::{Feature, Node, NodeState, Task};
 use weft_proto::spec::{Availability, Constraint, TaskSpec};
 use weft_proto::task_state::TaskState;
+
+const OLDER_RELEASE: &str = "its node runs an older release";
 
 /// Reason to replace a task on its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +43,14 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
         Some(_) if is_held(state, task) => {
             Some(Eviction::Lost("its volume is being copied or replaced"))
         }
+        Some(_) if shared_network::has_lost_owner(state, task) => {
+            Some(Eviction::Lost("the task whose network it uses has ended"))
+        }
+        // Its owner moves, and takes it along.
+        Some(node) if task.network_task.is_some() => {
+            let older = is_too_old(state, node, task).then(|| OLDER_RELEASE.to_owned());
+            older.or_else(|| volumes::misplaced(state, task)).map(Eviction::MustMove)
+        }
         Some(node) => match node.spec.availability {
             Availability::Drain => Some(Eviction::MustMove("its node is drained".to_owned())),
             Availability::Active | Availability::Pause => {
@@ -50,6 +61,8 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
                         Some("its service is rebalanced".to_owned())
                     } else if follows_volume() {
                         Some("its volume is being moved".to_owned())
+                    } else if let Some(joiner) = unsuited_joiner(state, node, task) {
+                        Some(format!("its node does not suit {joiner}, which uses its network"))
                     } else {
                         let condition = reason_to_leave(state, node, task)?;
                         Some(format!("its node {}", condition.summary()))
@@ -58,13 +71,21 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
                 let older = is_too_old(state, node, task);
                 spec_mismatch(node, &task.spec)
                     .filter(|_| outdated_hostname(state, task).is_none())
-                    .or_else(|| older.then(|| "its node runs an older release".to_owned()))
+                    .or_else(|| older.then(|| OLDER_RELEASE.to_owned()))
                     .or_else(|| volumes::misplaced(state, task))
                     .map(Eviction::MustMove)
                     .or_else(|| optional().map(Eviction::Optional))
             }
         },
     }
+}
+
+/// Returns a service that cannot join a running task on its node, unless data keeps the task there.
+fn unsuited_joiner(state: &State, node: &Node, owner: &Task) -> Option<Name> {
+    let joiners = shared_network::planned_joiners(state, owner);
+    let unsuited = joiners.into_iter().find(|joiner| !may_run_on(node, &joiner.spec))?;
+    let may_move = owner.is_running() && volumes::pinning_volumes(state, owner).is_empty();
+    may_move.then_some(unsuited.service_name)
 }
 
 /// Checks whether a node was downgraded to a release that would not start its task as it is meant, or

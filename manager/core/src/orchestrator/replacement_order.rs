@@ -54,6 +54,7 @@ pub(super) fn requested(
         && (!service.spec.ports.is_empty() || is_routed() || has_clients())
         && task.host_ports.is_empty()
         && !task.options.host_network
+        && !task.options.is_in_shared_network()
         && task.options.devices.is_empty();
     if starts_first { UpdateOrder::StartFirst } else { config.order }
 }
@@ -107,7 +108,8 @@ pub(super) fn choose(
     // A task that only moves needs no downtime, whatever the service asks for.
     let overlap = moves && !service.spec.mode.is_global() || requested == UpdateOrder::StartFirst;
     let new = Task { spec: spec.task.clone(), ..Task::clone(old) };
-    let blocked = || !moves && needs_its_ports(state, service, old, &new);
+    let shares_network = [old, &new].iter().any(|it| it.spec.options.is_in_shared_network());
+    let blocked = || shares_network || !moves && needs_its_ports(state, service, old, &new);
     if overlap && exclusive_data(state, old, &new).is_none() && !blocked() {
         return FirstStep::Start;
     }

@@ -3,6 +3,7 @@
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::slot_history::{SlotHistory, is_current};
 use crate::orchestrator::slot_tasks::Slot;
+use crate::shared_network;
 use crate::store::State;
 use std::collections::BTreeSet;
 use weft_deploy::plan::is_paused;
@@ -21,6 +22,8 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Sl
     let plain = state.task_ports(service, state.staged_spec(service).unwrap_or(&service.spec));
     let ports = match service.update.as_ref().map(|status| status.state) {
         None | Some(UpdateState::Completed | UpdateState::RollbackCompleted) => plain.clone(),
+        // Its joiners open them, and wait for it.
+        Some(_) if service.spec.task.options.shares_network => plain.clone(),
         Some(_) if plain.is_empty() => inherited(state, service, slots),
         Some(_) => with_required(&plain, slots),
     };
@@ -52,12 +55,19 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Sl
 /// fewest. Only a release requires them, since it can be forced.
 fn inherited(state: &State, service: &Service, slots: &[Slot]) -> Vec<TaskPort> {
     let required = state.updating_release(service).is_some_and(|(release, _)| !release.force);
+    // A joiner sees the ports of the whole namespace. Those that get the owner's traffic count.
+    let of_owner =
+        shared_network::owner(state, &service.spec).map(|it| state.task_ports(it, &it.spec));
+    let counts = |socket: &(Protocol, u16)| {
+        of_owner.as_ref().is_none_or(|ports| ports.iter().any(|port| port.socket() == *socket))
+    };
     slots
         .iter()
         .filter_map(|slot| opened(&slot.history))
         .min_by_key(|ports| (ports.len(), ports.clone()))
         .into_iter()
         .flatten()
+        .filter(counts)
         .map(|(protocol, target)| TaskPort {
             protocol,
             target,

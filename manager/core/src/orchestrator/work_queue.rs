@@ -1,6 +1,7 @@
 //! Tracks dirty services, and timers that requeue them.
 
 use crate::orchestrator::Plan;
+use crate::shared_network;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::object::{JobPhase, Node, ObjectKey};
@@ -57,10 +58,18 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
         match *key {
             ObjectKey::Service(id) => {
                 services.insert(id);
+                let specs = [before, after].into_iter().filter_map(|state| state.service(id));
+                let owners = specs.filter_map(|it| shared_network::owner(after, &it.spec));
+                services.extend(owners.map(|owner| owner.id));
             }
             ObjectKey::Task(id) => {
                 let task = after.task(id).or_else(|| before.task(id));
                 services.extend(task.map(|task| task.service));
+                let shared =
+                    task.filter(|it| it.spec.options.shares_network).and_then(|it| it.node);
+                let beside = shared.into_iter().flat_map(|node| after.tasks_of_node(node));
+                services
+                    .extend(beside.filter(|it| it.network_task == Some(id)).map(|it| it.service));
             }
             ObjectKey::Node(id) => {
                 nodes.insert(id);
@@ -73,6 +82,11 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
             }
             // It may have been promoted.
             ObjectKey::Release(id) => {
+                // The node of an owner has to suit the joiners that it has yet to write.
+                let both = [before, after].into_iter().filter_map(|state| state.stack_release(id));
+                let steps = both.flat_map(|release| release.steps());
+                services
+                    .extend(steps.filter(|it| it.spec.task.options.shares_network).map(|it| it.id));
                 let Some(release) = before.stack_release(id) else { continue };
                 let held = release
                     .services

@@ -3,7 +3,7 @@
 use crate::membership::recovery_check;
 use crate::store::State;
 use crate::volume_jobs::error::{JobError, refuse};
-use crate::volumes::{CurrentCopy, current_copies, mounts_volume};
+use crate::volumes::{CurrentCopy, current_copies, mounts_volume, moves_with};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_proto::NodeId;
@@ -114,14 +114,15 @@ pub(super) fn readable(
     Ok(copy.node)
 }
 
-/// Lists a task for every slot of a service that mounts one of the volumes.
+/// Lists a task for every slot of a service that has to be on the node of one of the volumes.
 pub(super) fn users(state: &State, names: &Names) -> Vec<Task> {
     let may_mount = state.services().filter(|service| {
-        service.spec.task.image.is_some() || !service.spec.task.mounts.is_empty()
+        let task = &service.spec.task;
+        task.image.is_some() || !task.mounts.is_empty() || task.options.is_in_shared_network()
     });
     may_mount
         .flat_map(|service| Task::all_planned(service.id, &service.spec))
-        .filter(|task| names.iter().any(|name| mounts_volume(state, task, name)))
+        .filter(|task| names.iter().any(|name| moves_with(state, task, name)))
         .collect()
 }
 

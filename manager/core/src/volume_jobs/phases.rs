@@ -7,7 +7,7 @@ use crate::volume_jobs::{
     History, JobError, Planner, backup_selection, group, has_history, orders, restore, start,
 };
 use crate::volumes;
-use crate::volumes::{chosen_epoch, current_copies, mounts_volume};
+use crate::volumes::{chosen_epoch, current_copies, moves_with};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::command::Change;
@@ -160,14 +160,16 @@ fn is_prepared(state: &State, job: &VolumeJob, now: Timestamp) -> Result<bool, J
     let serves = |task: &Task| {
         task.node == job.from && task.is_wanted() && task.status.state == TaskState::Running
     };
-    let services: BTreeSet<_> =
-        tasks.iter().filter(|task| serves(task)).map(|it| it.service).collect();
+    // A joiner cannot be prepared before its owner runs there, so the owner stands for it.
+    let owner = |task: &Task| task.network_task.and_then(|id| state.task(id)).map(|it| it.service);
+    let serving = tasks.iter().filter(|task| serves(task));
+    let services: BTreeSet<_> = serving.map(|it| owner(it).unwrap_or(it.service)).collect();
     let mut prepared = true;
     for service in services {
         let replacements = state.tasks_of_service(service).filter(|task| {
             task.replaces.is_some()
                 && (task.is_wanted() || task.status.at >= job.since)
-                && job.names().any(|name| mounts_volume(state, task, name))
+                && job.names().any(|name| moves_with(state, task, name))
         });
         let newest = replacements.max_by_key(|task| task.meta.created_at);
         let is_late = now.since(job.since) > PLACEMENT_TIMEOUT;

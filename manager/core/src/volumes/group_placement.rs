@@ -2,6 +2,7 @@
 //!
 //! This only narrows what the task's own data allows, so no replica is taken away from its copy.
 
+use crate::shared_network;
 use crate::volumes::copy_affinity::{Kind, Undecided};
 use crate::volumes::scheduling_table::VolumeTable;
 use crate::volumes::sharing::{Sharer, allows, spread_by, volumes};
@@ -154,7 +155,21 @@ impl VolumeTable<'_> {
                 && is_other(*slot)
                 && (sharer.stands_for_all || *slot == sharer.task.slot)
         });
-        staying.map(|(_, node)| node.id).chain(new.map(|(.., node)| *node)).collect()
+        let nodes = staying.map(|(_, node)| node.id).chain(new.map(|(.., node)| *node));
+        nodes.chain(self.node_of_owner(sharer, task)).collect()
+    }
+
+    /// Returns the node on which a sharer that joins a network will run, even before it has a task.
+    fn node_of_owner(&self, sharer: &Sharer, task: &Task) -> Option<NodeId> {
+        let name = &sharer.task.spec.options.network_owner.as_ref()?.service;
+        // A joiner's home also tells its owner where to go.
+        if task.spec.options.network_owner.as_ref().is_some_and(|it| it.service == *name) {
+            return None;
+        }
+        let owner = shared_network::named(self.state, name).filter(|it| it.id != task.service)?;
+        let new = self.assigned.iter().find(|(service, ..)| *service == owner.id);
+        let placed = || self.state.tasks_of_service(owner.id).find(|it| it.is_wanted())?.node;
+        new.map(|(.., node)| *node).or_else(placed)
     }
 }
 

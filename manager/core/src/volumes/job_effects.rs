@@ -1,5 +1,6 @@
 //! Tells the orchestrator and the scheduler what volume jobs mean for a task.
 
+use crate::shared_network;
 use crate::store::State;
 use std::sync::Arc;
 use weft_proto::object::{JobKind, JobPhase, Task, VolumeJob};
@@ -11,6 +12,20 @@ pub fn mounts_volume(state: &State, task: &Task, name: &str) -> bool {
     task.keeps_image_volume(name) || task.volumes(place).iter().any(|(own, _)| own == name)
 }
 
+/// Checks whether a task has to be on the node of a volume: it mounts it, or shares a network with a
+/// service that does.
+pub fn moves_with(state: &State, task: &Task, name: &str) -> bool {
+    let through_network = || {
+        let service = state.service(task.service);
+        let partners = service.into_iter().flat_map(|it| shared_network::partners(state, &it.spec));
+        partners
+            .map(|it| Task::planned(it.id, &it.spec, 1))
+            .any(|it| mounts_volume(state, &it, name))
+    };
+    mounts_volume(state, task, name)
+        || task.spec.options.is_in_shared_network() && through_network()
+}
+
 fn job_of<'a>(
     state: &'a State,
     task: &Task,
@@ -20,7 +35,8 @@ fn job_of<'a>(
         // Other replicas may have their own copies under the same name.
         let node = task.node.or_else(|| state.task(task.replaces?)?.node);
         let is_near = job.kind != JobKind::Move || [None, job.from, job.to].contains(&node);
-        is_near && job.names().any(|name| mounts_volume(state, task, name))
+        let concerns = if job.kind == JobKind::Move { moves_with } else { mounts_volume };
+        is_near && job.names().any(|name| concerns(state, task, name))
     })
 }
 

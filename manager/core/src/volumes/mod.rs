@@ -25,7 +25,9 @@ mod task_placement;
 mod usage;
 
 pub use crate::volumes::current_copies::{CurrentCopy, chosen_epoch, current_copies};
-pub use crate::volumes::job_effects::{holding_job, mounts_volume, moving_job, switching_job};
+pub use crate::volumes::job_effects::{
+    holding_job, mounts_volume, moves_with, moving_job, switching_job,
+};
 pub use crate::volumes::lost_copies::{
     advice, awaited, describe_lost, end_wait, fate, possibly_lost, set_lost, ways_back,
 };

@@ -1,8 +1,10 @@
 //! Checks that the node of a task that has not started yet is still the right one for its data.
 
+use crate::shared_network;
 use crate::store::State;
 use crate::volumes::scheduling_table::VolumeTable;
 use crate::volumes::{is_replicated, mounts_volume};
+use weft_proto::NodeId;
 use weft_proto::object::{SpareRole, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -49,11 +51,17 @@ pub fn may_start(state: &State, task: &Task) -> bool {
 }
 
 fn is_allowed(state: &State, task: &Task, tentative: bool) -> bool {
+    let joiners = shared_network::planned_joiners(state, task);
+    let mut all = joiners.iter().chain([task]);
+    task.node.is_none_or(|node| all.all(|task| data_allows(state, task, node, tentative)))
+}
+
+fn data_allows(state: &State, task: &Task, node: NodeId, tentative: bool) -> bool {
     let may_have_data = task.spec.image.is_some() || !task.spec.mounts.is_empty();
     // Others would get the same node again, which then makes them wait.
-    let Some(node) = task.node.filter(|_| may_have_data && is_replicated(state, task)) else {
+    if !may_have_data || !is_replicated(state, task) {
         return true;
-    };
+    }
     // The time only appears in messages.
     let home = VolumeTable::new(state).home_by_copies(task, tentative, Timestamp::default());
     home.is_ok_and(|home| home.allows(node))

@@ -21,7 +21,7 @@ pub(crate) use address::Address;
 pub use extended_units::label_with_extended_units;
 pub use traefik::check_middlewares;
 
-pub(crate) use traefik::is_enabled as is_traefik_enabled;
+pub use traefik::is_enabled as is_traefik_enabled;
 pub use weft::older_routers::label_with_new_guards;
 
 use crate::context::Context;

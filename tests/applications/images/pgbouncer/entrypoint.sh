@@ -4,7 +4,7 @@ set -eu
 echo "\"$DB_USER\" \"$DB_PASSWORD\"" >/tmp/userlist.txt
 cat >/tmp/pgbouncer.ini <<INI
 [databases]
-* = host=$DB_HOST
+* = host=$DB_HOST port=${DB_PORT:-5432}
 [pgbouncer]
 listen_addr = 0.0.0.0
 listen_port = 5432

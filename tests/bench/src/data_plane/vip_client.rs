@@ -44,6 +44,7 @@ impl VipClient {
                 resolves_external: false,
                 dns_servers: Vec::new(),
                 standalone: false,
+                shared: false,
                 own_firewall: false,
                 forwards: false,
                 broadcasts: false,

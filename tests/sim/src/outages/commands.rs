@@ -14,6 +14,10 @@ use weft_proto::wire::membership_client::MembershipClient;
 /// The service with data, which runs on the first worker.
 const DATABASE: &str = "db";
 
+/// A service that shares its network, and the one that runs in it.
+pub(super) const OWNER: &str = "vpn";
+pub(super) const JOINER: &str = "app";
+
 #[derive(Debug)]
 pub(super) struct Commands<'a> {
     cluster: &'a Cluster,
@@ -27,10 +31,12 @@ impl<'a> Commands<'a> {
         Commands { cluster, version: AtomicU64::new(1), rng }
     }
 
-    /// Creates a database, and a service without data that has a replica for each worker.
+    /// Creates a database, a service without data that has a replica for each worker, and two that
+    /// share a network.
     pub(super) async fn create_services(&self) -> Result<(), String> {
         let manager = self.leader()?;
-        for spec in [service("web", 3, task(0)), self.database(1)] {
+        let [owner, joiner] = sharing_a_network();
+        for spec in [service("web", 3, task(0)), self.database(1), owner, joiner] {
             let request = wire::CreateServiceRequest { spec: Some(spec), ..Default::default() };
             manager.control.create_service(as_root(request)).await.map_err(failed)?;
         }
@@ -122,6 +128,15 @@ impl<'a> Commands<'a> {
         };
         wire::ServiceSpec { update: Some(update), ..service(DATABASE, 1, task) }
     }
+}
+
+fn sharing_a_network() -> [wire::ServiceSpec; 2] {
+    let with = |name, options| service(name, 1, wire::TaskSpec { options: Some(options), ..task(0) });
+    let network_owner = Some(wire::NetworkOwner { service: OWNER.to_owned(), healthy: true });
+    [
+        with(OWNER, wire::ContainerOptions { shares_network: true, ..Default::default() }),
+        with(JOINER, wire::ContainerOptions { network_owner, ..Default::default() }),
+    ]
 }
 
 fn task(version: u64) -> wire::TaskSpec {

@@ -12,7 +12,9 @@
 //! - O5: connected workers are then ready at their addresses, and exactly what runs there is shown as
 //!   running; or a problem says that they are ahead of the state.
 //! - O6: without a quorum, tasks restart as the manual's table says.
+//! - O7: a service that uses another's network runs only beside it, and has started after it.
 
+use super::commands::{JOINER, OWNER};
 use crate::cluster::Cluster;
 use crate::invariants::{unconverged, untruth, untruth_about};
 use crate::manager::{RunningManager, node_id};
@@ -23,6 +25,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_core::store::State;
+use weft_proto::TaskId;
 use weft_proto::object::NodeState;
 use weft_raft::RaftId;
 
@@ -47,6 +50,8 @@ struct Known {
     reached_quorum: BTreeMap<SimAddr, u64>,
     /// For each service, the newest version that has started.
     versions: BTreeMap<String, u64>,
+    /// For each worker, the order in which its tasks have last started.
+    started: BTreeMap<SimAddr, Vec<TaskId>>,
     /// The newest revision, and since when it is that.
     revision: Option<(u64, Instant)>,
     /// What ran when a cluster at rest lost its quorum.
@@ -96,6 +101,7 @@ impl<'a> Truth<'a> {
                     return Err(format!("{process:?} starts after version {newest} (O2)"));
                 }
                 *newest = process.version;
+                known.started.entry(worker.place).or_default().push(process.task);
             }
             if may_have_quorum && self.reaches_a_manager(&worker) {
                 known.reached_quorum.insert(worker.place, worker.boot());
@@ -171,6 +177,9 @@ impl<'a> Truth<'a> {
 
     fn unsettled(&self) -> Option<String> {
         let workers = self.cluster.workers();
+        if let Some(violation) = workers.iter().find_map(|it| self.in_old_network(&it.lock())) {
+            return Some(violation);
+        }
         if !self.has_quorum() {
             return workers.iter().find_map(|worker| self.not_restarted(&worker.lock()));
         }
@@ -206,6 +215,15 @@ impl<'a> Truth<'a> {
         let Expected { process, place, .. } =
             own.filter(restarts).find(|it| !running.contains(&it.process))?;
         Some(format!("{process:?} is not restarted on worker {} (O6)", place.0))
+    }
+
+    fn in_old_network(&self, worker: &WorkerHost) -> Option<String> {
+        let (known, running) = (self.known.lock(), worker.processes());
+        let started = known.started.get(&worker.place)?;
+        let turn = |process: &Process| started.iter().rposition(|task| *task == process.task);
+        let joiner = running.iter().find(|it| it.service == JOINER && worker.is_running())?;
+        let has_owner = running.iter().any(|it| it.service == OWNER && turn(it) < turn(joiner));
+        (!has_owner).then(|| format!("{joiner:?} runs in the network of a dead task (O7)"))
     }
 
     fn reaches_a_manager(&self, worker: &WorkerHost) -> bool {

@@ -12,6 +12,7 @@ pub(crate) mod registries;
 pub(crate) mod run;
 pub(crate) mod secrets;
 pub(crate) mod services;
+mod shared_network;
 pub(crate) mod starting_tasks;
 pub(crate) mod stored_images;
 mod without_quorum;

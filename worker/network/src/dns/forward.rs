@@ -91,6 +91,15 @@ impl Upstreams {
         Self { origin: Origin::Task(netns, on_overlay), ..Self::fixed(servers) }
     }
 
+    /// Sends the queries of a shared namespace along its own routes: to the `servers` that its owner
+    /// names, or else to those of the `node`.
+    pub fn of_shared_network(servers: Vec<IpAddr>, node: &Self, netns: Netns) -> Self {
+        if servers.is_empty() {
+            return Self { origin: Origin::Tunnel(netns), ..Self::new(node.node.clone()) };
+        }
+        Self { origin: Origin::Task(netns, servers.clone()), ..Self::fixed(servers) }
+    }
+
     /// Uses the resolver that Docker runs in the namespace of a standalone container. It knows the
     /// container's other networks and its `--dns`.
     pub fn of_engine(netns: Netns) -> Self {

@@ -18,21 +18,31 @@ pub(super) enum Origin {
     /// The namespace of a task for these servers, which are on its overlay networks, where the node
     /// is not. The node's for all others.
     Task(Netns, Vec<IpAddr>),
+    /// The namespace of a task that may run a tunnel, so that queries take its routes. The node's for
+    /// servers on loopback, which listen only there.
+    Tunnel(Netns),
 }
 
 impl Origin {
+    /// Returns the namespace of the task, if `server` is reached from there.
+    fn of_task(&self, server: SocketAddr) -> Option<&Netns> {
+        match self {
+            Origin::Task(netns, servers) => servers.contains(&server.ip()).then_some(netns),
+            Origin::Tunnel(netns) => (!server.ip().is_loopback()).then_some(netns),
+            Origin::Node | Origin::Container(_) => None,
+        }
+    }
+
     /// Returns a UDP socket that is connected to `server`.
     pub(super) async fn udp(&self, server: SocketAddr) -> io::Result<UdpSocket> {
         let any: IpAddr = match server {
             SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
             SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
         };
-        let socket = match self {
-            Origin::Container(netns) => bind_in(netns, ENGINE_CLIENT_ADDRESS.into()).await?,
-            Origin::Task(netns, servers) if servers.contains(&server.ip()) => {
-                bind_in(netns, any).await?
-            }
-            Origin::Node | Origin::Task(..) => UdpSocket::bind((any, 0)).await?,
+        let socket = match (self, self.of_task(server)) {
+            (Origin::Container(netns), _) => bind_in(netns, ENGINE_CLIENT_ADDRESS.into()).await?,
+            (_, Some(netns)) => bind_in(netns, any).await?,
+            (_, None) => UdpSocket::bind((any, 0)).await?,
         };
         socket.connect(server).await?;
         Ok(socket)
@@ -40,17 +50,17 @@ impl Origin {
 
     /// Connects to `server` over TCP.
     pub(super) async fn tcp(&self, server: SocketAddr) -> io::Result<TcpStream> {
-        match self {
-            Origin::Container(netns) => {
+        match (self, self.of_task(server)) {
+            (Origin::Container(netns), _) => {
                 let socket = open_in(netns, TcpSocket::new_v4).await?;
                 socket.bind((ENGINE_CLIENT_ADDRESS, 0).into())?;
                 socket.connect(server).await
             }
-            Origin::Task(netns, servers) if servers.contains(&server.ip()) => {
+            (_, Some(netns)) => {
                 let new = if server.is_ipv4() { TcpSocket::new_v4 } else { TcpSocket::new_v6 };
                 open_in(netns, new).await?.connect(server).await
             }
-            Origin::Node | Origin::Task(..) => TcpStream::connect(server).await,
+            (_, None) => TcpStream::connect(server).await,
         }
     }
 }

@@ -36,6 +36,8 @@ pub enum Outside {
     Node,
     /// The task's own resolvers.
     Own(Vec<IpAddr>),
+    /// These resolvers, or the node's if there are none, along the routes of a shared namespace.
+    Shared(Vec<IpAddr>),
     /// The resolver of a standalone container's engine.
     Engine,
 }

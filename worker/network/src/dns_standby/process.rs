@@ -88,6 +88,9 @@ fn start_resolvers(dir: &Path, run_dir: &Path) -> io::Result<Vec<DnsServer>> {
                 Outside::Own(servers) => {
                     Forwarding::To(Arc::new(Upstreams::of_task(servers, &table, netns()?)))
                 }
+                Outside::Shared(servers) => {
+                    Forwarding::To(Arc::new(Upstreams::of_shared_network(servers, &node, netns()?)))
+                }
                 Outside::Engine => Forwarding::To(Arc::new(Upstreams::of_engine(netns()?))),
             };
             DnsServer::start(sockets, table, outside).ok()

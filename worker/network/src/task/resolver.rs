@@ -3,6 +3,7 @@
 use crate::dns::{DnsServer, DnsTable, Forwarding, Outside, TaskNames, Upstreams, bind_in};
 use crate::error::NetworkError;
 use crate::node_networks::TaskNet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use weft_kernel::netns::Netns;
 
@@ -15,6 +16,8 @@ pub struct Resolver {
     /// The task's custom upstream resolvers, which never change; `None` for those of the node.
     own: Option<Arc<Upstreams>>,
     standalone: bool,
+    /// The resolvers that the task names, if other tasks may join its namespace.
+    shared: Option<Vec<IpAddr>>,
 }
 
 impl Resolver {
@@ -34,6 +37,10 @@ impl Resolver {
         let names = Arc::clone(&net.services.names);
         let own = (!net.dns_servers.is_empty())
             .then(|| Arc::new(Upstreams::of_task(net.dns_servers.clone(), &names, netns.clone())));
+        let shared = net.shared.then(|| net.dns_servers.clone());
+        let inside =
+            |servers| Arc::new(Upstreams::of_shared_network(servers, upstreams, netns.clone()));
+        let own = shared.clone().map(inside).or(own);
         let engine = || Arc::new(Upstreams::of_engine(netns.clone()));
         let own = net.standalone.then(engine).or(own);
         let to = own.as_ref().unwrap_or(upstreams);
@@ -45,6 +52,7 @@ impl Resolver {
             resolves_external: net.resolves_external,
             own,
             standalone: net.standalone,
+            shared,
         })
     }
 
@@ -67,7 +75,9 @@ impl Resolver {
         let outside = match &self.own {
             _ if self.standalone => Outside::Engine,
             _ if !self.resolves_external => Outside::Nobody,
-            Some(own) => Outside::Own(own.servers()),
+            Some(own) => {
+                self.shared.clone().map_or_else(|| Outside::Own(own.servers()), Outside::Shared)
+            }
             None => Outside::Node,
         };
         let table = Arc::clone(&self.names);

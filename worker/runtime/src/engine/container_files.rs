@@ -136,6 +136,11 @@ impl TaskFiles {
             if text.is_empty() || requested.contains(&Path::new(target)) {
                 continue;
             }
+            let shared = launch.network_task.map(|owner| self.dir(owner).join(name));
+            if let Some(source) = shared.filter(|file| file.exists()) {
+                mounts.push(FileMount { source, target: target.into(), read_only });
+                continue;
+            }
             let source = dir.join(name);
             fs::write(&source, text)?;
             fs::set_permissions(&source, Permissions::from_mode(0o644))?;

@@ -83,9 +83,11 @@ fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<(String, weft_stack::Service)>>
         let file = path.display().to_string();
         let project = FileArgs::of(path).read(false)?;
         let every = ["*".to_owned()];
-        let stack = project
+        let mut stack = project
             .stack(files::ANY_STACK, &every, files::SOURCES)
             .with_context(|| format!("{file} cannot be deployed"))?;
+        // As a deployment to a new cluster does.
+        files::print_hints(&stack.copy_route_labels(|_| true));
         services.extend(stack.services.into_iter().map(|service| (file.clone(), service)));
     }
     Ok(services)
@@ -133,22 +135,13 @@ fn check_service(
     rows.extend(problems.map(|problem| row(None, Some(problem.to_string()))));
     if reading.routes.is_empty()
         && reading.problems.is_empty()
-        && let Some(label) = misplaced_label(&service.spec)
+        && service.options().is_none_or(|options| options.network_owner.is_none())
+        && let Some(label) = service.container_route_labels().first().map(|label| &label.key)
     {
         let message = format!("label {label} is on the containers only: move it to deploy.labels");
         rows.push(row(None, Some(message)));
     }
     known.push((service.name.clone(), reading.routes));
-}
-
-/// Returns a routing label that is set on the containers instead of the service. That is where
-/// Traefik reads it outside Swarm mode.
-fn misplaced_label(spec: &wire::ServiceSpec) -> Option<&str> {
-    let options = spec.task.iter().filter_map(|task| task.options.as_ref());
-    options
-        .flat_map(|options| &options.labels)
-        .map(|label| label.key.as_str())
-        .find(|key| weft_routes::is_route_label(key))
 }
 
 /// Like [`weft_proto::spec::ServiceSpec::published_targets`], for a spec whose networks have no IDs

@@ -91,6 +91,7 @@ fn row(selected: &FileArgs, managers: Check) -> CheckRow {
         // As a deployment to a new cluster does.
         stack.protect_static_addresses();
         stack.let_one_shots_complete(|_| true);
+        row.hints.extend(stack.copy_route_labels(|_| true));
         row.hints.extend(binds::check(&mut stack)?);
         Ok(stack)
     });

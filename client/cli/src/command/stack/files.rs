@@ -95,7 +95,7 @@ impl FileArgs {
 }
 
 /// Prints one hint per line.
-pub(super) fn print_hints(hints: &[String]) {
+pub(crate) fn print_hints(hints: &[String]) {
     for hint in hints {
         eprintln!("weft: {hint}");
     }

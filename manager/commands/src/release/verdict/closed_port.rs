@@ -1,5 +1,6 @@
 //! Finds out whether a service listens where its routes and published ports lead.
 
+use crate::release::verdict::joiners::Joiners;
 use weft_core::store::State;
 use weft_deploy::replica::{LISTEN_DEADLINE, START_ALLOWANCE};
 use weft_proto::Behavior;
@@ -50,19 +51,21 @@ impl<'a> ClosedPort<'a> {
 
     /// Checks whether waiting any longer is pointless. A first version that listens nowhere may only
     /// be slow, and there is nothing to go back to, so it never fails by time.
-    pub(super) fn is_final(&self, now: Timestamp) -> bool {
+    pub(super) fn is_final(&self, now: Timestamp, joiners: &Joiners<'_>) -> bool {
         let status = &self.task.status;
-        if status.reason != Some(TaskReason::NotListening) {
+        if status.reason != Some(TaskReason::NotListening) || joiners.are_starting {
             return false;
         }
-        let waited = now.since(status.at);
+        // A joiner that has just started may yet open it.
+        let has_new_ports = self.has_new_ports && joiners.last_start.is_none();
+        let waited = now.since(joiners.last_start.map_or(status.at, |at| at.max(status.at)));
         let Some(limit) = self.task.start_limit else {
-            return self.has_new_ports || waited > LISTEN_DEADLINE;
+            return has_new_ports || waited > LISTEN_DEADLINE;
         };
         let is_up = status.listens_elsewhere || !status.listening.is_empty();
         // Its node has waited before it reported the task as running.
         let is_late = waited + START_ALLOWANCE > limit.time();
-        self.has_new_ports || is_late && (is_up || limit.usual.is_some())
+        has_new_ports || is_late && (is_up || limit.usual.is_some())
     }
 }
 

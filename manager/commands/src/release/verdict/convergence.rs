@@ -50,7 +50,12 @@ pub(super) fn only_last_task_is_monitored(facts: &Facts<'_>) -> bool {
 }
 
 fn port_is_closed(facts: &Facts<'_>) -> bool {
-    facts.closed_port.is_some()
+    facts.closed_port.is_some() && !facts.service.spec.task.options.shares_network
+}
+
+/// Checks whether a service that has converged still waits for those that use its network.
+pub(super) fn awaits_joiners(facts: &Facts<'_>) -> bool {
+    facts.joiners.are_starting || facts.closed_port.is_some()
 }
 
 /// With another command, it may be meant to keep running.

@@ -1,6 +1,7 @@
 //! Derives what the rules need to know about a step.
 
 use crate::release::verdict::closed_port::ClosedPort;
+use crate::release::verdict::joiners::Joiners;
 use crate::release::{members, step_tasks};
 use std::time::Duration;
 use weft_core::orchestrator;
@@ -30,6 +31,8 @@ pub(super) struct Facts<'a> {
     pub(super) progress: Progress,
     /// Set if no running task listens where it has to.
     pub(super) closed_port: Option<ClosedPort<'a>>,
+    /// The services that use its network.
+    pub(super) joiners: Joiners<'a>,
 }
 
 impl<'a> Facts<'a> {
@@ -56,9 +59,22 @@ impl<'a> Facts<'a> {
         };
         let mut progress = progress::evaluate(service, tasks.iter().copied(), &goal);
         let closed_port = ClosedPort::find(state, release, step, service, &tasks);
+        let joiners = Joiners::of(state, release, step, service);
         let waits = closed_port.map(|it| format!("{}: waiting until it listens", it.task.name()));
         progress.reasons.extend(waits);
-        Facts { state, release, step, service, now, tasks, update, min_run, progress, closed_port }
+        Facts {
+            state,
+            release,
+            step,
+            service,
+            now,
+            tasks,
+            update,
+            min_run,
+            progress,
+            closed_port,
+            joiners,
+        }
     }
 
     /// Returns the tasks that are up to date, and run or have completed.

@@ -14,12 +14,13 @@ use weft_proto::spec::FailureAction;
 use weft_proto::task_state::TaskState;
 
 /// The first one that applies gives the error.
-const RULES: [fn(&Facts<'_>) -> Option<String>; 5] = [
+const RULES: [fn(&Facts<'_>) -> Option<String>; 6] = [
     update_has_paused,
     attempts_are_used_up,
     new_task_has_ended,
     task_gets_no_node,
     port_stays_closed,
+    joiner_keeps_failing,
 ];
 
 /// Returns why the step has failed.
@@ -96,6 +97,13 @@ fn task_gets_no_node(facts: &Facts<'_>) -> Option<String> {
 
 /// A service that runs, but that no client can reach, does not work.
 fn port_stays_closed(facts: &Facts<'_>) -> Option<String> {
-    let closed = facts.closed_port.filter(|closed| closed.is_final(facts.now))?;
+    let closed = facts.closed_port.filter(|closed| closed.is_final(facts.now, &facts.joiners))?;
     Some(progress::reason(closed.task))
+}
+
+/// A service that worked in the old network namespace must work in the new one.
+fn joiner_keeps_failing(facts: &Facts<'_>) -> Option<String> {
+    let may_fail = facts.service.spec.update.failure_action != FailureAction::Continue;
+    let task = facts.joiners.failed.filter(|_| may_fail)?;
+    Some(format!("a service that uses its network keeps failing: {}", progress::reason(task)))
 }

@@ -8,6 +8,7 @@ mod closed_port;
 mod convergence;
 mod facts;
 mod failure;
+mod joiners;
 mod monitoring;
 
 pub(super) use facts::has_completed;
@@ -21,7 +22,7 @@ use std::sync::Arc;
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_deploy::progress::Progress;
-use weft_proto::object::{ReleaseStep, StackRelease, StepGoal};
+use weft_proto::object::{ReleaseStep, StackRelease, StepGoal, StepState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId};
 
@@ -94,6 +95,11 @@ fn verdict(facts: &mut Facts<'_>, seen: &Observed) -> Verdict {
     if !unprogrammed.is_empty() {
         facts.progress.unprogrammed = unprogrammed;
         return convergence::unconverged(facts);
+    }
+    if convergence::awaits_joiners(facts) {
+        // Their steps wait until this one is ready.
+        let is_ready = facts.step.state == StepState::Ready;
+        return if is_ready { convergence::unconverged(facts) } else { Verdict::Monitored };
     }
     if monitoring::has_run_long_enough(facts) { Verdict::Works } else { Verdict::Monitored }
 }

@@ -12,7 +12,7 @@ pub(super) fn has_run_long_enough(facts: &Facts<'_>) -> bool {
     let first = first_new_task(facts);
     let is_proven = |task: &Task| {
         let of_task = after_last_crash(facts, task).or_else(|| since_ready(facts, task, first));
-        let from = of_task.max(since_change(facts));
+        let from = of_task.max(since_change(facts)).max(facts.joiners.last_start);
         from.is_none_or(|from| from.after(facts.step.monitor) <= facts.now)
     };
     !convergence::only_last_task_is_monitored(facts) && facts.ready().all(is_proven)

@@ -101,6 +101,28 @@ fn a_stack_removes_only_its_own_volumes_and_that_can_be_undone() {
     run_with_owners(0..10);
 }
 
+fn run_with_shared_network(seeds: Range<u64>) {
+    let (mut together, mut moves) = (0, 0);
+    for seed in seeds {
+        let mut user = User::with_shared_network(seed);
+        for _ in 0..STEPS {
+            let result = user.step();
+            assert_eq!(result, Ok(()), "{}\nseed {seed}", user.world.outside.log.join("\n"));
+            let view = user.world.view();
+            together +=
+                view.tasks().filter(|it| it.is_running() && it.network_task.is_some()).count();
+        }
+        moves += user.world.outside.counts.get("move").unwrap_or(&0);
+    }
+    println!("they ran together after {together} steps, and moved {moves} times");
+    assert!(together > 0 && moves > 0);
+}
+
+#[test]
+fn services_that_share_a_network_keep_their_records() {
+    run_with_shared_network(0..10);
+}
+
 #[test]
 fn a_fault_in_any_controller_is_found() {
     use Fault::{FastClock, IgnoresErrors, IgnoresLag, LostWrites};
@@ -177,6 +199,7 @@ fn no_record_is_lost_with_a_thousand_seeds() {
     std::thread::scope(|scope| {
         scope.spawn(|| run(from..from.midpoint(to)));
         scope.spawn(|| run_with_owners(from..to));
+        scope.spawn(|| run_with_shared_network(from..to));
         run(from.midpoint(to)..to);
     });
 }

@@ -13,7 +13,7 @@ use weft_core::transaction::Decision;
 use weft_core::volume_jobs::Planner;
 use weft_proto::command::Change;
 use weft_proto::object::Service;
-use weft_proto::spec::Labels;
+use weft_proto::spec::{Labels, NetworkOwner};
 use weft_proto::time::Timestamp;
 use weft_proto::{BackupTargetId, NodeId, ServiceId, VolumeJobId, wire};
 
@@ -31,6 +31,8 @@ const LABELS: [(&str, &[&str]); 4] = [
 pub(super) struct User {
     pub(super) world: World,
     pub(super) promises: Promises,
+    /// The second service runs in the network of the first.
+    shares_network: bool,
     random: u64,
 }
 
@@ -39,8 +41,16 @@ impl User {
         User::of(World::with_machines(), seed)
     }
 
+    pub(super) fn with_shared_network(seed: u64) -> Self {
+        User::start_in(World::with_machines(), seed, true)
+    }
+
     pub(super) fn of(world: World, seed: u64) -> Self {
-        let mut user = User { world, promises: Promises::default(), random: seed };
+        User::start_in(world, seed, false)
+    }
+
+    fn start_in(world: World, seed: u64, shares_network: bool) -> Self {
+        let mut user = User { world, promises: Promises::default(), shares_network, random: seed };
         for name in TARGETS {
             let (view, number) = (user.world.view(), user.world.outside.number().into());
             let planner = Planner {
@@ -175,7 +185,13 @@ impl User {
 
     fn deploy(&mut self) {
         for (number, names) in (1..).zip(SERVICES) {
-            self.create(service(number, 1), names);
+            let mut new = service(number, 1);
+            if self.shares_network {
+                let owner = NetworkOwner { service: service(1, 1).spec.name, healthy: false };
+                new.spec.task.options.shares_network = number == 1;
+                new.spec.task.options.network_owner = (number == 2).then_some(owner);
+            }
+            self.create(new, names);
         }
     }
 

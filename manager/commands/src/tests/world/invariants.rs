@@ -14,6 +14,7 @@ pub(super) fn check(world: &mut World, before: &State) {
     world.stranded.extend(stranded.map(|task| task.id));
     check_one_writer(&after, &world.stranded);
     check_capacity(&after);
+    check_joiners(&after);
     if !world.may_stop_early {
         check_prepared_before_stop(before, &after);
     }
@@ -45,6 +46,14 @@ fn check_one_writer(state: &State, stranded: &BTreeSet<TaskId>) {
             continue;
         }
         assert!(slots.insert((task.service, task.slot)), "{} has two writers", task.name());
+    }
+}
+
+fn check_joiners(state: &State) {
+    for task in started(state).filter(|task| task.spec.options.network_owner.is_some()) {
+        let owner = task.network_task.unwrap_or_else(|| panic!("{} has no owner", task.name()));
+        let is_beside = state.task(owner).is_none_or(|owner| owner.node == task.node);
+        assert!(is_beside, "{} is on another node than its owner", task.name());
     }
 }
 

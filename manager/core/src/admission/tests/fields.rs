@@ -163,6 +163,9 @@ fn of_containers() -> Vec<(&'static str, Decision)> {
             init: Own,
             tty: Own,
             open_stdin: Own,
+            // It depends on the owner, so the tests of `shared_network` have the refusals.
+            network_owner: Nested,
+            shares_network: Own,
             attached: Own,
             host_pid: Refused(|spec| spec.task.options.host_pid = true),
             host_ipc: Refused(|spec| spec.task.options.host_ipc = true),

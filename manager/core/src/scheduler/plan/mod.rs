@@ -1,6 +1,7 @@
 //! Assigns pending tasks to the best node, or records why none is suitable.
 
 mod replacement;
+mod shared_network;
 mod volume_affinity;
 
 use crate::network::nat::NatFilter;
@@ -90,6 +91,9 @@ impl Scheduler {
             || changed
                 .iter()
                 .any(|key| matches!(key, ObjectKey::Volume(_) | ObjectKey::VolumeJob(_)));
+        self.room |= changed.iter().any(|key| {
+            [&self.seen, state].iter().any(|state| shared_network::is_concerned(state, *key))
+        });
         for changed in changed {
             let ObjectKey::Task(id) = changed else {
                 continue;
@@ -138,8 +142,10 @@ impl Scheduler {
         let had_room = std::mem::take(&mut self.room);
         self.fresh.clear();
         let mounting = std::mem::take(&mut self.mounting);
-        let with_data =
-            |task: &Arc<Task>| task.spec.image.is_some() || !task.spec.mounts.is_empty();
+        let with_data = |task: &Arc<Task>| {
+            let spec = &task.spec;
+            spec.image.is_some() || !spec.mounts.is_empty() || spec.options.is_in_shared_network()
+        };
         let needed = !mounting.is_empty() || tasks.iter().any(with_data);
         let mut volumes = needed.then(|| VolumeTable::new(&self.seen));
         if let Some(volumes) = &mut volumes {
@@ -224,11 +230,18 @@ impl Round<'_> {
                 self.wait_for_data(task, &wait);
                 continue;
             }
+            if task.spec.options.network_owner.is_some() {
+                self.place_joiner(task);
+                continue;
+            }
             let free = task.node.is_none();
             let volumes = self.volumes.as_ref().filter(|_| free);
             match (task.node, volumes.map(|volumes| volumes.home(task, self.now))) {
                 (Some(node), _) => self.place_on(task, node),
                 (None, Some(Err(wait))) => self.wait_for_data(task, &wait),
+                (None, Some(Ok(home))) if task.spec.options.shares_network => {
+                    self.place_owner(task, home);
+                }
                 (None, Some(Ok(home)))
                     if home != Home::default()
                         || mounts_data(task)

@@ -55,7 +55,7 @@ struct Definitions<'a> {
 ///
 /// # Errors
 /// The label that says so cannot be read.
-pub(crate) fn is_enabled(labels: &Labels) -> Result<bool, Problem> {
+pub fn is_enabled(labels: &Labels) -> Result<bool, Problem> {
     Ok(dialect_switch::position(labels, "traefik.enable")?.unwrap_or(true))
 }
 

@@ -8,6 +8,7 @@ use crate::overlay;
 use crate::task::standalone;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use weft_kernel::netlink::Netlink;
 use weft_kernel::netns::Netns;
 use weft_proto::error_chain::error_chain;
 use weft_proto::{NetworkId, TaskId};
@@ -16,6 +17,7 @@ impl<I: IngressPlane> DataPlane<I> {
     pub(super) async fn remove_unused_tasks(
         &mut self,
         active: &BTreeSet<TaskId>,
+        is_shared: impl Fn(TaskId) -> bool,
         problems: &mut Vec<String>,
     ) {
         self.tasks.retain(|id, _| active.contains(id));
@@ -23,6 +25,12 @@ impl<I: IngressPlane> DataPlane<I> {
         for (id, path) in self.list_namespaces(unused, problems) {
             if let Err(error) = standalone::give_back(&self.paths, id).await {
                 problems.push(error_chain(&error));
+                continue;
+            }
+            if is_shared(id)
+                && let Err(problem) = disconnect(&path).await
+            {
+                problems.push(problem);
                 continue;
             }
             if let Err(error) = Netns::delete(&path) {
@@ -77,4 +85,16 @@ impl<I: IngressPlane> DataPlane<I> {
         let paths = paths.map_err(|error| problems.push(error_chain(&error))).unwrap_or_default();
         paths.into_iter().filter_map(|path| Some((owner(&path)?, path))).collect()
     }
+}
+
+/// Deletes the links of a namespace that outlives its task, because other tasks' processes are still
+/// in it. Without the owner's tunnel, their packets would take these links.
+async fn disconnect(path: &Path) -> Result<(), String> {
+    let netns = Netns::open(path).map_err(|error| error_chain(&error))?;
+    let netlink = Netlink::open(&netns).map_err(|error| error_chain(&error))?;
+    let links = netlink.links().await.map_err(|error| error_chain(&error))?;
+    for link in links.iter().filter(|link| link.peer_netns.is_some()) {
+        netlink.delete_link(&link.name).await.map_err(|error| error_chain(&error))?;
+    }
+    Ok(())
 }

@@ -198,6 +198,10 @@ impl<I: IngressPlane> DataPlane<I> {
         if let Some(settled) = self.settled.take().filter(|_| holds) {
             return self.round_of_mesh(settled, desired, nodes).await;
         }
+        // Before the tasks that have ended are forgotten.
+        let known = self.retained.tasks.values().chain(desired.tasks.values());
+        let shared: BTreeSet<TaskId> =
+            known.filter(|task| task.spec.options.shares_network).map(|task| task.id).collect();
         self.retained.update(desired, active);
         let underlay_mtu = self.underlay_mtu;
         let tunnels = tunnels(desired, self.me, underlay_mtu, self.data_addr);
@@ -239,7 +243,7 @@ impl<I: IngressPlane> DataPlane<I> {
                 problems.push(problem.clone());
             }
         }
-        self.remove_unused_tasks(active, &mut problems).await;
+        self.remove_unused_tasks(active, |id| shared.contains(&id), &mut problems).await;
         self.publish_names();
         self.remove_unused_overlays(&wanted, &unknown, &mut problems).await;
         if unknown.is_empty() && !mesh && !needs_encryption(&wanted) {
@@ -464,7 +468,7 @@ impl<I: IngressPlane> Network for DataPlane<I> {
         self.drift.end(BTreeMap::new(), true, |_, _| true);
         self.ingress.clear().await;
         self.retained = RetainedTasks::default();
-        self.remove_unused_tasks(&BTreeSet::new(), &mut problems).await;
+        self.remove_unused_tasks(&BTreeSet::new(), |_| false, &mut problems).await;
         self.remove_unused_overlays(&NodeNetworks::default(), &BTreeSet::new(), &mut problems)
             .await;
         self.remove_encryption(&mut problems).await;

@@ -26,6 +26,7 @@ use crate::command::stack::diff::Cluster;
 use crate::command::stack::requests::Requests;
 use crate::command::stack::{binds, files, releases};
 use crate::convergence::release::{conclude, print_urls, watch};
+use crate::fetch::Deployed;
 use crate::interrupt::Interrupt;
 use anyhow::ensure;
 use std::collections::BTreeSet;
@@ -51,6 +52,10 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     releases::print_cluster(context, &client, &args.stack).await?;
     let beginning = Beginning::now(&client, &stack, began).await?;
     let deployed = crate::fetch::deployed(&client).await?;
+    if stack.services.iter().any(|it| deployed.service(&stack.name, &it.spec.name).is_some()) {
+        files::print_hints(&project.migration_hints);
+        files::print_hints(&stack.migration_hints);
+    }
     if deployed.defaults.has(Behavior::ProtectedAddresses) {
         stack.protect_static_addresses();
     }
@@ -67,6 +72,9 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         let old = deployed.service(args.stack.as_str(), &it.spec.name);
         old.map_or(deployed.defaults, |(old, _)| old.defaults).has(Behavior::WaitsForSlowStarts)
     });
+    let unrouted =
+        stack.copy_route_labels(|it| publishes_labels(&deployed, args.stack.as_str(), it));
+    files::print_hints(&unrouted);
     if !args.service.is_empty() {
         let exists = |it: &weft_stack::Service| {
             deployed.service(args.stack.as_str(), &it.spec.name).is_some()
@@ -122,6 +130,22 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
             finish_rollout(&deployment, rollout, would_build, &placed).await
         }
     }
+}
+
+/// Checks whether the route labels of a service's containers may define routes. An upgrade must not
+/// publish a site.
+fn publishes_labels(deployed: &Deployed, stack: &str, service: &weft_stack::Service) -> bool {
+    let is_default = deployed.defaults.has(Behavior::RoutesFromLabels);
+    let Some((old, _)) = deployed.service(stack, &service.spec.name) else { return is_default };
+    // One that took the generation of an old volume keeps the routes that it was created with.
+    let routed = old.spec.task.options.network_owner.as_ref();
+    let routed = routed.and_then(|it| deployed.service(stack, it.service.as_str()));
+    let routes = &routed.map_or(old, |(owner, _)| owner).spec.labels;
+    let mut own = old.spec.task.options.labels.keys().filter(|it| weft_routes::is_route_label(it));
+    let has_copies = own.any(|key| routes.contains_key(key));
+    let has_joiners_routes = old.spec.task.options.shares_network
+        && routes.keys().any(|it| weft_routes::is_route_label(it));
+    old.defaults.has(Behavior::RoutesFromLabels) || is_default && (has_copies || has_joiners_routes)
 }
 
 /// Who writes the services.

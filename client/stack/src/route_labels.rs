@@ -1,0 +1,195 @@
+//! Makes routes of the labels under `labels`, where proxies read them under Compose. Weft's router
+//! reads those of services, as Traefik does in Swarm mode.
+
+use crate::{Service, Stack};
+use weft_proto::wire;
+
+const TRAEFIK_ENABLE: &str = "traefik.enable";
+
+/// Adds all of `more`, or returns the key of one that has another value already.
+pub(crate) fn add(labels: &mut Vec<wire::Label>, mut more: Vec<wire::Label>) -> Result<(), String> {
+    more.retain(|label| !labels.contains(label));
+    if let Some(taken) = more.iter().find(|new| labels.iter().any(|old| old.key == new.key)) {
+        return Err(taken.key.clone());
+    }
+    labels.extend(more);
+    Ok(())
+}
+
+impl Service {
+    /// Returns the route labels of its containers.
+    pub fn container_route_labels(&self) -> Vec<wire::Label> {
+        let labels = self.options().into_iter().flat_map(|options| &options.labels);
+        labels.filter(|label| weft_routes::is_route_label(&label.key)).cloned().collect()
+    }
+
+    /// Checks whether its image is Traefik.
+    pub fn runs_traefik(&self) -> bool {
+        let image = self.spec.task.as_ref().and_then(|task| task.image.as_ref());
+        let name = image.and_then(|image| image.reference.split('@').next()?.rsplit('/').next());
+        name.is_some_and(|name| name.split(':').next() == Some("traefik"))
+    }
+}
+
+/// Why the route labels of a service's containers define no route.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Obstacle {
+    /// The file says so, or nothing could be served: there is nothing to tell.
+    Unwanted,
+    StatesRoutes,
+    NotEnabled,
+    OwnTraefik(String),
+    HostNetwork,
+    OlderDefaults,
+    Conflict(String),
+}
+
+impl Obstacle {
+    fn hint(self) -> Option<String> {
+        Some(match self {
+            Obstacle::Unwanted => return None,
+            Obstacle::StatesRoutes => {
+                "it has others under deploy.labels: move these there".to_owned()
+            }
+            Obstacle::NotEnabled => format!("add {TRAEFIK_ENABLE}=true to publish it"),
+            Obstacle::OwnTraefik(proxy) => format!(
+                "they are left to the stack's own Traefik; remove {proxy} to let Weft's router \
+                 serve them"
+            ),
+            Obstacle::HostNetwork => "the router does not reach the host network".to_owned(),
+            Obstacle::OlderDefaults => "move them to deploy.labels".to_owned(),
+            Obstacle::Conflict(key) => format!(
+                "the service whose network it uses has another value for {key}: give each route \
+                 its own name"
+            ),
+        })
+    }
+}
+
+impl Stack {
+    /// Copies the route labels of containers to their services, or to those whose network they use:
+    /// all of a service's or none, so that a route never loses its password. Only services that
+    /// `may_publish` get them. Returns hints about those that get none.
+    pub fn copy_route_labels(&mut self, may_publish: impl Fn(&Service) -> bool) -> Vec<String> {
+        let mut hints = Vec::new();
+        for at in 0..self.services.len() {
+            let labels = self.services[at].container_route_labels();
+            if labels.is_empty() {
+                continue;
+            }
+            let copied = self.routed_for(at, &labels, &may_publish).and_then(|routed| {
+                add(&mut self.services[routed].spec.labels, labels).map_err(Obstacle::Conflict)
+            });
+            if let Some(why) = copied.err().and_then(Obstacle::hint) {
+                let Service { place, name, .. } = &self.services[at];
+                hints.push(format!("{place}: the labels of {name} define no route: {why}"));
+            }
+        }
+        hints
+    }
+
+    /// Returns the position of the service that gets the `labels` of the one `at` this position.
+    fn routed_for(
+        &self,
+        at: usize,
+        labels: &[wire::Label],
+        may_publish: impl Fn(&Service) -> bool,
+    ) -> Result<usize, Obstacle> {
+        let service = &self.services[at];
+        let owner = service.options().and_then(|options| options.network_owner.as_ref());
+        let routed = owner
+            .and_then(|owner| self.services.iter().position(|it| it.spec.name == owner.service))
+            .unwrap_or(at);
+        let is_for_traefik = labels.iter().any(|label| label.key.starts_with("traefik."));
+        let switch = labels.iter().find(|label| label.key == TRAEFIK_ENABLE);
+        let is_enabled = |label: &wire::Label| {
+            // Managers report a value that they cannot read.
+            let only = [(label.key.clone(), label.value.clone())].into();
+            weft_routes::is_traefik_enabled(&only).unwrap_or(true)
+        };
+        let is_job = service.spec.replicated_job.is_some() || service.spec.global_job.is_some();
+        let is_disabled = switch.is_some_and(|label| !is_enabled(label));
+        let proxy = self.services.iter().find(|it| it.runs_traefik());
+        if is_job || is_disabled && labels.iter().all(|label| label.key.starts_with("traefik.")) {
+            Err(Obstacle::Unwanted)
+        } else if service.states_routes {
+            let has_all = labels.iter().all(|it| self.services[routed].spec.labels.contains(it));
+            Err(if has_all { Obstacle::Unwanted } else { Obstacle::StatesRoutes })
+        } else if let Some(proxy) = proxy {
+            // One hint says it for the whole stack.
+            let first = self.services.iter().position(|it| !it.container_route_labels().is_empty());
+            Err(if first == Some(at) {
+                Obstacle::OwnTraefik(proxy.name.clone())
+            } else {
+                Obstacle::Unwanted
+            })
+        } else if service.options().is_some_and(|options| options.host_network) {
+            Err(Obstacle::HostNetwork)
+        } else if !may_publish(service) || !may_publish(&self.services[routed]) {
+            Err(Obstacle::OlderDefaults)
+        } else if is_for_traefik && switch.is_none() {
+            // Many installations hide all other containers.
+            Err(Obstacle::NotEnabled)
+        } else {
+            Ok(routed)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::stack;
+
+    const SITE: &str = "traefik.http.routers.web.rule: 'Host(`a.test`)', \
+                        traefik.http.routers.web.middlewares: password";
+
+    /// Returns the number of route labels of each service, and the hints.
+    fn copied(services: &str, may_publish: bool) -> (Vec<usize>, String) {
+        let mut stack = stack(&format!("services: {{{services}}}")).unwrap();
+        let hints = stack.copy_route_labels(|_| may_publish).join("\n");
+        let count = |service: &crate::Service| {
+            service.spec.labels.iter().filter(|it| weft_routes::is_route_label(&it.key)).count()
+        };
+        (stack.services.iter().map(count).collect(), hints)
+    }
+
+    fn web(keys: &str) -> String {
+        format!("web: {{image: a, labels: {{traefik.enable: 'true', {SITE}}}, {keys}}}")
+    }
+
+    #[test]
+    fn all_labels_of_an_enabled_service_are_copied() {
+        assert_eq!(copied(&web(""), true), (vec![3], String::new()));
+        let own = "web: {image: a, labels: [weft.http.host=a.test]}";
+        assert_eq!(copied(own, true), (vec![1], String::new()));
+    }
+
+    #[test]
+    fn those_of_a_joiner_go_to_its_owner() {
+        let services = format!("vpn: {{image: a}}, {}", web("network_mode: 'service:vpn'"));
+        assert_eq!(copied(&services, true), (vec![3, 0], String::new()));
+    }
+
+    #[test]
+    fn otherwise_none_is_copied_and_a_hint_says_why() {
+        for (services, may_publish, count, reason) in [
+            (web(""), false, 0, "move them to deploy.labels"),
+            (format!("web: {{image: a, labels: {{{SITE}}}}}"), true, 0, "traefik.enable=true"),
+            (web("deploy: {labels: [weft.http.host=b.test]}"), true, 1, "others under deploy"),
+            (web("network_mode: host"), true, 0, "host network"),
+            (web("") + ", proxy: {image: 'hub.test:5000/traefik:v3'}", true, 0, "remove proxy"),
+        ] {
+            let (counts, hints) = copied(&services, may_publish);
+            assert!(counts[0] == count && hints.contains(reason), "{services}: {hints}");
+        }
+    }
+
+    #[test]
+    fn a_disabled_service_and_a_job_need_no_hint() {
+        for services in
+            [web("").replace("'true'", "'false'"), web("deploy: {mode: replicated-job}")]
+        {
+            assert_eq!(copied(&services, true), (vec![0], String::new()));
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Finds out how the services fare that use the network of a step's service.
+//!
+//! They open its ports, and their steps wait for it. So it converges without them, and stays
+//! monitored until they work too.
+
+use crate::release::step_tasks;
+use weft_core::shared_network;
+use weft_core::store::State;
+use weft_deploy::replica::ATTEMPTS;
+use weft_proto::object::{ReleaseStep, Service, StackRelease, StepGoal, StepState, Task};
+use weft_proto::time::Timestamp;
+
+/// The joiners of a service that a step has changed. Empty for any other.
+#[derive(Debug, Default)]
+pub(super) struct Joiners<'a> {
+    /// The release has yet to write one, or one has yet to run.
+    pub(super) are_starting: bool,
+    /// When the last of them began to run, if that was after the step.
+    pub(super) last_start: Option<Timestamp>,
+    /// The last attempt in the new namespace of one that worked before, and is unchanged.
+    pub(super) failed: Option<&'a Task>,
+}
+
+impl<'a> Joiners<'a> {
+    pub(super) fn of(
+        state: &'a State,
+        release: &StackRelease,
+        step: &ReleaseStep,
+        owner: &Service,
+    ) -> Self {
+        if !step.has_acted() || !owner.spec.task.options.shares_network {
+            return Joiners::default();
+        }
+        let is_coming = |other: &ReleaseStep| {
+            let named = other.spec.task.options.network_owner.as_ref();
+            other.goal == StepGoal::Deploy
+                && other.state == StepState::Pending
+                && named.is_some_and(|it| it.service == owner.spec.name)
+        };
+        let services = shared_network::joiners(state, &owner.spec);
+        let servers = services.iter().filter(|it| !it.spec.mode.is_job());
+        let tasks: Vec<&Task> = servers.flat_map(|it| step_tasks::tasks(state, it.id)).collect();
+        let is_changing = |task: &&Task| !task.status.state.is_terminal() && !task.is_running();
+        let starts = tasks.iter().filter(|task| task.is_running()).map(|task| task.status.at);
+        let is_in_new_namespace = |task: &Task| {
+            let joined = task.network_task.and_then(|id| state.task(id));
+            joined.is_some_and(|it| it.spec == step.spec.task && it.meta.created_at >= step.since)
+        };
+        let worked = |task: &Task| {
+            release.step(&task.service_name).is_some_and(|it| {
+                it.spec.task == task.spec
+                    && !it.unproven_before
+                    && it.shortage == 0
+                    && it.before.as_ref().is_some_and(|old| old.task == task.spec)
+            })
+        };
+        // As under Compose, a program may exit if it starts before its tunnel is up.
+        let mut failures =
+            tasks.iter().filter(|it| it.has_failed() && is_in_new_namespace(it) && worked(it));
+        Joiners {
+            are_starting: release.steps().iter().any(is_coming) || tasks.iter().any(is_changing),
+            last_start: starts.max().filter(|at| *at > step.since),
+            failed: failures.nth(ATTEMPTS - 1).copied(),
+        }
+    }
+}

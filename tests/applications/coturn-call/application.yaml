@@ -1,0 +1,3 @@
+client: coturn
+release: [coturn]
+cure: "replace its ports with network_mode: host"

@@ -1,0 +1,2 @@
+client: postgres
+release: [pgbouncer]

@@ -1,0 +1,3 @@
+client: debian
+release: [web]
+cure: put them all on one node

@@ -1,0 +1,2 @@
+client: debian
+release: [vpn]
