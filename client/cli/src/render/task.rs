@@ -43,9 +43,9 @@ pub(crate) struct TaskRow {
     /// End of the wait that the message describes, in milliseconds of Unix time; null if there is
     /// none, or it is unknown.
     pub(crate) waits_until: Option<Timestamp>,
-    /// The message is a warning about a running task.
+    /// The message says more than that the task runs.
     #[serde(skip)]
-    pub(crate) warns: bool,
+    pub(crate) is_notable: bool,
     /// The message is a reason for waiting.
     #[serde(skip)]
     pub(crate) waits: bool,
@@ -102,7 +102,8 @@ fn row(task: &Task, nodes: &NodeNames, past: bool) -> TaskRow {
         addresses: task.addresses.values().map(ToString::to_string).collect(),
         host_ports: task.spec.host_ports.iter().map(ToString::to_string).collect(),
         waits_until: None,
-        warns: task.status.reason == Some(TaskReason::NotListening),
+        is_notable: task.status.reason == Some(TaskReason::NotListening)
+            || task.network_task.is_some(),
         waits: false,
         past,
         whole: false,
@@ -184,7 +185,7 @@ fn remark(row: &TaskRow, now: Timestamp) -> String {
     let says = if row.state.is_terminal() {
         if messages { stopped } else { !row.past }
     } else {
-        messages || row.warns || row.waits || row.state < TaskState::Running
+        messages || row.is_notable || row.waits || row.state < TaskState::Running
     };
     let left = row.waits_until.map(|until| until.since(now).as_secs());
     let message = match left.filter(|seconds| *seconds > 0) {

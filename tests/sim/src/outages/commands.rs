@@ -131,7 +131,8 @@ impl<'a> Commands<'a> {
 }
 
 fn sharing_a_network() -> [wire::ServiceSpec; 2] {
-    let with = |name, options| service(name, 1, wire::TaskSpec { options: Some(options), ..task(0) });
+    let with =
+        |name, options| service(name, 1, wire::TaskSpec { options: Some(options), ..task(0) });
     let network_owner = Some(wire::NetworkOwner { service: OWNER.to_owned(), healthy: true });
     [
         with(OWNER, wire::ContainerOptions { shares_network: true, ..Default::default() }),

@@ -70,7 +70,7 @@ impl Site {
         let text = STACK.replace("RESOLVER", &self.resolver.addr().to_string());
         let file = self.dir.path().join("compose.yaml");
         fs::write(&file, text.replace("vpn-1", vpn).replace("app-1", app))?;
-        let line = format!("stack deploy --resolve-image never -c {} shop", file.display());
+        let line = format!("stack deploy -c {} shop", file.display());
         self.cluster.command(&line, "")
     }
 
