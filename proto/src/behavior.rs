@@ -215,7 +215,7 @@ behaviors! {
     RoutesFromLabels = THIRD,
         "Route labels under `labels` in a Compose file",
         "Stay on the containers, with a hint",
-        "[Define routes](../guides/from-compose.md#routes-under-labels)";
+        "[Define routes](../start/from-compose.md#routes-under-labels)";
 }
 
 #[cfg(test)]

@@ -26,6 +26,7 @@ mod project;
 mod report;
 mod restart_default;
 mod route_labels;
+mod route_merge;
 mod scalars;
 #[cfg(test)]
 mod schema_tests;
@@ -52,6 +53,7 @@ pub use paths::Bind;
 pub use preserve::preserve_unmanaged_fields;
 pub use project::{Project, SourceFile, Sources};
 pub use report::{Place, Problem, Problems};
+pub use route_labels::mounts_docker_socket;
 pub use secrets_and_configs::File;
 pub use service::Service;
 pub use stack::Stack;

@@ -264,7 +264,7 @@ mod tests {
         assert_eq!(spec.ip_range, "10.9.0.128/25");
         assert_eq!(spec.reserved[0].addr, "10.9.0.9");
         assert!(read_one("{driver_opts: {encrypted: ''}}").0.spec.encrypted);
-        assert!(read_one("{driver: bridge}").1[0].contains("overlay network is created"));
+        assert_eq!(read_one("{driver: bridge}").1, [] as [&str; 0]);
     }
 
     #[test]

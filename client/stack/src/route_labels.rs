@@ -1,19 +1,15 @@
 //! Makes routes of the labels under `labels`, where proxies read them under Compose. Weft's router
 //! reads those of services, as Traefik does in Swarm mode.
 
+use crate::route_merge::{self, MergeError};
 use crate::{Service, Stack};
 use weft_proto::wire;
 
 const TRAEFIK_ENABLE: &str = "traefik.enable";
 
-/// Adds all of `more`, or returns the key of one that has another value already.
-pub(crate) fn add(labels: &mut Vec<wire::Label>, mut more: Vec<wire::Label>) -> Result<(), String> {
-    more.retain(|label| !labels.contains(label));
-    if let Some(taken) = more.iter().find(|new| labels.iter().any(|old| old.key == new.key)) {
-        return Err(taken.key.clone());
-    }
-    labels.extend(more);
-    Ok(())
+/// Checks whether a service mounts Docker's socket.
+pub fn mounts_docker_socket(spec: &wire::ServiceSpec) -> bool {
+    spec.task.iter().flat_map(|task| &task.mounts).any(|it| it.source.ends_with("/docker.sock"))
 }
 
 impl Service {
@@ -41,7 +37,7 @@ enum Obstacle {
     OwnTraefik(String),
     HostNetwork,
     OlderDefaults,
-    Conflict(String),
+    Merge(MergeError),
 }
 
 impl Obstacle {
@@ -49,7 +45,8 @@ impl Obstacle {
         Some(match self {
             Obstacle::Unwanted => return None,
             Obstacle::StatesRoutes => {
-                "it has others under deploy.labels: move these there".to_owned()
+                "it has others under deploy.labels, and only those apply, so a password or an allow list here \
+                 protects nothing: move these there".to_owned()
             }
             Obstacle::NotEnabled => format!("add {TRAEFIK_ENABLE}=true to publish it"),
             Obstacle::OwnTraefik(proxy) => format!(
@@ -58,10 +55,7 @@ impl Obstacle {
             ),
             Obstacle::HostNetwork => "the router does not reach the host network".to_owned(),
             Obstacle::OlderDefaults => "move them to deploy.labels".to_owned(),
-            Obstacle::Conflict(key) => format!(
-                "the service whose network it uses has another value for {key}: give each route \
-                 its own name"
-            ),
+            Obstacle::Merge(error) => error.to_string(),
         })
     }
 }
@@ -78,7 +72,8 @@ impl Stack {
                 continue;
             }
             let copied = self.routed_for(at, &labels, &may_publish).and_then(|routed| {
-                add(&mut self.services[routed].spec.labels, labels).map_err(Obstacle::Conflict)
+                route_merge::add(&mut self.services[routed].spec.labels, labels, routed != at)
+                    .map_err(Obstacle::Merge)
             });
             if let Some(why) = copied.err().and_then(Obstacle::hint) {
                 let Service { place, name, .. } = &self.services[at];
@@ -116,13 +111,10 @@ impl Stack {
             let has_all = labels.iter().all(|it| self.services[routed].spec.labels.contains(it));
             Err(if has_all { Obstacle::Unwanted } else { Obstacle::StatesRoutes })
         } else if let Some(proxy) = proxy {
-            // One hint says it for the whole stack.
+            // One hint says it for the whole stack. With Docker's socket, that is the deployment's.
             let first = self.services.iter().position(|it| !it.container_route_labels().is_empty());
-            Err(if first == Some(at) {
-                Obstacle::OwnTraefik(proxy.name.clone())
-            } else {
-                Obstacle::Unwanted
-            })
+            let is_told = first != Some(at) || mounts_docker_socket(&proxy.spec);
+            Err(if is_told { Obstacle::Unwanted } else { Obstacle::OwnTraefik(proxy.name.clone()) })
         } else if service.options().is_some_and(|options| options.host_network) {
             Err(Obstacle::HostNetwork)
         } else if !may_publish(service) || !may_publish(&self.services[routed]) {
@@ -167,7 +159,13 @@ mod tests {
     #[test]
     fn those_of_a_joiner_go_to_its_owner() {
         let services = format!("vpn: {{image: a}}, {}", web("network_mode: 'service:vpn'"));
-        assert_eq!(copied(&services, true), (vec![3, 0], String::new()));
+        let (counts, hints) = copied(&services, true);
+        assert!(counts == [0, 0] && hints.contains("which port"), "{hints}");
+        let port = "traefik.http.services.web.loadbalancer.server.port: 80, traefik.enable";
+        assert_eq!(
+            copied(&services.replace("traefik.enable", port), true),
+            (vec![5, 0], String::new())
+        );
     }
 
     #[test]

@@ -3,7 +3,8 @@
 
 use crate::field::{Field, nearest};
 use crate::yaml::Node;
-use crate::{Condition, Dependency, Service, object_name, route_labels, validate};
+use crate::{Condition, Dependency, Service, object_name, route_merge, validate};
+use weft_proto::spec::SharedNetworkError;
 use weft_proto::wire;
 
 const KEY: &str = "network_mode";
@@ -96,12 +97,8 @@ fn move_routes(mode: Field<'_>, joiner: &mut Service, owner: &mut Service) {
     let (routes, others): (Vec<_>, _) =
         joiner.spec.labels.drain(..).partition(|it| weft_routes::is_route_label(&it.key));
     joiner.spec.labels = others;
-    if let Err(key) = route_labels::add(&mut owner.spec.labels, routes) {
-        mode.reject(format!(
-            "the routes of {} belong to {}, which has another value for the label {key}: give each \
-             route its own name",
-            joiner.name, owner.name
-        ));
+    if let Err(error) = route_merge::add(&mut owner.spec.labels, routes, true) {
+        mode.reject(format!("the routes of {} cannot go to {}: {error}", joiner.name, owner.name));
     }
 }
 
@@ -114,7 +111,17 @@ pub(crate) fn check(entries: &[Field<'_>], services: &[Service]) {
         let options = &spec.task.options;
         let is_earlier = |owner: &str| services[..position].iter().any(|it| it.spec.name == owner);
         if let Err(error) = spec.check_shared_network() {
-            field.reject(format!("service {}: {error}", service.name));
+            let key = match error {
+                SharedNetworkError::OfOwner { setting, .. } => entry.node.get(setting),
+                SharedNetworkError::Replicas
+                | SharedNetworkError::OwnerIsJob
+                | SharedNetworkError::StartFirst => entry.node.get("deploy"),
+                SharedNetworkError::OwnerOnHost
+                | SharedNetworkError::Chain(_)
+                | SharedNetworkError::NoOwner(_) => None,
+            };
+            let place = &key.unwrap_or(field.node).place;
+            entry.report.reject(place, format!("service {}: {error}", service.name));
         } else if options.network_owner.as_ref().is_some_and(|it| !is_earlier(it.service.as_str()))
         {
             field.reject(format!(

@@ -48,7 +48,7 @@ fn the_routes_of_a_joiner_go_to_its_owner() {
     let has_route = |it: &Service| it.spec.labels.iter().any(|it| it.key == "weft.http.host");
     let services = read("", &route("a.test")).unwrap();
     assert_eq!(Vec::from_iter(services.iter().map(has_route)), [true, false]);
-    assert!(read(&route("b.test"), &route("a.test")).unwrap_err().contains("another value"));
+    assert!(read(&route("b.test"), &route("a.test")).unwrap_err().contains("keep apart"));
 }
 
 #[test]

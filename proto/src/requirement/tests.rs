@@ -118,7 +118,7 @@ const MAY_BE_LOST: &[(&str, &[&str])] = &[
     ),
     (
         "it is only set if all managers have it, and Docker's clients then see what they saw before",
-        &["Network.docker_json", "Service.docker", "UpdateStatus.superseded"],
+        &["Network.docker_json", "UpdateStatus.superseded"],
     ),
     (
         "it only adds detail to a message",

@@ -16,6 +16,8 @@ services:
       DB_PASSWORD: example
       AUTH_TYPE: scram-sha-256
       POOL_MODE: transaction
+      # The proxy starts a moment later.
+      SERVER_LOGIN_RETRY: 1
     ports: ["6433:5432"]
   proxy:
     image: apps.test/socat:1

@@ -25,6 +25,8 @@ pub struct Application {
     pub(super) folder: PathBuf,
     /// Recipes of the images in its Compose file.
     pub(super) images: BTreeSet<String>,
+    /// A service runs in the network of another one.
+    pub(super) shares_network: bool,
     pub(super) settings: Settings,
 }
 
@@ -72,7 +74,8 @@ impl Application {
             .split_whitespace()
             .filter_map(|word| Some(word.strip_prefix(REGISTRY)?.split_once(':')?.0.to_owned()))
             .collect();
-        Ok(Application { name: name.to_owned(), folder, images, settings })
+        let shares_network = files.contains("network_mode: service:");
+        Ok(Application { name: name.to_owned(), folder, images, shares_network, settings })
     }
 
     /// Recipes of its own images and of its client's.

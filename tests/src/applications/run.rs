@@ -135,7 +135,11 @@ fn take(step: Step, client: &Client, outcome: &mut Outcome, mut log: &File) -> a
             writeln!(log, "requests failed for {:.1?}", outcome.downtime)?;
             join(release)
         }),
-        Step::RestartDaemons | Step::RestartEngines | Step::PowerCut => client.check(step),
+        Step::RestartDaemons => client.check(step),
+        Step::RestartEngines | Step::PowerCut => {
+            site.start_joiners(application)?;
+            client.check(step)
+        }
     }
 }
 

@@ -141,7 +141,16 @@ impl Site {
         ensure!(output.contains(cure), "the deployment does not say {cure:?}:\n{output}");
         let project = self.project(&application.name);
         fs::rename(project.join("cured.yaml"), project.join("compose.yaml"))?;
-        Ok(output + &self.deploy(application)?)
+        Ok(format!("{output}\n{}", self.deploy(application)?))
+    }
+
+    /// Starts what Docker has left stopped after its own restart: it starts containers in any order,
+    /// and does not try one again that has found no network to join.
+    pub(super) fn start_joiners(&self, application: &Application) -> anyhow::Result<()> {
+        if matches!(self.orchestrator, Orchestrator::Compose(_)) && application.shares_network {
+            self.deploy(application)?;
+        }
+        Ok(())
     }
 
     pub(super) fn release(&self, application: &Application) -> anyhow::Result<String> {

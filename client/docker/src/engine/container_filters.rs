@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 const OWN: [&str; 4] = ["network", "publish", "expose", "is-task"];
 
 /// Labels that mark the container of a task: Weft's, and that of a Swarm on the same engine.
-const TASK_LABELS: [&str; 2] = ["weft.task", "com.docker.swarm.task.id"];
+pub(super) const TASK_LABELS: [&str; 2] = ["weft.task", "com.docker.swarm.task.id"];
 
 /// The filters that are applied to the engine's answer.
 #[derive(Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@
 
 use crate::body::Json;
 use crate::cluster::Cluster;
-use crate::engine::container_filters::ContainerFilters;
+use crate::engine::container_filters::{ContainerFilters, TASK_LABELS};
 use crate::engine::engine_api::{EngineApi, edit_response};
 use crate::engine::task_container::TaskContainer;
 use crate::engine::{task_networks, volumes_from};
@@ -18,20 +18,47 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a daemon that has started may take to know its tasks again, and how often that is checked.
+const ADOPTION: Duration = Duration::from_secs(15);
+const ADOPTION_POLL: Duration = Duration::from_millis(100);
 
 /// Lists the containers of this node's tasks. By default there are none.
 #[derive(Clone)]
-pub struct TaskContainers(Arc<dyn Fn() -> Vec<TaskContainer> + Send + Sync>);
+pub struct TaskContainers {
+    list: Arc<dyn Fn() -> Vec<TaskContainer> + Send + Sync>,
+    since: Instant,
+}
 
 impl TaskContainers {
     /// Uses `list` for each request.
     pub fn new(list: impl Fn() -> Vec<TaskContainer> + Send + Sync + 'static) -> Self {
-        Self(Arc::new(list))
+        Self { list: Arc::new(list), since: Instant::now() }
     }
 
     /// Returns the current ones.
     pub fn list(&self) -> Vec<TaskContainer> {
-        (self.0)()
+        (self.list)()
+    }
+
+    /// Waits until the running tasks in a list of containers are known. A proxy asks as soon as the
+    /// socket is back, and would keep an answer without addresses until the next event.
+    async fn await_adoption(&self, summaries: &[Value]) {
+        let is_running_task = |summary: &&Value| {
+            summary["State"] == "running"
+                && TASK_LABELS.iter().any(|it| summary["Labels"][it].is_string())
+        };
+        while self.since.elapsed() < ADOPTION {
+            let known = self.list();
+            let is_known =
+                |it: &Value| known.iter().any(|task| it["Id"] == task.container.id.as_str());
+            if summaries.iter().filter(is_running_task).all(is_known) {
+                return;
+            }
+            tokio::time::sleep(ADOPTION_POLL).await;
+        }
     }
 
     /// Finds the running container whose default host name, such as `web-1`, is `name`. Tools find
@@ -147,6 +174,7 @@ async fn list(
 }
 
 async fn complete_list(cluster: &Cluster, list: &mut [Value]) {
+    cluster.task_containers().await_adoption(list).await;
     let tasks = cluster.task_containers().networked();
     let mut images = BTreeMap::new();
     for summary in list {

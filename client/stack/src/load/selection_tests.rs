@@ -48,7 +48,8 @@ fn a_volume_that_is_named_after_the_project_is_not_renamed_silently() {
     ] {
         let project = find(&[file, ("app/.env", env)], Some("shop")).unwrap();
         assert_eq!(project.to_json()["a"], volume);
-        assert!(project.hints[1].contains(hint), "{:?}", project.hints);
+        let hints = [project.hints, project.migration_hints].concat();
+        assert!(hints[1].contains(hint), "{hints:?}");
     }
     assert_eq!(find(&[("app/compose.yaml", "a: 1")], Some("shop")).unwrap().hints.len(), 1);
 }
@@ -57,5 +58,5 @@ fn a_volume_that_is_named_after_the_project_is_not_renamed_silently() {
 fn a_path_below_the_current_directory_does_not_move_silently() {
     let project = find(&[("app/compose.yaml", "a: $PWD/data")], Some("shop")).unwrap();
     assert_eq!(project.to_json()["a"], "/srv/app/data");
-    assert!(project.hints[1].contains("Weft 0.2.0 left it empty"), "{:?}", project.hints);
+    assert!(project.migration_hints[0].contains("Weft 0.2.0 left it empty"), "{project:?}");
 }

@@ -59,16 +59,6 @@ fn omitted_options_keep_the_image_defaults() {
 }
 
 #[test]
-fn proxy_labels_belong_on_the_service() {
-    let (spec, hints) = service("labels: [traefik.enable=true, a=b]").unwrap();
-    assert!(hints[0].contains("move it to deploy.labels"), "{hints:?}");
-    let labels = spec.task.unwrap().options.unwrap().labels;
-    assert_eq!(labels[0].key, "traefik.enable");
-    let (_, hints) = service("labels: {weft.http.host: a.example}").unwrap();
-    assert!(hints[0].contains("weft.http.host"), "{hints:?}");
-}
-
-#[test]
 fn a_host_has_an_address_or_is_the_node() {
     let (spec, hints) = service("extra_hosts: ['host.docker.internal:host-gateway']").unwrap();
     assert_eq!(spec.task.unwrap().options.unwrap().extra_hosts[0].addr, "host-gateway");

@@ -163,13 +163,13 @@ mod tests {
     #[test]
     fn the_nvidia_runtime_asks_for_the_visible_gpus() {
         let visible = |value: &str| {
-            gpus(&format!("runtime: nvidia, environment: {{NVIDIA_VISIBLE_DEVICES: '{value}'}}"))
+            gpus(&format!("runtime: nvidia\nenvironment: {{NVIDIA_VISIBLE_DEVICES: '{value}'}}"))
         };
         let all = Some(("nvidia".to_owned(), 0, vec![]));
         assert_eq!([gpus("runtime: nvidia"), visible("all")], [all.clone(), all]);
         assert_eq!(visible("0, 2").unwrap().2, ["0", "2"]);
         assert_eq!([visible("none"), visible("void"), visible("")], [None, None, None]);
-        assert_eq!(gpus("runtime: nvidia, gpus: [{count: 1}]").unwrap().1, 1);
+        assert_eq!(gpus("runtime: nvidia\ngpus: [{count: 1}]").unwrap().1, 1);
     }
 
     #[test]

@@ -111,7 +111,11 @@ fn a_text_that_ends_with_the_file_gets_a_hint() {
     for (text, hints) in
         [("a: |\n  x", 1), ("a: |\n  x\n", 0), ("a: |-\n  x", 0), ("a: |\n x\nb: c", 0)]
     {
-        assert_eq!(crate::fixture::project(&[text]).unwrap().hints.len(), hints, "{text}");
+        assert_eq!(
+            crate::fixture::project(&[text]).unwrap().migration_hints.len(),
+            hints,
+            "{text}"
+        );
     }
 }
 

@@ -12,5 +12,6 @@ unix_socket_dir =
 auth_file = /tmp/userlist.txt
 auth_type = $AUTH_TYPE
 pool_mode = $POOL_MODE
+server_login_retry = ${SERVER_LOGIN_RETRY:-15}
 INI
 exec "$@"

@@ -113,6 +113,19 @@ fn a_vpn_keeps_its_settings_through_a_restart_and_its_clients_reach_services() -
 }
 
 #[test]
+fn a_vpn_client_reaches_services_after_it_has_taken_over_an_address() -> anyhow::Result<()> {
+    let cluster = start("handover", 0)?;
+    create(&cluster, "web", "weft whoami")?;
+    create(&cluster, "vpn --cap-add NET_ADMIN --mount source=state,target=/data", "sleep 999")?;
+    let addresses = || sh(&cluster, "vpn.1", "ip -4 -br addr show eth0 | cut -d' ' -f2- | xargs");
+    let before = addresses()?;
+    weft(&cluster, "service update --force vpn")?;
+    assert_eq!(addresses()?, before);
+    ensure!(sh(&cluster, "vpn.1", "curl -fsS -m 20 http://web:8000/")?.contains("web.1"));
+    cluster.down()
+}
+
+#[test]
 fn a_task_reaches_a_host_port_of_another_node_only_while_a_task_has_it() -> anyhow::Result<()> {
     let cluster = start("hostport", 1)?;
     let (worker, there) = (&cluster.workers[0], "--constraint node.role==worker");

@@ -200,10 +200,16 @@ async fn sync_addresses(
 ) -> Result<(), NetlinkError> {
     let addresses = eth.addresses().await?;
     let found: Vec<_> = addresses.iter().map(|address| address.net).collect();
-    for stale in found.iter().filter(|net| !keep_others && !link.addresses.contains(net)) {
+    let missing: Vec<_> = link.addresses.iter().filter(|net| !found.contains(net)).collect();
+    // A prepared task takes over the address of the one that it replaces. Its first one would stay the
+    // source of its packets, which the network then drops.
+    let is_replaced = |old: &IpNet| missing.iter().any(|new| new.contains(&old.addr()));
+    let is_stale =
+        |net: &&IpNet| !link.addresses.contains(net) && (!keep_others || is_replaced(net));
+    for stale in found.iter().filter(is_stale) {
         eth.delete_address(*stale).await?;
     }
-    for missing in link.addresses.iter().filter(|net| !found.contains(net)) {
+    for missing in missing {
         let at_once = AddressOptions { nodad: true, no_prefix_route: false };
         eth.add_address(*missing, at_once).await?;
     }

@@ -124,6 +124,15 @@ mod tests {
     }
 
     #[test]
+    fn a_directory_that_services_share_gets_its_hint() {
+        let dir = tempfile::tempdir().unwrap();
+        let service = "{image: a, volumes: ['/srv/media:/m']}";
+        let file = dir.path().join("a.yml");
+        std::fs::write(&file, format!("services: {{a: {service}, b: {service}}}")).unwrap();
+        assert!(row(&file).hints.iter().any(|it| it.contains("its own /srv/media")));
+    }
+
+    #[test]
     fn a_directory_has_a_row_for_each_of_its_files() {
         let dir = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();

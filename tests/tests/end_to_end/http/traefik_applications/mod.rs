@@ -109,8 +109,20 @@ impl Check {
         let text = &response.text;
         ensure!(self.status.contains(&response.status), "{url}: not {:?}: {text}", self.status);
         for part in self.parts {
-            ensure!(text.contains(part), "{url}: no {part:?} in {text}");
+            ensure!(
+                with_lowercase_names(text).contains(&with_lowercase_names(part)),
+                "{url}: no {part:?} in {text}"
+            );
         }
         Ok(())
     }
+}
+
+/// The case of header names depends on the version of HTTP.
+fn with_lowercase_names(text: &str) -> String {
+    let lowered = |line: &str| match line.split_once(": ") {
+        Some((name, value)) if !name.contains(' ') => format!("{}: {value}", name.to_lowercase()),
+        Some(_) | None => line.to_owned(),
+    };
+    text.split_inclusive('\n').map(lowered).collect()
 }

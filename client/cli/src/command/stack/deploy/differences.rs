@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use weft_proto::object::TaskPort;
 use weft_proto::wire;
-use weft_stack::{Service, Stack};
+use weft_stack::{Service, Stack, mounts_docker_socket};
 
 /// The cure for everything that needs one particular node.
 const PIN: &str = "deploy: {placement: {constraints: [node.hostname == NODE]}}";
@@ -85,7 +85,7 @@ impl File<'_> {
     /// have such labels.
     fn with_traefik(&self) -> Vec<&Service> {
         let services = || self.stack.services.iter();
-        let is_proxy = |it: &Service| it.runs_traefik() && mounts_engine_socket(&it.spec);
+        let is_proxy = |it: &Service| it.runs_traefik() && mounts_docker_socket(&it.spec);
         let is_routed = |it: &Service| !it.container_route_labels().is_empty();
         let applies = services().any(is_proxy) && services().any(is_routed);
         services().filter(|it| applies && (is_proxy(it) || is_routed(it))).collect()
@@ -97,14 +97,15 @@ impl File<'_> {
         is_new.then(|| {
             format!(
                 "{}: Traefik's Docker provider finds only the containers of its own node: put them \
-                 all on one node, each with {PIN}",
+                 all on one node, each with {PIN}; or remove Traefik, and Weft's router serves \
+                 their labels",
                 names(&all)
             )
         })
     }
 
     fn socket(&self) -> Option<String> {
-        let mut found = self.unplaced(mounts_engine_socket);
+        let mut found = self.unplaced(mounts_docker_socket);
         found.retain(|it| !self.with_traefik().contains(it));
         found.first()?;
         Some(format!(
@@ -125,14 +126,23 @@ impl File<'_> {
         ))
     }
 
+    /// Lists the absolute directories of the node that a service keeps its own files in.
+    fn directories<'s>(&'s self, service: &'s Service) -> impl Iterator<Item = &'s Path> {
+        let is_relative = |path: &Path| {
+            self.stack.binds.iter().any(|it| it.path == path && it.relative.is_some())
+        };
+        let is_system = |path: &Path| {
+            path.parent().is_none() || SYSTEM_DIRS.iter().any(|dir| path.starts_with(dir))
+        };
+        let mounts = service.spec.task.iter().flat_map(|task| &task.mounts);
+        let binds = mounts.filter(|mount| mount.kind() == wire::mount::Kind::Bind);
+        binds.map(|it| Path::new(&it.source)).filter(move |it| !is_relative(it) && !is_system(it))
+    }
+
     fn shared_directories(&self) -> Option<String> {
         let binds = || {
-            self.stack.binds.iter().filter_map(|bind| {
-                let service = self.stack.services.iter().find(|it| it.name == bind.service)?;
-                let is_system = SYSTEM_DIRS.iter().any(|dir| bind.path.starts_with(dir));
-                let counts = bind.relative.is_none() && !is_system && bind.path.parent().is_some();
-                counts.then_some((service, bind.path.as_path()))
-            })
+            let all = self.stack.services.iter();
+            all.flat_map(|service| self.directories(service).map(move |path| (service, path)))
         };
         let (mut found, mut directories) = (Vec::new(), BTreeSet::new());
         for (one, outer) in binds() {
@@ -221,10 +231,6 @@ fn hides_replicas(spec: &wire::ServiceSpec) -> bool {
         && spec.endpoint_mode() != wire::EndpointMode::Dnsrr
         && spec.ports.is_empty()
         && hosts(&labels).is_empty()
-}
-
-fn mounts_engine_socket(spec: &wire::ServiceSpec) -> bool {
-    spec.task.iter().flat_map(|task| &task.mounts).any(|it| it.source.ends_with("/docker.sock"))
 }
 
 fn mount_at<'a>(spec: &'a wire::ServiceSpec, source: &Path) -> Option<&'a wire::Mount> {
