@@ -30,12 +30,22 @@ def compare(swarm: Json, weft: Json, path: str = "") -> Iterator[Difference]:
         yield Difference(path, swarm, weft)
 
 
+def changes_volumes(requests: list[Json | str]) -> bool:
+    """Checks whether the specs among these requests mount different volumes."""
+    specs = [it["TaskTemplate"]["ContainerSpec"] for it in requests if not isinstance(it, str)]
+    volumes = [[it for it in spec.get("Mounts") or [] if it.get("Type") == "volume"] for spec in specs]
+    return any(it != volumes[0] for it in volumes)
+
+
 def row_for(case: Json, step: int, difference: Difference) -> str | None:
     """Returns text from the first cell of the page's row that explains a difference."""
     path, first = difference.path, case["requests"][0]
     is_job = any("Job" in mode for mode in first.get("Mode", {}))
     if path == "/status" and difference.weft == 400 and "RTMIN" in str(case["requests"][step]):
         return "Real-time signals"
+    is_refused = path == "/status" and difference.weft == 400
+    if is_refused and case["requests"][step] == "rollback" and changes_volumes(case["requests"][:step]):
+        return "A rollback to a volume that does not exist"
     if is_job and path.endswith("/RestartPolicy/Condition") and difference.swarm == "any":
         return "Restart condition `any`"
     if is_job and path == "/IsRollback" and difference.swarm:
