@@ -43,6 +43,9 @@ def row_for(case: Json, step: int, difference: Difference) -> str | None:
     is_job = any("Job" in mode for mode in first.get("Mode", {}))
     if path == "/status" and difference.weft == 400 and "RTMIN" in str(case["requests"][step]):
         return "Real-time signals"
+    if path == "/status" and (difference.swarm, difference.weft) == (501, 200):
+        specs = [it for it in case["requests"][: step + 1] if not isinstance(it, str)]
+        return "Changing the deprecated `Networks`" if any("Networks" in it for it in specs) else None
     is_refused = path == "/status" and difference.weft == 400
     if is_refused and case["requests"][step] == "rollback" and changes_volumes(case["requests"][:step]):
         return "A rollback to a volume that does not exist"
