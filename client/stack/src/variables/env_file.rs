@@ -155,7 +155,8 @@ impl EnvFile<'_> {
             }
         }
         for (remark, (line, names)) in remarks {
-            let (place, text) = (self.place(line), remark.hint(&list(&names)));
+            let place = self.place(line);
+            let text = remark.hint(&list(&names));
             if matches!(remark, Remark::Changed | Remark::NotLiteral) {
                 self.report.migration_hint(&place, text);
             } else {

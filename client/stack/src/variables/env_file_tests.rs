@@ -8,7 +8,8 @@ fn read_as(format: Format, bytes: &[u8]) -> Result<(Vec<String>, Vec<String>), S
     let file = EnvFile { name: "f".into(), bytes: bytes.to_vec(), report: &report };
     let read =
         file.read(format, lookups).into_iter().map(|(name, value)| format!("{name}={value}"));
-    let (read, migration_hints) = (read.collect(), report.take_migration_hints());
+    let read = read.collect();
+    let migration_hints = report.take_migration_hints();
     let (read, hints) = report.finish(read).map_err(|error| error.to_string())?;
     Ok((read, [hints, migration_hints].concat()))
 }

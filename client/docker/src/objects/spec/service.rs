@@ -103,13 +103,16 @@ impl ServiceSpec {
         }
         let task = spec.task.get_or_insert_default();
         template.apply_to(task, warnings)?;
+        let stored = stored.task.as_ref();
         // Swarm does not restart a task of a job that has completed, whatever its condition.
-        if let Some(restart) = task.restart.as_mut().filter(|_| self.mode.is_job())
+        let is_new = stored.is_none_or(|stored| stored.restart != task.restart);
+        if self.mode.is_job()
+            && is_new
+            && let Some(restart) = &mut task.restart
             && restart.condition() == wire::RestartCondition::Any
         {
             restart.set_condition(wire::RestartCondition::OnFailure);
         }
-        let stored = stored.task.as_ref();
         let is_new = stored.is_none_or(|stored| stored.preferences != task.preferences);
         if !self.mode.has_slots() && is_new && !task.preferences.is_empty() {
             task.preferences.clear();

@@ -71,7 +71,10 @@ impl File<'_> {
 
     fn replicas(&self) -> Option<String> {
         // This is about how services find each other.
-        let found = Some(self.newly(hides_replicas)).filter(|_| self.stack.services.len() > 1)?;
+        if self.stack.services.len() < 2 {
+            return None;
+        }
+        let found = self.newly(hides_replicas);
         Some(format!(
             "{}: a service's name resolves to one virtual IP, not to each replica as under Compose: \
              to list the replicas, resolve tasks.{}; for sticky sessions, use a route with the \
@@ -144,7 +147,8 @@ impl File<'_> {
             let all = self.stack.services.iter();
             all.flat_map(|service| self.directories(service).map(move |path| (service, path)))
         };
-        let (mut found, mut directories) = (Vec::new(), BTreeSet::new());
+        let mut found = Vec::new();
+        let mut directories = BTreeSet::new();
         for (one, outer) in binds() {
             for (other, inner) in binds().filter(|(_, inner)| inner.starts_with(outer)) {
                 let is_new =
