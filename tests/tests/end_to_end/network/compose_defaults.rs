@@ -113,6 +113,20 @@ fn a_vpn_keeps_its_settings_through_a_restart_and_its_clients_reach_services() -
 }
 
 #[test]
+fn a_vpn_client_can_add_a_route_through_its_default_gateway() -> anyhow::Result<()> {
+    let cluster = start("gateway", 0)?;
+    create(&cluster, "vpn --cap-add NET_ADMIN", "sleep 999")?;
+    let server = cluster.client.addr();
+    let gateway = "$(ip route show default | cut -d' ' -f3)";
+    let routes = format!("ip route add {server} via {gateway}; ip route del default");
+    sh(&cluster, "vpn.1", &routes)?;
+    // Without a route, the error would be that the network is unreachable.
+    let answer = sh(&cluster, "vpn.1", &format!("socat - TCP:{server}:9 2>&1 || true"))?;
+    ensure!(answer.contains("Connection refused"), "{answer}");
+    cluster.down()
+}
+
+#[test]
 fn a_vpn_client_reaches_services_after_it_has_taken_over_an_address() -> anyhow::Result<()> {
     let cluster = start("handover", 0)?;
     create(&cluster, "web", "weft whoami")?;

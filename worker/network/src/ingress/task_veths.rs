@@ -212,6 +212,8 @@ async fn attach(
         // Static neighbours on both sides, so that nothing depends on ARP replies.
         ours.set_neighbour(addr, their_mac).await?;
         theirs.set_neighbour(router, our_mac).await?;
+        // A VPN client routes to its server through the gateway, which must be reachable for that.
+        task.replace_route(&Route::to(router.into()).by(&theirs)).await?;
         let outside = Route::to(any).via(router).by(&theirs).onlink();
         // A VPN client replaces or deletes the default route, and must not get it back.
         let has = |table| routes.iter().any(|it| (it.destination, it.table) == (any, table));
