@@ -128,6 +128,10 @@ impl Runtime for Runtimes {
         self.of(task).listeners(task)
     }
 
+    fn held_listeners(&self, task: TaskId) -> Vec<SocketAddr> {
+        self.of(task).held_listeners(task)
+    }
+
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {
         self.of(task).open_ports(task)
     }

@@ -124,6 +124,11 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         Vec::new()
     }
 
+    /// The same, without those of other containers in its network namespace. This takes longer.
+    fn held_listeners(&self, task: TaskId) -> Vec<SocketAddr> {
+        self.listeners(task)
+    }
+
     /// Lists all tasks with their observed states.
     fn observe(&self) -> BTreeMap<TaskId, TaskObservation>;
 

@@ -310,7 +310,8 @@ impl<N: Network> Reconciler<N> {
             if check.is_none() || *self.health_checker.health(task.id) == TaskHealth::Healthy {
                 // An owner's ports are opened by its joiners, which wait for it.
                 let is_ready = check.is_some() || task.spec.options.shares_network;
-                self.port_readiness.watch(task, is_ready, served, || desired.targets(task));
+                let owner = task.network_task.and_then(|id| desired.tasks.get(&id));
+                self.port_readiness.watch(task, owner, is_ready, served, || desired.targets(task));
             }
         }
     }

@@ -57,10 +57,11 @@ impl PortReadiness {
 
     /// Checks a task whose process runs, anew if its ports have changed. `checked`: it has passed a
     /// health check. `served`: it was reported as running. `known` lists the ports that this node
-    /// knows, since the managers do not name all.
+    /// knows, since the managers do not name all. `owner` is the task whose network it has joined.
     pub fn watch(
         &mut self,
         task: &Task,
+        owner: Option<&Task>,
         checked: bool,
         served: bool,
         known: impl FnOnce() -> BTreeSet<Port>,
@@ -90,12 +91,14 @@ impl PortReadiness {
         if wanted.required.is_empty() && !task.defaults.has(Behavior::ShortPortWait) {
             wanted.awaited = wanted.all.clone();
         }
+        // A joiner must keep exactly those ports that get the owner's traffic.
+        let serves_neighbors = owner
+            .is_some_and(|it| it.ports.iter().all(|port| !wanted.all.contains(&port.socket())));
         let inherited = task.defaults.has(Behavior::InheritedPorts)
             && !task.takes_requests()
             && wanted.all.len() == task.ports.len()
             && task.iteration == 0
-            // A joiner's ports are exact, since another program's would pass for its own.
-            && (!task.spec.networks.is_empty() || task.network_task.is_some() && task.ports.is_empty());
+            && (!task.spec.networks.is_empty() || serves_neighbors);
         if wanted.all.is_empty() && old.is_none() && !inherited {
             return;
         }
@@ -115,6 +118,7 @@ impl PortReadiness {
             timeout,
             ready,
             inherited,
+            serves_neighbors,
             limit: task.start_limit,
             routed: routed.map(TaskPort::socket).collect(),
             ..PortWait::default()
@@ -241,9 +245,13 @@ impl Poll {
     /// others, is not: the task's successor would have to open it too.
     async fn until_change(mut self, runtime: Arc<dyn Runtime>) -> Self {
         loop {
-            let listeners = runtime.listeners(self.task);
+            let listeners = if self.wait.serves_neighbors {
+                runtime.held_listeners(self.task)
+            } else {
+                runtime.listeners(self.task)
+            };
             let (open, is_news) = if self.wait.inherited {
-                let open = PortWait::reachable(&listeners);
+                let open = self.wait.reachable(&listeners);
                 (open.clone(), open != self.open)
             } else {
                 let mut open = &runtime.open_ports(self.task) & &self.wait.wanted.all;

@@ -42,6 +42,8 @@ pub(super) struct PortWait {
     pub(super) ready: bool,
     /// The wanted ports are only those that a predecessor had open.
     pub(super) inherited: bool,
+    /// Its clients are the other tasks in its network namespace, which also reach loopback.
+    pub(super) serves_neighbors: bool,
     /// `None` before generation 3.
     pub(super) limit: Option<StartLimit>,
     /// Those of the wanted ports that routes lead to.
@@ -56,6 +58,7 @@ impl PortWait {
     fn is_reached(&self, listener: &SocketAddr) -> bool {
         let ip = listener.ip().to_canonical();
         ip.is_unspecified()
+            || self.serves_neighbors
             || self.addresses.contains(&ip)
             || self.addresses.is_empty() && !ip.is_loopback()
     }
@@ -74,10 +77,10 @@ impl PortWait {
     }
 
     /// Returns the first few ports at which other tasks can connect.
-    pub(super) fn reachable(listeners: &[SocketAddr]) -> BTreeSet<Port> {
+    pub(super) fn reachable(&self, listeners: &[SocketAddr]) -> BTreeSet<Port> {
         let ports: BTreeSet<u16> = listeners
             .iter()
-            .filter(|it| !it.ip().to_canonical().is_loopback())
+            .filter(|it| self.serves_neighbors || !it.ip().to_canonical().is_loopback())
             .map(SocketAddr::port)
             .collect();
         ports.into_iter().take(TaskPort::MAX).map(|port| (Protocol::Tcp, port)).collect()
@@ -251,9 +254,7 @@ mod tests {
             };
             let bound: Vec<SocketAddr> = addrs.split(' ').flat_map(str::parse).collect();
             let (at, health) = (0..999)
-                .map(|at| {
-                    (at, wait.step(Duration::from_secs(at), &PortWait::reachable(&bound), &bound))
-                })
+                .map(|at| (at, wait.step(Duration::from_secs(at), &wait.reachable(&bound), &bound)))
                 .find(|(_, it)| matches!(it, TaskHealth::Healthy | TaskHealth::Unhealthy(_)))
                 .unwrap();
             assert_eq!((at, health == TaskHealth::Healthy), (second, is_healthy), "{addrs}");

@@ -55,19 +55,15 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Sl
 /// fewest. Only a release requires them, since it can be forced.
 fn inherited(state: &State, service: &Service, slots: &[Slot]) -> Vec<TaskPort> {
     let required = state.updating_release(service).is_some_and(|(release, _)| !release.force);
-    // A joiner sees the ports of the whole namespace. Those that get the owner's traffic count.
-    let of_owner =
-        shared_network::owner(state, &service.spec).map(|it| state.task_ports(it, &it.spec));
-    let counts = |socket: &(Protocol, u16)| {
-        of_owner.as_ref().is_none_or(|ports| ports.iter().any(|port| port.socket() == *socket))
-    };
-    slots
-        .iter()
-        .filter_map(|slot| opened(&slot.history))
-        .min_by_key(|ports| (ports.len(), ports.clone()))
+    let by_replicas = slots.iter().filter_map(|slot| opened(&slot.history));
+    let all = by_replicas.min_by_key(|ports| (ports.len(), ports.clone())).unwrap_or_default();
+    // If a joiner serves its owner's traffic, that is what counts.
+    let owner = shared_network::owner(state, &service.spec);
+    let of_owner = owner.into_iter().flat_map(|it| state.task_ports(it, &it.spec));
+    let served = &all & &of_owner.map(|port| port.socket()).collect();
+    let sockets = if served.is_empty() { all } else { served };
+    sockets
         .into_iter()
-        .flatten()
-        .filter(counts)
         .map(|(protocol, target)| TaskPort {
             protocol,
             target,

@@ -78,7 +78,7 @@ use crate::engine::registry::pull_backoff::Pauses;
 use crate::engine::registry::{Failure, RegistryConfig};
 use crate::engine::task_entry::Entry;
 use crate::log::LogRotation;
-use crate::process::{open_ports, own_listeners};
+use crate::process::{held_listeners, open_ports, own_listeners};
 use crate::shim::Clock;
 use crate::task_table::{TaskEntry, TaskTable};
 use crate::{
@@ -523,6 +523,13 @@ impl Runtime for EngineRuntime {
     fn listeners(&self, task: TaskId) -> Vec<SocketAddr> {
         match self.shared.tasks.get(task).map(|entry| entry.observation) {
             Ok(TaskObservation::Running { pid, .. }) => own_listeners(pid),
+            Ok(_) | Err(_) => Vec::new(),
+        }
+    }
+
+    fn held_listeners(&self, task: TaskId) -> Vec<SocketAddr> {
+        match self.shared.tasks.get(task).map(|entry| entry.observation) {
+            Ok(TaskObservation::Running { pid, .. }) => held_listeners(pid),
             Ok(_) | Err(_) => Vec::new(),
         }
     }

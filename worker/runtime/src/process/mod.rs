@@ -307,6 +307,11 @@ pub(crate) fn own_listeners(pid: u32) -> Vec<SocketAddr> {
     tcp_listeners(pid).into_iter().filter(|addr| is_of_program(addr.ip())).collect()
 }
 
+/// The same, of only the processes in its container.
+pub(crate) fn held_listeners(pid: u32) -> Vec<SocketAddr> {
+    ports::held_listeners(pid).unwrap_or_default()
+}
+
 /// Returns false for the task's DNS resolver, which has a loopback address of its own.
 pub(crate) fn is_of_program(ip: IpAddr) -> bool {
     !ip.is_loopback() || ip == Ipv4Addr::LOCALHOST || ip.is_ipv6()

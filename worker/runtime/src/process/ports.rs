@@ -2,7 +2,7 @@
 
 use crate::Port;
 use procfs::net::{TcpNetEntry, TcpState};
-use procfs::process::{FDTarget, Process};
+use procfs::process::{FDTarget, Process, all_processes};
 use procfs::{ProcError, ProcResult};
 use std::collections::BTreeSet;
 use std::fs;
@@ -51,17 +51,30 @@ pub(super) fn connections(pid: u32, own_network: bool) -> ProcResult<usize> {
     if own_network {
         return Ok(open.count());
     }
-    let held: BTreeSet<u64> = Process::new_with_root(dir)?
-        .fd()?
-        .filter_map(|fd| {
-            let target = fd.ok()?.target;
-            if let FDTarget::Socket(inode) = target {
-                return Some(inode);
-            }
-            None
-        })
-        .collect();
+    let held = socket_inodes(&Process::new_with_root(dir)?)?;
     Ok(open.filter(|socket| held.contains(&socket.inode)).count())
+}
+
+/// Lists the addresses on which the processes in the mount namespace of `pid` accept TCP connections.
+/// In a network namespace that containers share, these are the listeners of one of them.
+pub(super) fn held_listeners(pid: u32) -> ProcResult<Vec<SocketAddr>> {
+    let mounts = |pid: i64| fs::read_link(format!("/proc/{pid}/ns/mnt"));
+    let own = mounts(pid.into())?;
+    // Any of them may exit meanwhile.
+    let held: BTreeSet<u64> = all_processes()?
+        .flatten()
+        .filter(|process| mounts(process.pid.into()).is_ok_and(|it| it == own))
+        .flat_map(|process| socket_inodes(&process).unwrap_or_default())
+        .collect();
+    Ok(tcp(&Path::new("/proc").join(pid.to_string()))?
+        .filter(|socket| socket.state == TcpState::Listen && held.contains(&socket.inode))
+        .map(|socket| socket.local_address)
+        .collect())
+}
+
+fn socket_inodes(process: &Process) -> ProcResult<BTreeSet<u64>> {
+    let inode = |target| if let FDTarget::Socket(inode) = target { Some(inode) } else { None };
+    Ok(process.fd()?.filter_map(|fd| inode(fd.ok()?.target)).collect())
 }
 
 /// The same for a process directory in `/proc`.

@@ -3,12 +3,13 @@
 use super::stack::{refused, service};
 use crate::error_kind::ErrorKind;
 use crate::tests::world::World;
+use crate::tests::world::tasks::report;
 use weft_core::caller::Scope;
 use weft_core::fixture::{self, node, node_id, tcp_port};
 use weft_proto::command::Change;
 use weft_proto::defaults::AUTOMATIC_UPDATE;
-use weft_proto::object::Task;
-use weft_proto::spec::{Availability, NetworkOwner, ServiceSpec};
+use weft_proto::object::{Feature, Task};
+use weft_proto::spec::{Availability, NetworkOwner, Protocol, ServiceSpec};
 use weft_proto::task_state::TaskState;
 use weft_proto::{NodeId, wire};
 
@@ -132,6 +133,55 @@ fn an_owner_whose_port_stays_closed_is_rolled_back_with_its_joiner() {
     assert_eq!(world.outcome(number), "rolled-back");
     assert_eq!(world.running(), "app:v1 vpn:v1");
     world.node_of_pair();
+}
+
+#[test]
+fn an_owner_in_whose_network_a_joiner_keeps_failing_is_rolled_back() {
+    let mut world = World::with(pair("v1", "v1"));
+    let old = world.wanted_task("vpn").spec;
+    let number = world.submit(super::stack::request(pair("v2", "v1"))).unwrap();
+    for _ in 0..60 {
+        world.pass(1);
+        let view = world.view();
+        let has_new_owner = |task: &Task| {
+            task.network_task.and_then(|id| view.task(id)).is_some_and(|vpn| vpn.spec != old)
+        };
+        let crashing = view.tasks().filter(|task| task.is_running() && has_new_owner(task));
+        world.write(crashing.map(|task| report(task, TaskState::Failed, world.now())).collect());
+    }
+    assert_eq!(world.outcome(number), "rolled-back");
+    assert_eq!(world.running(), "app:v1 vpn:v1");
+}
+
+#[test]
+fn a_new_joiner_must_open_the_ports_of_the_owner_that_it_served_or_else_its_own() {
+    for (opened, required) in [([80, 9000], vec![80]), ([5432, 9000], vec![5432, 9000])] {
+        let mut world = World::with(pair("v1", "v1"));
+        let mut app = world.wanted_task("app");
+        app.status.listening = opened.map(|port| (Protocol::Tcp, port)).into();
+        world.write(vec![Change::update(app)]);
+        world.submit(super::stack::request(pair("v1", "v2 slow"))).unwrap();
+        world.pass(10);
+        let ports = world.wanted_task("app").ports.into_iter().filter(|port| port.required);
+        assert_eq!(Vec::from_iter(ports.map(|port| port.target)), required);
+    }
+}
+
+#[test]
+fn a_node_of_an_older_release_gets_neither_task() {
+    let mut world = three_nodes();
+    for number in [1, 2] {
+        world.change_node(node_id(number), |node| node.spec.availability = Availability::Pause);
+    }
+    world.change_node(node_id(3), |node| {
+        node.description.features.remove(&Feature::SharedNetworks);
+    });
+    let number = world.submit(super::stack::request(pair("v1", "v1"))).unwrap();
+    world.pass(5);
+    assert!(world.view().tasks().all(|task| task.node.is_none()));
+    world.change_node(node_id(2), |node| node.spec.availability = Availability::Active);
+    assert_eq!(world.outcome(number), "succeeded");
+    assert_eq!(world.node_of_pair(), node_id(2));
 }
 
 #[test]
