@@ -212,3 +212,24 @@ async fn exposed_ports(
 async fn edit(response: Response, change: impl FnOnce(&mut Value)) -> Result<Response> {
     Ok(edit_response(response, change).await?.0)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_list_waits_only_for_running_tasks_and_only_after_the_start() {
+        let containers = TaskContainers::new(Vec::new);
+        let task = |state| json!({"Id": "a", "State": state, "Labels": {TASK_LABELS[0]: "t"}});
+        let waited = async |summary: Value| {
+            let start = Instant::now();
+            containers.await_adoption(&[summary]).await;
+            start.elapsed()
+        };
+        assert_eq!(waited(json!({"Id": "b", "State": "running"})).await, Duration::ZERO);
+        assert_eq!(waited(task("exited")).await, Duration::ZERO);
+        assert_eq!(waited(task("running")).await, ADOPTION);
+        assert_eq!(waited(task("running")).await, Duration::ZERO);
+    }
+}

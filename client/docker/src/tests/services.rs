@@ -158,6 +158,31 @@ async fn a_network_that_is_sent_by_name_keeps_its_fixed_address() {
 }
 
 #[tokio::test]
+async fn an_updated_service_stays_in_the_network_of_its_owner() {
+    let mut stored = web(1, 7);
+    let spec = stored.services[0].service.as_mut().unwrap().spec.as_mut().unwrap();
+    let task = spec.task.as_mut().unwrap();
+    let owner = wire::NetworkOwner { service: "vpn".to_owned(), healthy: true };
+    task.networks.clear();
+    task.options.get_or_insert_default().network_owner = Some(owner.clone());
+    let fake = FakeCluster::default()
+        .returns("ListServices", &stored)
+        .returns("ListNetworks", &networks())
+        .returns("UpdateService", &wire::UpdateServiceResponse::default());
+    let cluster = fake.connect();
+    let mut service = call(&cluster, "GET", "/services/web", "").await.json();
+    let container = &mut service["Spec"]["TaskTemplate"]["ContainerSpec"];
+    (container["Env"], container["ReadOnly"]) = (serde_json::json!(["A=2"]), true.into());
+    let path = format!("/services/web/update?version={}", service["Version"]["Index"]);
+    let done = call(&cluster, "POST", &path, &service["Spec"].to_string()).await;
+    assert_eq!(done.status, StatusCode::OK, "{}", done.text);
+    let requests: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
+    let task = requests[0].spec.clone().unwrap().task.unwrap();
+    assert_eq!(task.env, ["A=2"]);
+    assert_eq!(task.options.unwrap().network_owner, Some(owner));
+}
+
+#[tokio::test]
 async fn an_update_of_a_concurrently_changed_spec_is_rejected_unless_both_changes_agree() {
     let fake = cluster_with_web().returns("ListServices", &web(3, 9));
     let cluster = fake.connect();

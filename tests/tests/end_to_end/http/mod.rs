@@ -7,4 +7,5 @@ pub(crate) mod http_routing;
 pub(crate) mod http_shared;
 pub(crate) mod http_updates;
 pub(crate) mod public_dns;
-pub(crate) mod traefik_applications;
+pub(crate) mod route_labels;
+mod traefik_applications;
