@@ -4,7 +4,7 @@ use super::images::REGISTRY;
 use super::in_tests;
 use anyhow::{Context, ensure};
 use serde::Deserialize;
-use serde_json::{Map, json};
+use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
@@ -13,6 +13,9 @@ const SETTINGS: &str = "application.yaml";
 
 /// A project that does under Compose what Weft's router does.
 pub(super) const PROXY: &str = "proxy.yaml";
+
+/// A script that runs servers on the client's machine.
+pub(super) const OUTSIDE: &str = "outside.sh";
 
 /// How many applications may work differently on Weft.
 const MAX_DIFFERENCES: usize = 2;
@@ -25,8 +28,6 @@ pub struct Application {
     pub(super) folder: PathBuf,
     /// Recipes of the images in its Compose file.
     pub(super) images: BTreeSet<String>,
-    /// A service runs in the network of another one.
-    pub(super) shares_network: bool,
     pub(super) settings: Settings,
 }
 
@@ -41,6 +42,20 @@ pub(super) struct Settings {
     pub(super) difference: Option<String>,
     /// Text by which it names the cure that `cured.yaml` applies.
     pub(super) cure: Option<String>,
+    pub(super) shared_network: Option<SharedNetwork>,
+}
+
+/// A service that runs in the network of another one.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SharedNetwork {
+    pub(super) owner: String,
+    pub(super) joiner: String,
+    /// The volume that is moved.
+    pub(super) volume: String,
+    /// The owner is a VPN client with a firewall.
+    #[serde(default)]
+    pub(super) firewall: bool,
 }
 
 impl Application {
@@ -74,8 +89,7 @@ impl Application {
             .split_whitespace()
             .filter_map(|word| Some(word.strip_prefix(REGISTRY)?.split_once(':')?.0.to_owned()))
             .collect();
-        let shares_network = files.contains("network_mode: service:");
-        Ok(Application { name: name.to_owned(), folder, images, shares_network, settings })
+        Ok(Application { name: name.to_owned(), folder, images, settings })
     }
 
     /// Recipes of its own images and of its client's.
@@ -84,10 +98,10 @@ impl Application {
     }
 
     /// The override file of a harmless release: it sets a variable that nothing reads.
-    pub(super) fn release(&self) -> String {
+    pub(super) fn release(&self) -> Value {
         let changed = |name: &String| (name.clone(), json!({"environment": {"RELEASE": "2"}}));
         let services: Map<_, _> = self.settings.release.iter().map(changed).collect();
-        json!({"services": services}).to_string()
+        json!({"services": services})
     }
 }
 

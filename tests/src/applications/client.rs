@@ -2,10 +2,9 @@
 
 use super::outcome::Step;
 use super::site::Site;
-use super::{Application, Images, in_tests};
+use super::{Application, Images};
 use anyhow::ensure;
 use std::net::Ipv4Addr;
-use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -30,22 +29,32 @@ pub(super) struct Client<'a> {
 impl Client<'_> {
     /// Waits until the record of this step can be written, and those of all steps so far be read.
     pub(super) fn check(&self, step: Step) -> anyhow::Result<()> {
+        self.check_records(&Vec::from_iter(Step::ALL[..=step as usize].iter().map(|it| it.name())))
+    }
+
+    /// Waits until the last of these records can be written, and all be read.
+    pub(super) fn check_records(&self, keys: &[&str]) -> anyhow::Result<()> {
         let start = Instant::now();
         loop {
-            match self.write_and_read(step) {
+            match self.write_and_read(keys) {
                 Err(_) if start.elapsed() < self.timeout => thread::sleep(MAX_PAUSE),
                 result => return result,
             }
         }
     }
 
-    fn write_and_read(&self, step: Step) -> anyhow::Result<()> {
-        self.request("write", step, self.site.address(step as usize))?;
-        let records = &Step::ALL[..=step as usize];
-        for (turn, record) in records.iter().cycle().take(READS.max(records.len())).enumerate() {
-            self.request("read", *record, self.site.address(turn))?;
+    fn write_and_read(&self, keys: &[&str]) -> anyhow::Result<()> {
+        let [earlier @ .., last] = keys else { return Ok(()) };
+        self.request("write", last, self.site.address(earlier.len()))?;
+        for (turn, key) in keys.iter().cycle().take(READS.max(keys.len())).enumerate() {
+            self.request("read", key, self.site.address(turn))?;
         }
         Ok(())
+    }
+
+    /// Returns what another verb of the check prints.
+    pub(super) fn ask(&self, verb: &str) -> anyhow::Result<String> {
+        self.request(verb, "", self.site.address(0))
     }
 
     /// Keeps reading the first record until `done`, and returns for how long that failed in total.
@@ -53,7 +62,7 @@ impl Client<'_> {
         let mut down = Duration::ZERO;
         for turn in (0..).take_while(|_| !done()) {
             let start = Instant::now();
-            let read = self.request("read", Step::Deploy, self.site.address(turn));
+            let read = self.request("read", Step::Deploy.name(), self.site.address(turn));
             thread::sleep((8 * start.elapsed()).clamp(MIN_PAUSE, MAX_PAUSE));
             if read.is_err() {
                 down += start.elapsed();
@@ -62,17 +71,12 @@ impl Client<'_> {
         down
     }
 
-    fn request(&self, verb: &str, record: Step, address: Ipv4Addr) -> anyhow::Result<()> {
-        let key = record.name();
-        let mut command = Command::new(in_tests("scripts/run-in-image.sh"));
-        command
-            .arg(self.images.layers(&self.application.settings.client))
-            .arg(&self.application.folder)
-            .args([format!("HOST={address}"), format!("KEY={key}")])
-            .arg(format!("FIRST_HOST={}", self.site.address(0)))
-            .args(["sh", "-eu", "check.sh", verb]);
+    fn request(&self, verb: &str, key: &str, address: Ipv4Addr) -> anyhow::Result<String> {
+        let mut command = self.site.in_client_image(self.images, self.application)?;
+        command.args([format!("HOST={address}"), format!("KEY={key}")]);
+        command.args(["sh", "-eu", "check.sh", verb]);
         let output = self.site.client()?.run_within(REQUEST_TIMEOUT, command)?;
         ensure!(output.success(), "cannot {verb} {key:?} at {address}: {}", output.combined());
-        Ok(())
+        Ok(output.combined())
     }
 }

@@ -4,6 +4,7 @@
 mod application;
 mod client;
 mod cpu_limit;
+mod faults;
 mod images;
 mod judge;
 mod outcome;

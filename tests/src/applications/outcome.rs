@@ -15,6 +15,8 @@ pub(super) enum Step {
     RestartDaemons,
     RestartEngines,
     PowerCut,
+    /// Those of a shared network. Only some applications have one, so it is not among `ALL`.
+    Faults,
 }
 
 impl Step {
@@ -29,6 +31,7 @@ impl Step {
             Step::RestartDaemons => "daemons",
             Step::RestartEngines => "engines",
             Step::PowerCut => "power",
+            Step::Faults => "faults",
         }
     }
 }
@@ -40,6 +43,9 @@ pub struct Outcome {
     pub(super) failure: Option<(Step, String)>,
     /// For how long requests failed during the release.
     pub downtime: Duration,
+    /// Whether it has passed the faults of a shared network.
+    #[serde(default)]
+    pub(super) survived_faults: bool,
     /// Whether the first deployment succeeded, and printed the application's declared difference.
     pub(super) difference_named: bool,
 }

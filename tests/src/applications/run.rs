@@ -1,6 +1,7 @@
 //! Takes applications through the steps.
 
 use super::client::Client;
+use super::faults::{Fault, RECOVERY_TIMEOUT};
 use super::outcome::Step;
 use super::site::Site;
 use super::{Application, Images, Orchestrator, Outcome};
@@ -56,6 +57,11 @@ impl Run<'_> {
         if self.quick || self.cpus.is_some() { &[Step::Deploy, Step::Release] } else { &Step::ALL }
     }
 
+    /// Checks whether shared networks get their faults, which come after all other steps.
+    pub(super) fn has_faults(&self) -> bool {
+        self.steps() == Step::ALL
+    }
+
     fn run_group(
         &self,
         orchestrator: &Orchestrator,
@@ -79,7 +85,7 @@ impl Run<'_> {
         let mut outcomes = vec![Outcome::default(); group.len()];
         for &step in self.steps() {
             match step {
-                Step::Deploy | Step::Release => {}
+                Step::Deploy | Step::Release | Step::Faults => {}
                 Step::RestartDaemons => site.restart_daemons()?,
                 Step::RestartEngines => site.restart_engines()?,
                 Step::PowerCut => site.cut_power()?,
@@ -87,14 +93,72 @@ impl Run<'_> {
             let working = group.iter().zip(&mut outcomes).filter(|(_, outcome)| outcome.passed());
             in_parallel(working, |(application, outcome)| {
                 let (images, timeout) = (self.images, self.timeout);
-                self.record(step, &Client { site, images, application, timeout }, outcome)
+                let client = Client { site, images, application, timeout };
+                self.record((step, step.name()), &client, outcome, |outcome, log| {
+                    take(step, &client, outcome, log)
+                })
             })?;
+        }
+        if self.has_faults() && !site.nodes().is_empty() {
+            self.cause_faults(site, group, &mut outcomes)?;
         }
         Ok(outcomes)
     }
 
+    fn cause_faults(
+        &self,
+        site: &Site,
+        group: &[Application],
+        outcomes: &mut [Outcome],
+    ) -> anyhow::Result<()> {
+        let mut keys = Vec::from(Step::ALL.map(Step::name));
+        for fault in Fault::ALL {
+            keys.push(fault.name());
+            let working: Vec<_> = group
+                .iter()
+                .zip(&mut *outcomes)
+                .filter(|(_, outcome)| outcome.passed())
+                .filter_map(|(it, outcome)| {
+                    Some((it, it.settings.shared_network.as_ref()?, outcome))
+                })
+                .collect();
+            if working.is_empty() {
+                break;
+            }
+            let cause = || {
+                in_parallel(working, |(application, shared, outcome)| {
+                    let client = Client {
+                        site,
+                        images: self.images,
+                        application,
+                        timeout: RECOVERY_TIMEOUT,
+                    };
+                    let step = (Step::Faults, fault.name());
+                    self.record(step, &client, outcome, |outcome, mut log| {
+                        writeln!(log, "{}", fault.cause(&client, shared)?)?;
+                        client.check_records(&keys)?;
+                        outcome.survived_faults = true;
+                        Ok(())
+                    })
+                })
+            };
+            if fault == Fault::KillOwnerWithoutQuorum {
+                site.without_quorum(cause)?;
+            } else {
+                cause()?;
+            }
+        }
+        Ok(())
+    }
+
     /// Takes a step and logs it. An application that fails is removed, so it cannot slow the others.
-    fn record(&self, step: Step, client: &Client, outcome: &mut Outcome) -> anyhow::Result<()> {
+    fn record(
+        &self,
+        (step, title): (Step, &str),
+        client: &Client,
+        outcome: &mut Outcome,
+        take: impl FnOnce(&mut Outcome, &File) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
         let (side, name) = (client.site.orchestrator.name(), &client.application.name);
         let path = self.logs.join(format!("{name}-{side}.log"));
         let log = if step == Step::Deploy {
@@ -102,9 +166,9 @@ impl Run<'_> {
         } else {
             File::options().append(true).open(&path)?
         };
-        let (title, start) = (format!("{side}: {name}: {}", step.name()), Instant::now());
+        let (title, start) = (format!("{side}: {name}: {title}"), Instant::now());
         writeln!(&log, "== {title}")?;
-        match take(step, client, outcome, &log) {
+        match take(outcome, &log) {
             Ok(()) => eprintln!("{title}: ok after {} s", start.elapsed().as_secs()),
             Err(error) => {
                 writeln!(&log, "{error:#}\n\n{}", client.site.remove(client.application))?;
@@ -128,7 +192,7 @@ fn take(step: Step, client: &Client, outcome: &mut Outcome, mut log: &File) -> a
         }
         Step::Release => thread::scope(|scope| {
             let release = scope.spawn(move || {
-                writeln!(log, "{}", site.release(application)?)?;
+                writeln!(log, "{}", site.deploy_with(application, &application.release())?)?;
                 client.check(step)
             });
             outcome.downtime = client.downtime(|| release.is_finished());
@@ -136,6 +200,7 @@ fn take(step: Step, client: &Client, outcome: &mut Outcome, mut log: &File) -> a
             join(release)
         }),
         Step::RestartDaemons => client.check(step),
+        Step::Faults => Ok(()),
         Step::RestartEngines | Step::PowerCut => {
             site.start_joiners(application)?;
             client.check(step)

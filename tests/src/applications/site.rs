@@ -1,17 +1,19 @@
 //! The machines on which applications run, and what their operator types there.
 
-use super::application::PROXY;
+use super::application::{OUTSIDE, PROXY};
 use super::run::in_parallel;
-use super::{Application, Images, cpu_limit};
+use super::{Application, Images, cpu_limit, in_tests};
 use crate::{Cluster, Docker, Machines, TIMEOUT};
 use anyhow::{Context, bail, ensure};
+use serde_json::Value;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use weft_rig::contract::CONTROL_PORT;
 use weft_rig::{ContainerTasks, Host, Rig, poll};
 
 /// Directory of the projects. Only the first machine has their files.
@@ -19,6 +21,9 @@ const PROJECTS: &str = "srv";
 
 /// Enough to replace the members of a quorum one at a time, on a busy machine.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
+
+/// Position of an address in the rig's subnet that no machine has.
+const SPARE_HOST: usize = 209;
 
 /// Held by the site that starts its engines, since all share the store of loaded images.
 static LOADING: Mutex<()> = Mutex::new(());
@@ -41,12 +46,26 @@ impl Orchestrator {
     }
 }
 
+/// A running container.
+pub(super) struct Container<'a> {
+    pub(super) engine: &'a Docker,
+    pub(super) id: String,
+}
+
+impl Container<'_> {
+    pub(super) fn kill(&self) -> anyhow::Result<String> {
+        self.engine.run(&["kill", &self.id])
+    }
+}
+
 /// Machines with a Docker each.
 pub(super) struct Site {
     pub(super) orchestrator: Orchestrator,
     rig: Rig,
     hosts: Vec<Host>,
     engines: Vec<Docker>,
+    /// The applications' servers on the client's machine, which end with the rig.
+    outside: Vec<Child>,
     command_timeout: Duration,
     is_last_off: AtomicBool,
 }
@@ -87,14 +106,40 @@ impl Site {
             cluster.wait_for_container_runtimes()?;
             rig = cluster.rig;
         }
-        Ok(Site {
+        let mut site = Site {
             orchestrator: orchestrator.clone(),
             rig,
             hosts,
             engines,
+            outside: Vec::new(),
             command_timeout: COMMAND_TIMEOUT.div_f64(cpus.unwrap_or(1.0).min(1.0)),
             is_last_off: AtomicBool::new(false),
-        })
+        };
+        for application in applications.iter().filter(|it| it.folder.join(OUTSIDE).exists()) {
+            let mut command = site.in_client_image(images, application)?;
+            command.args(["sh", "-eu", OUTSIDE]).stdin(Stdio::null()).stdout(Stdio::null());
+            site.outside.push(site.client()?.spawn(&mut command)??);
+        }
+        Ok(site)
+    }
+
+    /// Returns a command that takes more variables, and a program of the client's image.
+    pub(super) fn in_client_image(
+        &self,
+        images: &Images,
+        application: &Application,
+    ) -> anyhow::Result<Command> {
+        let mut command = Command::new(in_tests("scripts/run-in-image.sh"));
+        command.arg(images.layers(&application.settings.client)).arg(&application.folder);
+        command.args(self.addresses()?.map(|(name, address)| format!("{name}={address}")));
+        Ok(command)
+    }
+
+    /// The variables that Compose files and scripts can use.
+    fn addresses(&self) -> anyhow::Result<[(&'static str, Ipv4Addr); 3]> {
+        let spare = self.rig.subnet().hosts().nth(SPARE_HOST).context("the subnet is too small")?;
+        let client = self.client()?.addr();
+        Ok([("FIRST_HOST", self.address(0)), ("CLIENT_HOST", client), ("SPARE_HOST", spare)])
     }
 
     pub(super) fn client(&self) -> anyhow::Result<Host> {
@@ -147,16 +192,70 @@ impl Site {
     /// Starts what Docker has left stopped after its own restart: it starts containers in any order,
     /// and does not try one again that has found no network to join.
     pub(super) fn start_joiners(&self, application: &Application) -> anyhow::Result<()> {
-        if matches!(self.orchestrator, Orchestrator::Compose(_)) && application.shares_network {
+        let is_compose = matches!(self.orchestrator, Orchestrator::Compose(_));
+        if is_compose && application.settings.shared_network.is_some() {
             self.deploy(application)?;
         }
         Ok(())
     }
 
-    pub(super) fn release(&self, application: &Application) -> anyhow::Result<String> {
+    /// Deploys an application with an override file.
+    pub(super) fn deploy_with(
+        &self,
+        application: &Application,
+        changes: &Value,
+    ) -> anyhow::Result<String> {
         let project = self.project(&application.name);
-        fs::write(project.join("compose.override.yaml"), application.release())?;
+        fs::write(project.join("compose.override.yaml"), changes.to_string())?;
         self.deploy(application)
+    }
+
+    pub(super) fn weft(&self, args: &[&str]) -> anyhow::Result<String> {
+        Ok(self.hosts[0].weft_ok_within(self.command_timeout, args)?)
+    }
+
+    /// Returns the container of a service on Weft.
+    pub(super) fn container(
+        &self,
+        application: &Application,
+        service: &str,
+    ) -> anyhow::Result<Container<'_>> {
+        self.find_container(&format!("label=weft.service={}_{service}", application.name))
+    }
+
+    /// Returns the only running container that passes a filter of `docker ps`.
+    pub(super) fn find_container(&self, filter: &str) -> anyhow::Result<Container<'_>> {
+        let mut found = Vec::new();
+        for engine in &self.engines {
+            let ids = engine.run(&["ps", "--quiet", "--filter", filter])?;
+            found.extend(ids.lines().map(|id| Container { engine, id: id.to_owned() }));
+        }
+        ensure!(found.len() <= 1, "several containers have {filter}");
+        found.pop().with_context(|| format!("no container has {filter}"))
+    }
+
+    /// Does something while no manager reaches another. Their tasks still do.
+    pub(super) fn without_quorum<T>(
+        &self,
+        act: impl FnOnce() -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let on_all = |script: &str| {
+            self.hosts.iter().try_for_each(|host| host.sh_ok(&["nft", script]).map(drop))
+        };
+        let wait = |has_quorum: bool| {
+            let is_so = |host: &Host| host.weft_ok(&["node", "ls"]).is_ok() == has_quorum;
+            poll::until(TIMEOUT, || self.hosts.iter().all(is_so).then_some(()))
+        };
+        on_all(&format!(
+            "add table inet partition; \
+             add chain inet partition input {{ type filter hook input priority 0; }}; \
+             add rule inet partition input iif != lo tcp dport {CONTROL_PORT} drop"
+        ))?;
+        wait(false).context("the managers keep their quorum")?;
+        let result = act();
+        on_all("delete table inet partition")?;
+        wait(true).context("the quorum does not return")?;
+        result
     }
 
     /// Removes an application, and returns its tasks and logs from before.
@@ -182,7 +281,7 @@ impl Site {
             .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
             .env("HOME", host.dir())
             .env("WEFT_SOCKET", host.socket())
-            .env("FIRST_HOST", host.addr().to_string())
+            .envs(self.addresses()?.map(|(name, address)| (name, address.to_string())))
             .env("DOCKER_SOCKET", self.engines[0].socket())
             .env("DOCKER_HOST", format!("unix://{}", self.engines[0].socket().display()));
         let output = host.run_within(self.command_timeout, command)?;
@@ -222,6 +321,7 @@ impl Site {
 
     /// Removes the machines, and checks that nothing is left behind.
     pub(super) fn down(self) -> anyhow::Result<()> {
-        Ok(self.rig.down()?)
+        self.rig.down()?;
+        Ok(self.outside.into_iter().try_for_each(|mut child| child.wait().map(drop))?)
     }
 }

@@ -11,12 +11,15 @@ pub fn table(
     weft: &[Outcome],
 ) -> String {
     let title = if weft.is_empty() { "Compose" } else { "Compose / Weft" };
-    let mut text =
-        row(title, run.steps().iter().copied().map(|step| step.name().to_owned()), "verdict");
-    text += &row("---", run.steps().iter().copied().map(|_| "---".to_owned()), "---");
+    let mut steps = run.steps().to_vec();
+    if run.has_faults() && applications.iter().any(|it| it.settings.shared_network.is_some()) {
+        steps.push(Step::Faults);
+    }
+    let mut text = row(title, steps.iter().copied().map(|step| step.name().to_owned()), "verdict");
+    text += &row("---", steps.iter().copied().map(|_| "---".to_owned()), "---");
     for (index, (application, judge)) in applications.iter().zip(compose).enumerate() {
         let weft = weft.get(index);
-        let cells = run.steps().iter().copied().map(|step| match weft {
+        let cells = steps.iter().copied().map(|step| match weft {
             Some(weft) => format!("{} / {}", cell(judge, step), cell(weft, step)),
             None => cell(judge, step),
         });
@@ -40,6 +43,7 @@ fn cell(outcome: &Outcome, step: Step) -> String {
     match outcome.failure {
         Some((failed, _)) if failed == step => "FAIL".to_owned(),
         Some((failed, _)) if failed < step => "-".to_owned(),
+        _ if step == Step::Faults && !outcome.survived_faults => "-".to_owned(),
         _ if step == Step::Release => format!("{:.0} s", outcome.downtime.as_secs_f64()),
         _ => "ok".to_owned(),
     }
