@@ -176,7 +176,11 @@ impl Round<'_> {
     /// Returns the step whose failure ends the whole release. A first release has nothing to protect.
     fn fatal_failure(&self) -> Option<&ReleaseStep> {
         let steps = self.release.steps();
-        let is_change = |step: &ReleaseStep| step.has_acted() || changes_spec(step);
+        let is_change = |step: &ReleaseStep| {
+            step.has_acted()
+                || changes_spec(step)
+                || verdict::follows_its_owner(&self.release, step)
+        };
         steps.iter().find(|step| step.before.is_some())?;
         steps.iter().find(|it| it.state == StepState::Failed && it.rolls_back && is_change(it))
     }

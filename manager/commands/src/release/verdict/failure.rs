@@ -1,5 +1,6 @@
 //! Has the step failed? Each rule returns its error.
 
+use super::follows_its_owner;
 use crate::release::verdict::Verdict;
 use crate::release::verdict::facts::Facts;
 use crate::release::{members, pruning, step_tasks};
@@ -66,6 +67,8 @@ fn new_task_has_ended(facts: &Facts<'_>) -> Option<String> {
         matches!(step.action, StepAction::Create | StepAction::Replace | StepAction::Start);
     if service.spec.mode.is_job()
         || is_first_version
+        // It gets several attempts, as it may start before its tunnel is up.
+        || follows_its_owner(facts.release, step)
         || config.failure_action == FailureAction::Continue
     {
         return None;

@@ -8,6 +8,7 @@ use weft_core::shared_network;
 use weft_core::store::State;
 use weft_deploy::replica::ATTEMPTS;
 use weft_proto::object::{ReleaseStep, Service, StackRelease, StepGoal, StepState, Task};
+use weft_proto::spec::RestartCondition;
 use weft_proto::time::Timestamp;
 
 /// The joiners of a service that a step has changed. Empty for any other.
@@ -15,7 +16,7 @@ use weft_proto::time::Timestamp;
 pub(super) struct Joiners<'a> {
     /// The release has yet to write one, or one has yet to run.
     pub(super) are_starting: bool,
-    /// When the last of them began to run, if that was after the step.
+    /// When the last of them began to run or failed, if that was after the step.
     pub(super) last_start: Option<Timestamp>,
     /// The last attempt in the new namespace of one that worked before, and is unchanged.
     pub(super) failed: Option<&'a Task>,
@@ -41,26 +42,41 @@ impl<'a> Joiners<'a> {
         let servers = services.iter().filter(|it| !it.spec.mode.is_job());
         let tasks: Vec<&Task> = servers.flat_map(|it| step_tasks::tasks(state, it.id)).collect();
         let is_changing = |task: &&Task| !task.status.state.is_terminal() && !task.is_running();
-        let starts = tasks.iter().filter(|task| task.is_running()).map(|task| task.status.at);
+        // A replacement is not planned in the instant of a failure.
+        let starts =
+            tasks.iter().filter(|it| it.is_running() || it.has_failed()).map(|it| it.status.at);
         let is_in_new_namespace = |task: &Task| {
             let joined = task.network_task.and_then(|id| state.task(id));
             joined.is_some_and(|it| it.spec == step.spec.task && it.meta.created_at >= step.since)
         };
         let worked = |task: &Task| {
-            release.step(&task.service_name).is_some_and(|it| {
-                it.spec.task == task.spec
-                    && !it.unproven_before
-                    && it.shortage == 0
-                    && it.before.as_ref().is_some_and(|old| old.task == task.spec)
-            })
+            let step = release.step(&task.service_name);
+            step.is_some_and(|it| it.spec.task == task.spec && worked_unchanged(it))
         };
         // As under Compose, a program may exit if it starts before its tunnel is up.
-        let mut failures =
+        let failures =
             tasks.iter().filter(|it| it.has_failed() && is_in_new_namespace(it) && worked(it));
+        let is_last = |(earlier, task): &(usize, &&Task)| {
+            earlier + 1 >= ATTEMPTS || task.spec.restart.condition == RestartCondition::None
+        };
         Joiners {
             are_starting: release.steps().iter().any(is_coming) || tasks.iter().any(is_changing),
             last_start: starts.max().filter(|at| *at > step.since),
-            failed: failures.nth(ATTEMPTS - 1).copied(),
+            failed: failures.enumerate().find(is_last).map(|(_, task)| *task),
         }
     }
+}
+
+/// Checks whether a step is of a joiner that worked, and that restarts only because the release has
+/// replaced its owner. Its failure is then the release's doing.
+pub(in crate::release) fn follows_its_owner(release: &StackRelease, step: &ReleaseStep) -> bool {
+    let owner = step.spec.task.options.network_owner.as_ref();
+    let owner = owner.and_then(|it| release.step(&it.service));
+    owner.is_some_and(|it| it.has_acted() && it.rolls_back) && worked_unchanged(step)
+}
+
+fn worked_unchanged(step: &ReleaseStep) -> bool {
+    !step.unproven_before
+        && step.shortage == 0
+        && step.before.as_ref().is_some_and(|old| old.task == step.spec.task)
 }

@@ -12,6 +12,7 @@ mod joiners;
 mod monitoring;
 
 pub(super) use facts::has_completed;
+pub(super) use joiners::follows_its_owner;
 
 use crate::release::samples::Traffic;
 use crate::release::step_tasks;

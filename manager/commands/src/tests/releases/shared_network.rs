@@ -4,12 +4,14 @@ use super::stack::{refused, service};
 use crate::error_kind::ErrorKind;
 use crate::tests::world::World;
 use crate::tests::world::tasks::report;
+use std::sync::Arc;
+use std::time::Duration;
 use weft_core::caller::Scope;
 use weft_core::fixture::{self, node, node_id, tcp_port};
 use weft_proto::command::Change;
 use weft_proto::defaults::AUTOMATIC_UPDATE;
 use weft_proto::object::{Feature, Task};
-use weft_proto::spec::{Availability, NetworkOwner, Protocol, ServiceSpec};
+use weft_proto::spec::{Availability, NetworkOwner, Protocol, RestartCondition, ServiceSpec};
 use weft_proto::task_state::TaskState;
 use weft_proto::{NodeId, wire};
 
@@ -136,21 +138,42 @@ fn an_owner_whose_port_stays_closed_is_rolled_back_with_its_joiner() {
 }
 
 #[test]
-fn an_owner_in_whose_network_a_joiner_keeps_failing_is_rolled_back() {
-    let mut world = World::with(pair("v1", "v1"));
-    let old = world.wanted_task("vpn").spec;
-    let number = world.submit(super::stack::request(pair("v2", "v1"))).unwrap();
-    for _ in 0..60 {
-        world.pass(1);
-        let view = world.view();
-        let has_new_owner = |task: &Task| {
-            task.network_task.and_then(|id| view.task(id)).is_some_and(|vpn| vpn.spec != old)
+fn an_owner_is_rolled_back_if_a_joiner_keeps_failing_in_its_network() {
+    for (restart, crashes, outcome, running) in [
+        (RestartCondition::Any, 1, "succeeded", "app:v1 vpn:v2"),
+        (RestartCondition::Any, 99, "rolled-back", "app:v1 vpn:v1"),
+        (RestartCondition::None, 1, "rolled-back", "vpn:v1"),
+    ] {
+        let pair = |vpn| {
+            vec![owner(vpn, |_| {}), joiner("v1", |spec| spec.task.restart.condition = restart)]
         };
-        let crashing = view.tasks().filter(|task| task.is_running() && has_new_owner(task));
-        world.write(crashing.map(|task| report(task, TaskState::Failed, world.now())).collect());
+        // At its start, or once the release has seen it run.
+        for age in [0, 2].map(Duration::from_secs) {
+            let mut world = World::with(pair("v1"));
+            let old = world.wanted_task("vpn").spec;
+            let number = world.submit(super::stack::request(pair("v2"))).unwrap();
+            let mut left = crashes;
+            for _ in 0..100 {
+                world.pass(1);
+                let (view, now) = (world.view(), world.now());
+                let crashes = |task: &&Arc<Task>| {
+                    let vpn = task.network_task.and_then(|id| view.task(id));
+                    vpn.is_some_and(|vpn| vpn.spec != old)
+                        && task.is_running()
+                        && now.since(task.status.at) >= age
+                };
+                if let Some(task) = view.tasks().find(crashes).filter(|_| left > 0) {
+                    world.write(vec![report(task, TaskState::Failed, now)]);
+                    left -= 1;
+                }
+            }
+            assert_eq!(
+                (world.outcome(number), world.running()),
+                (outcome.into(), running.into()),
+                "{restart:?} after {age:?}"
+            );
+        }
     }
-    assert_eq!(world.outcome(number), "rolled-back");
-    assert_eq!(world.running(), "app:v1 vpn:v1");
 }
 
 #[test]
