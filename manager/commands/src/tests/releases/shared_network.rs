@@ -202,6 +202,8 @@ fn a_node_of_an_older_release_gets_neither_task() {
     let number = world.submit(super::stack::request(pair("v1", "v1"))).unwrap();
     world.pass(5);
     assert!(world.view().tasks().all(|task| task.node.is_none()));
+    let message = world.wanted_task("vpn").status.message;
+    assert!(message.contains("2 paused") && message.contains("1 of an older release"), "{message}");
     world.change_node(node_id(2), |node| node.spec.availability = Availability::Active);
     assert_eq!(world.outcome(number), "succeeded");
     assert_eq!(world.node_of_pair(), node_id(2));

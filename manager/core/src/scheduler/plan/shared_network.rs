@@ -32,7 +32,8 @@ impl Round<'_> {
     /// Places an owner within the `home` of its own data.
     pub(super) fn place_owner(&mut self, task: &Task, mut home: Home) {
         let joiners = planned_joiners(self.state, task);
-        let mut nodes = self.suited(task, &home);
+        let own = self.suited(task, &home);
+        let mut nodes = own.clone();
         if nodes.is_empty() {
             return self.place_at_home(task, &home);
         }
@@ -65,8 +66,8 @@ impl Round<'_> {
         let with_room: Nodes = nodes.iter().copied().filter(has_room).collect();
         let nodes = if with_room.is_empty() { nodes } else { with_room };
         // As an exclusion, since a preference among required nodes would hold against any failure.
-        home.excluded
-            .extend(self.index.iter().map(|it| it.node.id).filter(|id| !nodes.contains(id)));
+        // The nodes that do not suit the owner itself are left to the filters, which say why.
+        home.excluded.extend(own.difference(&nodes));
         self.place_at_home(task, &home);
     }
 
