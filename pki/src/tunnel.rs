@@ -6,6 +6,8 @@ use aws_lc_rs::agreement;
 use aws_lc_rs::agreement::X25519;
 use aws_lc_rs::encoding::{AsBigEndian, Curve25519SeedBin};
 use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};
+use aws_lc_rs::hmac::{self, HMAC_SHA256};
+use std::fmt;
 use weft_proto::key::{KEY_LEN, SecretKey, TunnelKey};
 use weft_proto::{ClusterId, NodeId};
 use zeroize::Zeroizing;
@@ -69,29 +71,47 @@ impl TunnelSecret {
     }
 }
 
-/// Derives the pre-shared key of two nodes for an epoch, which WireGuard mixes into their own key
-/// agreement. The order of the nodes does not matter, and without the epoch's key, other pairs'
-/// keys reveal nothing about it. Returns `None` if the derivation fails, which never happens in
-/// practice: any fallback would be a publicly known key.
-pub fn pair_key(
-    epoch_key: &SecretKey,
+/// Derives the pre-shared keys of pairs of nodes in one epoch, which WireGuard mixes into its key
+/// agreement. Without the epoch's key, the keys of other pairs reveal nothing about one.
+///
+/// This is HKDF (RFC 5869) with its first step done once: a large cluster has millions of pairs.
+#[derive(Clone)]
+pub struct PairKeys {
+    extracted: hmac::Key,
     epoch: u64,
     cluster: ClusterId,
-    one: (NodeId, TunnelKey),
-    other: (NodeId, TunnelKey),
-) -> Option<SecretKey> {
-    let (first, second) = if one <= other { (one, other) } else { (other, one) };
-    let number = epoch.to_be_bytes();
-    // Each part has a fixed length, so different lists of parts never give the same bytes.
-    let info = [
-        cluster.as_str().as_bytes(),
-        first.0.as_str().as_bytes(),
-        first.1.as_bytes(),
-        second.0.as_str().as_bytes(),
-        second.1.as_bytes(),
-        &number,
-    ];
-    hkdf(PURPOSE, epoch_key, &info)
+}
+
+impl PairKeys {
+    /// Prepares the derivation from the key of an epoch.
+    pub fn new(epoch_key: &SecretKey, epoch: u64, cluster: ClusterId) -> Self {
+        let extracted = hmac::sign(&hmac::Key::new(HMAC_SHA256, PURPOSE), epoch_key.expose());
+        PairKeys { extracted: hmac::Key::new(HMAC_SHA256, extracted.as_ref()), epoch, cluster }
+    }
+
+    /// Returns the key of two nodes, in either order. `None` if the derivation fails, which never
+    /// happens in practice: any fallback would be a publicly known key.
+    pub fn of(&self, one: (NodeId, TunnelKey), other: (NodeId, TunnelKey)) -> Option<SecretKey> {
+        const FIRST_BLOCK: [u8; 1] = [1];
+        let (first, second) = if one <= other { (one, other) } else { (other, one) };
+        // Each part has a fixed length, so different lists of parts never give the same bytes.
+        let info = [
+            self.cluster.as_str().as_bytes(),
+            first.0.as_str().as_bytes(),
+            first.1.as_bytes(),
+            second.0.as_str().as_bytes(),
+            second.1.as_bytes(),
+            &self.epoch.to_be_bytes(),
+            &FIRST_BLOCK,
+        ];
+        SecretKey::from_slice(hmac::sign(&self.extracted, &info.concat()).as_ref())
+    }
+}
+
+impl fmt::Debug for PairKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PairKeys").field("epoch", &self.epoch).finish_non_exhaustive()
+    }
 }
 
 /// Derives the secret of an epoch that all nodes receive. It reveals nothing about the epoch's key.
@@ -115,6 +135,31 @@ fn hkdf(salt: &[u8], secret: &SecretKey, info: &[&[u8]]) -> Option<SecretKey> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn pair_key(
+        epoch_key: &SecretKey,
+        epoch: u64,
+        cluster: ClusterId,
+        one: (NodeId, TunnelKey),
+        other: (NodeId, TunnelKey),
+    ) -> Option<SecretKey> {
+        PairKeys::new(epoch_key, epoch, cluster).of(one, other)
+    }
+
+    /// The two nodes of a pair may get their key from managers of different releases.
+    #[test]
+    fn the_key_of_a_pair_is_that_of_the_standard_hkdf() {
+        let (epoch, cluster) = (SecretKey::new([7; 32]), ClusterId::from_entropy(1));
+        let mut nodes =
+            [1, 2].map(|it| (NodeId::from_entropy(it), TunnelSecret::generate().unwrap().public()));
+        nodes.sort();
+        let [(a, a_key), (b, b_key)] = nodes;
+        let ids = [cluster.as_str(), a.as_str(), b.as_str()].map(str::as_bytes);
+        let info =
+            [ids[0], ids[1], a_key.as_bytes(), ids[2], b_key.as_bytes(), &9_u64.to_be_bytes()];
+        let expected = hkdf(PURPOSE, &epoch, &info).unwrap();
+        assert_eq!(pair_key(&epoch, 9, cluster, nodes[0], nodes[1]), Some(expected));
+    }
 
     #[test]
     fn the_public_key_is_derived_from_the_private_key() {

@@ -251,6 +251,7 @@ impl<'a> Session<'a> {
                 _ = beat.tick() => send(&up, heartbeat(agent)).await?,
                 Ok(()) = applied.changed() => {
                     applied.mark_unchanged();
+                    beat.reset();
                     send(&up, heartbeat(agent)).await?;
                 }
                 Ok(()) = outbox.changed() => {

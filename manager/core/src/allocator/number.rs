@@ -1,7 +1,7 @@
 //! Allocates VXLAN network identifiers (VNI) and node numbers.
 
 use crate::allocator::AllocateError;
-use crate::store::{Claim, NoSlice, State};
+use crate::store::{NoSlice, State};
 use std::net::IpAddr;
 use weft_proto::NodeId;
 use weft_proto::addr::{NodeNumber, Vni};
@@ -15,8 +15,9 @@ const NODE_WEIGHT: usize = 20;
 
 /// Returns the lowest free VXLAN identifier.
 pub fn choose_vni(state: &State) -> Result<Vni, AllocateError> {
+    let mut held = state.held_vnis();
     std::iter::successors(Some(Vni::FIRST), |vni| vni.next())
-        .find(|vni| state.holder(&Claim::Vni(*vni)).is_none())
+        .find(|vni| held.next() != Some(*vni))
         .ok_or(AllocateError::Vnis)
 }
 

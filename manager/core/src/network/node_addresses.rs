@@ -15,11 +15,16 @@ const BLOCK: u16 = 64;
 
 /// Returns all blocks; none if every node is an ingress node.
 pub fn all(view: &State) -> impl Iterator<Item = Assignment> {
-    let mut blocks = BTreeSet::new();
+    blocks(view).into_iter().filter_map(move |block| assignment(view, block))
+}
+
+/// Returns their numbers.
+pub fn blocks(view: &State) -> BTreeSet<u16> {
     if view.has_ingress_nodes() {
-        blocks.extend(view.nodes().map(|node| block_of(node)));
+        view.nodes().map(|node| block_of(node)).collect()
+    } else {
+        BTreeSet::new()
     }
-    blocks.into_iter().filter_map(move |block| assignment(view, block))
 }
 
 /// Returns the blocks that have changed with one node.
@@ -43,7 +48,8 @@ fn block_of(node: &Node) -> u16 {
     node.number.get() / BLOCK
 }
 
-fn assignment(view: &State, block: u16) -> Option<Assignment> {
+/// Returns one block; `None` if it has no node.
+pub fn assignment(view: &State, block: u16) -> Option<Assignment> {
     let nodes = (0..BLOCK).filter_map(|offset| {
         let number = NodeNumber::try_from(block * BLOCK + offset).ok()?;
         let ObjectKey::Node(id) = view.holder(&Claim::NodeNumber(number))? else {

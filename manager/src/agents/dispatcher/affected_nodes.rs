@@ -5,13 +5,14 @@
 //! only when a node learns of a revision, not what it learns. In a large cluster, that is soon
 //! enough for a node that is joining: it has no tasks yet.
 
+use crate::agents::dispatcher::assignment::peer;
 use crate::agents::dispatcher::delta::AssignmentDelta;
 use std::collections::BTreeSet;
 use weft_core::http_routing::clusters_of;
 use weft_core::network::keys::SMALL_CLUSTER;
-use weft_core::network::public_ports;
 use weft_core::store::State;
 use weft_core::volume_jobs;
+use weft_proto::assignment::Assignment;
 use weft_proto::object::{ObjectKey, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::{NetworkId, NodeId, ServiceId};
@@ -37,12 +38,9 @@ impl Audience {
                 && new.node(id).is_some()
                 && old.node(id).is_none_or(|node| node.tunnel_key.is_none())
         };
-        // Nor does a new port hurry those that do not serve it.
+        // Nor do the ports of another node hurry one: they only let its tasks connect there.
         let only_lists_ports = |id: NodeId| {
-            new.count_nodes() > SMALL_CLUSTER
-                && public_ports::listing_node(new) == Some(id)
-                && !changed.contains(&ObjectKey::Node(id))
-                && !delta.nodes.contains_key(&id)
+            new.count_nodes() > SMALL_CLUSTER && without_ports(old, id) == without_ports(new, id)
         };
         if !delta.peers.iter().all(|id| can_wait(*id) || only_lists_ports(*id))
             || (!delta.addresses.is_empty() && delta.peers.is_empty())
@@ -101,6 +99,15 @@ impl Audience {
             }
         }
     }
+}
+
+fn without_ports(state: &State, node: NodeId) -> Option<Assignment> {
+    let mut record = peer(state, node)?;
+    if let Assignment::Peer(peer) = &mut record {
+        peer.public_ports.clear();
+        peer.mesh_ports.clear();
+    }
+    Some(record)
 }
 
 /// Returns true if someone may wait until the nodes that send to a task have this version of it:

@@ -20,7 +20,7 @@ use weft_core::store::State;
 use weft_proto::assignment::{Assignment, AssignmentKey};
 use weft_proto::object::{AcmeRecord, Node, NodeState, ObjectKey, Task};
 use weft_proto::spec::{LOGIN_PREFIX, Protocol, SecretOrConfigKind};
-use weft_proto::{Behavior, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
+use weft_proto::{Behavior, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId, UserId};
 
 /// An assignment to upsert, or to remove if `None`.
 pub(super) type AssignmentChange = (AssignmentKey, Option<Assignment>);
@@ -94,9 +94,10 @@ impl AssignmentDelta {
                 ObjectKey::Service(id) => builder.service(*id),
                 ObjectKey::Cluster => builder.cluster(),
                 // Nodes do not know users, but which stacks have some is part of the context of routes.
-                ObjectKey::User(_) => {
+                ObjectKey::User(id) if rights_differ(old, new, *id) => {
                     builder.services.extend(new.routed_services().map(|(service, _)| service.id));
                 }
+                ObjectKey::User(_) => {}
                 // Nodes do not know join tokens.
                 ObjectKey::JoinToken(_) => {}
                 // Nodes ask for their blobs when they need them.
@@ -351,7 +352,7 @@ impl DeltaBuilder<'_> {
             state.cluster().map(|cluster| (cluster.settings.clone(), cluster.former_stacks.clone()))
         };
         let concerns_all = |key: &ObjectKey| {
-            matches!(key, ObjectKey::User(_))
+            matches!(key, ObjectKey::User(id) if rights_differ(old, new, *id))
                 || (*key == ObjectKey::Cluster && rules(old) != rules(new))
         };
         let moved = |id| assignment::stack(old, id) != assignment::stack(new, id);
@@ -427,6 +428,13 @@ impl DeltaBuilder<'_> {
             self.delta.ports.add(AssignmentKey::Published(protocol, number), versions, whole);
         }
     }
+}
+
+/// Returns true if a user's stack or allowances have changed, and not only their sessions.
+fn rights_differ(old: &State, new: &State, id: UserId) -> bool {
+    let [was, is] =
+        [old, new].map(|state| state.user(id).map(|user| (user.operated_stack(), &user.allow)));
+    was != is
 }
 
 /// Returns the node, networks, secrets and configs of a task.

@@ -4,6 +4,7 @@ use crate::agents::dispatcher::affected_nodes::Audience;
 use crate::agents::dispatcher::assignment::peer;
 use crate::agents::dispatcher::delta::AssignmentDelta;
 use crate::agents::dispatcher::encoded::{Changes, encode};
+use crate::agents::dispatcher::membership::Neighbor;
 use crate::agents::dispatcher::pacer::Pacer;
 use crate::agents::dispatcher::snapshot::{PeerRecords, SnapshotParts};
 use crate::agents::sessions::SessionRegistry;
@@ -38,6 +39,9 @@ const COST_FACTOR: u32 = 10;
 const COST_OF_WAKING: Duration = Duration::from_micros(500);
 /// The same for any session, which looks at each delta after its next heartbeat.
 const COST_OF_LOOKING: Duration = Duration::from_micros(100);
+/// A delta of more changed objects than this is part of bulk work, in which nobody waits for a single
+/// step. It counts as waking all sessions, so that each gets about one message a second.
+const BULK_ABOVE: usize = 100;
 /// Such cost that causes no pause after an idle period: a command's few deltas to all sessions.
 const WAKING_CREDIT: Duration = Duration::from_secs(2);
 /// Longest pause after a delta. With longer ones, the store would drop changes that are not in a
@@ -55,10 +59,13 @@ pub(super) struct DeltaEntry {
     pub(super) delta: Option<AssignmentDelta>,
     /// Those of its changes that many nodes get, encoded.
     pub(super) networks: BTreeMap<NetworkId, Changes>,
+    /// The nodes whose records have changed.
+    pub(super) changed_peers: Vec<Neighbor>,
     /// Those of the new state.
     peers: OnceLock<PeerRecords>,
     receipt: OnceLock<Vec<u8>>,
     audience: Audience,
+    is_bulk: bool,
     /// Number of changed objects, whose old versions it keeps in memory, and assignments.
     size: usize,
 }
@@ -72,7 +79,10 @@ impl DeltaEntry {
             .zip(delta.as_ref())
             .map_or(Audience::All, |(changed, delta)| Audience::of(&old, &new, changed, delta));
         let networks = delta.iter().flat_map(|delta| &delta.networks);
+        let peers = delta.iter().flat_map(|delta| &delta.peers);
         DeltaEntry {
+            changed_peers: peers.map(|id| Neighbor::of(&old, &new, *id)).collect(),
+            is_bulk: changed.is_some_and(|changed| changed.len() > BULK_ABOVE),
             networks: networks.map(|(id, changes)| (*id, Changes::of(changes))).collect(),
             peers: OnceLock::new(),
             receipt: OnceLock::new(),
@@ -85,10 +95,13 @@ impl DeltaEntry {
     }
 
     /// Returns the upsert or removal that gives a node's record of the new state.
-    pub(super) fn peer(&self, id: NodeId) -> (AssignmentKey, Bytes) {
-        let key = AssignmentKey::Peer(id);
-        let shared = self.peers.get().and_then(|peers| peers.upsert(&self.new, id));
-        shared.map_or_else(|| encode(&(key, peer(&self.new, id))), |record| (key, record))
+    pub(super) fn peer(&self, node: &Neighbor) -> (AssignmentKey, Bytes) {
+        let (id, key) = (node.id, AssignmentKey::Peer(node.id));
+        let record = node.record.get_or_init(|| {
+            let shared = self.peers.get().and_then(|peers| peers.upsert(&self.new, id));
+            shared.unwrap_or_else(|| encode(&(key, peer(&self.new, id))).1)
+        });
+        (key, record.clone())
     }
 
     /// Returns the receipt for the new state.
@@ -173,7 +186,10 @@ impl DeltaLog {
             let view = views.borrow_and_update().clone();
             let started = Instant::now();
             let step = self.step(view).await;
-            let woken = step.map_or(0, |step| sessions.wake(|node| step.concerns(node)));
+            let woken = step.map_or(0, |step| {
+                let woken = sessions.wake(|node| step.concerns(node));
+                if step.is_bulk { sessions.count() } else { woken }
+            });
             self.trim(sessions.oldest_applied());
             let woken = u32::try_from(woken).unwrap_or(u32::MAX);
             let all = u32::try_from(sessions.count()).unwrap_or(u32::MAX);

@@ -121,6 +121,11 @@ impl Changes {
         self.backends.entry(key).or_default().push(part);
     }
 
+    /// Lists what is upserted or removed.
+    pub(super) fn keys(&self) -> impl Iterator<Item = AssignmentKey> {
+        self.records.keys().copied()
+    }
+
     pub(super) fn len(&self) -> usize {
         self.records.len() + self.backends.len()
     }

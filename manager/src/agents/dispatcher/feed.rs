@@ -12,6 +12,7 @@ use crate::agents::dispatcher::session::{gone, removed};
 use crate::agents::dispatcher::sync_state::AgentSyncState;
 use crate::agents::dispatcher::volume_removals::SentRemovals;
 use crate::agents::dispatcher::{PROGRESS_MIN, certificates};
+use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -38,6 +39,8 @@ pub(super) struct Feed<'a> {
     /// Set while it waits to be woken. The other half clears it to have a heartbeat answered with
     /// the new revision, which saves a message.
     pub(super) idle: &'a AtomicBool,
+    /// When it last sent a delta, which also tells the agent that this manager responds.
+    pub(super) last_delta: &'a Mutex<Option<Instant>>,
 }
 
 impl Feed<'_> {
@@ -81,6 +84,7 @@ impl Feed<'_> {
                     permit.send(Ok(delta.into()));
                     self.sent.send_replace(Some(sync_state.empty_delta()));
                     said = Instant::now();
+                    *self.last_delta.lock() = Some(said);
                 }
                 None => drop(permit),
             }

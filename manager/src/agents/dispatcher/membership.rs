@@ -3,8 +3,10 @@
 
 use crate::agents::dispatcher::assignment::{networks_of, of_network};
 use crate::agents::dispatcher::encoded::Changes;
+use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
+use weft_core::network::keys::Contact;
 use weft_core::store::{PeerScope, State};
 use weft_proto::{NetworkId, NodeId};
 
@@ -12,9 +14,9 @@ use weft_proto::{NetworkId, NodeId};
 #[derive(Debug, Default)]
 pub(super) struct MembershipDelta {
     /// Nodes that have joined or left.
-    pub(super) moved: Vec<Neighbor>,
+    pub(super) moved: Vec<Arc<Neighbor>>,
     /// Nodes that are on it afterwards.
-    pub(super) members: Vec<Neighbor>,
+    pub(super) members: Vec<Arc<Neighbor>>,
     upserts: OnceLock<Changes>,
     removals: OnceLock<Changes>,
 }
@@ -25,11 +27,21 @@ pub(super) struct Neighbor {
     pub(super) id: NodeId,
     before: PeerScope,
     now: PeerScope,
+    /// `None` if it has no public key.
+    pub(super) contact: Option<Contact>,
+    /// Its encoded record, once a session has needed that.
+    pub(super) record: OnceLock<Bytes>,
 }
 
 impl Neighbor {
     pub(super) fn of(old: &State, new: &State, id: NodeId) -> Self {
-        Neighbor { id, before: old.peer_scope(id), now: new.peer_scope(id) }
+        Neighbor {
+            id,
+            before: old.peer_scope(id),
+            now: new.peer_scope(id),
+            contact: new.node(id).and_then(|node| Some((node.tunnel_key?, node.data_addr))),
+            record: OnceLock::new(),
+        }
     }
 
     /// Returns whether the two knew each other, and whether they do now.
@@ -46,17 +58,17 @@ impl MembershipDelta {
         nodes: &BTreeSet<NodeId>,
     ) -> BTreeMap<NetworkId, MembershipDelta> {
         let mut all: BTreeMap<NetworkId, MembershipDelta> = BTreeMap::new();
+        let mut found = BTreeMap::new();
+        let mut neighbor = |id| {
+            Arc::clone(found.entry(id).or_insert_with(|| Arc::new(Neighbor::of(old, new, id))))
+        };
         for node in nodes {
             for id in networks_of(old, *node).symmetric_difference(&networks_of(new, *node)) {
-                all.entry(*id).or_default().moved.push(Neighbor::of(old, new, *node));
+                all.entry(*id).or_default().moved.push(neighbor(*node));
             }
         }
         for (id, delta) in &mut all {
-            delta.members = new
-                .nodes_of_network(*id)
-                .into_iter()
-                .map(|node| Neighbor::of(old, new, node))
-                .collect();
+            delta.members = new.nodes_of_network(*id).into_iter().map(&mut neighbor).collect();
         }
         all
     }

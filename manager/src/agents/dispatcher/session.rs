@@ -12,6 +12,7 @@ use crate::agents::dispatcher::{
 };
 use crate::agents::sessions::SessionHandle;
 use futures::future::OptionFuture;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -95,13 +96,14 @@ async fn run_session(
         return gone;
     }
     let (sent, certificate) = (watch::Sender::default(), watch::Sender::default());
-    let idle = AtomicBool::new(false);
+    let (idle, last_delta) = (AtomicBool::new(false), Mutex::default());
     let mut session = Session {
         shared,
         node,
         source,
         sent: &sent,
         idle: &idle,
+        last_delta: &last_delta,
         certificate: &certificate,
         answered: None,
         handle,
@@ -157,6 +159,8 @@ struct Session<'a> {
     sent: &'a watch::Sender<Option<Update>>,
     /// See [`Feed::idle`].
     idle: &'a AtomicBool,
+    /// See [`Feed::last_delta`].
+    last_delta: &'a Mutex<Option<Instant>>,
     certificate: &'a certificates::ReportedCertificate,
     /// When a heartbeat was last answered.
     answered: Option<Instant>,
@@ -226,7 +230,7 @@ impl Session<'_> {
         hello: NodeHello,
         offered: Option<Digests>,
     ) -> Status {
-        let Session { shared, node, sent, idle, certificate, outbound, .. } = self;
+        let Session { shared, node, sent, idle, last_delta, certificate, outbound, .. } = self;
         let period = shared.timings.heartbeat;
         let silence = period * MAX_MISSED_HEARTBEATS;
         let mut confirmation =
@@ -235,8 +239,8 @@ impl Session<'_> {
         let recording = node_hello::record(itself, &*shared.proposer, node, &shared.timings);
         let mut recording = Box::pin(recording);
         let wake = Arc::clone(&self.handle.wake);
-        let mut feed =
-            Box::pin(Feed { shared, node, outbound, wake, certificate, sent, idle }.run(offered));
+        let feed = Feed { shared, node, outbound, wake, certificate, sent, idle, last_delta };
+        let mut feed = Box::pin(feed.run(offered));
         let (reported, retry) = (certificate.subscribe(), shared.timings.retry);
         let certificate = certificates::record(reported, &*shared.proposer, node, retry);
         let mut certificate = Box::pin(certificate);
@@ -296,7 +300,8 @@ impl Session<'_> {
     /// manager, and catches up with the revisions that did not concern the node. Agents also send a
     /// heartbeat for every delta that they have applied, which needs neither.
     fn answer(&mut self) {
-        if self.answered.is_some_and(|at| at.elapsed() < self.shared.timings.heartbeat / 2) {
+        let last = self.answered.map(|at| self.last_delta.lock().map_or(at, |delta| delta.max(at)));
+        if last.is_some_and(|at| at.elapsed() < self.shared.timings.heartbeat / 2) {
             return;
         }
         let Some(empty) = self.sent.borrow().clone() else { return };

@@ -12,10 +12,10 @@ use rpds::RedBlackTreeMapSync;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use weft_core::http_routing::ServiceCluster;
-use weft_core::network::keys::Tunnels;
+use weft_core::network::keys::{Contact, Tunnels};
 use weft_core::network::node_addresses;
 use weft_core::store::{State, View};
-use weft_proto::assignment::{Assignment, TunnelRecord};
+use weft_proto::assignment::{Assignment, AssignmentKey, TunnelRecord};
 use weft_proto::resume::{BUCKETS, Digest, Digests, Section, bucket};
 use weft_proto::{NetworkId, NodeId, wire};
 
@@ -26,7 +26,8 @@ type Cell<T> = Arc<OnceLock<T>>;
 pub(super) struct SnapshotParts {
     pub(super) view: View,
     ports: Cell<Part>,
-    addresses: Cell<Part>,
+    /// By block, since each node that joins changes one.
+    addresses: RedBlackTreeMapSync<u16, Cell<Part>>,
     routes: Cell<BTreeMap<ServiceCluster, ClusterRoutes>>,
     buckets: [Cell<Bucket>; BUCKETS],
     /// These outlast their bucket, which changes with every node that joins it.
@@ -51,8 +52,8 @@ struct Bucket {
 struct Peer {
     id: NodeId,
     record: Part,
-    /// Digest of any node's tunnel to it; `None` if it has no public key.
-    tunnel: Option<Digest>,
+    /// With the digest of any node's tunnel to it; `None` if it has no public key.
+    tunnel: Option<(Contact, Digest)>,
 }
 
 impl Peer {
@@ -60,7 +61,7 @@ impl Peer {
         let tunnel = view.node(id).and_then(|node| {
             let (public_key, data_addr) = (node.tunnel_key?, node.data_addr);
             let record = TunnelRecord { node: id, public_key, data_addr, keys: BTreeMap::new() };
-            Some(Digest::of(&Assignment::Tunnel(record)))
+            Some(((public_key, data_addr), Digest::of(&Assignment::Tunnel(record))))
         });
         Peer { id, record: Part::of(peer(view, id)), tunnel }
     }
@@ -102,7 +103,11 @@ impl Bucket {
 }
 
 fn records<'a>(peers: impl IntoIterator<Item = &'a Peer>) -> Bytes {
-    let parts: Vec<&[u8]> = peers.into_iter().map(|peer| &peer.record.bytes[..]).collect();
+    joined(peers.into_iter().map(|peer| &peer.record))
+}
+
+fn joined<'a>(parts: impl IntoIterator<Item = &'a Part>) -> Bytes {
+    let parts: Vec<&[u8]> = parts.into_iter().map(|part| &part.bytes[..]).collect();
     parts.concat().into()
 }
 
@@ -110,11 +115,12 @@ impl SnapshotParts {
     pub(super) fn of(view: View) -> SnapshotParts {
         let networks = view.networks().map(|network| (network.id, Arc::default())).collect();
         let peers = view.nodes().map(|node| (node.id, Arc::default())).collect();
+        let blocks = node_addresses::blocks(&view).into_iter();
         SnapshotParts {
             view,
             peers,
             ports: Arc::default(),
-            addresses: Arc::default(),
+            addresses: blocks.map(|block| (block, Arc::default())).collect(),
             routes: Arc::default(),
             buckets: Default::default(),
             networks,
@@ -127,8 +133,10 @@ impl SnapshotParts {
         if !delta.ports.is_empty() {
             next.ports = Arc::default();
         }
-        if !delta.addresses.is_empty() {
-            next.addresses = Arc::default();
+        for key in delta.addresses.keys() {
+            if let AssignmentKey::NodeAddresses(block) = key {
+                next.addresses.insert_mut(block, Arc::default());
+            }
         }
         if !delta.routes.is_empty() {
             next.routes = Arc::default();
@@ -166,10 +174,12 @@ impl SnapshotParts {
         if view.is_ingress_node(node) {
             out.share(Section::Ports, self.ports.get_or_init(|| Part::of(ports(view))));
         }
-        out.share(
-            Section::Addresses,
-            self.addresses.get_or_init(|| Part::of(node_addresses::all(view))),
-        );
+        let blocks = self.addresses.iter().map(|(block, cell)| {
+            cell.get_or_init(|| Part::of(node_addresses::assignment(view, *block)))
+        });
+        let blocks: Vec<&Part> = blocks.collect();
+        let digest = || blocks.iter().map(|block| block.digest).sum();
+        out.add_section(Section::Addresses, digest, || joined(blocks.iter().copied()));
         let mut known: [Vec<NodeId>; BUCKETS] = Default::default();
         let mut know = |id: NodeId| known[bucket(id)].push(id);
         view.hubs().chain([node]).for_each(&mut know);
@@ -198,10 +208,11 @@ impl SnapshotParts {
             }
             let Some((tunnels, epochs, reaches)) = &keys else { continue };
             peers.retain(|peer| peer.tunnel.is_some() && reaches(peer.id));
-            let derived = || peers.iter().filter_map(|peer| tunnels.to(peer.id));
+            let derived =
+                || peers.iter().filter_map(|peer| Some(tunnels.to(peer.id, peer.tunnel?.0)));
             let digest = || {
                 let first = derived().next().map(|first| Digest::of_keys(&first, epochs));
-                peers.iter().filter_map(|peer| peer.tunnel).chain(first).sum()
+                peers.iter().filter_map(|peer| Some(peer.tunnel?.1)).chain(first).sum()
             };
             out.add_section(Section::Tunnels(number), digest, || {
                 upserts(derived().map(Assignment::Tunnel))

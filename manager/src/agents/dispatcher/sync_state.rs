@@ -193,10 +193,10 @@ impl AgentSyncState {
         let now = changed.as_ref().unwrap_or(&self.networks);
         for id in self.networks.union(now) {
             let membership = delta.membership.get(id);
-            neighbors.extend(membership.into_iter().flat_map(|it| &it.moved));
+            neighbors.extend(membership.into_iter().flat_map(|it| &it.moved).map(Arc::as_ref));
             if let Some(own) = membership.filter(|_| self.networks.contains(id) != now.contains(id))
             {
-                neighbors.extend(&own.members);
+                neighbors.extend(own.members.iter().map(Arc::as_ref));
                 pending.share(if now.contains(id) {
                     own.joined(&step.new, *id)
                 } else {
@@ -224,22 +224,25 @@ impl AgentSyncState {
         if delta.peers.is_empty() && delta.rescoped.is_empty() && neighbors.is_empty() {
             return;
         }
-        let knows = step.new.known_to(self.node);
-        delta.peers.iter().filter(|id| knows(**id)).for_each(|id| pending.put(step.peer(*id)));
-        if step.new.knows_all_nodes(self.node) {
+        let look_up = |id| Neighbor::of(&step.old, &step.new, id);
+        let own = look_up(self.node);
+        for other in step.changed_peers.iter().filter(|other| own.knows(other).1) {
+            pending.put(step.peer(other));
+        }
+        if neighbors.is_empty() && delta.rescoped.is_empty() || step.new.knows_all_nodes(self.node)
+        {
             return;
         }
         let tunnels = Tunnels::of(&step.new, self.node);
-        let look_up = |id| Neighbor::of(&step.old, &step.new, id);
-        let (own, rescoped) =
-            (look_up(self.node), Vec::from_iter(delta.rescoped.iter().copied().map(look_up)));
+        let rescoped = Vec::from_iter(delta.rescoped.iter().copied().map(look_up));
         for other in neighbors.iter().copied().chain(&rescoped) {
             let id = other.id;
             match own.knows(other) {
                 (false, true) => {
-                    pending.put(step.peer(id));
+                    pending.put(step.peer(other));
+                    let reaching = tunnels.as_ref().filter(|it| it.reaches()(id));
                     let tunnel =
-                        tunnels.as_ref().filter(|it| it.reaches()(id)).and_then(|it| it.to(id));
+                        reaching.zip(other.contact).map(|(it, contact)| it.to(id, contact));
                     pending.extend(tunnel.map(Assignment::Tunnel).map(|it| (it.key(), Some(it))));
                 }
                 (true, false) => pending

@@ -39,7 +39,8 @@ pub(crate) struct Observed {
     pub(crate) session: Option<(SocketAddr, Instant)>,
     /// Sessions and attempts that have failed.
     pub(crate) failures: usize,
-    /// Bytes of all messages that it received.
+    /// The messages that it received, and their bytes.
+    pub(crate) messages: usize,
     pub(crate) bytes: usize,
     /// Tasks that it was ever assigned.
     pub(crate) assigned: usize,
@@ -51,6 +52,13 @@ pub(crate) struct Observed {
     pub(crate) probe_slot: u32,
     /// Highest published port of the probe service.
     pub(crate) probe_port: u32,
+}
+
+impl Observed {
+    fn count(&mut self, bytes: usize) {
+        self.messages += 1;
+        self.bytes += bytes;
+    }
 }
 
 /// A node's agent.
@@ -145,15 +153,18 @@ impl Agent {
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut heard, mut resent) = (Instant::now(), Instant::now());
         let (mut answers, mut held) = (false, 0);
+        let mut resend = |stream: &Stream| {
+            if resent.elapsed() >= RESEND_INTERVAL {
+                resent = Instant::now();
+                self.report(stream, self.known.lock().tasks.iter());
+            }
+        };
         loop {
             let (message, size) = tokio::select! {
                 biased;
                 _ = beat.tick() => {
                     stream.send(self.heartbeat());
-                    if resent.elapsed() >= RESEND_INTERVAL {
-                        resent = Instant::now();
-                        self.report(&stream, self.known.lock().tasks.iter());
-                    }
+                    resend(&stream);
                     continue;
                 }
                 next = stream.next() => next?,
@@ -162,7 +173,7 @@ impl Agent {
                 }
             };
             heard = Instant::now();
-            self.observed.lock().bytes += size;
+            self.observed.lock().count(size);
             if let Some(order) = message.move_to {
                 let _ = moves.try_send(order);
             }
@@ -177,6 +188,8 @@ impl Agent {
                 continue;
             }
             self.apply(update, std::mem::take(&mut offered), &stream)?;
+            resend(&stream);
+            beat.reset();
             stream.send(self.heartbeat());
             let epoch = self.known.lock().held;
             if std::mem::replace(&mut held, epoch) != epoch {

@@ -253,11 +253,13 @@ impl Trial<'_> {
     }
 
     async fn deploy(&mut self, workload: Workload) -> anyhow::Result<wire::ServiceSpec> {
-        let start = self.start()?;
+        let (start, before) = (self.start()?, self.sum(|agent| agent.messages));
         let running = self.until("running tasks", || (self.sum(|it| it.running), workload.tasks()));
         let (probe, ()) = tokio::try_join!(workload.deploy(&self.control), running)?;
         let done = self.finish(start).await?;
         self.event("All services are created, until their tasks run", &[done]);
+        let each = (self.sum(|agent| agent.messages) - before) as f64 / workload.tasks() as f64;
+        self.figure("Messages to agents for each task", number(each));
         Ok(probe)
     }
 

@@ -21,4 +21,4 @@ pub use rotation::{
     DISTRIBUTION_TIMEOUT, KeyHolders, MAX_RETIRED, Plan, RETIRED_FOR, SMALL_CLUSTER, plan,
 };
 pub use tunnel_delta::TunnelDelta;
-pub use tunnels::{AssignmentChange, Tunnels};
+pub use tunnels::{AssignmentChange, Contact, Tunnels};

@@ -1,9 +1,10 @@
 //! Derives the pairwise tunnel keys that a node receives.
 
 use crate::store::State;
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use weft_pki::tunnel::{derived_pair_key, epoch_secret, pair_key};
+use weft_pki::tunnel::{PairKeys, derived_pair_key, epoch_secret};
 use weft_proto::assignment::{Assignment, AssignmentKey, DerivedEpoch, EpochsRecord, TunnelRecord};
 use weft_proto::key::{SecretKey, TunnelKey};
 use weft_proto::object::{Feature, KeyBase, KeyEpoch, KeyRing};
@@ -13,7 +14,7 @@ use weft_proto::{ClusterId, NetworkId, NodeId};
 pub type AssignmentChange = (AssignmentKey, Option<Assignment>);
 
 /// The public key and the address of a peer.
-type Contact = (TunnelKey, IpAddr);
+pub type Contact = (TunnelKey, IpAddr);
 
 /// A node as one end of tunnels.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,6 +83,8 @@ pub struct Tunnels<'a> {
     node: NodeId,
     end: End,
     sources: Vec<KeySource<'a>>,
+    /// For each of the sources.
+    pair_keys: OnceCell<Vec<PairKeys>>,
 }
 
 impl<'a> Tunnels<'a> {
@@ -99,12 +102,13 @@ impl<'a> Tunnels<'a> {
         };
         let mut sources: Vec<_> = ring.epochs.iter().map(source).collect();
         sources.dedup();
-        Some(Tunnels { state, cluster: state.cluster()?.id, ring, node, end, sources })
+        let cluster = state.cluster()?.id;
+        Some(Tunnels { state, cluster, ring, node, end, sources, pair_keys: OnceCell::new() })
     }
 
     /// Returns all assignments for these tunnels.
     pub fn all(&self) -> impl Iterator<Item = Assignment> {
-        let tunnels = self.peers().into_iter().map(|(peer, contact)| self.tunnel(peer, contact));
+        let tunnels = self.peers().into_iter().map(|(peer, contact)| self.to(peer, contact));
         [Assignment::Epochs(self.epochs())].into_iter().chain(tunnels.map(Assignment::Tunnel))
     }
 
@@ -119,12 +123,6 @@ impl<'a> Tunnels<'a> {
                     }
                 }
         }
-    }
-
-    /// Derives the tunnel to a node that it knows and [reaches](Tunnels::reaches).
-    pub fn to(&self, peer: NodeId) -> Option<TunnelRecord> {
-        let peer = self.state.node(peer)?;
-        Some(self.tunnel(peer.id, (peer.tunnel_key?, peer.data_addr)))
     }
 
     /// Returns the assignments that differ between `old` and `new`. `ends` has every node that
@@ -146,7 +144,7 @@ impl<'a> Tunnels<'a> {
         }
         let mut compare = |peer: NodeId, was: Option<Contact>, is: Option<Contact>| {
             if was != is || kept.is_none() {
-                let now = new.zip(is).map(|(new, contact)| new.tunnel(peer, contact));
+                let now = new.zip(is).map(|(new, contact)| new.to(peer, contact));
                 pieces.push((AssignmentKey::Tunnel(peer), now.map(Assignment::Tunnel)));
             }
         };
@@ -209,20 +207,22 @@ impl<'a> Tunnels<'a> {
             && (self.sources == old.sources || drops && old.sources.ends_with(&self.sources))
     }
 
-    fn tunnel(&self, peer: NodeId, (public_key, data_addr): Contact) -> TunnelRecord {
-        let of_pair = |key: &SecretKey, epoch| {
-            pair_key(key, epoch, self.cluster, (self.node, self.end.key), (peer, public_key))
+    /// Derives the tunnel to a node that it knows and [reaches](Tunnels::reaches).
+    pub fn to(&self, peer: NodeId, (public_key, data_addr): Contact) -> TunnelRecord {
+        let prepare = |source: &KeySource<'_>| match source.base {
+            Some(base) => PairKeys::new(&base.key, base.epoch, self.cluster),
+            None => PairKeys::new(source.key, source.epoch, self.cluster),
         };
-        let key = |source: &KeySource<'_>| {
+        let pair_keys = self.pair_keys.get_or_init(|| self.sources.iter().map(prepare).collect());
+        let key = |(source, pair_keys): (&KeySource<'_>, &PairKeys)| {
+            let key = pair_keys.of((self.node, self.end.key), (peer, public_key))?;
             let key = match source.base {
-                Some(base) => {
-                    derived_pair_key(&of_pair(&base.key, base.epoch)?, &epoch_secret(source.key)?)
-                }
-                None => of_pair(source.key, source.epoch),
+                Some(_) => derived_pair_key(&key, &epoch_secret(source.key)?)?,
+                None => key,
             };
-            Some((source.epoch, key?))
+            Some((source.epoch, key))
         };
-        let keys = self.sources.iter().filter_map(key).collect();
+        let keys = self.sources.iter().zip(pair_keys).filter_map(key).collect();
         TunnelRecord { node: peer, public_key, data_addr, keys }
     }
 }

@@ -71,28 +71,36 @@ impl State {
         joining: Option<(&NodeDescription, IpAddr)>,
     ) -> Option<FreeNumbers<'_>> {
         let cluster = self.cluster()?;
-        let mut held = vec![false; usize::from(u16::MAX) + 1];
-        for number in self.nodes().flat_map(|node| node.numbers()) {
-            held[usize::from(number.get())] = true;
-        }
-        let machines = || self.nodes().map(|it| (&it.description, it.data_addr)).chain(joining);
-        let addresses = machines().map(|(_, addr)| IpNet::from(addr));
-        let subnets = self.networks().flat_map(|network| network.subnets().all());
-        let attached = machines().flat_map(|(it, _)| &it.ipv4_nets).map(|net| IpNet::V4(*net));
         let pool = cluster.settings.ingress();
+        let ranges: Vec<IpNet> = pool.ranges().map(IpNet::V4).collect();
         // Usually none overlaps the pool, so there is nothing to sort.
-        let in_pool = |net: &IpNet| {
-            pool.ranges().map(IpNet::V4).any(|range| range.contains(net) || net.contains(&range))
+        let in_pool = |net: &IpNet| ranges.iter().any(|it| it.contains(net) || net.contains(it));
+        let subnets = self.networks().flat_map(|network| network.subnets().all());
+        let mut in_use: Vec<IpNet> = subnets.filter(in_pool).collect();
+        let (mut attached, mut older) = (Vec::new(), None);
+        let mut add_machine = |description: &NodeDescription, addr: IpAddr| {
+            in_use.extend(Some(IpNet::from(addr)).filter(in_pool));
+            attached.extend(description.ipv4_nets.iter().copied().map(IpNet::V4).filter(in_pool));
+            if older.is_none() && !description.features.contains(&Feature::IngressGrowth) {
+                older = Some(description.hostname.clone());
+            }
         };
+        // In one pass, since each node misses the CPU's cache.
+        let mut held = vec![false; usize::from(u16::MAX) + 1];
+        for node in self.nodes() {
+            node.numbers().for_each(|number| held[usize::from(number.get())] = true);
+            add_machine(&node.description, node.data_addr);
+        }
+        if let Some((description, addr)) = joining {
+            add_machine(description, addr);
+        }
         Some(FreeNumbers {
             pool,
             held,
             removed: self.removed_nodes().map(|node| (node.number, node.at)).collect(),
-            in_use: addresses.chain(subnets).filter(in_pool).collect(),
-            attached: attached.filter(in_pool).collect(),
-            older: machines()
-                .find(|(it, _)| !it.features.contains(&Feature::IngressGrowth))
-                .map(|(it, _)| it.hostname.clone()),
+            in_use: in_use.into_iter().collect(),
+            attached: attached.into_iter().collect(),
+            older,
         })
     }
 }

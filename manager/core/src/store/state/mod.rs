@@ -35,6 +35,7 @@ use crate::store::unique_claims::Claim;
 use rpds::{QueueSync, RedBlackTreeMapSync, RedBlackTreeSetSync};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
+use weft_proto::addr::Vni;
 use weft_proto::audit::AuditRecord;
 use weft_proto::command::{AppliedCommand, CommandResult};
 use weft_proto::object::{
@@ -274,6 +275,12 @@ impl State {
         let claim = |service| Claim::HostPort(protocol, port, service);
         let all = claim(ServiceId::FIRST)..=claim(ServiceId::LAST);
         self.claims.range(all).map(|(_, holder)| *holder)
+    }
+
+    /// Returns the VXLAN identifiers that networks hold, in ascending order.
+    pub fn held_vnis(&self) -> impl Iterator<Item = Vni> {
+        let claims = self.claims.range(Claim::Vni(Vni::FIRST)..);
+        claims.map_while(|(claim, _)| if let Claim::Vni(vni) = claim { Some(*vni) } else { None })
     }
 
     /// Returns the tasks that hold an address on a network, by address. Ended tasks hold none.

@@ -12,7 +12,7 @@ use weft_core::fixture::*;
 use weft_proto::command::Change;
 use weft_proto::key::TunnelKey;
 use weft_proto::object::{Node, Object, ObjectKey, Service, Task};
-use weft_proto::spec::{Port, Protocol};
+use weft_proto::spec::{HostPort, Port, Protocol};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind as FromAgent;
@@ -84,6 +84,39 @@ fn in_a_large_cluster_a_node_that_joins_wakes_no_other_and_one_that_leaves_wakes
         assert_eq!(woken_by(Change::update(with_key(2))), usize::from(others) + 1);
         assert_eq!(woken_by(Change::remove(with_key(2))), usize::from(others));
     }
+}
+
+#[test]
+fn in_a_large_cluster_a_host_port_that_opens_wakes_only_its_node() {
+    for (nodes, expected) in [(5, 5), (300, 1)] {
+        let mut service = service(1, 1);
+        let port = HostPort { protocol: Protocol::Tcp, target: 80, published: 80, address: None };
+        service.spec.task.host_ports = vec![port];
+        let task = task(1, &service).on(&worker(1)).state(TaskState::Starting);
+        let nodes = (1..=nodes).map(|n| worker(n).into());
+        let world = FakeProposer::new(
+            nodes.chain([cluster().into(), service.into(), task.into()]).collect(),
+        );
+        let step = change_task(&world, 1, |task| task.status.state = TaskState::Running);
+        assert_eq!((step.changed_peers.len(), woken(&step)), (1, expected));
+    }
+}
+
+#[tokio::test]
+async fn the_heartbeat_that_acknowledges_a_delta_is_not_answered() {
+    let heartbeat = std::time::Duration::from_secs(4);
+    let bed = TestBed::with_heartbeat(vec![cluster().into(), node(1).into()], heartbeat).await;
+    let (mut agent, ..) = bed.session(&node(1)).await;
+    agent.say(FromAgent::Heartbeat(wire::Heartbeat::default())).await;
+    agent.assignments().await;
+    tokio::time::sleep(heartbeat / 2).await;
+    bed.fake.write(vec![Change::create(node(2))]);
+    let applied_revision = agent.news().await.revision;
+    agent
+        .say(FromAgent::Heartbeat(wire::Heartbeat { applied_revision, ..Default::default() }))
+        .await;
+    agent.say(FromAgent::ImageQuestion(wire::ImageQuestion::default())).await;
+    assert!(matches!(agent.hear().await, ToAgent::ImageAnswer(_)));
 }
 
 #[tokio::test]
