@@ -241,7 +241,7 @@ bench: ## benchmark against etcd, Nomad, Swarm mode and hand-built networks: ONL
 		$(if $(call selects,p13 p33),WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh)) $(RELEASE)/weft-bench $(benchmarks) \
 		$(call option,rounds,ROUNDS) $(if $(FROM),--builds "$$old") $(ARGS)
 
-cost: ## count the instructions of three changes, and the wake-ups at rest, against their budgets
+cost: ## count the instructions of single changes, and the wake-ups at rest, against their budgets
 	@deploy/install-deps.sh bench
 	$(BUILD_OPTIMIZED) --bin weft-bench --bin weft-rig-init
 	@$(TARGET_DIR)/release/weft-bench --cost

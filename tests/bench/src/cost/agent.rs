@@ -64,14 +64,29 @@ impl Agent {
         })
     }
 
-    /// Reads messages until one has this revision.
+    /// Reads messages until one has this revision, and only decodes them.
+    pub(super) async fn skip_to(&mut self, revision: u64) -> anyhow::Result<()> {
+        while self.desired.revision < revision {
+            self.desired.revision = self.next_update().await?.revision;
+        }
+        Ok(())
+    }
+
+    async fn next_update(&mut self) -> anyhow::Result<wire::Assignments> {
+        loop {
+            let message = self.messages.message().await?.context("the session ended")?;
+            if let Some(manager_message::Kind::Assignments(update)) = message.kind {
+                return Ok(update);
+            }
+        }
+    }
+
+    /// Applies messages until one has this revision.
     pub(super) async fn reach(&mut self, revision: u64) -> anyhow::Result<()> {
         let before = self.desired.clone();
         while self.desired.revision < revision {
-            let message = self.messages.message().await?.context("the session ended")?;
-            if let Some(manager_message::Kind::Assignments(update)) = message.kind {
-                self.desired.apply(update.try_into()?);
-            }
+            let update = self.next_update().await?;
+            self.desired.apply(update.try_into()?);
         }
         let desired = &self.desired;
         if !desired.has_same_networks(&before) {

@@ -1,13 +1,14 @@
 //! Runs the control service, the planner, the dispatcher and some agents in one thread, one change
 //! at a time.
 
-use super::Change as Kind;
 use super::agent::Agent;
 use super::replicas::Replicas;
+use super::{Change as Kind, Scope};
 use crate::simulated::{founding, worker};
 use anyhow::{Context, ensure};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tower::Layer;
 use weft_core::entropy::Entropy;
@@ -20,8 +21,9 @@ use weft_manager::agents::trace::TraceBroker;
 use weft_manager::api::{ControlService, Replica};
 use weft_manager::auth::authz::{Authorize, AuthorizeLayer};
 use weft_manager::consensus::propose::Proposer;
+use weft_pki::tunnel::TunnelSecret;
 use weft_proto::command::Change;
-use weft_proto::object::Task;
+use weft_proto::object::{self, IngressNodes, Node, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::{Clock, SystemClock};
 use weft_proto::wire::control_client::ControlClient;
@@ -30,7 +32,10 @@ use weft_proto::{ServiceId, TaskId, wire};
 
 /// Enough nodes and tasks that a scan of all of them shows.
 const NODES: u16 = 200;
-const NETWORKS: u32 = 20;
+const NODES_PER_NETWORK: u16 = 10;
+/// How many nodes serve published ports, where only the managers' work counts.
+const INGRESS_NODES: usize = 3;
+const FIRST_PORT: u32 = 10_000;
 const SERVICES_PER_NETWORK: u32 = 5;
 const REPLICAS: u32 = 10;
 /// Timeout for a change to reach the agents, fifty times slower under callgrind.
@@ -38,6 +43,9 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A cluster in which one service changes. The nodes of its first tasks have agents.
 pub(super) struct Cluster {
+    scope: Scope,
+    /// The next port to publish.
+    port: u32,
     replicas: Arc<Replicas>,
     control: ControlClient<Authorize<ControlServer<ControlService>>>,
     planner: Planner,
@@ -48,12 +56,16 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) async fn start() -> anyhow::Result<Cluster> {
+    pub(super) async fn start(scope: Scope) -> anyhow::Result<Cluster> {
         let (replicas, founding) = (Arc::new(Replicas::new()), founding()?);
         replicas.propose(founding.changes).await?;
-        let workers = (2..=NODES).map(|number| worker(&founding.manager, number, None));
-        let workers = workers.map(|node| node.map(Change::create));
-        replicas.propose(workers.collect::<Result<_, _>>()?).await?;
+        let nodes = if let Scope::Managers { nodes } = scope { nodes } else { NODES };
+        let workers = (2..=nodes).map(|number| worker(&founding.manager, number, None));
+        let mut workers = workers.collect::<Result<Vec<_>, _>>()?;
+        if scope != Scope::All {
+            choose_ingress_nodes(&replicas, &mut workers).await?;
+        }
+        replicas.propose(workers.into_iter().map(Change::create).collect()).await?;
         let control = ControlService::new(
             replicas.clone(),
             replicas.clone(),
@@ -63,6 +75,8 @@ impl Cluster {
             Replica::new(&replicas.store, &CancellationToken::new()),
         );
         let mut cluster = Cluster {
+            scope,
+            port: FIRST_PORT,
             replicas,
             control: ControlClient::new(AuthorizeLayer::local().layer(ControlServer::new(control))),
             planner: Planner::default(),
@@ -71,7 +85,7 @@ impl Cluster {
             service: ServiceId::FIRST,
             spec: wire::ServiceSpec::default(),
         };
-        for number in 0..NETWORKS {
+        for number in 0..nodes / NODES_PER_NETWORK {
             cluster.deploy(number).await?;
         }
         cluster.plan().await?;
@@ -83,12 +97,22 @@ impl Cluster {
             cluster.agents.push(Agent::connect(&dispatcher, founding.cluster, node).await?);
         }
         ensure!(cluster.agents.len() == usize::try_from(REPLICAS)?, "tasks were not placed");
+        if scope != Scope::All {
+            let has_agent = |node: &Node| {
+                view.tasks_of_service(cluster.service).any(|task| task.node == Some(node.id))
+            };
+            for node in view.nodes().filter(|node| !has_agent(node)) {
+                let mut agent = Agent::connect(&dispatcher, founding.cluster, node).await?;
+                agent.skip_to(view.revision()).await?;
+                tokio::spawn(async move { agent.skip_to(u64::MAX).await });
+            }
+        }
         cluster.settle().await?;
         Ok(cluster)
     }
 
     /// Creates a network and its services. The last of them is the one that changes.
-    async fn deploy(&mut self, number: u32) -> anyhow::Result<()> {
+    async fn deploy(&mut self, number: u16) -> anyhow::Result<()> {
         let network = format!("app-{number}");
         let spec = Some(wire::NetworkSpec { name: network.clone(), ..Default::default() });
         let request = wire::CreateNetworkRequest { spec, ..Default::default() };
@@ -107,12 +131,22 @@ impl Cluster {
                 replicated: Some(wire::ReplicatedMode { replicas: REPLICAS }),
                 ..Default::default()
             };
+            if self.scope != Scope::All && service + 1 == SERVICES_PER_NETWORK {
+                self.publish_next_port();
+            }
             let spec = Some(self.spec.clone());
             let request = wire::CreateServiceRequest { spec, ..Default::default() };
             let created = self.control.create_service(request).await?.into_inner().service;
             self.service = created.context("no service")?.id.parse()?;
         }
         Ok(())
+    }
+
+    fn publish_next_port(&mut self) {
+        let protocol = wire::Protocol::Tcp.into();
+        let port = wire::Port { protocol, target: 80, published: self.port, ..Default::default() };
+        self.spec.ports = vec![port];
+        self.port += 1;
     }
 
     /// Makes one change, and follows it to the agents.
@@ -131,13 +165,18 @@ impl Cluster {
                 ensure!(self.tasks_in(TaskState::Assigned) == placed + 1, "no task was placed");
                 Ok(())
             }
+            Kind::Port => {
+                self.publish_next_port();
+                self.update().await
+            }
             Kind::Endpoint => {
                 let backends = self.backends();
                 let mut tasks = before.tasks_of_service(self.service);
                 let placed = tasks.find(|task| task.status.state == TaskState::Assigned);
                 self.replicas.propose(vec![running(placed.context("no task to start")?)]).await?;
                 self.settle().await?;
-                ensure!(self.backends() > backends, "the virtual IP has no new backend");
+                let is_served = self.scope != Scope::All || self.backends() > backends;
+                ensure!(is_served, "the virtual IP has no new backend");
                 Ok(())
             }
         }
@@ -171,7 +210,10 @@ impl Cluster {
         self.plan().await?;
         let revision = self.replicas.store.view().revision();
         for agent in &mut self.agents {
-            tokio::time::timeout(TIMEOUT, agent.reach(revision)).await??;
+            match self.scope {
+                Scope::All => timeout(TIMEOUT, agent.reach(revision)).await??,
+                Scope::Managers { .. } => timeout(TIMEOUT, agent.skip_to(revision)).await??,
+            }
         }
         Ok(())
     }
@@ -190,6 +232,22 @@ impl Cluster {
             self.replicas.propose(round.changes).await?;
         }
     }
+}
+
+/// Limits published ports to a few of the workers, as a large cluster does.
+async fn choose_ingress_nodes(replicas: &Replicas, workers: &mut [Node]) -> anyhow::Result<()> {
+    for node in &mut *workers {
+        // Without one, a node counts as still joining.
+        node.tunnel_key = Some(TunnelSecret::generate()?.public());
+    }
+    for node in workers.iter_mut().take(INGRESS_NODES) {
+        node.spec.labels.insert("weft.ingress".to_owned(), "true".to_owned());
+    }
+    let view = replicas.store.view();
+    let mut cluster = object::Cluster::clone(view.cluster().context("no cluster")?);
+    cluster.settings.ingress_nodes = IngressNodes::Labeled;
+    replicas.propose(vec![Change::update(cluster)]).await?;
+    Ok(())
 }
 
 fn running(task: &Task) -> Change {

@@ -1,5 +1,6 @@
-//! Counts the instructions of one write, one placement and one endpoint change, and compares them
-//! with their budgets. Unlike time, the counts do not depend on what else the machine does.
+//! Counts the instructions of single changes, for a whole cluster and for its managers at two sizes,
+//! and compares them with their budgets.
+//! Unlike time, the counts do not depend on what else the machine does.
 
 mod agent;
 mod cluster;
@@ -16,24 +17,50 @@ use std::process::Command;
 const REPEATS: u32 = 20;
 
 /// A kind of change, and the instructions that it may take in a release build for x86-64: 3%
-/// more than it took when the budget was set.
-struct Budget {
-    change: Change,
-    what: &'static str,
-    instructions: u64,
-}
+/// more than it took when the budget was set, and 5% where timers decide which deltas are merged.
+type Budget = (Change, u64);
 
 #[derive(Clone, Copy, Debug)]
 enum Change {
     Write,
     Placement,
     Endpoint,
+    Port,
 }
 
-const BUDGETS: [Budget; 3] = [
-    Budget { change: Change::Write, what: "one write", instructions: 902_000 },
-    Budget { change: Change::Placement, what: "one placement", instructions: 5_870_000 },
-    Budget { change: Change::Endpoint, what: "one endpoint change", instructions: 4_740_000 },
+impl Change {
+    fn name(self) -> &'static str {
+        match self {
+            Change::Write => "one write",
+            Change::Placement => "one placement",
+            Change::Endpoint => "one endpoint change",
+            Change::Port => "one published port",
+        }
+    }
+}
+
+/// Whose work is counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Scope {
+    /// The managers of a small cluster, and the agents that a change concerns.
+    All,
+    /// The managers of a cluster with ingress nodes and published ports. Every node has a session.
+    Managers { nodes: u16 },
+}
+
+const BUDGETS: [(Scope, [Budget; 3]); 3] = [
+    (
+        Scope::All,
+        [(Change::Write, 902_000), (Change::Placement, 5_870_000), (Change::Endpoint, 4_740_000)],
+    ),
+    (
+        Scope::Managers { nodes: 300 },
+        [(Change::Port, 5_100_000), (Change::Placement, 8_150_000), (Change::Endpoint, 4_390_000)],
+    ),
+    (
+        Scope::Managers { nodes: 1_200 },
+        [(Change::Port, 6_430_000), (Change::Placement, 9_490_000), (Change::Endpoint, 5_180_000)],
+    ),
 ];
 
 /// Callgrind writes its counters to a new file whenever this function of the C library is called.
@@ -64,18 +91,23 @@ fn check_changes() -> anyhow::Result<()> {
     println!("| Change | Instructions | Budget |\n|---|---|---|");
     let mut exceeded = Vec::new();
     // The odd files have the preparations.
-    for (file, budget) in (2..).step_by(2).zip(&BUDGETS) {
+    let budgets = BUDGETS.iter().flat_map(|(scope, all)| all.iter().map(move |one| (scope, one)));
+    for (file, (scope, (change, budget))) in (2..).step_by(2).zip(budgets) {
         let text = fs::read_to_string(out.with_extension(file.to_string()))?;
         let each = total(&text).context("callgrind wrote no total")? / u64::from(REPEATS);
-        println!("| {} | {each} | {} |", budget.what, budget.instructions);
-        if each > budget.instructions {
-            exceeded.push(budget.what);
+        let what = match scope {
+            Scope::All => change.name().to_owned(),
+            Scope::Managers { nodes } => format!("{}, managers of {nodes} nodes", change.name()),
+        };
+        println!("| {what} | {each} | {budget} |");
+        if each > *budget {
+            exceeded.push(what);
         }
     }
     ensure!(
         exceeded.is_empty(),
         "over budget: {}. Make it cheaper, or raise the budget in {} and say why in the commit",
-        exceeded.join(", "),
+        exceeded.join("; "),
         file!()
     );
     Ok(())
@@ -89,13 +121,17 @@ fn total(file: &str) -> Option<u64> {
 
 /// Makes the changes of each budget, between two marks.
 pub(crate) fn make_changes() -> anyhow::Result<()> {
+    BUDGETS.iter().try_for_each(|(scope, budgets)| make_changes_in(*scope, budgets))
+}
+
+fn make_changes_in(scope: Scope, budgets: &[Budget]) -> anyhow::Result<()> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let mut cluster = Cluster::start().await.context("start the cluster")?;
-        for budget in &BUDGETS {
+        let mut cluster = Cluster::start(scope).await.context("start the cluster")?;
+        for (change, _) in budgets {
             // The first mark ends the warm-up.
             for _ in 0..2 {
                 for _ in 0..REPEATS {
-                    cluster.make(budget.change).await.context(budget.what)?;
+                    cluster.make(*change).await.context(change.name())?;
                 }
                 mark();
             }
@@ -117,6 +153,8 @@ mod tests {
 
     #[test]
     fn every_change_reaches_the_agents() {
-        make_changes().unwrap();
+        let [(all, budgets), (_, of_managers), _] = BUDGETS;
+        make_changes_in(all, &budgets).unwrap();
+        make_changes_in(Scope::Managers { nodes: 40 }, &of_managers).unwrap();
     }
 }
