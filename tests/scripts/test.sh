@@ -45,6 +45,13 @@ quick)
     programs='--bin weft --bin weft-rig-init --example leftovers'
     packages='test' options='--profile quick'
     note='left out: most tests on daemons, kernels and engines, the browser, soaks and more seeds; "make test-all" runs them'
+    # The first run must not grow by minutes with each release. CI checks the files of all of them.
+    if [ -z "${CI:-}" ]; then
+        WEFT_RELEASED=${WEFT_RELEASED:-$(basename "$(printf '%s\n' tests/released/v[0-9]* | sort -V | tail -n 1)")}
+        export WEFT_RELEASED
+        note="$note
+of the files of released versions, it has checked only those in tests/released/$WEFT_RELEASED"
+    fi
     ;;
 all)
     build='--workspace --locked'
