@@ -47,7 +47,7 @@ impl Runtimes {
     /// Returns the runtime that has a task.
     fn of(&self, task: TaskId) -> &dyn Runtime {
         let prepares = self.containers.progress(task).is_some();
-        if prepares || self.containers.observe().contains_key(&task) {
+        if prepares || self.containers.has_task(task) {
             &*self.containers
         } else {
             &*self.processes

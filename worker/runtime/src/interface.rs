@@ -132,6 +132,11 @@ pub trait Runtime: fmt::Debug + Send + Sync {
     /// Lists all tasks with their observed states.
     fn observe(&self) -> BTreeMap<TaskId, TaskObservation>;
 
+    /// Checks whether a task is among those.
+    fn has_task(&self, task: TaskId) -> bool {
+        self.observe().contains_key(&task)
+    }
+
     /// Reads the resource usage of each running task. Blocks for a few microseconds per task.
     fn usage(&self) -> BTreeMap<TaskId, Usage> {
         BTreeMap::new()

@@ -273,13 +273,16 @@ impl Poll {
                 return Poll { health, open, listens_elsewhere, ..self };
             }
             let runs = matches!(health, TaskHealth::Healthy | TaskHealth::NeverListened(_));
-            let (shortest, longest) = match (runs, self.wait.inherited) {
-                (false, _) => (POLL_MIN, POLL_MAX),
-                (true, false) => (POLL_MIN, POLL_RUNNING),
+            let soon = waited / POLL_DIVISOR;
+            let pause = match (runs, self.wait.inherited) {
+                (false, _) => soon.clamp(POLL_MIN, POLL_MAX),
+                (true, false) => soon.clamp(POLL_MIN, POLL_RUNNING),
                 // Nobody waits for the result, so an old task costs next to nothing.
-                (true, true) => (POLL_MAX, Duration::MAX),
+                (true, true) if open.is_empty() => soon.max(POLL_MAX),
+                // Few programs open another port later.
+                (true, true) => waited.max(POLL_MAX),
             };
-            sleep((waited / POLL_DIVISOR).clamp(shortest, longest)).await;
+            sleep(pause).await;
         }
     }
 }

@@ -406,6 +406,10 @@ async fn sync_rules(
     change: Option<&[Mesh; 2]>,
     mesh: &Mesh,
 ) -> Result<TableChange, NftError> {
+    // Most rounds are for tasks on other nodes, which have no published port.
+    if change.is_some_and(|[before, now]| before == now) && table.is_untouched(netlink.netns()) {
+        return Ok(TableChange::None);
+    }
     let change = change.map(|both| both.each_ref().map(rules));
     table.sync_change(netlink.netns(), change, || rules(mesh)).await
 }

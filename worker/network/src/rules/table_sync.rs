@@ -80,6 +80,15 @@ impl TableSync {
         }
     }
 
+    /// Returns true if the table is certainly as the last synchronization left it.
+    pub fn is_untouched(&mut self, netns: &Netns) -> bool {
+        self.known.as_mut().is_some_and(|known| {
+            !known.doubted
+                && netns.id().is_ok_and(|id| id == known.netns)
+                && known.nft.generation().is_ok_and(|now| now == known.generation)
+        })
+    }
+
     /// Commits the `changes` to the known elements, which come with a ruleset that has the wanted
     /// rules. `None` if the table has to be read instead.
     async fn update<'a>(
@@ -306,4 +315,27 @@ fn read(nft: &mut Nft, of: &Ruleset) -> Result<Contents, NftError> {
         found.insert(set.name.clone(), pairs.collect());
     }
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_kernel::nft::Family;
+
+    #[tokio::test]
+    async fn a_table_is_untouched_only_until_another_program_changes_nftables() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("netns");
+        let netns = Netns::create(&path).unwrap();
+        Netns::delete(&path).unwrap();
+        let rules = Ruleset::new(Table::new(Family::Inet, "weft"));
+        let mut table = TableSync::default();
+        assert!(!table.is_untouched(&netns));
+        table.sync(&netns, rules.clone()).await.unwrap();
+        assert!(table.is_untouched(&netns));
+        remove(&netns, rules.table.clone()).await.unwrap();
+        assert!(!table.is_untouched(&netns));
+        assert_eq!(table.sync(&netns, rules).await.unwrap(), TableChange::Whole);
+        assert!(table.is_untouched(&netns));
+    }
 }

@@ -517,25 +517,25 @@ impl Runtime for EngineRuntime {
     }
 
     fn image_health(&self, task: TaskId) -> Option<HealthCheck> {
-        self.shared.tasks.get(task).ok()?.health?
+        self.shared.tasks.with_entry(task, |entry| entry.health.clone()).ok()??
     }
 
     fn listeners(&self, task: TaskId) -> Vec<SocketAddr> {
-        match self.shared.tasks.get(task).map(|entry| entry.observation) {
+        match self.shared.tasks.observation(task) {
             Ok(TaskObservation::Running { pid, .. }) => own_listeners(pid),
             Ok(_) | Err(_) => Vec::new(),
         }
     }
 
     fn held_listeners(&self, task: TaskId) -> Vec<SocketAddr> {
-        match self.shared.tasks.get(task).map(|entry| entry.observation) {
+        match self.shared.tasks.observation(task) {
             Ok(TaskObservation::Running { pid, .. }) => held_listeners(pid),
             Ok(_) | Err(_) => Vec::new(),
         }
     }
 
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {
-        match self.shared.tasks.get(task).map(|entry| entry.observation) {
+        match self.shared.tasks.observation(task) {
             Ok(TaskObservation::Running { pid, .. }) => open_ports(pid),
             Ok(_) | Err(_) => BTreeSet::new(),
         }
@@ -543,6 +543,10 @@ impl Runtime for EngineRuntime {
 
     fn observe(&self) -> BTreeMap<TaskId, TaskObservation> {
         self.shared.tasks.observe()
+    }
+
+    fn has_task(&self, task: TaskId) -> bool {
+        self.shared.tasks.observation(task).is_ok()
     }
 
     fn usage(&self) -> BTreeMap<TaskId, Usage> {
