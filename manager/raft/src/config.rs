@@ -52,12 +52,12 @@ impl Timing {
 }
 
 impl Default for Timing {
-    /// 100 / 300-600 ms: measured failover is 0.9 to 1.2 s, and a leader may stall for 900 ms.
+    /// 150 / 300-600 ms: measured failover is 0.9 to 1.2 s, and a leader may be silent for 900 ms.
     /// Chosen over [`Timing::LAN`] because managers run alongside workloads and on small virtual
     /// machines, where pauses of half a second are common and must not cause a leader change.
     fn default() -> Self {
         Timing {
-            heartbeat: Duration::from_millis(100),
+            heartbeat: Duration::from_millis(150),
             election_min: Duration::from_millis(300),
             election_max: Duration::from_millis(600),
         }

@@ -1,7 +1,7 @@
 //! Triggers the leader's heartbeats more often than openraft would.
 //!
-//! openraft expects the reply to a heartbeat before the next one is due, which is a tenth of a
-//! second here. On busy machines replies arrive later than that, and a healthy leader would believe
+//! openraft expects the reply to a heartbeat before the next one is due, which is 150 ms
+//! here. On busy machines replies arrive later than that, and a healthy leader would believe
 //! it had lost its quorum. So openraft is configured with a longer interval, within which replies
 //! count, and this task triggers all heartbeats.
 

@@ -127,9 +127,9 @@ fn turns(
     let place = u32::try_from(place).ok()?;
     let count = u32::try_from(candidates.by_ref().count()).ok()?;
     // One turn is enough for an election, which takes some round trips and a disk write.
-    let turn = timing.heartbeat;
+    let turn = timing.election_min / 3;
     // The voters observe the crash at slightly different times, and each has to dial first.
-    let settle = timing.heartbeat / 10;
+    let settle = turn / 10;
     let first = broken + settle + turn * place;
     let round = (turn * count).max(timing.election_min);
     Some([first, first + round, first + round * 2])

@@ -48,7 +48,7 @@ impl StallDetector {
     pub(crate) fn recent(&self, now: Instant) -> Option<Instant> {
         let mut state = self.state.lock();
         let last_tick = state.last_tick?;
-        // Shorter gaps, with a heartbeat interval and a round trip, fit into a lease.
+        // Shorter gaps, which include a heartbeat interval, and a round trip fit into a lease.
         if now.saturating_duration_since(last_tick) > self.lease * 2 / 3 {
             let series = state.series.filter(|it| last_tick < it.last_resumed + self.lease);
             let (began, first_resumed) =

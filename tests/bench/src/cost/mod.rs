@@ -1,6 +1,6 @@
-//! Counts the instructions of single changes, for a whole cluster and for its managers at two sizes,
-//! and compares them with their budgets.
-//! Unlike time, the counts do not depend on what else the machine does.
+//! Counts the instructions of single changes, for a whole cluster and for its managers at two
+//! sizes, and compares them with their budgets. Unlike time, the counts do not depend on what else
+//! the machine does.
 
 mod agent;
 mod cluster;

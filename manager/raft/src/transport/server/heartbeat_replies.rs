@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// Time to wait for openraft's own reply, which also reports whether the log matches the leader's.
-/// Half of the default heartbeat interval, and a quarter of the leader's reply timeout.
+/// A third of the default heartbeat interval, and a quarter of the leader's reply timeout.
 const ENGINE_REPLY_WAIT: Duration = Duration::from_millis(50);
 
 /// Passes a heartbeat to openraft, which renews the leader's lease here, and replies to it.
