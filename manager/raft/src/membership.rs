@@ -11,6 +11,7 @@ use async_recursion::async_recursion as boxed;
 use openraft::ChangeMembers;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -93,6 +94,17 @@ impl RaftNode {
         }
         let nodes = BTreeMap::from([(id, Peer::from(member))]);
         self.change(Change::SetNodes(nodes), true).await
+    }
+
+    /// Calls a member at an address that the membership does not have yet. Recording it takes a
+    /// quorum, which may need that member. The [`crate::Dialer`] still checks who answers there.
+    pub fn call_at(&self, id: RaftId, addr: SocketAddr) {
+        self.inner().peers.call_at(id, addr);
+    }
+
+    /// Returns the address from [`Self::call_at`], for as long as it is in use.
+    pub fn announced_addr(&self, id: RaftId) -> Option<SocketAddr> {
+        self.inner().peers.announced(id)
     }
 
     /// Transfers leadership to a voter and waits until it leads. openraft stops accepting writes

@@ -2,6 +2,7 @@
 
 use crate::consensus::propose::BoxFuture;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use weft_core::membership::quorum::BrokenLinks;
 use weft_proto::NodeId;
 use weft_proto::wire::ManagerMember;
@@ -20,6 +21,14 @@ pub trait Members: Send + Sync {
     /// Asks the reachable members which of them they do not reach. All other methods answer from memory.
     fn broken_links(&self) -> BoxFuture<'_, BrokenLinks> {
         Box::pin(async { BrokenLinks::new() })
+    }
+
+    /// Makes consensus call the member with this Raft ID at an address that is not recorded yet.
+    fn call_at(&self, _raft_id: u64, _addr: SocketAddr) {}
+
+    /// Returns true if consensus calls it at such an address.
+    fn has_moved(&self, _raft_id: u64) -> bool {
+        false
     }
 
     /// Returns the revision that each node's kernel has applied, as last reported; `None` while

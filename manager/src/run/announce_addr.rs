@@ -16,8 +16,8 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// Timeout of one call to another manager.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Announces `addr`, until `stop`, whenever the state has another address of this manager. The
-/// others cannot reach it under the new one before, so it has to call them.
+/// Announces `addr`, until `stop`, whenever the state or Raft's membership has another address of
+/// this manager. The others do not know the new one before, so it has to call them.
 pub(super) async fn keep(
     store: Arc<Store>,
     raft: RaftNode,
@@ -36,7 +36,8 @@ pub(super) async fn keep(
                 (status.me, status.is_leader)
             };
             let known = views.borrow_and_update().node(me.node_id).and_then(|node| node.manager);
-            if known.is_none_or(|known| known.addr == addr || known.raft_id != me.raft_id.0) {
+            let known = known.filter(|known| known.raft_id == me.raft_id.0);
+            if known.is_none_or(|known| known.addr == addr && me.addr == addr) {
                 _ = views.changed().await;
                 continue;
             }

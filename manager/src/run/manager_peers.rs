@@ -10,13 +10,14 @@ use crate::store::Store;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::time::Instant;
 use weft_core::membership::quorum::BrokenLinks;
 use weft_proto::NodeId;
 use weft_proto::object::NodeState;
 use weft_proto::wire::{ManagerMember, PresenceResponse};
-use weft_raft::{Member, RaftNode, RaftStatus};
+use weft_raft::{Member, RaftId, RaftNode, RaftStatus};
 
 pub(super) struct ManagerPeers {
     raft: RaftNode,
@@ -134,6 +135,14 @@ impl Members for ManagerPeers {
             // A busy machine may miss one probe.
             if first.is_empty() { first } else { &first & &self.probe_links().await }
         })
+    }
+
+    fn call_at(&self, raft_id: u64, addr: SocketAddr) {
+        self.raft.call_at(RaftId(raft_id), addr);
+    }
+
+    fn has_moved(&self, raft_id: u64) -> bool {
+        self.raft.announced_addr(RaftId(raft_id)).is_some()
     }
 
     fn applied(&self) -> Option<BTreeMap<NodeId, u64>> {

@@ -90,7 +90,9 @@ impl MembershipService {
         id: NodeId,
         addr: SocketAddr,
     ) -> Result<wire::AnnounceResponse, Status> {
-        let plan = |state: &State| plan_announcement(state, id, addr, &self.members.members());
+        check_advertise(addr).map_err(|reason| Status::invalid_argument(reason.to_string()))?;
+        self.follow_moved_member(id, addr);
+        let plan = |state: &State| plan_announcement(state, id, addr, &self.not_at_their_address());
         let done = transact(&*self.proposer, plan).await?;
         let view = done.view;
         let cluster = view.cluster();
@@ -100,20 +102,40 @@ impl MembershipService {
             unlock_key: key.map_or_else(Vec::new, |key| key.to_vec()),
         })
     }
+
+    /// Calls a manager that does not answer at the address which it announces. If a majority has
+    /// moved, this manager may be the only one whose log can win an election.
+    fn follow_moved_member(&self, id: NodeId, addr: SocketAddr) {
+        let members = self.members.members();
+        if let Some(member) = members.iter().find(|member| member.node_id == id.as_str())
+            && !member.reachable
+            && member.addr != addr.to_string()
+        {
+            self.members.call_at(member.raft_id, addr);
+        }
+    }
+
+    /// Lists the managers that do not answer at their recorded address.
+    fn not_at_their_address(&self) -> Vec<NodeId> {
+        let members = self.members.members().into_iter();
+        members
+            .filter(|member| !member.reachable || self.members.has_moved(member.raft_id))
+            .filter_map(|member| member.node_id.parse().ok())
+            .collect()
+    }
 }
 
 fn plan_announcement(
     state: &State,
     id: NodeId,
     addr: SocketAddr,
-    members: &[wire::ManagerMember],
+    absent: &[NodeId],
 ) -> Result<Decision<()>, Status> {
     let node = find(state, id)?;
-    check_advertise(addr).map_err(|reason| Status::invalid_argument(reason.to_string()))?;
     let taken = state.nodes().find(|other| {
         // Two managers that have exchanged their addresses would wait for each other. If one of them
         // leads, nobody can even report to it.
-        let has_lost_it = members.iter().any(|it| it.node_id == other.id.as_str() && !it.reachable);
+        let has_lost_it = absent.contains(&other.id);
         other.id != id
             && other.status.state != NodeState::Down
             && !has_lost_it

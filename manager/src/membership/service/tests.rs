@@ -5,9 +5,9 @@ use tonic::Code;
 use weft_core::fixture::{cluster, manager, node};
 use weft_pki::is_removed_status;
 
-/// A group of managers set by the test.
+/// A group of managers set by the test, and the other addresses at which they are called.
 #[derive(Default)]
-struct FakeMembers(Mutex<Vec<wire::ManagerMember>>);
+struct FakeMembers(Mutex<Vec<wire::ManagerMember>>, Mutex<Vec<(u64, SocketAddr)>>);
 
 impl Members for FakeMembers {
     fn this_node(&self) -> NodeId {
@@ -18,6 +18,12 @@ impl Members for FakeMembers {
     }
     fn members(&self) -> Vec<wire::ManagerMember> {
         self.0.lock().clone()
+    }
+    fn call_at(&self, raft_id: u64, addr: SocketAddr) {
+        self.1.lock().push((raft_id, addr));
+    }
+    fn has_moved(&self, raft_id: u64) -> bool {
+        self.1.lock().iter().any(|(id, _)| *id == raft_id)
     }
 }
 
@@ -42,7 +48,7 @@ fn world(nodes: Vec<Node>, members: Vec<wire::ManagerMember>) -> World {
     let mut objects = vec![cluster().into()];
     objects.extend(nodes.into_iter().map(Into::into));
     let fake = Arc::new(FakeProposer::new(objects));
-    let fake_members = Arc::new(FakeMembers(Mutex::new(members)));
+    let fake_members = Arc::new(FakeMembers(Mutex::new(members), Mutex::default()));
     let service = MembershipService::new(fake.clone(), fake_members.clone());
     World { fake, members: fake_members, service }
 }
@@ -105,6 +111,26 @@ async fn promoted_node_gets_an_unused_raft_id_and_keeps_it() {
 async fn a_manager_gets_an_address_at_which_the_leader_no_longer_reaches_another() {
     let world = world(vec![manager(1), manager(2)], vec![member(1, false), member(2, true)]);
     world.service.announce(node(2).id, addr("192.0.2.1:2377")).await.unwrap();
+}
+
+#[tokio::test]
+async fn only_a_manager_that_does_not_answer_is_called_at_the_address_that_it_announces() {
+    let members = vec![member(1, true), member(2, true), member(3, false)];
+    let world = world(vec![manager(1), manager(2), manager(3)], members);
+    for (n, new) in [(2, "192.0.2.22:2377"), (3, "192.0.2.33:2377")] {
+        world.service.announce(node(n).id, addr(new)).await.unwrap();
+    }
+    assert_eq!(*world.members.1.lock(), [(3, addr("192.0.2.33:2377"))]);
+}
+
+#[tokio::test]
+async fn a_manager_gets_the_address_of_one_that_answers_at_another() {
+    let members = vec![member(1, true), member(2, true), member(3, true)];
+    let world = world(vec![manager(1), manager(2), manager(3)], members);
+    let announce = || world.service.announce(node(2).id, addr("192.0.2.3:2377"));
+    assert_eq!(announce().await.unwrap_err().code(), Code::AlreadyExists);
+    world.members.call_at(3, addr("192.0.2.2:2377"));
+    announce().await.unwrap();
 }
 
 #[tokio::test]

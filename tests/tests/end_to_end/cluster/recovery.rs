@@ -269,13 +269,26 @@ fn reboot_with_exchanged_addresses(
     one: &Host,
     other: &Host,
 ) -> anyhow::Result<()> {
-    for node in [one, other] {
+    wait_until_interfaces_are_known(cluster, [one, other])?;
+    [one, other].into_iter().try_for_each(|node| cluster.power_off(node))?;
+    power_on_with_exchanged_addresses(cluster, one, other)
+}
+
+fn wait_until_interfaces_are_known(cluster: &Cluster, nodes: [&Host; 2]) -> anyhow::Result<()> {
+    for node in nodes {
         // It notes its interface within two seconds of joining.
         let file = node.state_dir().join("node.json");
         let has_noted = || std::fs::read_to_string(&file).ok()?.find("eth0");
         cluster.wait("the node to know its interface", has_noted)?;
     }
-    [one, other].into_iter().try_for_each(|node| cluster.power_off(node))?;
+    Ok(())
+}
+
+fn power_on_with_exchanged_addresses(
+    cluster: &Cluster,
+    one: &Host,
+    other: &Host,
+) -> anyhow::Result<()> {
     for (node, new) in [(one, other.addr()), (other, one.addr())] {
         let old = node.addr();
         let dhcp = format!("ip addr del {old}/24 dev eth0; ip addr add {new}/24 dev eth0");
@@ -300,11 +313,25 @@ fn workers_that_reboot_with_each_others_address_are_reached_again() -> anyhow::R
     cluster.down()
 }
 
+/// The third has an entry that they lack, so it gives them no vote and has to reach them itself.
 #[test]
 fn two_of_three_managers_that_reboot_with_each_others_address_vote_again() -> anyhow::Result<()> {
     let cluster = Cluster::start("exchangedm", 3, 0)?.with_whoami(3)?;
-    let (one, other) = (&cluster.managers[1], &cluster.managers[2]);
-    reboot_with_exchanged_addresses(&cluster, one, other)?;
+    let leader = cluster.leader()?;
+    let followers: Vec<_> =
+        cluster.managers.iter().filter(|it| it.name() != leader.name()).collect();
+    let (one, other) = (followers[0], followers[1]);
+    wait_until_interfaces_are_known(&cluster, [one, other])?;
+    // Heartbeats are small and still arrive, so the leader accepts the write.
+    let cut = "add table ip cut; add chain ip cut out { type filter hook output priority 0; }; \
+               add rule ip cut out tcp dport 2377 meta length > 1000 drop";
+    leader.sh_ok(&["nft", cut])?;
+    let label = format!("text={}", "x".repeat(2_000));
+    let written = leader.weft(&["network", "create", "--label", &label, "undecided"])?;
+    assert!(!written.success(), "{}", written.combined());
+    [one, other].into_iter().try_for_each(|node| cluster.power_off(node))?;
+    leader.sh_ok(&["nft", "delete", "table", "ip", "cut"])?;
+    power_on_with_exchanged_addresses(&cluster, one, other)?;
     cluster.wait("three managers that answer", || {
         let info = cluster.query_json(&["cluster", "info", "--format", "json"]).ok()?;
         (info["cluster"]["managers"]["answering"] == 3).then_some(())

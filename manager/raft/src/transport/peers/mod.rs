@@ -63,6 +63,8 @@ pub(crate) struct Peers {
     cluster: ClusterId,
     dialer: Arc<dyn Dialer>,
     addresses: RwLock<BTreeMap<RaftId, Member>>,
+    /// Addresses that members have announced, and that the membership does not have yet.
+    announced: Mutex<BTreeMap<RaftId, SocketAddr>>,
     pool: Mutex<BTreeMap<(RaftId, Purpose), Pooled>>,
     outages: Mutex<Outages>,
     pub(crate) check_quorum: CheckQuorum,
@@ -108,6 +110,7 @@ impl Peers {
             cluster,
             dialer,
             addresses: RwLock::new(BTreeMap::new()),
+            announced: Mutex::default(),
             pool: Mutex::new(BTreeMap::new()),
             outages: Mutex::default(),
             forwarded: Mutex::default(),
@@ -149,13 +152,25 @@ impl Peers {
             let known = self.addresses.read().get(&member.raft_id) == Some(member);
             if !known {
                 self.addresses.write().insert(member.raft_id, *member);
+                self.announced.lock().remove(&member.raft_id);
             }
         }
     }
 
+    /// Calls a member at another address, until the membership changes it or calls fail there.
+    pub(crate) fn call_at(&self, id: RaftId, addr: SocketAddr) {
+        self.announced.lock().insert(id, addr);
+    }
+
+    /// Returns the address at which a member is called instead of its own.
+    pub(crate) fn announced(&self, id: RaftId) -> Option<SocketAddr> {
+        self.announced.lock().get(&id).copied()
+    }
+
     /// Returns the pooled channel to a member; `None` for an unknown member.
     pub(crate) fn channel(&self, id: RaftId, purpose: Purpose) -> Option<Channel> {
-        let member = *self.addresses.read().get(&id)?;
+        let mut member = *self.addresses.read().get(&id)?;
+        member.addr = self.announced(id).unwrap_or(member.addr);
         let mut pool = self.pool.lock();
         if let Some(pooled) = pool.get(&(id, purpose))
             && pooled.addr == member.addr
@@ -191,7 +206,9 @@ impl Peers {
         }
         let since = *pooled.failing_since.get_or_insert(now);
         if now.saturating_duration_since(since) >= REDIAL_AFTER {
+            let failed = pooled.addr;
             pool.remove(&(id, purpose));
+            self.announced.lock().retain(|other, addr| (*other, *addr) != (id, failed));
         }
     }
 
