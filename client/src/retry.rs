@@ -63,3 +63,23 @@ impl Client {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fake::FakeCluster;
+    use weft_proto::wire;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_change_waits_twenty_seconds_for_a_leader() {
+        let fake = FakeCluster::default().fails("CreateService", Status::unavailable("no leader"));
+        let client = Client::new(fake.channel());
+        let request = wire::CreateServiceRequest::default();
+        let start = Instant::now();
+
+        let error = client.send(&request, Control::create_service).await.unwrap_err();
+
+        assert!(error.is_retryable(), "{error}");
+        assert_eq!(start.elapsed().as_secs(), 20);
+    }
+}

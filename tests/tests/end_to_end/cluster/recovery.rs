@@ -30,6 +30,7 @@ fn reports_lost_quorum(survivor: &Host) -> anyhow::Result<()> {
     let list = survivor.weft(&["node", "ls"])?;
     let ways = ["1/3 managers are reachable", "--stale", "--force-new-cluster"];
     assert!(!list.success() && ways.iter().all(|way| list.stderr.contains(way)), "{}", list.stderr);
+    assert!(!list.stderr.contains("retrying"), "a read fails at once: {}", list.stderr);
     let known = survivor.weft_ok(&["node", "ls", "--stale"])?;
     assert!(known.contains("no quorum") && !known.contains("Leader"), "{known}");
     let info = survivor.weft_ok(&["cluster", "info"])?;
