@@ -11,7 +11,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 /// Wake-ups per second of three managers and a worker: 5% more than when the budget was set.
-const BUDGET: u64 = 362;
+const BUDGET: u64 = 340;
 
 /// Longer than the period of all frequent timers.
 const TIME: Duration = Duration::from_secs(60);
