@@ -37,6 +37,13 @@ def changes_volumes(requests: list[Json | str]) -> bool:
     return any(it != volumes[0] for it in volumes)
 
 
+def states(sent: Json, name: str, value: Json) -> bool:
+    """Checks whether a field has this value, at any depth."""
+    if isinstance(sent, dict):
+        return sent.get(name) == value or any(states(it, name, value) for it in sent.values())
+    return isinstance(sent, list) and any(states(it, name, value) for it in sent)
+
+
 def row_for(case: Json, step: int, difference: Difference) -> str | None:
     """Returns text from the first cell of the page's row that explains a difference."""
     path, first = difference.path, case["requests"][0]
@@ -53,6 +60,9 @@ def row_for(case: Json, step: int, difference: Difference) -> str | None:
         return "Restart condition `any`"
     if is_job and path == "/IsRollback" and difference.swarm:
         return "`UpdateStatus` of a job"
+    is_zero = difference.swarm is None and difference.weft in (False, 0, "")
+    if is_zero and states(case["requests"][: step + 1], path.rpartition("/")[2], difference.weft):
+        return "The client has turned a setting off"
     # Only an update can be ignored.
     if "/Placement/Platforms" in path and step > 0:
         return "`Placement.Platforms`"

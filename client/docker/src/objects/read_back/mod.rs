@@ -136,6 +136,11 @@ pub(super) fn insert_defaults(written: &mut Value, spec: &wire::ServiceSpec) {
     if let Some(restart) = actual["TaskTemplate"]["RestartPolicy"].as_object_mut() {
         restart.remove("Window");
     }
+    for name in ["UpdateConfig", "RollbackConfig"] {
+        if let Some(Value::Object(config)) = actual.get_mut(name) {
+            config.retain(|field, value| field != "Delay" || *value != 0);
+        }
+    }
     for (parent, name) in DEFAULTS {
         let value = actual.pointer(parent).and_then(|parent| parent.get(name));
         if let (Some(Value::Object(fields)), Some(value)) = (written.pointer_mut(parent), value) {

@@ -1,5 +1,5 @@
 //! Rewrites the JSON of a service's spec as Swarm mode does when it stores and returns it: with Go's
-//! field names, without empty values, and with the few defaults that it fills in.
+//! field names, without most empty values, and with the few defaults that it fills in.
 
 use serde_json::{Map, Value};
 
@@ -26,6 +26,9 @@ enum Field {
 
 use Field::{Always, Enum, List, NonEmpty, NonEmptyObject, Object, Optional};
 
+/// A setting that is off or empty unless it is set. Swarm omits its `false`, `0` or `""`, so Ansible
+/// reports a change on every run of a playbook that states it. Weft has always returned it.
+const SETTING: Field = Optional;
 const TEXT: Field = Always("\"\"");
 const NUMBER: Field = Always("0");
 
@@ -57,17 +60,17 @@ const CONTAINER: Fields = &[
     ("Labels", NonEmpty),
     ("Command", NonEmpty),
     ("Args", NonEmpty),
-    ("Hostname", NonEmpty),
+    ("Hostname", SETTING),
     ("Env", NonEmpty),
-    ("Dir", NonEmpty),
-    ("User", NonEmpty),
+    ("Dir", SETTING),
+    ("User", SETTING),
     ("Groups", NonEmpty),
     ("Privileges", Object(PRIVILEGES)),
     ("Init", Optional),
-    ("StopSignal", NonEmpty),
-    ("TTY", NonEmpty),
-    ("OpenStdin", NonEmpty),
-    ("ReadOnly", NonEmpty),
+    ("StopSignal", SETTING),
+    ("TTY", SETTING),
+    ("OpenStdin", SETTING),
+    ("ReadOnly", SETTING),
     ("Mounts", List(MOUNT)),
     ("StopGracePeriod", Optional),
     ("Healthcheck", Object(HEALTH)),
@@ -83,14 +86,14 @@ const CONTAINER: Fields = &[
     ("CapabilityAdd", NonEmpty),
     ("CapabilityDrop", NonEmpty),
     ("Ulimits", List(&[("Name", TEXT), ("Hard", NUMBER), ("Soft", NUMBER)])),
-    ("OomScoreAdj", NonEmpty),
+    ("OomScoreAdj", SETTING),
 ];
 
 const PRIVILEGES: Fields = &[
     ("SELinuxContext", Object(SELINUX)),
     ("Seccomp", Object(&[("Mode", NonEmpty), ("Profile", NonEmpty)])),
     ("AppArmor", Object(&[("Mode", NonEmpty)])),
-    ("NoNewPrivileges", NonEmpty),
+    ("NoNewPrivileges", SETTING),
 ];
 
 const SELINUX: Fields = &[
@@ -105,14 +108,14 @@ const MOUNT: Fields = &[
     ("Type", Enum("volume")),
     ("Source", NonEmpty),
     ("Target", NonEmpty),
-    ("ReadOnly", NonEmpty),
+    ("ReadOnly", SETTING),
     ("BindOptions", NonEmptyObject(&[("Propagation", NonEmpty), ("CreateMountpoint", NonEmpty)])),
     ("VolumeOptions", Object(VOLUME)),
     ("TmpfsOptions", Object(&[("SizeBytes", NonEmpty), ("Mode", NonEmpty)])),
 ];
 
 const VOLUME: Fields = &[
-    ("NoCopy", NonEmpty),
+    ("NoCopy", SETTING),
     ("Labels", NonEmpty),
     ("Subpath", NonEmpty),
     ("DriverConfig", Object(DRIVER)),
@@ -132,11 +135,11 @@ const HEALTH: Fields = &[
 /// Weft gives a file without a mode the permissions 0444.
 const FILE: Fields = &[("Name", TEXT), ("UID", TEXT), ("GID", TEXT), ("Mode", Always("292"))];
 
-const LIMITS: Fields = &[("NanoCPUs", NonEmpty), ("MemoryBytes", NonEmpty), ("Pids", NonEmpty)];
+const LIMITS: Fields = &[("NanoCPUs", SETTING), ("MemoryBytes", SETTING), ("Pids", SETTING)];
 
 const RESERVATIONS: Fields = &[
-    ("NanoCPUs", NonEmpty),
-    ("MemoryBytes", NonEmpty),
+    ("NanoCPUs", SETTING),
+    ("MemoryBytes", SETTING),
     ("GenericResources", List(&[("DiscreteResourceSpec", Object(DISCRETE))])),
 ];
 
@@ -160,7 +163,7 @@ const NETWORK: Fields = &[("Target", NonEmpty), ("Aliases", NonEmpty)];
 
 const UPDATE: Fields = &[
     ("Parallelism", NUMBER),
-    ("Delay", NonEmpty),
+    ("Delay", SETTING),
     ("FailureAction", Enum("pause")),
     ("Monitor", NonEmpty),
     ("MaxFailureRatio", NUMBER),

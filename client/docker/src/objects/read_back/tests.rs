@@ -45,6 +45,23 @@ fn only_the_values_that_have_changed_since_are_corrected() {
 }
 
 #[test]
+fn settings_that_a_client_has_turned_off_are_returned() {
+    let mut request = written();
+    request["UpdateConfig"] = json!({"Parallelism": 1, "Delay": 0});
+    request["TaskTemplate"]["Resources"] = json!({"Limits": {"NanoCPUs": 0, "MemoryBytes": 0}});
+    request["TaskTemplate"]["ContainerSpec"] =
+        json!({"Image": "app:1", "ReadOnly": false, "TTY": false, "Hostname": "", "Dir": ""});
+    let (spec, json) = store(&request);
+    let shown = as_written(&spec, &json, "").unwrap();
+
+    assert_eq!(shown["UpdateConfig"]["Delay"], 0);
+    assert_eq!(shown["TaskTemplate"]["Resources"], request["TaskTemplate"]["Resources"]);
+    for (name, sent) in request["TaskTemplate"]["ContainerSpec"].as_object().unwrap() {
+        assert_eq!(&shown["TaskTemplate"]["ContainerSpec"][name], sent, "{name}");
+    }
+}
+
+#[test]
 fn a_rollback_brings_back_the_earlier_spelling() {
     let (spec, earlier) = store(&written());
     let (_, failed) =

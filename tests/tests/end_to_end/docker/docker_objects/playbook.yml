@@ -29,4 +29,6 @@
         secrets: [{secret_name: ansible_pw, filename: pw}]
         configs: [{config_name: ansible_page, filename: /www/cgi-bin/extra}]
         stop_grace_period: 1s
-        update_config: {parallelism: 1, order: start-first, monitor: 500ms}
+        read_only: false
+        tty: false
+        update_config: {parallelism: 1, delay: 0s, order: start-first, monitor: 500ms}
