@@ -136,6 +136,7 @@ pub(super) fn insert_defaults(written: &mut Value, spec: &wire::ServiceSpec) {
     if let Some(restart) = actual["TaskTemplate"]["RestartPolicy"].as_object_mut() {
         restart.remove("Window");
     }
+    // Only a delay of zero that the client has sent is returned.
     for name in ["UpdateConfig", "RollbackConfig"] {
         if let Some(Value::Object(config)) = actual.get_mut(name) {
             config.retain(|field, value| field != "Delay" || *value != 0);
