@@ -70,6 +70,8 @@ cp "$1" "$files/weft/chaos"
 [ -z "${2:-}" ] || cp "$2" "$files/weft.deb"
 cd "$here/../.."
 git ls-files -z --cached --others --exclude-standard | tar --null --files-from - -c | tar -C "$files/weft" -x
+# Cargo watches the directories of the .proto files too, and would rebuild every crate for their new times.
+find proto/proto -type d -exec touch -c -r {} "$files/weft/{}" \;
 "${CARGO:-cargo}" fetch --locked --quiet
 crates=${CARGO_HOME:-$HOME/.cargo}/registry
 cp -a "$crates/index" "$crates/cache" "$files/.cargo/registry"
