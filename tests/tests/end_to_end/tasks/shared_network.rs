@@ -153,6 +153,10 @@ fn promises_hold(site: Site) -> anyhow::Result<()> {
         site.engine.run(&["kill", &app]).map(drop)
     })?;
 
+    // Without managers, a node restarts only the tasks that it has seen recorded as running. The
+    // update returns once the worker has a later revision than that record.
+    site.cluster.wait_running("shop_app", 1)?;
+    site.cluster.command("service update --label-add seen=yes shop_vpn", "")?;
     site.cluster.first_manager().kill_daemon()?;
     site.kill("vpn", || Ok(()))?;
     site.cluster.first_manager().start_daemon()?;
