@@ -11,14 +11,17 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tonic::metadata::MetadataMap;
-use weft_pki::{Expect, Keystore, LiveCredentials, channel};
+use weft_pki::{ConnectError, Expect, Keystore, LiveCredentials, channel, connect_error};
 use weft_proto::finding::Finding;
 use weft_proto::time::{Clock, SystemClock, Timestamp};
 use weft_proto::wire;
 use weft_proto::wire::membership_client::MembershipClient;
 
-/// Timeout per manager; agents give up sooner.
-const TIMEOUT: Duration = Duration::from_secs(4);
+/// Attempts to connect to a manager, each with the timeout of an agent.
+const CONNECT_ATTEMPTS: u32 = 3;
+
+/// Timeout per manager, for all attempts and the call.
+const TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Above this, timestamps in logs and events are misleading, and scheduled jobs start at the wrong
 /// time.
@@ -126,8 +129,17 @@ async fn one(
         return knocked.map(|_| None).map_err(|error| error.to_string());
     };
     let mut client = MembershipClient::new(channel(addr, live, Expect::any_manager()));
-    let sent = SystemClock.timestamp();
-    let response = client.get_standing(wire::GetStandingRequest {}).await;
+    // One timeout proves nothing on a busy machine or a lossy path, and agents retry too.
+    let mut attempt = 1;
+    let (sent, response) = loop {
+        let sent = SystemClock.timestamp();
+        let response = client.get_standing(wire::GetStandingRequest {}).await;
+        let error = response.as_ref().err().and_then(|status| connect_error(status));
+        if !matches!(error, Some(ConnectError::Timeout { .. })) || attempt == CONNECT_ATTEMPTS {
+            break (sent, response);
+        }
+        attempt += 1;
+    };
     let received = SystemClock.timestamp();
     let date = match &response {
         Ok(response) => date(response.metadata()),

@@ -100,6 +100,24 @@ fn injected_faults_are_found_and_a_healthy_cluster_has_no_problem() -> anyhow::R
 }
 
 #[test]
+fn one_connection_that_times_out_does_not_make_a_manager_unreachable() -> anyhow::Result<()> {
+    let cluster = Cluster::start("lossy", 1, 1)?;
+    let (manager, worker) = (cluster.first_manager(), &cluster.workers[0]);
+    // The agent's connections would use up the losses.
+    worker.stop_daemon()?;
+    // Drops a SYN and its first retransmission.
+    let rules = "add table inet lossy; \
+                 add chain inet lossy input { type filter hook input priority 0; }; \
+                 add rule inet lossy input iifname != lo tcp dport 2377 tcp flags syn \
+                 numgen inc mod 1000 < 2 drop";
+    manager.sh(&["nft", rules])?;
+    let report = doctor(worker)?;
+    let grade = about(&report, "managers").map(|(grade, _)| grade);
+    ensure!(grade == Some("ok"), "{report:#}");
+    cluster.down()
+}
+
+#[test]
 fn a_machine_without_a_daemon_is_still_checked() -> anyhow::Result<()> {
     let cluster = Cluster::start("undaemoned", 1, 1)?;
     let worker = &cluster.workers[0];
