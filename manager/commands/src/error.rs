@@ -11,38 +11,16 @@ use weft_core::volume_jobs::JobError;
 use weft_deploy::invalid_field;
 use weft_pki::root_rotation_stages::RotationError;
 use weft_proto::convert::{ConvertError, MAX_SPEC_BYTES};
-use weft_proto::object::NodeState;
 use weft_proto::protocol::NotFinalized;
 use weft_proto::reason::UsedBy;
 use weft_proto::spec::{InfeasibleError, KeptLabelError, Protocol};
 use weft_proto::window::{FormerSetting, IgnoredLabel};
 use weft_proto::{Name, NetworkId};
 
-fn node_has_volumes(
-    node: &str,
-    volumes: &[String],
-    ways_back: &[String],
-    unused: &[String],
-) -> String {
-    let (volumes, force) = (volumes.join(", "), format!("\"weft node rm --force {node}\""));
-    let unused = unused.join(", ");
-    if volumes.is_empty() {
-        return format!(
-            "only node {node} has {unused}: start the node again, or give that up with {force}"
-        );
-    }
-    let also = if unused.is_empty() { unused } else { format!("; it also has {unused}") };
-    if ways_back.is_empty() {
-        return format!(
-            "node {node} has the only data of volume {volumes}, and services are waiting for it: \
-             start the node again, or discard the data with {force}{also}"
-        );
-    }
-    format!(
-        "node {node} has the current data of volume {volumes}, and services are waiting for it: start \
-         the node again; {}; {force} removes it anyway, and gives up the data that has no other copy{also}",
-        ways_back.join("; ")
-    )
+fn node_is_needed(node: &str, obstacles: &[String], ways_back: &[String]) -> String {
+    let mut ways = ways_back.to_vec();
+    ways.push(format!("`weft node rm --force {node}` removes the node anyway"));
+    format!("node {node} cannot be removed: {}. {}", obstacles.join("; "), ways.join("; "))
 }
 
 /// Describes a rejected request. Nothing has changed, except after [`ProposeError::NoLeader`], when
@@ -170,13 +148,8 @@ pub enum ApiError {
          run \"docker volume rm {volume}\" on {nodes}"
     )]
     ForeignVolume { volume: String, nodes: String },
-    #[error("{}", node_has_volumes(node, volumes, ways_back, unused))]
-    NodeHasVolumes {
-        node: String,
-        volumes: Vec<String>,
-        ways_back: Vec<String>,
-        unused: Vec<String>,
-    },
+    #[error("{}", node_is_needed(node, obstacles, ways_back))]
+    NodeIsNeeded { node: String, obstacles: Vec<String>, ways_back: Vec<String> },
     #[error(
         "{service} would get other data: {changes}; if you mean that, run the weft command with \
          --force, which deletes nothing"
@@ -203,11 +176,6 @@ pub enum ApiError {
          and repeat the change"
     )]
     ChangedMeanwhile { what: String, found: u64, expected: u64 },
-    #[error(
-        "node {node} is {state} and cannot be removed: stop its daemon first and wait until it is \
-         down, or remove it with --force"
-    )]
-    NodeNotDown { node: String, state: NodeState },
     #[error(
         "node {node} is a manager and cannot be removed: demote it first (weft node demote), or \
          run `weft cluster leave` on it; if it is permanently lost, wait until it is down and \
@@ -341,12 +309,11 @@ impl ApiError {
             | ApiError::NoIngressNode
             | ApiError::VolumeUsed { .. }
             | ApiError::VolumeInRunningTask { .. }
-            | ApiError::NodeHasVolumes { .. }
+            | ApiError::NodeIsNeeded { .. }
             | ApiError::OtherData { .. }
             | ApiError::NotRunning(_)
             | ApiError::NoPrevious { .. }
             | ApiError::RollbackImpossible { .. }
-            | ApiError::NodeNotDown { .. }
             | ApiError::NodeIsManager { .. }
             | ApiError::RevokesItself { .. }
             | ApiError::DemotionPending { .. }

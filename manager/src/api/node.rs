@@ -101,11 +101,10 @@ pub(super) async fn remove(
         node::remove(state, &node, request.force, &members)
     };
     let removed = api.commit(id, remove).await?;
-    let (lost_volumes, warnings) = loss.effects();
     Ok(wire::RemoveNodeResponse {
         node_id: removed_id(removed, "node", &request.target),
-        lost_volumes,
-        warnings,
+        warnings: loss.warnings(),
+        lost_volumes: loss.only_copies,
     })
 }
 

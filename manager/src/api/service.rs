@@ -10,7 +10,7 @@ use weft_commands::http_routes::{contexts, dependents};
 use weft_commands::idempotency::RequestId;
 use weft_commands::image::registry_login;
 use weft_commands::service::warnings::{effects, warnings};
-use weft_commands::service::{applied_endpoints, data_check, image_volumes};
+use weft_commands::service::{applied_endpoints, data_check, image_volumes, replica_volumes};
 use weft_commands::volume::earlier_data;
 use weft_commands::{http_routes, lookup, service};
 use weft_core::caller::Scope;
@@ -57,6 +57,7 @@ async fn create_as(
         } else {
             service::create(state, scope, id, &spec)?
         };
+        replica_volumes::check(state, state, &created.outcome)?;
         let copied = registry_login::predecessor(state, scope, None, &spec);
         let (copied, login) = (copied.as_deref(), login.as_ref());
         registry_login::with_login(state, scope, created, copied, login, &|| api.bits())
@@ -125,6 +126,7 @@ pub(super) async fn update(
     let update = |state: &State| {
         before = Some(state.clone());
         let mut updated = service::update(state, scope, target, version, &spec)?;
+        replica_volumes::check(state, state, &updated.outcome)?;
         data_check::check_update(state, &mut updated, request.force)?;
         kept_files = image_volumes::warnings(state, &updated.outcome);
 

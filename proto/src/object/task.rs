@@ -176,6 +176,14 @@ impl Task {
             && self.status.reason != Some(TaskReason::Queued)
     }
 
+    /// Returns false if it has not reached a node, its node was only to prepare it, or its command could
+    /// not be executed.
+    pub fn may_have_run(&self) -> bool {
+        self.status.state >= TaskState::Assigned
+            && self.replaces.is_none()
+            && self.status.reason != Some(TaskReason::NotStarted)
+    }
+
     /// Checks whether it was running when its node went down, and may still stay. To the cluster it
     /// is a task that has to stop, but its node is not told so.
     pub fn is_suspended(&self) -> bool {

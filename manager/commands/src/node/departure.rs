@@ -2,6 +2,7 @@
 
 use crate::error::ApiError;
 use crate::error_kind::ErrorKind;
+use crate::node::obstacles;
 use weft_core::membership::quorum::{self, Managers};
 use weft_core::store::State;
 use weft_core::transaction::Decision;
@@ -29,23 +30,12 @@ pub fn plan_departure(
             )?;
         }
         let loss = volumes::without_node(state, id);
-        let needed = (!loss.missed.is_empty()).then(|| {
-            format!("the only data of volume {}, which its services need", loss.missed.join(", "))
-        });
-        let unused = &loss.unused;
-        let unused =
-            (!unused.is_empty()).then(|| format!("the only copy of {}", unused.join(", ")));
-        let only_here: Vec<String> = needed.into_iter().chain(unused).collect();
-        if !only_here.is_empty() && !force {
-            let message = format!("this node has {}", only_here.join(", and "));
+        let obstacles = obstacles::of_data(&loss);
+        if !obstacles.is_empty() && !force {
+            let message = format!("this node cannot leave: {}", obstacles.join("; "));
             return Err(ErrorKind::FailedPrecondition.with(message).into());
         }
-        let (lost, others) = loss.clone().effects();
-        warnings.extend(
-            (!lost.is_empty())
-                .then(|| format!("the cluster has lost the data of {}", lost.join(", "))),
-        );
-        warnings.extend(others);
+        warnings = loss.warnings();
         changes.push(Change::remove(Node::clone(node)));
         changes
             .extend(loss.with_guard(node.manager.and_then(|_| quorum::serialize_removals(state))));

@@ -2,6 +2,7 @@
 
 pub mod departure;
 pub mod join_token;
+mod obstacles;
 
 use crate::error::ApiError;
 use crate::{lookup, size_limit};
@@ -187,23 +188,13 @@ pub fn remove(
 ) -> Result<Decision<NodeId>, ApiError> {
     let down = node.status.state == NodeState::Down;
     let manages = node.manager.is_some() || node.spec.role == Role::Manager;
-    if manages && !(down && force) {
-        return Err(ApiError::NodeIsManager { node: node.description.hostname.clone() });
+    let (name, loss) = (node.description.hostname.clone(), volumes::without_node(state, node.id));
+    if manages && !down {
+        return Err(ApiError::NodeIsManager { node: name });
     }
-    if !down && !force {
-        return Err(ApiError::NodeNotDown {
-            node: node.description.hostname.clone(),
-            state: node.status.state,
-        });
-    }
-    let loss = volumes::without_node(state, node.id);
-    if !(force || loss.missed.is_empty() && loss.unused.is_empty()) {
-        return Err(ApiError::NodeHasVolumes {
-            node: node.description.hostname.clone(),
-            volumes: loss.missed,
-            ways_back: loss.ways_back,
-            unused: loss.unused,
-        });
+    let obstacles = obstacles::of_removal(node, manages, &loss);
+    if !obstacles.is_empty() && !force {
+        return Err(ApiError::NodeIsNeeded { node: name, obstacles, ways_back: loss.ways_back });
     }
     removal(state, node, loss, members)
 }

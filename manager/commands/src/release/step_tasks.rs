@@ -28,7 +28,7 @@ pub(super) fn live_tasks(state: &State, service: ServiceId) -> usize {
 
 /// Returns the task whose output is most likely to explain a failure.
 pub(super) fn culprit(step: &ReleaseStep, tasks: &[&Task]) -> Option<TaskId> {
-    let own = tasks.iter().filter(|it| it.spec == step.spec.task && orchestrator::may_have_run(it));
+    let own = tasks.iter().filter(|it| it.spec == step.spec.task && it.may_have_run());
     own.max_by_key(|task| {
         (task.has_failed(), task.status.state == TaskState::Complete, task.meta.created_at)
     })
@@ -60,7 +60,7 @@ pub(super) fn has_started(state: &State, step: &ReleaseStep) -> bool {
                 && task.spec.image == step.spec.task.image
                 && (task.status.state >= TaskState::Running || is_overdue(task))
                 && task.status.state != TaskState::Rejected
-                && orchestrator::may_have_run(task)
+                && task.may_have_run()
         })
 }
 

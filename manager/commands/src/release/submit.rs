@@ -11,7 +11,7 @@ use crate::release::verdict::{Observed, Verdict};
 use crate::release::{advance, members, start, verdict};
 use crate::secret_or_config::SecretOrConfigError;
 use crate::service;
-use crate::service::warnings;
+use crate::service::{replica_volumes, warnings};
 use crate::volume::data_warnings;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -159,6 +159,11 @@ pub(super) fn dry_run(
     }
     let written = taken.services.iter().filter(|it| it.has_acted() && it.goal == StepGoal::Deploy);
     let written: Vec<&Service> = written.filter_map(|it| Some(&**after.service(it.id)?)).collect();
+    // Only now, since a later step may keep the replicas of an earlier one together.
+    for service in written.iter().filter(|_| !release.goes_back()) {
+        replica_volumes::check(state, &after, service)
+            .map_err(|error| refused(service.spec.name.as_str(), error))?;
+    }
     let mut warnings = warnings::release_warnings(state, &after, writer.scope, &written);
     warnings.extend(data_warnings::outdated_jobs(state, &after, &taken));
     Ok(DryRun { taken, after, warnings })

@@ -9,6 +9,7 @@ pub mod image_volumes;
 pub(crate) mod mode_validation;
 pub mod mount_changes;
 mod quorum_hints;
+pub mod replica_volumes;
 pub(crate) mod unrunnable_specs;
 pub mod update_order;
 pub mod warnings;

@@ -8,6 +8,7 @@ mod labels;
 mod releases;
 mod root_rotation;
 mod seeds;
+mod split_volumes;
 mod updates;
 mod volume_jobs;
 mod world;

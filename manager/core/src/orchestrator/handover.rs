@@ -5,7 +5,7 @@ use crate::allocator::left_addresses;
 use crate::orchestrator::node_eligibility::{NodeEligibility, lost_with, node_eligibility};
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::replacement_order::exclusive_data;
-use crate::orchestrator::slot_history::{SlotHistory, may_have_run};
+use crate::orchestrator::slot_history::SlotHistory;
 use crate::store::State;
 use crate::volumes;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub(super) fn may_start(builder: &mut PlanBuilder<'_>, history: &SlotHistory, ne
 /// Returns true if a task that was given up still runs on the node of a replacement, and so still
 /// has the resources that the replacement was to take over.
 pub(super) fn is_blocked(history: &SlotHistory, new: &Task) -> bool {
-    let runs = |task: &Task| may_have_run(task) && !task.status.state.is_terminal();
+    let runs = |task: &Task| task.may_have_run() && !task.status.state.is_terminal();
     history.tasks.iter().any(|task| task.node == new.node && runs(task))
 }
 

@@ -63,7 +63,6 @@ pub use replacement_order::exclusive_data_of_service;
 pub use replica_count::{Count, count};
 pub use rollback::{data_obstacle, is_there, restored};
 pub use rolling_update::{failed_update, failure_reason};
-pub use slot_history::may_have_run;
 pub use spec_change::{
     NoPrevious, created, first_run, refreshed, rollback_target, rolled_back, supersede_update,
     updated,

@@ -3,6 +3,7 @@
 
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::slot_index::Selection;
+use crate::volumes;
 use weft_proto::defaults::ORPHAN_AFTER;
 use weft_proto::object::{NodeState, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -24,7 +25,10 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, selected: &Selection<'_>) {
         let reason = match state.node(node) {
             None => "its node was removed",
             Some(node) if node.status.state == NodeState::Down => {
-                if !builder.is_due(node.status.since.after(ORPHAN_AFTER)) {
+                // No length of silence shows that it has stopped writing.
+                if !builder.is_due(node.status.since.after(ORPHAN_AFTER))
+                    || volumes::held_storage(state, task).is_some()
+                {
                     continue;
                 }
                 "its node was down for a day"

@@ -9,7 +9,7 @@ use crate::orchestrator::replacement_order::{
 };
 use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::rolling_update::UpdateProgress;
-use crate::orchestrator::slot_history::{is_current, may_have_run};
+use crate::orchestrator::slot_history::is_current;
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
 use crate::orchestrator::{
     canary, handover, replacement_order, required_ports, rolling_update, start_limits,
@@ -346,7 +346,7 @@ impl SlotReconciler<'_, '_> {
         }
         // The replacement for a paused update never ran, and the slot returns to the old spec.
         let spec = slot.spec(self.builder.state, self.service, self.is_paused(slot));
-        if !may_have_run(ended) && ended.spec != spec.task {
+        if !ended.may_have_run() && ended.spec != spec.task {
             return Restart::Now;
         }
         decide(&slot.history, ended, self.builder.now)

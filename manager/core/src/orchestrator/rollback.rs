@@ -1,6 +1,5 @@
 //! Rolls a service back to its previous spec.
 
-use crate::orchestrator::slot_history::may_have_run;
 use crate::orchestrator::spec_change::with_stored_spec;
 use crate::store::State;
 use crate::{admission, volumes};
@@ -31,7 +30,7 @@ pub fn data_obstacle(state: &State, service: &Service, previous: &ServiceSpec) -
     let change = volumes::writes_left_behind(state, service, previous)?;
     let mut tasks = state.tasks_of_service(service.id);
     tasks
-        .any(|task| task.spec.mounts == service.spec.task.mounts && may_have_run(task))
+        .any(|task| task.spec.mounts == service.spec.task.mounts && task.may_have_run())
         .then(|| format!("would leave its newest data behind: {change}"))
 }
 

@@ -4,7 +4,7 @@
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::replacement_order::stops_first_note;
 use crate::orchestrator::restart::{Restart, decide};
-use crate::orchestrator::slot_history::{is_current, may_have_run};
+use crate::orchestrator::slot_history::is_current;
 use crate::orchestrator::slot_tasks::{ReplaceCause, Slot, SlotTasks};
 use crate::orchestrator::{handover, rollback};
 use crate::store::State;
@@ -422,7 +422,7 @@ pub fn failure_reason(task: &Task, started_first: bool) -> String {
     let state = task.status.state;
     // A task whose image cannot be pulled has failed too, but has met no lock.
     let has_run =
-        may_have_run(task) && (task.status.exit_code.is_some() || task.status.container.is_some());
+        task.may_have_run() && (task.status.exit_code.is_some() || task.status.container.is_some());
     let hint = if started_first && has_run {
         OVERLAP_HINT
     } else if state == TaskState::Complete {

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::ServiceId;
 use weft_proto::object::{Service, Task};
-use weft_proto::reason::TaskReason;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
@@ -70,7 +69,7 @@ impl SlotHistory {
             } else {
                 task.spec.stop_grace.saturating_add(STUCK_AFTER)
             };
-            let writes = || may_have_run(task) && volumes::exclusive_data(state, task).is_some();
+            let writes = || task.may_have_run() && volumes::exclusive_data(state, task).is_some();
             stopping && (!builder.is_due(notified_at.after(max_wait)) || writes())
         })
     }
@@ -95,7 +94,7 @@ impl SlotHistory {
 
     /// Returns the task that has the slot, or had it last.
     pub(super) fn holder(&self) -> Option<&Arc<Task>> {
-        let mut started = self.tasks.iter().rev().filter(|task| may_have_run(task));
+        let mut started = self.tasks.iter().rev().filter(|task| task.may_have_run());
         let last = started.clone().next();
         started.find(|task| task.desired == DesiredState::Running).or(last)
     }
@@ -139,14 +138,6 @@ impl SlotHistory {
     pub(super) fn sort(&mut self) {
         self.tasks.sort_by_key(|task| (task.meta.created_at, task.meta.version, task.id));
     }
-}
-
-/// Returns false for a task that has not reached a node, that its node was only to prepare, or
-/// whose command could not be executed.
-pub fn may_have_run(task: &Task) -> bool {
-    task.status.state >= TaskState::Assigned
-        && task.replaces.is_none()
-        && task.status.reason != Some(TaskReason::NotStarted)
 }
 
 /// Returns true if the task has the service's current spec.

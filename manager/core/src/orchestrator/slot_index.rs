@@ -7,7 +7,7 @@
 use crate::orchestrator::global::{placement_spec, slot_key};
 use crate::orchestrator::node_eligibility::{NodeEligibility, eviction, node_eligibility};
 use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::slot_history::{SlotHistory, is_current, may_have_run};
+use crate::orchestrator::slot_history::{SlotHistory, is_current};
 use crate::orchestrator::{required_ports, rolling_update};
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
@@ -262,7 +262,7 @@ impl ServiceSlots {
         // That depends on the other tasks of its node.
         let may_update_in_place = outdated && service.spec.task.keeps_tasks_of(&task.spec);
         let is_idle = task.status.state == TaskState::Running
-            && may_have_run(task)
+            && task.may_have_run()
             && !may_update_in_place
             && task.status.at.after(self.inputs.watched_for) <= builder.now
             && history.tasks.iter().all(|other| other.id == task.id || is_over(other))

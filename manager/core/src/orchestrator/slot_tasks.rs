@@ -3,7 +3,7 @@
 use crate::admission;
 use crate::orchestrator::node_eligibility::{Eviction, eviction};
 use crate::orchestrator::plan_builder::SlotKey;
-use crate::orchestrator::slot_history::{SlotHistory, is_current, may_have_run};
+use crate::orchestrator::slot_history::{SlotHistory, is_current};
 use crate::store::State;
 use std::sync::Arc;
 use weft_proto::object::{Service, Task};
@@ -60,7 +60,7 @@ impl Slot {
         let mut tasks = SlotTasks::default();
         for task in self.history.wanted() {
             let serves = task.status.state == TaskState::Running;
-            if paused && !may_have_run(task) && task.spec != self.spec(state, service, paused).task
+            if paused && !task.may_have_run() && task.spec != self.spec(state, service, paused).task
             {
                 tasks.surplus.push((task.clone(), "the update was paused".to_owned()));
                 continue;

@@ -238,12 +238,28 @@ fn a_written_volume_of_an_image_is_waited_for_and_an_outdated_one_is_never_used(
     // Nor once the node with the current one is gone.
     let view = rig.store.view();
     let loss = crate::volumes::without_node(&view, node_id(3));
-    assert_eq!(loss.missed, [name]);
+    assert_eq!(loss.missed, [format!("volume {name}")]);
     let gone = Change::remove(Node::clone(view.node(node_id(3)).unwrap()));
     rig.write([vec![gone], loss.changes].concat());
     rig.forget_progress();
     rig.settle();
-    assert_ne!(rig.place(), Ok(first));
+    assert!(rig.place().unwrap_err().contains("was on node n3, which was removed"));
+}
+
+#[test]
+fn tasks_wait_for_the_data_of_a_removed_node_until_a_user_gives_it_up() {
+    for (service, source) in [(db(), "db"), (with_bind(1), DIR)] {
+        let mut rig = cluster_of(3, &[service]);
+        let (first, view) = (rig.place().unwrap(), rig.store.view());
+        let loss = crate::volumes::without_node(&view, first);
+        assert!(loss.warnings()[0].contains(&format!("`weft volume use {source} NODE --empty`")));
+        let gone = Change::remove(Node::clone(view.node(first).unwrap()));
+        rig.write([vec![gone], loss.changes].concat());
+        rig.settle();
+        assert!(rig.place().unwrap_err().contains("was on node n1, which was removed"));
+        rig.choose(source, 3);
+        assert_eq!(rig.place(), Ok(node_id(3)));
+    }
 }
 
 #[test]
@@ -291,6 +307,16 @@ fn a_task_moves_only_to_a_node_where_its_bind_mount_has_content() {
 }
 
 #[test]
+fn a_directory_on_a_network_file_system_gets_no_second_writer() {
+    let mut rig = cluster_of(2, &[]);
+    rig.put(1, DIR, Content::Shared);
+    rig.put(2, DIR, Content::Shared);
+    rig.add(with_bind(1));
+    rig.power(rig.place().unwrap(), NodeState::Down);
+    assert!(rig.place().unwrap_err().contains("may still write to bind mount /srv/db"));
+}
+
+#[test]
 fn a_read_only_source_is_not_created_while_another_node_has_it() {
     let mut rig = cluster_of(3, &[]);
     rig.put(3, DIR, Content::Data);
@@ -317,6 +343,14 @@ fn a_volume_with_only_deployed_files_does_not_wait_for_a_node_that_is_down() {
             node.description.data.copies.insert("db".parse().unwrap(), copy);
         });
         rig.power(first, NodeState::Down);
+        assert_eq!(rig.place().is_ok(), has_files);
+
+        // Nor does its removal change that.
+        let view = rig.store.view();
+        let loss = crate::volumes::without_node(&view, first);
+        let gone = Change::remove(Node::clone(view.node(first).unwrap()));
+        rig.write([vec![gone], loss.changes].concat());
+        rig.settle();
         assert_eq!(rig.place().is_ok(), has_files);
     }
 }

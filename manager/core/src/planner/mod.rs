@@ -148,3 +148,6 @@ mod ingress_tests;
 
 #[cfg(test)]
 mod sharing_tests;
+
+#[cfg(test)]
+mod shared_storage_tests;

@@ -84,11 +84,26 @@ fn what_is_spread_on_purpose_stays_spread_and_is_no_problem() {
 fn a_split_volume_is_reported_and_never_merged() {
     let db = mounting(1, 2, &["db"]);
     let mut rig = cluster_of(3, std::slice::from_ref(&db));
-    assert_eq!(split_volumes(&rig.store.view()), []);
+    assert_eq!(split_volumes(&rig.store.view()), [("db".to_owned(), vec!["n1", "n2"])]);
     rig.write(vec![Change::create(mounting(2, 1, &["db"]))]);
     rig.edit(&db, |db| db.spec.mode = Mode::Replicated { replicas: 3 });
     assert_eq!(rig.nodes_by_volume()["db"].len(), 3);
     assert_eq!(split_volumes(&rig.store.view())[0].0, "db");
+}
+
+#[test]
+fn replicas_that_share_an_empty_volume_stay_together_when_a_node_joins() {
+    let mut web = mounting(1, 3, &["up"]);
+    web.spec.task.env = vec![IDLE.to_owned()];
+    let mut rig = cluster_of(1, std::slice::from_ref(&web));
+    rig.write(vec![Change::create(node(2))]);
+    rig.edit(&web, |web| {
+        web.stopped = true;
+    });
+    rig.edit(&web, |web| {
+        web.stopped = false;
+    });
+    assert_eq!(rig.nodes_by_volume()["up"], [node_id(1)].into());
 }
 
 #[test]

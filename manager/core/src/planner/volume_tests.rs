@@ -142,22 +142,6 @@ fn unresponsive_node_is_waited_for_because_its_task_may_still_write() {
 }
 
 #[test]
-fn a_removed_node_is_waited_for_no_more() {
-    let mut rig = cluster_of(2, &[with_volume(1, 1, Some("db"))]);
-    let home = rig.wanted(1).node.unwrap();
-    rig.change_node(home, |node| node.status.state = NodeState::Down);
-    let view = rig.store.view();
-    let loss = crate::volumes::without_node(&view, home);
-    assert_eq!((loss.lost, loss.missed), (vec!["db".to_owned()], vec!["db".to_owned()]));
-    let gone = Change::remove(Node::clone(view.node(home).unwrap()));
-    rig.write([vec![gone], loss.changes].concat());
-    rig.settle();
-    let force = rig.wanted(1);
-    assert_eq!(force.status.state, TaskState::Running);
-    assert_eq!(rig.volume("db").home(force.service, 1), force.node);
-}
-
-#[test]
 fn the_record_of_a_volume_outlives_its_last_node() {
     let rig = cluster_of(2, &[with_volume(1, 1, Some("db"))]);
     let (home, before) = (rig.wanted(1).node.unwrap(), rig.volume("db"));

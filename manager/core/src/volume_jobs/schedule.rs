@@ -6,7 +6,7 @@ use crate::volume_jobs::protection_status::STATE_INTERVAL;
 use crate::volume_jobs::start::{backup_with, standby};
 use crate::volume_jobs::volume_labels::names_target;
 use crate::volume_jobs::{History, Planner, Settings, cluster_backup, discard, group, listing};
-use crate::volumes::{awaited, set_lost, ways_back};
+use crate::volumes::{awaited, is_anonymous_of, set_lost, slot_in_name, ways_back};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::VolumeJobId;
@@ -184,7 +184,11 @@ pub(super) fn settled_losses(history: &History<'_>, now: Timestamp) -> Option<Ch
         let name = lost.source.as_str();
         // Many images declare a volume that stays empty, and one dead worker would hold them all.
         let is_named = state.volume_named(name).is_some_and(|volume| volume.slot.is_none());
-        !lost.was_empty
+        // Nothing can mount or remove the unrecorded volume that an image declared for a removed service.
+        let is_reachable = slot_in_name(name).is_none()
+            || state.volume_named(name).is_some()
+            || state.services().any(|service| is_anonymous_of(state, name, service.id));
+        !lost.was_empty && is_reachable
             || is_named && may_be_unreported(state, now)
             || !ways_back(state, &lost.source, &[]).is_empty()
             || state

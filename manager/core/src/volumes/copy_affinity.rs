@@ -297,7 +297,9 @@ impl<'a> Question<'a> {
             let written = current().filter(|copy| !copy.replicas.is_empty()).map(ids);
             preferred = last.map_or_else(|| written.collect(), |last| [last].into());
         } else if preferred.is_empty() {
-            preferred = self.nodes(|copy| !self.is_siblings(copy));
+            // Replicas that have shared a copy go on sharing it when further nodes join.
+            let slot = (self.task.service, self.task.slot);
+            preferred = self.nodes(|copy| !self.is_siblings(copy) || copy.slots.contains(&slot));
         }
         Ok(Affinity {
             required,

@@ -92,8 +92,8 @@ impl VolumeTable<'_> {
         if nodes.len() == count {
             return Ok(home);
         }
-        let advice = "services that share a volume run on one node, unless constraints or a \
-                      placement preference spread them";
+        let advice = "services that share a volume run on one node, unless constraints or \
+                      max_replicas_per_node spread them";
         let cause = Some(Cause { source: cause.clone(), advice: advice.to_owned() });
         Ok(Home { required: Some(nodes), cause, ..home })
     }

@@ -20,6 +20,7 @@ pub(crate) mod path_changes;
 mod placement_recheck;
 pub mod quorum;
 mod scheduling_table;
+mod shared_storage;
 mod sharing;
 mod task_placement;
 mod usage;
@@ -38,18 +39,20 @@ pub use crate::volumes::task_placement::{Home, Wait};
 pub use copies::SUPERSEDED;
 pub use image_declared::{is_anonymous_of, record_declared, slot_in_name};
 pub use path_changes::{Bypass, bypasses, data_changes, writes_left_behind};
-pub use sharing::{sharing_notes, split_volumes};
+pub use shared_storage::held_storage;
+pub use sharing::{scattered_volumes, sharing_notes, split_volumes};
 pub use usage::{VolumeUser, users};
 
 use crate::store::State;
 use crate::volumes::copy_affinity::Kind;
 use std::collections::BTreeMap;
-use weft_proto::NodeId;
 use weft_proto::command::Change;
 use weft_proto::object::{Content, Task, Volume, VolumeCopy};
 use weft_proto::spec::{
-    DataSource, Mode, MountSource, TaskSpec, VolumeSource, VolumeSpec, is_kept_by_node,
+    DataSource, Labels, Mode, MountSource, ServiceSpec, TaskSpec, VolumeSource, VolumeSpec,
+    is_kept_by_node,
 };
+use weft_proto::{NodeId, ServiceId};
 
 /// Returns the nodes that had a volume of this name before the cluster recorded it.
 pub fn existing(state: &State, name: &str) -> BTreeMap<NodeId, VolumeCopy> {
@@ -129,14 +132,34 @@ fn is_replicated(state: &State, task: &Task) -> bool {
     service.is_some_and(|service| matches!(service.spec.mode, Mode::Replicated { .. }))
 }
 
-/// Checks whether the data of a mounted volume is local to single nodes. A mount without driver and
-/// options uses those that the volume was created with.
+/// Checks whether a service has several replicas, which all mount this source.
+fn replicas_mount_one(id: ServiceId, spec: &ServiceSpec, source: &DataSource) -> bool {
+    let mounts = |slot| {
+        Task::planned(id, spec, slot).data_mounts(None).iter().any(|it| it.source == *source)
+    };
+    // A job that takes its turns has one task at a time.
+    let takes_turns = matches!(spec.mode, Mode::ReplicatedJob { max_concurrent: 1, .. });
+    spec.mode.slots() > Some(1) && !takes_turns && mounts(1) && mounts(2)
+}
+
+/// Checks whether the data of a mounted volume is local to single nodes.
 fn is_kept(state: &State, name: &str, source: &VolumeSource) -> bool {
-    if source.driver.is_some() || !source.driver_options.is_empty() {
-        return is_kept_by_node(source.driver.as_deref(), &source.driver_options);
+    let (driver, options) = driver_and_options(state, name, source);
+    is_kept_by_node(driver, options)
+}
+
+/// Returns those of a mount, or if it has none, those that the volume was created with.
+fn driver_and_options<'a>(
+    state: &'a State,
+    name: &str,
+    source: &'a VolumeSource,
+) -> (Option<&'a str>, &'a Labels) {
+    match state.volume_named(name) {
+        Some(known) if source.driver.is_none() && source.driver_options.is_empty() => {
+            (known.spec.driver.as_deref(), &known.spec.options)
+        }
+        Some(_) | None => (source.driver.as_deref(), &source.driver_options),
     }
-    let known = state.volume_named(name);
-    known.is_none_or(|volume| volume.is_kept_by_node())
 }
 
 /// Returns a task whose mounts default to the driver and options of their volumes, since the node

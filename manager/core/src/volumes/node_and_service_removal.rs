@@ -4,13 +4,11 @@ use crate::store::State;
 use crate::volumes::copies::SUPERSEDED;
 use crate::volumes::image_declared::adopt;
 use crate::volumes::lost_copies::{exists, set_lost};
-use crate::volumes::{VolumeTable, pinning_volumes, usage, ways_back};
-use std::collections::BTreeMap;
+use crate::volumes::{VolumeTable, held_storage, pinning_volumes, slot_in_name, usage, ways_back};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{
-    BackupLocation, Content, DataChoice, LostCopy, Node, Object, Task, Volume,
-};
+use weft_proto::object::{BackupLocation, Content, DataChoice, LostCopy, Node, Object, Volume};
 use weft_proto::spec::{DataSource, is_protection_label};
 use weft_proto::{NodeId, ServiceId, VolumeId};
 
@@ -19,14 +17,16 @@ use weft_proto::{NodeId, ServiceId, VolumeId};
 pub struct Loss {
     /// Changes that take the node out of the records of its volumes.
     pub changes: Vec<Change>,
-    /// Volumes of which it has the last copy, and volumes and bind mounts with a replica's data.
-    pub lost: Vec<String>,
-    /// Those of them that a service waits for.
+    /// Describes the volumes and bind mounts whose current data a service has there.
     pub missed: Vec<String>,
-    /// The copies that tasks go on waiting for, because a backup or a spare copy can replace them.
+    /// The copies that tasks wait for, until the data is back or a user gives it up.
     pub awaited: Vec<LostCopy>,
-    /// The commands that do that.
+    /// The volumes and bind mounts that have no backup and no spare copy.
+    pub only_copies: Vec<String>,
+    /// The commands that bring the others back.
     pub ways_back: Vec<String>,
+    /// Describes its tasks that keep others off shared storage.
+    pub writers: Vec<String>,
     /// Describes the spare copies on it, and the anonymous volumes that no service uses.
     pub spares: Vec<String>,
     /// Describes what no service needs now, and no other node has: volumes with data, and backups.
@@ -34,18 +34,25 @@ pub struct Loss {
 }
 
 impl Loss {
-    /// Returns the data that the removal gives up, and warnings about all else that goes with the node.
-    pub fn effects(self) -> (Vec<String>, Vec<String>) {
-        let Loss { mut lost, awaited, ways_back, spares, unused, .. } = self;
-        lost.retain(|name| awaited.iter().all(|copy| copy.source.as_str() != name));
-        let names: Vec<String> = awaited.iter().map(|copy| copy.source.describe()).collect();
-        let waiting = (!awaited.is_empty()).then(|| {
-            format!("tasks go on waiting for {}: {}", names.join(", "), ways_back.join("; "))
-        });
-        let left = [unused, spares].concat();
-        let left = (!left.is_empty())
-            .then(|| format!("these are now only on the node's disk: {}", left.join(", ")));
-        (lost, waiting.into_iter().chain(left).collect())
+    /// Tells a user how the tasks go on, and what else goes with the node.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let mut waiting =
+            self.awaited.iter().filter(|it| self.missed.contains(&it.source.describe()));
+        if let Some(first) = waiting.next() {
+            let mut names = vec![first.source.describe()];
+            names.extend(waiting.map(|it| it.source.describe()));
+            let source = if names.len() == 1 { first.source.as_str() } else { "NAME" };
+            let mut ways = self.ways_back.clone();
+            ways.push("they start on the data if the machine joins again".to_owned());
+            ways.push(format!("`weft volume use {source} NODE --empty` starts without it"));
+            warnings.push(format!("tasks wait for {}: {}", names.join(", "), ways.join("; ")));
+        }
+        let left = [self.unused.as_slice(), &self.spares].concat();
+        if !left.is_empty() {
+            warnings.push(format!("these are now only on the node's disk: {}", left.join(", ")));
+        }
+        warnings
     }
 
     /// Returns its changes, with one that only touches the cluster unless they change that anyway.
@@ -57,50 +64,60 @@ impl Loss {
     }
 }
 
-/// Returns what is lost when a user removes a node. That gives up the data which is nowhere else.
-pub fn without_node(state: &State, node: NodeId) -> Loss {
-    let (mut awaited, changes) = lost_with(state, &[node]);
+/// Returns what goes with a node that a user removes. That gives up the machine, and not its data.
+pub fn without_node(state: &State, id: NodeId) -> Loss {
+    let (copies, changes) = lost_with(state, &[id]);
     let mut loss = Loss { changes, ..Loss::default() };
-    let with_data: Vec<DataSource> =
-        awaited.iter().filter(|it| !it.was_empty).map(|it| it.source.clone()).collect();
-    awaited.retain(|lost| {
-        let ways = ways_back(state, &lost.source, &[node]);
-        loss.ways_back.extend_from_slice(&ways);
-        !ways.is_empty()
-    });
-    loss.changes.extend(set_lost(state, [state.lost_copies(), &awaited].concat()));
-    loss.awaited = awaited;
-    for volume in state.volumes().filter(|volume| volume.is_kept_by_node()) {
-        let Some(copy) = volume.copies.get(&node) else { continue };
-        let name = &volume.spec.name;
-        let missed = copy.slots.iter().any(|(id, _)| state.service(*id).is_some());
-        if missed {
-            loss.missed.push(name.clone());
+    let pinning: BTreeSet<String> = state
+        .tasks_of_node(id)
+        .filter(|task| !task.status.state.is_terminal())
+        .flat_map(|task| pinning_volumes(state, task))
+        .collect();
+    for mut copy in copies {
+        let ways = ways_back(state, &copy.source, &[id]);
+        // A task on a silent node may have written to it since the last report.
+        if ways.is_empty() && pinning.contains(copy.source.as_str()) {
+            copy.was_empty = false;
         }
-        let is_last = volume.copies.len() == 1 || with_data.iter().any(|it| it.as_str() == name);
-        if missed || is_last && volume.slot.is_none() {
-            loss.lost.push(name.clone());
+        if copy.was_empty && ways.is_empty() {
+            continue;
         }
+        let name = copy.source.as_str();
+        let volume = state.volume_named(name);
+        let is_placed = volume.and_then(|it| it.copies.get(&id)).is_some_and(|placed| {
+            placed.slots.iter().any(|(service, _)| state.service(*service).is_some())
+        });
+        let list = if is_placed || copy.replicas.keys().any(|replica| exists(state, replica)) {
+            &mut loss.missed
+        } else if volume.is_some_and(|volume| volume.slot.is_none()) {
+            &mut loss.unused
+        } else {
+            // No service gets the anonymous volume of a removed one again, so that holds no node.
+            &mut loss.spares
+        };
+        list.push(copy.source.describe());
+        if ways.is_empty() {
+            loss.only_copies.push(name.to_owned());
+        }
+        loss.ways_back.extend(ways);
+        loss.awaited.push(copy);
     }
-    if let Some(node) = state.node(node) {
-        without_current_copies(state, node, &mut loss);
+    loss.changes.extend(set_lost(state, [state.lost_copies(), &loss.awaited].concat()));
+    if let Some(node) = state.node(id) {
+        loss.changes.extend(mark_outdated(state, node));
         let spares = node.description.data.spares.iter();
-        loss.spares =
-            spares.map(|it| format!("{} copy of volume {}", it.role, it.volume)).collect();
+        loss.spares.extend(spares.map(|it| format!("{} copy of volume {}", it.role, it.volume)));
         let removed = node.description.data.removed.iter();
         loss.spares.extend(removed.map(|it| format!("removed volume {}", it.volume.reference())));
     }
-    let unused = with_data.iter().filter(|it| !loss.missed.iter().any(|name| name == it.as_str()));
-    for volume in unused.filter_map(|it| state.volume_named(it.as_str())) {
-        // No service gets the anonymous volume of a removed one again, so that holds no node.
-        let list = if volume.slot.is_none() { &mut loss.unused } else { &mut loss.spares };
-        list.push(format!("volume {}", volume.spec.name));
+    loss.unused.extend(backups_on(state, id));
+    for task in state.tasks_of_node(id) {
+        if let Some(source) = held_storage(state, task) {
+            loss.writers.push(format!("{} may be writing to {}", task.name(), source.describe()));
+        }
     }
-    loss.unused.extend(backups_on(state, node));
-    for names in [&mut loss.lost, &mut loss.missed, &mut loss.spares] {
-        names.sort();
-        names.dedup();
-    }
+    loss.spares.sort();
+    loss.spares.dedup();
     loss
 }
 
@@ -120,10 +137,10 @@ fn backups_on(state: &State, node: NodeId) -> impl Iterator<Item = String> {
 pub fn lost_with(state: &State, nodes: &[NodeId]) -> (Vec<LostCopy>, Vec<Change>) {
     let table = VolumeTable::new(state);
     let removed = nodes.iter().filter_map(|id| state.node(*id));
-    let reported =
-        removed.flat_map(|node| node.description.data.copies.keys().map(move |it| (node, it)));
-    let lost: Vec<LostCopy> =
-        reported.filter_map(|(node, source)| current_copy(&table, node, source, nodes)).collect();
+    let lost: Vec<LostCopy> = removed
+        .flat_map(|node| sources_on(state, node).into_iter().map(move |it| (node, it)))
+        .filter_map(|(node, source)| current_copy(&table, node, &source, nodes))
+        .collect();
     let change = |volume: &Arc<Volume>| {
         let mut rest = Volume::clone(volume);
         rest.copies.retain(|node, _| !nodes.contains(node));
@@ -138,6 +155,13 @@ pub fn lost_with(state: &State, nodes: &[NodeId]) -> (Vec<LostCopy>, Vec<Change>
         state.volumes().filter(|it| nodes.iter().any(|node| it.copies.contains_key(node)));
     let changes = affected.map(change).collect();
     (lost, changes)
+}
+
+/// Lists the sources that a node reports on, and the cluster's volumes that it could not inspect.
+fn sources_on(state: &State, node: &Node) -> BTreeSet<DataSource> {
+    let listed = node.description.volumes.iter().filter(|name| state.volume_named(name).is_some());
+    let listed = listed.map(|name| DataSource::Volume(name.clone()));
+    node.description.data.copies.keys().cloned().chain(listed).collect()
 }
 
 /// Describes a node's copy of a source, if tasks would miss it.
@@ -155,10 +179,15 @@ fn current_copy(
     let is_missed = match source {
         DataSource::Bind(_) => own.had_data() && replicas.keys().any(|it| exists(state, it)),
         DataSource::Volume(name) => {
-            let volume = state.volume_named(name).filter(|volume| volume.is_kept_by_node())?;
+            // What an image declares may not be recorded yet.
+            let is_anonymous = match state.volume_named(name) {
+                Some(volume) if volume.is_kept_by_node() => volume.slot.is_some(),
+                None if slot_in_name(name).is_some() => true,
+                Some(_) | None => return None,
+            };
             let is_last = own.replicas.is_empty()
                 && copies.all.iter().all(|it| gone.contains(&it.node.id) || !it.has_data());
-            let may_be_written = own.in_use && volume.slot.is_none();
+            let may_be_written = own.in_use && !is_anonymous;
             own.had_data() && is_last || !replicas.is_empty() && (own.had_data() || may_be_written)
         }
     };
@@ -166,9 +195,9 @@ fn current_copy(
     is_missed.then_some(LostCopy { source, hostname, replicas, was_empty: !own.had_data() })
 }
 
-/// Adds the data that replicas have used last on a node, and marks their older copies on other
-/// nodes, which would otherwise pass for current.
-fn without_current_copies(state: &State, node: &Node, loss: &mut Loss) {
+/// Marks the older copies of the replicas whose current ones are on a node. They would otherwise pass
+/// for current.
+fn mark_outdated(state: &State, node: &Node) -> Vec<Change> {
     let table = VolumeTable::new(state);
     let mut marked: BTreeMap<NodeId, Node> = BTreeMap::new();
     let used = node.description.data.copies.iter().filter(|(_, copy)| !copy.replicas.is_empty());
@@ -177,14 +206,6 @@ fn without_current_copies(state: &State, node: &Node, loss: &mut Loss) {
         let Some(own) = copies.all.iter().find(|copy| copy.node.id == node.id) else { continue };
         let current = own.replicas.keys().filter(|replica| !copies.is_outdated_for(own, replica));
         for replica in current {
-            let waits = |task: &Arc<Task>| {
-                task.replica() == *replica
-                    && pinning_volumes(state, task).iter().any(|name| name == source.as_str())
-            };
-            if own.has_data() && state.tasks_of_node(node.id).any(waits) && exists(state, replica) {
-                loss.missed.push(source.to_string());
-                loss.lost.push(source.to_string());
-            }
             let older = copies.all.iter().filter(|copy| {
                 copy.content == Content::Data && copies.is_outdated_for(copy, replica)
             });
@@ -198,7 +219,7 @@ fn without_current_copies(state: &State, node: &Node, loss: &mut Loss) {
             }
         }
     }
-    loss.changes.extend(marked.into_values().map(Change::update));
+    marked.into_values().map(Change::update).collect()
 }
 
 /// Drops the slots of services that are gone or do not mount a volume any more, and adds volumes that only

@@ -62,7 +62,9 @@ fn data_allows(state: &State, task: &Task, node: NodeId, tentative: bool) -> boo
     if !may_have_data || !is_replicated(state, task) {
         return true;
     }
+    let table = VolumeTable::new(state);
     // The time only appears in messages.
-    let home = VolumeTable::new(state).home_by_copies(task, tentative, Timestamp::default());
+    let home = table.home_by_copies(task, tentative, Timestamp::default());
     home.is_ok_and(|home| home.allows(node))
+        && (tentative || table.check_shared_storage(task).is_ok())
 }

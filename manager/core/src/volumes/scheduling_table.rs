@@ -25,7 +25,7 @@ pub struct VolumeTable<'a> {
     reported: OnceCell<BTreeMap<&'a str, BTreeSet<NodeId>>>,
     /// The highest epoch of each replica, and the nodes on which it has that.
     epochs: OnceCell<BTreeMap<&'a Replica, (DataEpoch, BTreeSet<NodeId>)>>,
-    stopping: OnceCell<Vec<&'a Task>>,
+    unconfirmed: OnceCell<Vec<&'a Task>>,
     /// New and changed volumes by name.
     drafts: BTreeMap<String, Volume>,
     /// The sources of data of the tasks that this round has placed.
@@ -42,7 +42,7 @@ impl<'a> VolumeTable<'a> {
             state,
             reported: OnceCell::new(),
             epochs: OnceCell::new(),
-            stopping: OnceCell::new(),
+            unconfirmed: OnceCell::new(),
             drafts: BTreeMap::new(),
             placed: BTreeSet::new(),
             assigned: Vec::new(),
@@ -74,18 +74,22 @@ impl<'a> VolumeTable<'a> {
         names.into_iter().map(|name| DataSource::Volume(name.to_owned())).collect()
     }
 
-    /// Lists the tasks of removed and stopped services that may still run on a node that responds.
-    pub(super) fn stopping(&self) -> &[&'a Task] {
-        self.stopping.get_or_init(|| {
+    /// Lists the tasks with mounts that the cluster no longer counts on, and that may still run.
+    pub(super) fn unconfirmed(&self) -> &[&'a Task] {
+        self.unconfirmed.get_or_init(|| {
             let state = self.state;
-            let responds = |node: NodeId| {
-                state.node(node).is_some_and(|node| node.status.state != NodeState::Down)
+            let is_given_up = |task: &Task, node: &Node| {
+                !task.is_wanted()
+                    || node.status.state == NodeState::Down
+                    || state.service(task.service).is_none_or(|service| service.stopped)
             };
             state
                 .tasks()
                 .filter(|task| !task.spec.mounts.is_empty() && !task.status.state.is_terminal())
-                .filter(|task| task.node.is_some_and(responds))
-                .filter(|task| state.service(task.service).is_none_or(|service| service.stopped))
+                .filter(|task| {
+                    let node = task.node.and_then(|id| state.node(id));
+                    node.is_some_and(|node| is_given_up(task, node))
+                })
                 .map(|task| &**task)
                 .collect()
         })

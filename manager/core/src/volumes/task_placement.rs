@@ -63,8 +63,13 @@ pub struct Wait {
 }
 
 impl Wait {
-    fn for_data(reason: &str) -> Self {
+    pub(super) fn for_data(reason: &str) -> Self {
         Wait { reason: TaskMessage::waiting_for_data(reason), until: None }
+    }
+
+    /// Waits for a task that is stopping.
+    pub(super) fn for_previous(task: &Task, source: &DataSource) -> Self {
+        Wait::for_data(&format!("the previous {} still uses {}", task.name(), source.describe()))
     }
 }
 
@@ -75,6 +80,10 @@ impl VolumeTable<'_> {
     /// If it has to wait.
     pub fn home(&self, task: &Task, now: Timestamp) -> Result<Home, Wait> {
         self.check_former_writers(task)?;
+        // A replacement may be prepared meanwhile.
+        if task.replaces.is_none() {
+            self.check_shared_storage(task)?;
+        }
         self.check_reports(task, now)?;
         self.with_group(task, self.home_by_copies(task, task.replaces.is_some(), now)?, now)
     }
@@ -183,8 +192,8 @@ impl VolumeTable<'_> {
         question.affinity()
     }
 
-    /// Waits for tasks of removed or stopped services that still write to the task's data. A node
-    /// sees to that itself, but not across nodes, as on a network file system.
+    /// Waits for tasks of removed or stopped services that still write to the task's data, on a node
+    /// that responds.
     fn check_former_writers(&self, task: &Task) -> Result<(), Wait> {
         let writes = |task: &Task| -> BTreeSet<DataSource> {
             let mounts = task.data_mounts(None).into_iter();
@@ -194,11 +203,15 @@ impl VolumeTable<'_> {
         if own.is_empty() {
             return Ok(());
         }
-        let stopping = self.stopping().iter().filter(|other| other.service != task.service);
-        for other in stopping {
+        let is_stopping = |other: &&&Task| {
+            let node = other.node.and_then(|id| self.state.node(id));
+            other.service != task.service
+                && self.state.service(other.service).is_none_or(|service| service.stopped)
+                && node.is_some_and(|node| node.status.state != NodeState::Down)
+        };
+        for other in self.unconfirmed().iter().filter(is_stopping) {
             if let Some(source) = writes(other).intersection(&own).next() {
-                let (name, source) = (other.name(), source.describe());
-                return Err(Wait::for_data(&format!("the previous {name} still uses {source}")));
+                return Err(Wait::for_previous(other, source));
             }
         }
         Ok(())

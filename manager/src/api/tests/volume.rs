@@ -120,6 +120,7 @@ async fn a_removed_volume_frees_its_name_and_its_node_deletes_the_data() {
 async fn node_with_needed_data_is_removed_by_force_only() {
     let mut away = node(2);
     away.status.state = NodeState::Down;
+    away.description.volumes.insert("db".to_owned());
     let harness = harness(vec![node(1).into(), away.into(), db().into(), volume("db").into()]);
     let remove = |force| {
         let request = wire::RemoveNodeRequest {
@@ -129,7 +130,7 @@ async fn node_with_needed_data_is_removed_by_force_only() {
         };
         harness.control.remove_node(rpc(request))
     };
-    let parts = ["only data of volume db", "weft node rm --force n2"];
+    let parts = ["current data of volume db", "weft node rm --force n2"];
     refused(remove(false).await, Code::FailedPrecondition, &parts);
     let removed = remove(true).await.unwrap().into_inner();
     assert_eq!(removed.lost_volumes, ["db"]);

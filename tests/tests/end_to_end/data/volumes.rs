@@ -1,6 +1,6 @@
 //! Volume data stays with its service through failures of tasks and nodes.
 
-use weft_rig::Host;
+use weft_rig::{Host, contract};
 use weft_tests::Cluster;
 
 /// Records its start in the volume, and fails when the file `end` appears there.
@@ -78,7 +78,7 @@ fn a_volume_keeps_its_data_and_its_task_through_every_failure() -> anyhow::Resul
     assert_eq!(listed[0]["name"], "db", "{listed}");
     assert_eq!(listed[0]["nodes"][0]["hostname"], name, "{listed}");
     let refused = manager.weft(&["node", "rm", name])?;
-    assert!(refused.stderr.contains("only data of volume db"), "{}", refused.combined());
+    assert!(refused.stderr.contains("current data of volume db"), "{}", refused.combined());
     home.heal()?;
     data.holds(4, "the loss and return of its node, which does not restart it")?;
 
@@ -102,5 +102,39 @@ fn a_volume_keeps_its_data_and_its_task_through_every_failure() -> anyhow::Resul
         (!home.state_dir().join("volumes/db").exists()).then_some(())
     })?;
     assert_eq!(manager.weft_ok(&["volume", "ls", "-q"])?.trim(), "");
+    cluster.down()
+}
+
+#[test]
+fn a_database_waits_for_the_data_of_a_removed_node_and_is_not_scaled_apart() -> anyhow::Result<()> {
+    let cluster = Cluster::start("vremoved", 1, 2)?;
+    let manager = cluster.first_manager();
+    let create = "service create --name db --mount source=db,target=/data \
+                  --constraint node.role==worker";
+    cluster.command(create, PROGRAM)?;
+    let home = cluster.node(&cluster.wait_running("db", 1)?[0].1)?;
+    let data = Data { cluster: &cluster, home };
+    data.holds(1, "its creation")?;
+    let refused = manager.weft(&["service", "scale", "db=2"])?;
+    assert!(!refused.success() && refused.stderr.contains("other files"), "{}", refused.combined());
+
+    cluster.wait("a refusal that names the data", || {
+        let refused = manager.weft(&["node", "rm", home.name()]).ok()?;
+        refused.stderr.contains("current data of volume db").then_some(())
+    })?;
+    manager.weft_ok(&["node", "rm", "--force", home.name()])?;
+    cluster.wait("the task to wait", || {
+        let tasks = manager.weft_ok(&["service", "ps", "--no-trunc", "db"]).ok()?;
+        tasks.contains("which was removed").then_some(())
+    })?;
+    for node in cluster.nodes().filter(|node| node.name() != home.name()) {
+        assert!(!node.state_dir().join("volumes/db").exists(), "a task has started empty");
+    }
+
+    cluster.wait("the machine to leave", || (cluster.state_of(home)? == "none").then_some(()))?;
+    let token = manager.weft_ok(&contract::join_token("worker"))?;
+    let (addr, own) = (manager.addr().to_string(), home.addr().to_string());
+    home.weft_ok(&contract::join(token.trim(), &addr, &own))?;
+    data.holds(2, "the machine has joined again")?;
     cluster.down()
 }

@@ -118,7 +118,8 @@ pub(crate) struct RmArgs {
     /// Node hostnames, IDs or unique ID prefixes
     #[arg(required = true, value_name = "NODE")]
     targets: Vec<String>,
-    /// Force the removal of a manager that is down, or of a worker that is still up
+    /// Also remove a manager that is down, a worker that is up, or a node with data. Tasks wait for data
+    /// that was on it, and those on shared storage are replaced
     #[arg(short, long)]
     force: bool,
 }
@@ -320,9 +321,6 @@ async fn rm(
             request_id: context.request_id(),
         };
         let response = client.send(&request, Control::remove_node).await?;
-        for volume in &response.lost_volumes {
-            eprintln!("volume {volume} is lost with {target}");
-        }
         output::warnings(&response.warnings);
         let id = response.node_id;
         fewer |= managed(&id);

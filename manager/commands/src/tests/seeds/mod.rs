@@ -5,6 +5,7 @@
 //! and in snapshots.
 
 mod checks;
+mod one_writer;
 mod operations;
 mod owners;
 mod previous_release;
@@ -188,14 +189,18 @@ fn a_later_copy_wins_after_the_choice_of_an_empty_one() {
     }
 }
 
-/// `SEEDS=FROM..TO` chooses others.
+/// Returns the seeds that `SEEDS=FROM..TO` names, or else the usual ones.
+#[expect(clippy::disallowed_methods, reason = "to repeat a seed")]
+fn chosen_seeds(usual: Range<u64>) -> Range<u64> {
+    let Ok(seeds) = std::env::var("SEEDS") else { return usual };
+    let (from, to) = seeds.split_once("..").unwrap();
+    from.parse().unwrap()..to.parse().unwrap()
+}
+
 #[test]
 #[ignore = "100,000 steps: make data TRIAL=planners"]
-#[expect(clippy::disallowed_methods, reason = "to repeat a seed")]
 fn no_record_is_lost_with_a_thousand_seeds() {
-    let seeds = std::env::var("SEEDS").unwrap_or_else(|_| "10..1010".to_owned());
-    let (from, to) = seeds.split_once("..").unwrap();
-    let (from, to): (u64, u64) = (from.parse().unwrap(), to.parse().unwrap());
+    let Range { start: from, end: to } = chosen_seeds(10..1010);
     std::thread::scope(|scope| {
         scope.spawn(|| run(from..from.midpoint(to)));
         scope.spawn(|| run_with_owners(from..to));

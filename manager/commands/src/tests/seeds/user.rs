@@ -49,8 +49,13 @@ impl User {
         User::start_in(world, seed, false)
     }
 
+    /// Returns one who has neither added targets nor deployed anything.
+    pub(super) fn idle(world: World, seed: u64) -> Self {
+        User { world, promises: Promises::default(), shares_network: false, random: seed }
+    }
+
     fn start_in(world: World, seed: u64, shares_network: bool) -> Self {
-        let mut user = User { world, promises: Promises::default(), shares_network, random: seed };
+        let mut user = User { shares_network, ..User::idle(world, seed) };
         for name in TARGETS {
             let (view, number) = (user.world.view(), user.world.outside.number().into());
             let planner = Planner {
@@ -294,14 +299,9 @@ impl User {
         }
         let gone = self.pick(&workers);
         self.say(format!("node rm --force {}", gone.description.hostname));
-        let (lost, _) = weft_core::volumes::without_node(&view, gone.id).effects();
         self.apply(node::remove(&view, gone, true, &Default::default())).unwrap();
         self.world.machines.remove(&gone.id);
         self.promises.give_up(&self.world, |_, _, _| false);
-        for name in lost {
-            self.say(format!("    volume {name} is lost"));
-            self.promises.accept_any(&name);
-        }
         self.world.replenish();
     }
 

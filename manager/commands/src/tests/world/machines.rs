@@ -12,7 +12,7 @@ use weft_proto::object::{
     BackupRecord, Content, DataCopy, DataEpoch, DataId, ManagerStatus, Node, NodeState, Object,
     RemovedCopy, Replica, SpareCopy, SpareRole, Task, VolumeRemoval,
 };
-use weft_proto::spec::DataSource;
+use weft_proto::spec::{DataSource, is_kept_by_node};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, Role};
@@ -44,6 +44,8 @@ pub(crate) struct Spare {
 #[derive(Debug, Default)]
 pub(crate) struct Machine {
     pub(crate) is_off: bool,
+    /// Its daemon is stopped, and its tasks go on.
+    pub(crate) is_silent: bool,
     /// The state that it has last had its assignments from.
     followed: Option<View>,
     pub(crate) volumes: BTreeMap<String, Disk>,
@@ -140,7 +142,8 @@ impl World {
     pub(crate) fn report_all(&mut self) {
         let (view, mut changes) = (self.view(), Vec::new());
         for known in view.nodes() {
-            let Some(machine) = self.machines.get_mut(&known.id).filter(|it| !it.is_off) else {
+            let machine = self.machines.get_mut(&known.id);
+            let Some(machine) = machine.filter(|it| !it.is_off && !it.is_silent) else {
                 if known.status.state != NodeState::Down {
                     let mut node = Node::clone(known);
                     (node.status.state, node.status.since) = (NodeState::Down, self.outside.now);
@@ -197,11 +200,31 @@ impl World {
     }
 }
 
+/// Lists the volumes of a task that are on the disk of its machine.
 pub(crate) fn volumes(task: &Task) -> Vec<String> {
-    task.volumes(None).into_iter().map(|(name, _)| name).collect()
+    task.volumes(None)
+        .into_iter()
+        .filter(|(_, source)| is_kept_by_node(source.driver.as_deref(), &source.driver_options))
+        .map(|(name, _)| name)
+        .collect()
 }
 
 impl Machine {
+    /// Returns a machine that joins with the disk of this one.
+    pub(crate) fn reinstalled(self) -> Machine {
+        Machine { volumes: self.volumes, ..Machine::default() }
+    }
+
+    /// Lists the tasks whose programs run on it, whatever the managers believe by now.
+    pub(crate) fn programs(&self, node: NodeId, now: Timestamp) -> Vec<Task> {
+        let followed = self.followed.iter().filter(|_| !self.is_off);
+        followed
+            .flat_map(|state| state.tasks_of_node(node))
+            .filter(|task| next_state(task, now) == Some(TaskState::Running))
+            .map(|task| Task::clone(task))
+            .collect()
+    }
+
     fn disk(&mut self, name: &str, outside: &mut Outside) -> &mut Disk {
         self.volumes.entry(name.to_owned()).or_insert_with(|| Disk {
             files: Files { id: DataId(outside.number()), records: Records::new() },

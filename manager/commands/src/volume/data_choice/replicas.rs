@@ -58,8 +58,18 @@ impl Chosen<'_> {
             self.state.services().flat_map(|it| self.mounting(it)).collect();
         let copies = current_copies(self.state, name);
         let is_only = copies.len() == 1;
-        let shared = copies.into_iter().filter(|it| is_only || !it.replicas.is_disjoint(replicas));
-        shared.flat_map(|copy| copy.replicas).filter(|it| !present.contains(it)).collect()
+        // The only replica of a service also chooses for those that were scaled away.
+        let is_scaled_away = |former: &Replica| {
+            let mut own = present.iter().filter(|it| it.service == former.service);
+            own.next().is_some_and(|it| replicas.contains(it)) && own.next().is_none()
+        };
+        let mut former = Vec::new();
+        for copy in copies {
+            let is_left = is_only || !copy.replicas.is_disjoint(replicas);
+            let gone = copy.replicas.into_iter().filter(|it| !present.contains(it));
+            former.extend(gone.filter(|it| is_left || is_scaled_away(it)));
+        }
+        former
     }
 
     /// Checks whether the constraints of a service allow the node.

@@ -1,4 +1,4 @@
-//! Finds volumes whose services do not see each other's files.
+//! Finds volumes whose tasks do not see each other's files.
 
 use crate::problems::Problem;
 use crate::problems::problem::{object, stack};
@@ -10,13 +10,16 @@ use weft_proto::problem::ObjectKind;
 pub(super) fn problems(state: &State) -> impl Iterator<Item = Problem> {
     split_volumes(state).into_iter().filter_map(|(name, hosts)| {
         let volume = state.volume_named(&name)?;
-        let title = format!("The services that mount volume {name} do not share its files");
+        let title = format!("Volume {name} has other files on several nodes");
         let problem = Problem::new("split-volume", object(ObjectKind::Volume, volume.id, &name), &title)
             .warning()
-            .because([format!("They use separate copies on {}.", abbreviate_names(hosts))])
+            .because([format!("Its tasks have separate copies on {}.", abbreviate_names(hosts))])
             .remedy(
-                "Copy the files that you need to one node, and choose that copy with \"weft volume \
-                 use\". If they are meant to be apart, say so with constraints or a placement preference.",
+                &format!(
+                    "Copy the files that you need to one node, and choose that copy with \"weft volume \
+                     use {name} NODE\". If they are meant to be apart, say so with max_replicas_per_node, \
+                     or with constraints that keep the services apart."
+                ),
                 &format!("weft volume inspect {name}"),
             )
             .of_stacks(stack(&volume.spec.labels));

@@ -94,6 +94,14 @@ impl Scheduler {
         self.room |= changed.iter().any(|key| {
             [&self.seen, state].iter().any(|state| shared_network::is_concerned(state, *key))
         });
+        // Its labels and its replicas say whether a task waits for an earlier writer.
+        self.room |= changed.iter().any(|key| {
+            let ObjectKey::Service(id) = *key else { return false };
+            self.seen.service(id).zip(state.service(id)).is_some_and(|(old, new)| {
+                !new.spec.task.mounts.is_empty()
+                    && (old.spec.labels != new.spec.labels || old.spec.mode != new.spec.mode)
+            })
+        });
         for changed in changed {
             let ObjectKey::Task(id) = changed else {
                 continue;

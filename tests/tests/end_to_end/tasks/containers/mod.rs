@@ -204,7 +204,7 @@ fn an_image_is_a_service_like_any_other_and_survives_crashes() -> anyhow::Result
 /// Leaves the cluster, which needs `--force`: `web` has written to the volume of its image.
 fn leave_with_data(worker: &Host) -> anyhow::Result<()> {
     let refusal = worker.weft(&["cluster", "leave"])?.combined();
-    ensure!(refusal.contains("has the only data of volume web.1."), "{refusal}");
+    ensure!(refusal.contains("has the current data of volume web.1."), "{refusal}");
     worker.weft_ok(&["cluster", "leave", "--force"])?;
     Ok(())
 }
