@@ -3,7 +3,6 @@
 
 use super::rootfs::{existing_dirs, make_dir, mask};
 use super::setup_error::SetupError;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The engines' default data directories. They are hidden even if they do not exist yet, since an
@@ -13,10 +12,6 @@ const DATA: [&str; 3] = ["/var/lib/docker", "/var/lib/containerd", "/var/lib/con
 /// Other places with the data or the keys of an engine.
 const OTHERS: [&str; 3] = ["/var/snap/docker", "/etc/docker/certs.d", "/etc/containers/certs.d"];
 
-/// Registry logins and the data of rootless engines, below a home directory.
-const IN_HOME: [&str; 4] =
-    [".docker", ".config/containers", ".local/share/containers", ".local/share/docker"];
-
 /// The directories to hide.
 #[derive(Debug)]
 pub(super) struct EngineDirs(Vec<PathBuf>);
@@ -25,16 +20,8 @@ impl EngineDirs {
     /// Adds the usual directories to those that the node's engine has `reported`. Must be called in
     /// the host's root, where their symbolic links lead somewhere.
     pub(super) fn find(reported: &[PathBuf]) -> Result<Self, SetupError> {
-        let users = fs::read_dir("/home").into_iter().flatten().flatten().map(|home| home.path());
-        let personal = users
-            .chain([PathBuf::from("/root")])
-            .flat_map(|home| IN_HOME.map(|dir| home.join(dir)))
-            // Users own these paths: a link to `/usr` or a loop must not break all tasks.
-            .filter(|dir| dir.canonicalize().is_ok_and(|resolved| resolved == *dir));
         let system = DATA.iter().chain(&OTHERS).map(PathBuf::from).chain(reported.iter().cloned());
-        let mut dirs = existing_dirs(&system.collect::<Vec<_>>())?;
-        dirs.extend(personal);
-        Ok(Self(dirs))
+        existing_dirs(&system.collect::<Vec<_>>()).map(Self)
     }
 
     /// Masks them in the task's root. A bind mount that asks for one of them still gets it.

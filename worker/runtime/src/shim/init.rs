@@ -59,7 +59,7 @@ fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError
     nix::sched::unshare(CloneFlags::CLONE_NEWCGROUP)
         .map_err(step("cannot create a cgroup namespace"))?;
     nix::sys::stat::umask(Mode::from_bits_truncate(0o022));
-    let Root { run, reaper } = rootfs::enter_root(dir, &launch)?;
+    let Root { run, reaper, private } = rootfs::enter_root(dir, &launch, &files)?;
     secret_mounts::mount_files(&files)?;
     drop(files);
     // Only possible now, because `/etc/passwd` may be a mount or a config.
@@ -71,6 +71,7 @@ fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError
     drop(run);
     if launch.options.read_only {
         rootfs::make_read_only()?;
+        private.make_read_only(&launch)?;
     }
     nix::unistd::sethostname(&launch.hostname).map_err(step("cannot set the host name"))?;
     rlimits::set(&launch.options)?;

@@ -20,6 +20,7 @@ mod mounts;
 mod output;
 mod preflight;
 mod priority;
+mod private_paths;
 mod privileges;
 mod proxy_protocol;
 mod reaper;

@@ -143,6 +143,10 @@ fn mount_bind(wanted: &Bind, hidden: &[PathBuf]) -> Result<(), SetupError> {
         Origin::Daemon | Origin::Host { .. } => on_host(&wanted.source),
     };
     let target = &wanted.target;
+    // The node's own `weft` may be a link into a home directory, which the task does not see.
+    if wanted.origin == Origin::Daemon && target.is_symlink() && !target.exists() {
+        fs::remove_file(target).map_err(step(format!("mount target {}", target.display())))?;
+    }
     if source.is_dir() {
         make_dir(target, 0o755)?;
     } else {

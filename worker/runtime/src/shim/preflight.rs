@@ -4,14 +4,12 @@
 //! here, and not below a mount, is missing in the task too.
 
 use super::init::environment;
-use super::rootfs::existing_dirs;
+use super::private_paths::PrivatePaths;
+use super::rootfs::{OWN_DIRS, existing_dirs};
 use super::setup_error::{SetupError, step};
 use super::{capabilities, command, mounts, user_and_groups};
 use crate::{Origin, TaskLaunch};
 use std::path::Path;
-
-/// File systems that each task has of its own.
-const OWN_DIRS: [&str; 4] = ["/run", "/tmp", "/dev", "/proc"];
 
 /// Checks the task's bind mounts, user, capabilities, working directory and command.
 ///
@@ -29,6 +27,7 @@ fn find_mistake(launch: &TaskLaunch) -> Result<(), SetupError> {
             mounts::check_source(bind, &hidden)?;
         }
     }
+    PrivatePaths::find(launch)?.check(launch, &launch.files)?;
     capabilities::of(&launch.options)?;
     let targets: Vec<_> = (launch.mounts.iter().map(|bind| bind.target.as_path()))
         .chain(launch.options.tmpfs.iter().map(|tmpfs| tmpfs.target.as_path()))

@@ -8,13 +8,14 @@
 //! tasks afterwards.
 
 use super::engine_dirs::EngineDirs;
+use super::private_paths::PrivatePaths;
 use super::reaper::Reaper;
 use super::setup_error::{SetupError, step};
 use super::{devices, mounts, reaper, run_dirs, scratch, sysctls};
-use crate::TaskLaunch;
 use crate::shim::user_and_groups;
 use crate::shim::user_and_groups::Accounts;
 use crate::task_dir::TaskDir;
+use crate::{TaskFile, TaskLaunch};
 use nix::mount::{MntFlags, MsFlags};
 use procfs::process::Process;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
@@ -23,6 +24,9 @@ use std::{fs, io};
 
 /// System directories that get an overlay of their own where they are separate file systems.
 const SYSTEM_DIRS: [&str; 4] = ["usr", "etc", "var", "opt"];
+
+/// File systems that each task has of its own.
+pub(super) const OWN_DIRS: [&str; 4] = ["/run", "/tmp", "/dev", "/proc"];
 
 /// Temporary mount point of the host's root; removed before the command is executed.
 pub(super) const OLD_ROOT: &str = "/.weft-old-root";
@@ -43,20 +47,29 @@ pub(super) struct Root {
     pub(super) run: fs::File,
     /// `None` if the daemon's binary cannot be mounted.
     pub(super) reaper: Option<Reaper>,
+    pub(super) private: PrivatePaths,
 }
 
 /// Mounts the task's root, and changes to it irrevocably (`pivot_root`).
-pub(super) fn enter_root(dir: &TaskDir, launch: &TaskLaunch) -> Result<Root, SetupError> {
+pub(super) fn enter_root(
+    dir: &TaskDir,
+    launch: &TaskLaunch,
+    files: &[TaskFile],
+) -> Result<Root, SetupError> {
     let own_program = own_program();
     // From here on no mount propagates from the task to the host.
     mount("none", "/", None, MsFlags::MS_REC | MsFlags::MS_SLAVE, "")
         .map_err(step("cannot detach from the host's mounts"))?;
     let hidden = existing_dirs(&launch.hidden_dirs)?;
     let engine_dirs = EngineDirs::find(&launch.engine_dirs)?;
+    let mut private = PrivatePaths::find(launch)?;
+    private.check(launch, files)?;
     let mounts = mounts::check(launch, &hidden)?;
     let scratch = scratch::prepare(dir, launch)?;
     let root = overlay(&scratch)?;
+    private.cover_dirs(&root, &scratch)?;
     pivot(&root)?;
+    private.hide_files()?;
     kernel_file_systems(launch, &scratch)?;
     let reaper = own_program.and_then(|program| mount_reaper(&program));
     etc_files(launch)?;
@@ -75,7 +88,7 @@ pub(super) fn enter_root(dir: &TaskDir, launch: &TaskLaunch) -> Result<Root, Set
     nix::mount::umount2(OLD_ROOT, MntFlags::MNT_DETACH)
         .map_err(step("cannot unmount the host's root"))?;
     fs::remove_dir(OLD_ROOT).map_err(step("cannot remove the mount point of the host's root"))?;
-    Ok(Root { run, reaper })
+    Ok(Root { run, reaper, private })
 }
 
 /// Makes the root read-only, except for the mounts inside it.

@@ -39,6 +39,11 @@ pub(super) enum SetupError {
     NoSource(String),
     #[error("mount source {0} is hidden from tasks")]
     HiddenSource(String),
+    #[error(
+        "{0} is private to the node, like all home directories: give the task a bind mount of it, \
+         or install it elsewhere"
+    )]
+    Private(String),
     #[error("mount target {0} leads out of the task's root")]
     TargetEscapes(String),
     #[error("the control group cannot be entered")]

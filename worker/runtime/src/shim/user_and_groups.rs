@@ -4,6 +4,7 @@
 //! that would query directory services over the task's network.
 
 use super::setup_error::{SetupError, step};
+use std::path::Path;
 use std::{fs, io};
 
 /// A user with its groups and home directory.
@@ -54,6 +55,16 @@ impl Accounts {
     /// Returns the UID of a name or number.
     pub(super) fn user(&self, name: &str) -> Option<u32> {
         find_number(&self.passwd, name)
+    }
+
+    /// Lists the UID and the home directory of each user that has one.
+    pub(super) fn homes(&self) -> impl Iterator<Item = (u32, &Path)> {
+        self.passwd.lines().filter_map(|line| {
+            let mut fields = line.split(':');
+            let uid: u32 = fields.nth(2)?.parse().ok()?;
+            let home = Path::new(fields.nth(2)?);
+            home.is_absolute().then_some((uid, home))
+        })
     }
 
     /// Returns the GID of a name or number.

@@ -103,6 +103,34 @@ async fn the_directories_of_engines_are_empty_unless_a_mount_asks_for_them() {
 }
 
 #[tokio::test]
+async fn home_directories_and_keys_are_hidden_unless_a_mount_asks_for_them() {
+    let bench = Bench::new();
+    let runtime = bench.open().await;
+    let homes = ["/root", "/home"].map(|dir| tempfile::tempdir_in(dir).unwrap());
+    for home in &homes {
+        fs::write(home.path().join("key"), "canary\n").unwrap();
+    }
+    let looked = "find /root /home /etc/ssl/private -mindepth 1 2>/dev/null; \
+                  cat /etc/shadow /etc/shadow- /etc/ssh/ssh_host_*_key 2>/dev/null; echo end";
+    assert_eq!(script(&bench, &runtime, looked).await, "end\n");
+    assert!(Path::new("/etc/shadow").exists(), "the node keeps it");
+
+    let asked = homes[1].path();
+    let looked = format!("cat {}/key; touch /root/new 2>/dev/null || echo no", asked.display());
+    let mut launch = TaskLaunch {
+        mounts: vec![Bind {
+            source: asked.to_owned(),
+            target: asked.to_owned(),
+            read_only: true,
+            origin: Origin::Host { create: false, follow: false },
+        }],
+        ..bench.shell(&looked)
+    };
+    launch.options.read_only = true;
+    assert_eq!(run(&runtime, launch).await.1, "canary\nno\n");
+}
+
+#[tokio::test]
 async fn writes_of_a_task_do_not_reach_the_host() {
     let bench = Bench::new();
     let runtime = bench.open().await;
