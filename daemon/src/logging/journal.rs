@@ -19,7 +19,7 @@ pub(super) fn is_connected(stream: Option<&str>) -> bool {
     here.is_ok_and(|here| stream == Some(here.as_str()))
 }
 
-/// The default format, with a priority instead of the time on each line of a message.
+/// The default format, with a priority instead of the time.
 pub(super) struct JournalFormat(Format<Full, ()>);
 
 impl Default for JournalFormat {
@@ -39,10 +39,8 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let priority = priority(*event.metadata().level());
-        let mut text = String::new();
-        self.0.format_event(context, Writer::new(&mut text), event)?;
-        text.lines().try_for_each(|line| writeln!(writer, "<{priority}>{line}"))
+        write!(writer, "<{}>", priority(*event.metadata().level()))?;
+        self.0.format_event(context, writer, event)
     }
 }
 
@@ -59,6 +57,7 @@ fn priority(level: Level) -> u8 {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
+    use crate::logging::one_line::OneLine;
     use std::io;
     use std::io::Write;
     use std::sync::{Arc, Mutex};
@@ -87,7 +86,7 @@ pub(super) mod tests {
         let writer = lines.clone();
         let log = tracing_subscriber::fmt()
             .with_ansi(false)
-            .event_format(JournalFormat::default())
+            .event_format(OneLine(JournalFormat::default()))
             .with_writer(move || writer.clone())
             .finish();
         tracing::subscriber::with_default(log, || {
@@ -95,13 +94,13 @@ pub(super) mod tests {
             tracing::error!("it failed:\nno space");
         });
         let text = lines.text();
-        let [slow, failed, more] = text.lines().collect::<Vec<_>>()[..] else {
+        let [slow, failed] = text.lines().collect::<Vec<_>>()[..] else {
             panic!("{text}");
         };
         assert!(slow.starts_with("<4> WARN "), "{slow}");
         assert!(slow.ends_with("it is slow disk=1"), "{slow}");
         assert!(failed.starts_with("<3>ERROR "), "{failed}");
-        assert_eq!(more, "<3>no space");
+        assert!(failed.ends_with(r"it failed:\nno space"), "{failed}");
     }
 
     #[test]

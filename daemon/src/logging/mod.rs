@@ -2,9 +2,11 @@
 
 mod filter;
 mod journal;
+mod one_line;
 
 use filter::log_filter;
 use journal::JournalFormat;
+use one_line::OneLine;
 use std::io;
 use weft_cli::environment;
 
@@ -15,9 +17,9 @@ pub(crate) fn log_to_stderr(filter: &str) -> anyhow::Result<()> {
         .with_writer(io::stderr)
         .with_ansi(false);
     if journal::is_connected(environment::variable("JOURNAL_STREAM").as_deref()) {
-        log.event_format(JournalFormat::default()).init();
+        log.event_format(OneLine(JournalFormat::default())).init();
     } else {
-        log.init();
+        log.event_format(OneLine(tracing_subscriber::fmt::format())).init();
     }
     Ok(())
 }
