@@ -198,3 +198,30 @@ fn bursts_are_kept_and_what_was_rotated_away_without_the_daemon_is_a_gap() -> an
     drop(node.engine);
     node.cluster.down()
 }
+
+#[test]
+fn a_line_that_goes_on_after_its_start_was_stored_keeps_its_end() -> anyhow::Result<()> {
+    // Half of it fills one of Docker's files.
+    const HALF: usize = 4 << 20;
+    let node = Node::start("log-long", Docker::start)?;
+    let dots = format!("busybox head -c {HALF} /dev/zero | busybox tr '\\0' .");
+    let script = format!(
+        "{dots}; until busybox rm /go 2>&-; do sleep 1; done; {dots}; echo result; echo next; \
+         sleep 999"
+    );
+    node.create("dots", "--log-opt max-size=3m", &script)?;
+    let stored = node.host().state_dir().join("logs");
+    node.cluster.wait("the start of the line in the store", || {
+        let mut tasks = std::fs::read_dir(&stored).ok()?.flatten();
+        tasks.any(|task| task.path().join("log.0").exists()).then_some(())
+    })?;
+    let container = node.container("dots", "")?;
+    node.engine.run(&["exec", &container, "busybox", "touch", "/go"])?;
+    let logs = node.cluster.wait("the end of the line", || {
+        let logs = node.host().weft_ok(&["service", "logs", "--raw", "dots"]).ok()?;
+        logs.ends_with("result\nnext\n").then_some(logs)
+    })?;
+    assert_eq!(logs.matches('.').count(), 2 * HALF);
+    drop(node.engine);
+    node.cluster.down()
+}

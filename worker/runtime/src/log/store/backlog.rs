@@ -1,7 +1,7 @@
 //! Keeps Docker's log files open until they are copied. In a burst, Docker deletes them faster than
 //! its API can send them.
 
-use super::entry::LogGap;
+use super::entry::{Cursor, LogGap};
 use crate::log::format::without_newline;
 use crate::log::{JsonLog, LogLine, LogStream, parse_time};
 use serde::Deserialize;
@@ -92,25 +92,37 @@ impl Backlog {
         all.filter(|it| it.nlink() == 0).map(|it| it.len()).sum()
     }
 
-    /// Passes on the lines in a span of time. Only one call at a time, since clones share their positions.
+    /// Passes on the lines from before a time that the last call has not: it has read up to `cursor`,
+    /// and left out those from `since` on. Only one call at a time, since clones share their positions.
     pub(super) fn read(
         &self,
+        cursor: Option<Cursor>,
         since: Option<SystemTime>,
         before: Option<SystemTime>,
         mut take: impl FnMut(LogLine) -> io::Result<()>,
     ) -> io::Result<Copied> {
-        let (mut copied, mut last, mut is_complete) = (Copied::default(), since, true);
-        let mut has_gap = false;
-        for open in &self.files {
+        let mut copied = Copied { cursor: cursor.unwrap_or_default(), ..Copied::default() };
+        let (mut last, mut is_complete, mut has_gap) = (since, true, false);
+        // A file and a number of records in it. If the file is gone, all that are left are newer.
+        let unread_from = cursor.map(|cursor| {
+            let file = self.files.iter().position(|it| it.inode == cursor.inode);
+            file.map_or((0, 0), |file| (file, cursor.records))
+        });
+        for (file, open) in self.files.iter().enumerate() {
             has_gap |= open.follows_gap;
             let mut reader = BufReader::new(&*open.file);
             reader.rewind()?;
             let mut is_too_new = true;
-            for record in reader.split(b'\n') {
+            (copied.cursor.inode, copied.cursor.records) = (open.inode, 0);
+            for (index, record) in reader.split(b'\n').enumerate() {
                 let Some(line) = parse(&record?) else { continue };
-                let is_new = Some(line.time) >= since;
+                copied.cursor.records = index + 1;
+                // The time alone would not do: all pieces of a long line have that of the first.
+                let is_new = Some(line.time) >= since
+                    || unread_from.is_some_and(|from| (file, index) >= from);
                 if std::mem::take(&mut has_gap) && is_new {
-                    copied.gaps.push(LogGap { from: last, to: line.time });
+                    let to = last.map_or(line.time, |last| last.max(line.time));
+                    copied.gaps.push(LogGap { from: last, to });
                 }
                 if before.is_some_and(|before| line.time >= before) {
                     is_complete = false;
@@ -118,7 +130,8 @@ impl Backlog {
                 }
                 is_too_new = false;
                 if is_new {
-                    last = Some(line.time);
+                    last = last.max(Some(line.time));
+                    copied.cursor.note(&line);
                     take(line)?;
                 }
             }
@@ -142,6 +155,7 @@ impl Backlog {
 #[derive(Debug, Default)]
 pub(super) struct Copied {
     inodes: Vec<u64>,
+    pub(super) cursor: Cursor,
     pub(super) gaps: Vec<LogGap>,
 }
 
@@ -178,19 +192,55 @@ mod tests {
                 backlog.refresh();
             }
         }
-        let (mut times, mut gaps) = (Vec::new(), Vec::new());
+        let (mut times, mut gaps, mut cursor) = (Vec::new(), Vec::new(), None);
         for (since, before) in [(None, Some(at(3))), (Some(at(3)), None)] {
             let copied = backlog
-                .read(since, before, |line| {
+                .read(cursor, since, before, |line| {
                     times.push(line.time);
                     Ok(())
                 })
                 .unwrap();
             backlog.release(&copied);
+            cursor = Some(copied.cursor);
             gaps.extend(copied.gaps);
         }
         assert_eq!(times, [1, 2, 3, 4, 6, 7].map(at));
         assert_eq!(gaps, [LogGap { from: Some(at(4)), to: at(6) }]);
         assert_eq!(backlog.deleted_bytes(), 0);
+    }
+
+    #[test]
+    fn each_piece_of_a_long_line_is_read_once_although_it_has_the_time_of_the_first() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("c-json.log");
+        let write = |pieces: &[&str]| {
+            let record = |text: &&str| {
+                format!(r#"{{"log":"{text}","stream":"stdout","time":"1970-01-01T00:00:01Z"}}"#)
+            };
+            fs::write(&path, pieces.iter().map(record).collect::<Vec<_>>().join("\n")).unwrap();
+        };
+        let (mut text, mut cursor) = (Vec::new(), None);
+        // Opened anew each time, as after a restart of the daemon. Returns whether the line goes on.
+        let mut copy = |second: u64| {
+            let backlog = Backlog::open(JsonLog { path: path.clone(), max_files: 3 }).unwrap();
+            let since = cursor.is_some().then_some(at(second - 1));
+            let take = |line: LogLine| {
+                text.extend_from_slice(&line.bytes);
+                Ok(())
+            };
+            let copied = backlog.read(cursor, since, Some(at(second)), take).unwrap();
+            cursor = Some(copied.cursor);
+            copied.cursor.is_in_line()
+        };
+        write(&["a"]);
+        assert!(copy(2));
+        write(&["a", "b"]);
+        fs::rename(&path, path.with_extension("log.1")).unwrap();
+        write(&["c"]);
+        assert!(copy(3));
+        assert!(copy(4));
+        write(&["c", r"d\n"]);
+        assert!(!copy(5));
+        assert_eq!(text, b"abcd");
     }
 }

@@ -3,7 +3,7 @@
 use super::backlog::Backlog;
 use crate::Exit;
 use crate::log::search::{LogFile, line_end, list, records};
-use crate::log::{FILE_BYTES, LogLine, RECORD_BYTES, file, format, writer};
+use crate::log::{FILE_BYTES, LogLine, LogStream, RECORD_BYTES, file, format, writer};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -90,6 +90,33 @@ pub struct LogGap {
     pub to: SystemTime,
 }
 
+/// How far Docker's files have been read.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Cursor {
+    /// Identifies a file, whose name changes.
+    pub(super) inode: u64,
+    /// Number of records in that file.
+    pub(super) records: usize,
+    /// Whether the copy ends inside a line of that stream.
+    in_stdout_line: bool,
+    in_stderr_line: bool,
+}
+
+impl Cursor {
+    /// Records that a line, or a piece of one, was copied.
+    pub(super) fn note(&mut self, line: &LogLine) {
+        match line.stream {
+            LogStream::Stdout => self.in_stdout_line = line.partial,
+            LogStream::Stderr => self.in_stderr_line = line.partial,
+        }
+    }
+
+    /// Checks whether a line has been copied without its end.
+    pub(super) fn is_in_line(self) -> bool {
+        self.in_stdout_line || self.in_stderr_line
+    }
+}
+
 /// What the store has taken over.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Kept {
@@ -97,6 +124,9 @@ pub(super) struct Kept {
     pub(super) next_file: u64,
     /// Of a running container: the engine has the lines from this time on.
     pub(super) copied_before: Option<SystemTime>,
+    /// Set if the last copy was made from the engine's files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) cursor: Option<Cursor>,
     pub(super) end: Option<End>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) gaps: Vec<LogGap>,
@@ -237,6 +267,7 @@ impl Entry {
         &self,
         next_file: u64,
         copied_before: Option<SystemTime>,
+        cursor: Option<Cursor>,
         exit: Option<(SystemTime, Outcome)>,
     ) -> io::Result<()> {
         let files = files(&self.dir, next_file)?;
@@ -245,7 +276,7 @@ impl Entry {
             at: files.last().map_or(at, |file| file.modified.max(at)),
             outcome,
         });
-        let kept = Kept { next_file, copied_before, end, files, ..self.kept() };
+        let kept = Kept { next_file, copied_before, cursor, end, files, ..self.kept() };
         *self.kept.lock() = kept.clone();
         create_dir(&self.dir)?;
         let record = Record { owner: LogOwner::clone(&self.owner), kept };

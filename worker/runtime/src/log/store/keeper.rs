@@ -7,7 +7,7 @@ use super::{LogStore, RETENTION_FILE, retention};
 use crate::engine::DiskSpace;
 use crate::log::LogRotation;
 use crate::log::follow::blocking;
-use crate::{Exit, ExitReason, LogQuery, TaskObservation};
+use crate::{Exit, ExitReason, LogQuery, Tail, TaskObservation};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,7 +83,7 @@ impl LogStore {
             if let Some(dir) = &dir {
                 crate::log::writer::append(dir, next)?;
             }
-            target.commit(next, dir.is_none().then_some(end.at), None)
+            target.commit(next, dir.is_none().then_some(end.at), None, None)
         });
         if let Err(error) = resumed.await {
             warn!(%task, %error, "the further output of a task is not kept");
@@ -195,8 +195,10 @@ impl LogStore {
     ) -> io::Result<()> {
         let task = entry.owner().task;
         if let Some(dir) = self.runtime.log_dir(task) {
-            return blocking(move || entry.commit(entry.link(&dir, exit.is_some())?, None, exit))
-                .await;
+            return blocking(move || {
+                entry.commit(entry.link(&dir, exit.is_some())?, None, None, exit)
+            })
+            .await;
         }
         let now = self.clock.now();
         let passed = exit.and_then(|(at, _)| now.duration_since(at).ok()).unwrap_or_default();
@@ -214,11 +216,33 @@ impl LogStore {
         match backlog {
             Some(backlog) => blocking(move || copy_files(&entry, &backlog, before, exit)).await,
             None => {
+                let before =
+                    timeout_at(deadline, self.before_unfinished_line(&entry, before)).await??;
                 let next = timeout_at(deadline, self.copy_from_engine(Arc::clone(&entry), before))
                     .await??;
-                blocking(move || entry.commit(next, before, exit)).await
+                blocking(move || entry.commit(next, before, None, exit)).await
             }
         }
+    }
+
+    /// Moves the end of a copy `before` a line that is still being written. Docker gives its further
+    /// pieces the time of the first, so a later copy would not get them from the engine.
+    async fn before_unfinished_line(
+        &self,
+        entry: &Entry,
+        before: Option<SystemTime>,
+    ) -> io::Result<Option<SystemTime>> {
+        if before.is_none() {
+            return Ok(None);
+        }
+        let query = LogQuery { tail: Tail::Last(1), ..LogQuery::default() };
+        let mut lines =
+            self.runtime.logs(entry.owner().task, query).await.map_err(io::Error::other)?;
+        let last = lines.next().await.transpose().map_err(io::Error::other)?;
+        Ok(match last.filter(|last| last.partial) {
+            Some(last) => before.min(Some(last.time)).max(entry.kept().copied_before),
+            None => before,
+        })
     }
 
     /// Returns the number of the next file.
@@ -290,7 +314,8 @@ fn copy_files(
     exit: Option<(SystemTime, Outcome)>,
 ) -> io::Result<()> {
     let (mut number, mut batch, mut size) = (entry.begin()?, Vec::new(), 0);
-    let copied = backlog.read(entry.kept().copied_before, before, |line| {
+    let kept = entry.kept();
+    let copied = backlog.read(kept.cursor, kept.copied_before, before, |line| {
         size += line.bytes.len() + size_of_val(&line);
         batch.push(line);
         if size >= BATCH_BYTES {
@@ -299,7 +324,7 @@ fn copy_files(
         Ok(())
     })?;
     copied.gaps.iter().for_each(|gap| entry.add_gap(*gap));
-    entry.commit(entry.append(number, &batch)? + 1, before, exit)?;
+    entry.commit(entry.append(number, &batch)? + 1, before, Some(copied.cursor), exit)?;
     entry.backlog.lock().iter_mut().for_each(|it| it.release(&copied));
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Reads the output of tasks: first what the store has, then what only the runtime has.
 
 use super::backlog::Backlog;
-use super::entry::{Entry, LogGap};
+use super::entry::{Cursor, Entry, LogGap};
 use super::{LogOwner, LogStore};
 use crate::log::follow::{blocking, resume};
 use crate::log::search::{LogFile, Search, list};
@@ -128,8 +128,11 @@ impl LogStore {
         let failed = move |source| RuntimeError::Logs { task, source };
         let unstored =
             self.entry(task).and_then(|it| it.backlog.lock().as_ref().map(Backlog::deleted_bytes));
-        if unstored > Some(0) && read.tail != Tail::Last(0) {
-            // Neither the store nor the engine has these lines now. Spawned, since it takes a lock.
+        let cursor = self.entry(task).and_then(|it| it.kept().cursor);
+        let is_in_line = cursor.is_some_and(Cursor::is_in_line);
+        if (unstored > Some(0) || is_in_line) && read.tail != Tail::Last(0) {
+            // The store lacks this output, and the engine has deleted it, or would skip it for the
+            // time at which its line began. Spawned, since it takes a lock.
             let store = Arc::clone(&self);
             _ = tokio::spawn(async move { store.keep(task, None).await }).await;
         }

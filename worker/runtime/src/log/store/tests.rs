@@ -112,6 +112,23 @@ async fn output_reads_the_same_in_the_engine_after_a_rotation_and_after_the_remo
 }
 
 #[tokio::test]
+async fn a_line_that_is_unfinished_at_a_rotation_keeps_its_end() {
+    let node = Node::new();
+    let task = node.start(1, &[(1, "first")]).await;
+    let piece = |text: &'static str, partial| LogLine {
+        time: at(2),
+        stream: LogStream::Stdout,
+        bytes: text.into(),
+        partial,
+    };
+    node.runtime.push_log(task, piece("...", true));
+    node.store.keep(task, None).await;
+    node.runtime.push_log(task, piece("result", false));
+    node.remove(task).await;
+    assert_eq!(node.read(task, LogRead::default()).await, ["first", "...result"]);
+}
+
+#[tokio::test]
 async fn the_past_of_a_container_ends_even_if_its_last_line_does_not_match() {
     let node = Node::new();
     let task = node.start(1, &[(1, "a"), (2, "b")]).await;
