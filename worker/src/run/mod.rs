@@ -18,7 +18,7 @@ use crate::describe::{ipv4_nets, ipv6_addrs};
 use crate::storage::StateDir;
 use crate::task::NodeFacts;
 use crate::volume_jobs::{JobRunner, JobSetting, ManagerCalls, MemoryDirs};
-use crate::volumes::{NodeData, NodeDataConfig, VolumeLink};
+use crate::volumes::{NodeData, NodeDataConfig, VolumeLink, delete_expiring};
 use crate::{http_router, reconciler};
 use std::path::Path;
 use std::sync::Arc;
@@ -251,8 +251,9 @@ fn connect(
     }
 }
 
-/// Stops and removes all tasks, networks and saved assignments, for a node that leaves its cluster.
-/// Call it when [`run`] has ended. Continues after errors, and returns them for the user.
+/// Stops and removes all tasks, networks and saved assignments, and the data of removed volumes, for a
+/// node that leaves its cluster. Call it when [`run`] has ended. Continues after errors, and returns
+/// them for the user.
 pub async fn clear(
     state_dir: &Path,
     runtime: Arc<dyn Runtime>,
@@ -262,6 +263,7 @@ pub async fn clear(
     let _ = std::fs::remove_dir_all(state_dir.join(STATS_DIR));
     let mut problems = reconciler::clear(runtime, network).await;
     problems.extend(Db::new(state_dir).remove().err().map(|error| error.to_string()));
+    problems.extend(delete_expiring(state_dir.join(DATA_LEDGER)).await.err());
     let logs = state_dir.join(LOGS_DIR);
     if logs.exists()
         && let Err(error) = std::fs::remove_dir_all(&logs)

@@ -24,6 +24,7 @@ mod tests;
 
 pub(crate) use crate::volumes::spare_dirs::{Located, Role, Spare, SpareId};
 pub(crate) use inspect::{read_id, remove_id};
+pub(crate) use removed_copies::delete_expiring;
 
 use inventory::Inventory;
 use std::collections::{BTreeMap, BTreeSet};

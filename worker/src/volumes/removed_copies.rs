@@ -1,11 +1,14 @@
-//! Keeps the data of removed volumes as spare copies, and gives it up after a day or for room.
+//! Keeps the data of removed volumes as spare copies, and gives it up after a day, for room, or when
+//! the node leaves its cluster.
 //!
 //! A user has ordered its deletion, so the node needs no manager to carry that out later.
 
+use crate::volumes::ledger::LedgerFile;
 use crate::volumes::spare_dirs::blocking;
 use crate::volumes::{NodeData, Role, Spare, SpareId};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 use tracing::info;
 use weft_proto::object::{Content, KEEP_RETIRED, RemovedVolume};
 use weft_proto::time::Timestamp;
@@ -69,6 +72,41 @@ impl NodeData {
         self.commit(inventory).await?;
         Ok(next.is_some())
     }
+}
+
+/// Deletes the spares that the node would have deleted later by itself: the data of removed volumes, and
+/// what jobs have left. Call it when the node leaves its cluster, and no [`NodeData`] has the ledger open.
+pub(crate) async fn delete_expiring(ledger: PathBuf) -> Result<(), String> {
+    let mut file = LedgerFile::at(ledger);
+    let mut ledger = file.read()?;
+    let expires =
+        |spare: &Spare| spare.is_of_removed() || matches!(spare.role, Role::Work | Role::Trash);
+    let Some(first) = ledger.spares.values().find(|spare| expires(spare)) else { return Ok(()) };
+    if !ledger.swaps.is_empty() {
+        return Err(format!(
+            "the data of removed volumes stays in {}, since an unfinished restore or move may \
+             need it",
+            area(first).display()
+        ));
+    }
+    // Recorded first, so that what is half deleted never counts as a copy.
+    let mut due = Vec::new();
+    for (id, spare) in ledger.spares.iter_mut().filter(|(_, spare)| expires(spare)) {
+        spare.role = Role::Trash;
+        due.push((*id, spare.dir.clone()));
+    }
+    let unrecorded = |error: io::Error| format!("cannot record which data the node has: {error}");
+    file.save(&ledger).await.map_err(unrecorded)?;
+    for (id, dir) in due {
+        let target = dir.clone();
+        if let Err(error) = blocking(move || fs::remove_dir_all(target)).await
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            return Err(format!("cannot delete {}: {error}", dir.display()));
+        }
+        ledger.spares.remove(&id);
+    }
+    file.save(&ledger).await.map_err(unrecorded)
 }
 
 fn area(spare: &Spare) -> &Path {

@@ -341,3 +341,22 @@ async fn removed_data_outlasts_a_restart_and_its_successor_but_not_a_day() {
     assert_eq!(node.data.expire_removed(now.after(day)).await, Ok(true));
     assert_eq!(node.report().data.removed, []);
 }
+
+#[tokio::test]
+async fn leaving_deletes_the_data_of_removed_volumes_and_no_other() {
+    let mut node = Node::new([]);
+    node.write("db");
+    node.write("mail");
+    let removed = wire::RemovedVolume { name: "db".to_owned(), ..Default::default() };
+    let removal = VolumeRemoval { keep: Some(removed.into()), .."db".into() };
+    node.data.link.removals.send_replace(Some([(VolumeId::FIRST, removal)].into()));
+    node.data.round(true).await;
+    let kept = node.data.spares().await.into_values().find(Spare::is_complete).unwrap();
+    let (id, standby) = node.data.new_spare("web", Role::Standby, true).await.unwrap();
+
+    delete_expiring(node.dir.path().join("ledger")).await.unwrap();
+    assert!(!kept.dir.exists());
+    assert!(standby.dir.exists() && node.volume("mail").join("data/file").exists());
+    node.restart();
+    node.data.update_spares(|all| assert_eq!(Vec::from_iter(all.keys()), [&id])).await.unwrap();
+}

@@ -2,6 +2,7 @@
 
 mod changed_mounts;
 pub(crate) mod disasters;
+mod leaving;
 mod restored_host_names;
 pub(crate) mod volume_jobs;
 pub(crate) mod volume_trials;
