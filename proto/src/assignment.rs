@@ -218,6 +218,8 @@ pub struct PublishedRecord {
     pub backends: Vec<Backend>,
     /// The service's preference for near tasks; `None`: all tasks are equal.
     pub prefer: Option<Preference>,
+    /// A node on which another program has the port leaves it to that program.
+    pub yields: bool,
 }
 
 /// A node of the routing mesh.

@@ -48,6 +48,7 @@ pub fn describe(hostname: String) -> NodeDescription {
         external: Default::default(),
         peer_paths: Default::default(),
         small_mtu_peers: Default::default(),
+        left_ports: Default::default(),
         disk_nearly_full: false,
         data: Default::default(),
     }

@@ -9,10 +9,12 @@ use crate::metrics::TableMetrics;
 use crate::reconciler::MachineStop;
 use crate::run::{RunError, WorkerConfig, clear, run};
 use async_recursion::async_recursion as boxed;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use weft_proto::spec::Protocol;
 use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
 use weft_worker_network::dataplane::{DataPlane, DataPlaneConfig};
@@ -23,6 +25,9 @@ use weft_worker_network::kernel_tables::PROC;
 use weft_worker_network::{
     dataplane, dns_standby, firewall, ingress, kernel_settings, router_ports,
 };
+
+/// File below the state directory with the published ports that other programs had first.
+const PORTS_IN_USE: &str = "published-ports-in-use.json";
 
 /// The data plane of a node: networks in its kernel, the routing mesh, and the processes beside the daemon.
 #[derive(Debug)]
@@ -45,19 +50,25 @@ pub enum OpenError {
     DataPlane(#[source] dataplane::OpenError),
 }
 
-/// Opens the data plane with its routing mesh, and changes nothing yet.
+/// Opens the data plane with its routing mesh, and changes nothing yet. `left_ports` receives the
+/// published ports that it leaves to other programs.
 ///
 /// # Errors
 /// Fails if either cannot use its directories or the kernel.
 #[boxed]
-pub async fn open_data_plane(config: DataPlaneConfig) -> Result<NodeDataPlane, OpenError> {
-    let ingress = Ingress::open(IngressConfig {
+pub async fn open_data_plane(
+    config: DataPlaneConfig,
+    state_dir: &Path,
+    left_ports: watch::Sender<BTreeSet<(Protocol, u16)>>,
+) -> Result<NodeDataPlane, OpenError> {
+    let mut ingress = Ingress::open(IngressConfig {
         run_dir: config.run_dir.clone(),
         me: config.me,
         data_addr: config.data_addr,
         host: Some(config.host.clone()),
     })
     .map_err(OpenError::Ingress)?;
+    ingress.report_left_ports(left_ports, state_dir.join(PORTS_IN_USE));
     let companion = |dir| CompanionConfig {
         program: config.encryption.program.clone(),
         dir,

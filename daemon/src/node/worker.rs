@@ -4,6 +4,7 @@ use crate::image_registry;
 use crate::node::handle::NodeHandle;
 use crate::node::node_file::NodeFile;
 use anyhow::Context;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use weft_kernel::netns::Netns;
 use weft_pki::{LiveCredentials, NodeIdentity};
 use weft_proto::finding::Finding;
 use weft_proto::object::{NodeDescription, PeerPaths};
+use weft_proto::spec::Protocol;
 use weft_proto::time::{Clock, SystemClock};
 use weft_runtime::engine::{
     DiskSpace, EngineChoice, EngineConfig, EngineRuntime, ImageLink, ImageSupport,
@@ -51,11 +53,12 @@ pub(crate) struct Worker {
 struct DataPlaneFactory {
     state_dir: PathBuf,
     plane: DataPlaneConfig,
+    left_ports: watch::Sender<BTreeSet<(Protocol, u16)>>,
 }
 
 impl DataPlaneFactory {
     async fn open(&self) -> anyhow::Result<NodeDataPlane> {
-        Ok(open_data_plane(self.plane.clone()).await?)
+        Ok(open_data_plane(self.plane.clone(), &self.state_dir, self.left_ports.clone()).await?)
     }
 }
 
@@ -123,6 +126,7 @@ impl NodeHandle {
         let peer_paths = watch::Sender::default();
         let data_plane = DataPlaneFactory {
             state_dir: paths.state_dir.clone(),
+            left_ports: watch::Sender::default(),
             plane: DataPlaneConfig {
                 run_dir: paths.run_dir.clone(),
                 me: identity.node,
@@ -159,6 +163,7 @@ impl NodeHandle {
             keystore: self.keystore.clone(),
             local_key,
             repairs: repairs.subscribe(),
+            left_ports: data_plane.left_ports.subscribe(),
             rules_missing: watch::Sender::default(),
             forwarding_off: watch::Sender::default(),
             ipv4_only: ipv4_only.subscribe(),

@@ -343,6 +343,7 @@ fn published_record() -> impl Strategy<Value = PublishedRecord> {
     (protocol(), ports, name(), vec(backend, 0..3), preference()).prop_map(
         |(protocol, (port, target, address), service_name, backends, prefer)| PublishedRecord {
             more_addresses: Vec::from_iter(address),
+            yields: target.is_some(),
             protocol,
             port,
             service_name,

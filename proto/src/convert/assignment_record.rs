@@ -168,6 +168,7 @@ impl From<&PublishedRecord> for wire::PublishedRecord {
             more_addresses: field::texts(&record.more_addresses),
             backends: record.backends.iter().map(Into::into).collect(),
             prefer: record.prefer.as_ref().map(Into::into),
+            yields: record.yields,
         }
     }
 }
@@ -184,6 +185,7 @@ pub(super) fn read_published(wire: wire::PublishedRecord) -> Result<PublishedRec
         })?,
         backends: field::list("backends", wire.backends, read_backend)?,
         prefer: wire.prefer.map(read_preference).transpose()?,
+        yields: wire.yields,
     })
 }
 
@@ -308,11 +310,11 @@ pub(super) fn read_block(number: u32) -> Result<u16, ConvertError> {
     u16::try_from(number).map_err(|_| ConvertError::at("block", "is too large"))
 }
 
-fn pack_port((protocol, number): (Protocol, u16)) -> u32 {
+pub(super) fn pack_port((protocol, number): (Protocol, u16)) -> u32 {
     i32::from(wire::Protocol::from(protocol)).cast_unsigned() << 16 | u32::from(number)
 }
 
-fn unpack_port(packed: u32) -> Result<(Protocol, u16), ConvertError> {
+pub(super) fn unpack_port(packed: u32) -> Result<(Protocol, u16), ConvertError> {
     let protocol =
         field::enumeration::<wire::Protocol, Protocol>("mesh_ports", (packed >> 16).cast_signed())?;
     Ok((protocol, field::port("mesh_ports", packed & 0xffff)?))

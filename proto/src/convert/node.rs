@@ -1,6 +1,7 @@
 //! Converts nodes.
 
 use crate::addr::NodeNumber;
+use crate::convert::assignment_record::{pack_port, unpack_port};
 use crate::convert::limits::MAX_ADDRS;
 use crate::convert::{
     ConvertError, certificate, connectivity, data, field, key_ring, older_records, try_from_wire,
@@ -14,6 +15,9 @@ use crate::spec::{Availability, NodeSpec, Runtime};
 use crate::time::Timestamp;
 use crate::window::Features;
 use crate::wire;
+
+/// Maximum number of ports that a node is recorded to leave to other programs: 4 KiB.
+const MAX_LEFT_PORTS: usize = 1024;
 
 impl From<&Node> for wire::Node {
     fn from(node: &Node) -> Self {
@@ -163,6 +167,7 @@ impl From<&NodeDescription> for wire::NodeDescription {
             peer_paths: connectivity::wire_paths(&description.peer_paths),
             small_mtu_peers: description.small_mtu_peers.iter().map(ToString::to_string).collect(),
             disk_nearly_full: description.disk_nearly_full,
+            left_ports: description.left_ports.iter().copied().map(pack_port).collect(),
         }
     }
 }
@@ -222,6 +227,12 @@ impl From<wire::NodeDescription> for NodeDescription {
                 .take(crate::object::MAX_PEER_PATHS)
                 .collect(),
             disk_nearly_full: wire.disk_nearly_full,
+            left_ports: wire
+                .left_ports
+                .into_iter()
+                .filter_map(|packed| unpack_port(packed).ok())
+                .take(MAX_LEFT_PORTS)
+                .collect(),
         }
     }
 }

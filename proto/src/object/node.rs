@@ -11,7 +11,7 @@ use crate::object::{
 };
 use crate::protocol::ProtocolVersion;
 use crate::spec::{
-    Constraint, DataSource, GenericResources, NODE_IP, NodeSpec, Resources, Runtime,
+    Constraint, DataSource, GenericResources, NODE_IP, NodeSpec, Protocol, Resources, Runtime,
 };
 use crate::time::Timestamp;
 use crate::window::Features;
@@ -132,6 +132,9 @@ pub struct NodeDescription {
     /// The file system of its state directory has little space left.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_nearly_full: bool,
+    /// Published ports that it leaves to the other programs that have them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub left_ports: BTreeSet<(Protocol, u16)>,
 }
 
 impl NodeDescription {

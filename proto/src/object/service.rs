@@ -121,9 +121,13 @@ impl Service {
 
     /// Returns the label that withholds its ports.
     pub fn withholding_label(&self) -> Option<&'static str> {
-        let is_set =
-            |label: &&str| self.spec.labels.get(*label).is_some_and(|value| value != "false");
-        [WITHHOLD_PORTS_LABEL, STANDBY_LABEL].into_iter().find(is_set)
+        withholding_label(&self.spec)
+    }
+
+    /// Checks whether its last change has ended the withholding of its ports. That is how a user says
+    /// that nodes are to take them from the programs that have them.
+    pub fn takes_ports_over(&self) -> bool {
+        self.takes_its_ports() && self.previous.as_deref().and_then(withholding_label).is_some()
     }
 
     /// Checks whether nodes send it the connections to its published ports. Otherwise they leave the
@@ -131,6 +135,11 @@ impl Service {
     pub fn takes_its_ports(&self) -> bool {
         !self.stopped && self.withholding_label().is_none()
     }
+}
+
+fn withholding_label(spec: &ServiceSpec) -> Option<&'static str> {
+    let is_set = |label: &&str| spec.labels.get(*label).is_some_and(|value| value != "false");
+    [WITHHOLD_PORTS_LABEL, STANDBY_LABEL].into_iter().find(is_set)
 }
 
 /// A change of a service's HTTP routes. Routes are labels and must not conflict with other

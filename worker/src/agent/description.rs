@@ -50,6 +50,7 @@ impl<'a> Description<'a> {
         description.gpus = found.containers.gpus;
         description.peer_paths = found.paths;
         description.small_mtu_peers = found.small_mtu_peers;
+        description.left_ports = found.left_ports;
         // Addresses may appear long after the daemon started.
         let addresses = (self.agent.config.addresses)();
         self.check_address_at =

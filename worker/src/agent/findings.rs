@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use weft_proto::NodeId;
 use weft_proto::object::{NodeCondition, PeerPaths};
+use weft_proto::spec::Protocol;
 use weft_runtime::engine::ImageSupport;
 
 /// The properties of a node that change while it runs.
@@ -23,6 +24,8 @@ pub struct Findings {
     pub paths: PeerPaths,
     /// The nodes that answer small packets only.
     pub small_mtu_peers: BTreeSet<NodeId>,
+    /// The published ports that it leaves to other programs.
+    pub left_ports: BTreeSet<(Protocol, u16)>,
     /// What is wrong with this node.
     pub conditions: BTreeSet<NodeCondition>,
 }

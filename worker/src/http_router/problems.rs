@@ -155,6 +155,7 @@ mod tests {
             more_addresses: Vec::new(),
             backends: vec![],
             prefer: None,
+            yields: false,
         };
         desired.published.insert((Protocol::Tcp, 80), published);
         let stderr = problems(&report(80, ""), &desired);

@@ -3,6 +3,7 @@
 use crate::agent::Membership;
 use crate::attachments::Attachments;
 use crate::reconciler::MachineStop;
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use weft_pki::{Keystore, LiveCredentials, LocalKey};
 use weft_proto::NodeId;
 use weft_proto::metrics::Registry;
 use weft_proto::object::{NodeDescription, PeerPaths};
+use weft_proto::spec::Protocol;
 use weft_proto::time::Clock;
 use weft_runtime::engine::{ImageLink, ImageSupport};
 use weft_worker_network::dns::NodeResolvers;
@@ -48,6 +50,8 @@ pub struct WorkerConfig {
     pub local_key: Option<LocalKey>,
     /// Number of repairs of network configuration that other programs deleted.
     pub repairs: watch::Receiver<u64>,
+    /// The published ports that the node leaves to other programs.
+    pub left_ports: watch::Receiver<BTreeSet<(Protocol, u16)>>,
     /// Receives whether firewall rules that published ports need are missing.
     pub rules_missing: watch::Sender<bool>,
     /// Receives whether the kernel refuses to forward packets.

@@ -3,9 +3,11 @@
 use super::WorkerConfig;
 use crate::agent::{DiskReport, Findings, watch_disk};
 use crate::components::Components;
+use std::collections::BTreeSet;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use weft_proto::object::{NodeCondition, PeerPaths};
+use weft_proto::spec::Protocol;
 use weft_runtime::engine::ImageSupport;
 use weft_worker_network::peers::PeerHealth;
 
@@ -16,6 +18,7 @@ struct Sources {
     containers: watch::Receiver<ImageSupport>,
     paths: watch::Receiver<PeerPaths>,
     peers: watch::Receiver<PeerHealth>,
+    left_ports: watch::Receiver<BTreeSet<(Protocol, u16)>>,
     disk: DiskReport,
 }
 
@@ -33,6 +36,7 @@ pub(super) fn gather(
         containers: config.containers.clone(),
         paths: config.paths.clone(),
         peers: config.peers.clone(),
+        left_ports: config.left_ports.clone(),
         disk,
     };
     let (findings, receiver) = watch::channel(sources.read());
@@ -52,6 +56,7 @@ impl Sources {
                 Ok(()) = self.containers.changed() => {}
                 Ok(()) = self.paths.changed() => {}
                 Ok(()) = self.peers.changed() => {}
+                Ok(()) = self.left_ports.changed() => {}
                 Ok(()) = self.disk.nearly_full.changed() => {}
                 Ok(()) = self.disk.condition.changed() => {}
             }
@@ -76,6 +81,7 @@ impl Sources {
             containers,
             paths: self.paths.borrow().clone(),
             small_mtu_peers: self.peers.borrow().small_mtu.clone(),
+            left_ports: self.left_ports.borrow().clone(),
             conditions,
         }
     }

@@ -64,6 +64,7 @@ fn config(dir: &Path, root: &Root, managers: Vec<SocketAddr>) -> WorkerConfig {
         assignments: weft_desired::DesiredView::default(),
         peers: watch::channel(PeerHealth::default()).1,
         repairs: watch::channel(0).1,
+        left_ports: watch::channel(Default::default()).1,
         rules_missing: watch::Sender::default(),
         forwarding_off: watch::Sender::default(),
         ipv4_only: watch::channel(false).1,

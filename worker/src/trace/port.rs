@@ -221,6 +221,7 @@ mod tests {
             more_addresses: Vec::new(),
             backends: vec![backend(1, 1), backend(2, 2)],
             prefer: None,
+            yields: false,
         };
         desired.published.insert((Protocol::Tcp, 8080), port);
         desired

@@ -226,6 +226,7 @@ fn ingress_node(world: &World, nodes: u16) -> Desired {
         more_addresses: Vec::new(),
         backends,
         prefer: None,
+        yields: false,
     };
     desired.published.insert((port.protocol, port.port), port);
     desired

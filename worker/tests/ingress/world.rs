@@ -174,6 +174,7 @@ impl World {
             more_addresses: Vec::new(),
             backends: backends.collect(),
             prefer: None,
+            yields: false,
         };
         self.desired.published.insert((protocol, port), record);
     }

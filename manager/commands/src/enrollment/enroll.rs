@@ -65,6 +65,7 @@ impl JoiningNode {
         // It has no peers yet.
         description.peer_paths.clear();
         description.small_mtu_peers.clear();
+        description.left_ports.clear();
         Ok(Self {
             id,
             description,

@@ -3,6 +3,7 @@
 pub mod attachments;
 pub mod drain;
 pub mod keys;
+pub mod left_ports;
 pub mod nat;
 pub mod node_addresses;
 pub mod public_ports;

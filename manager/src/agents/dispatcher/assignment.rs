@@ -299,6 +299,7 @@ pub(super) fn published(
         more_addresses: ports.filter_map(|port| port.address).collect(),
         backends: among.tasks(view, id).into_iter().filter_map(backend).collect(),
         prefer: preference(view, service),
+        yields: !service.takes_ports_over(),
     }))
 }
 

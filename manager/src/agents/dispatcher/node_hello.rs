@@ -168,6 +168,9 @@ impl NodeHello {
         {
             tracing::warn!(node = %node.id, %addr, "node reported a public address that cannot be its own; ignoring it");
         }
+        if !view.is_finalized() {
+            description.left_ports.clear();
+        }
         if !self.volumes_listed {
             description.volumes.clone_from(&node.description.volumes);
         }
@@ -255,7 +258,11 @@ impl NodeHello {
 
     /// Checks whether the state lacks something that it would take from this hello now.
     fn is_overdue(&self, view: &State, node: NodeId) -> bool {
-        view.node(node).is_some_and(|it| it.is_awaited() || self.address(view, it) != it.data_addr)
+        view.node(node).is_some_and(|it| {
+            it.is_awaited()
+                || self.address(view, it) != it.data_addr
+                || view.is_finalized() && it.description.left_ports != self.description.left_ports
+        })
     }
 
     /// Checks whether the state has another address of the node.

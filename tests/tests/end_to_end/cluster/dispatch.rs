@@ -162,6 +162,45 @@ fn a_port_in_use_on_the_host_is_named_in_the_task_status() -> anyhow::Result<()>
 }
 
 #[test]
+fn a_node_leaves_a_published_port_to_its_program_until_it_is_taken_over() -> anyhow::Result<()> {
+    let cluster = Cluster::start("meshtaken", 1, 1)?;
+    let (manager, worker) = (cluster.first_manager(), cluster.node("n2")?);
+    let weft = |line: &str| manager.weft(&Vec::from_iter(line.split_whitespace()));
+    let mut command = std::process::Command::new("python3");
+    command.args(["-m", "http.server", "--bind", "127.0.0.1", "8081"]);
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut server = worker.spawn(&mut command)??;
+    let is_own_server =
+        || get_from(worker, "http://127.0.0.1:8081/").map(|it| it.contains("Directory listing"));
+    cluster.wait("the host's own server", || is_own_server().ok())?;
+
+    let created = weft(
+        "service create --name web --constraint node.role==manager --publish 8081:8000 \
+         -- weft whoami",
+    )?;
+    let words = "port 8081/tcp of service web is in use by another program on n2";
+    assert!(!created.success() && created.stderr.contains(words), "{}", created.combined());
+    cluster.wait_running("web", 1)?;
+    cluster.wait("the service on n1", || get_from(manager, "http://127.0.0.1:8081/").ok())?;
+    assert!(is_own_server()?);
+    cluster.wait("the problem", || weft("status").ok().filter(|it| it.stdout.contains(words)))?;
+
+    for change in ["--label-add weft.withhold-ports=true", "--label-rm weft.withhold-ports"] {
+        let updated = weft(&format!("service update {change} web"))?;
+        assert!(updated.success(), "{}", updated.combined());
+    }
+    cluster.wait("the service on n2", || is_own_server().ok().filter(|own| !own))?;
+    // From this change on, only the node knows that it has taken the port over.
+    assert!(weft("service update --label-add tier=front web")?.success());
+    cluster.restart(worker)?;
+    assert!(weft("service update --label-add tier=back web")?.success());
+    assert!(!is_own_server()?);
+    server.kill()?;
+    server.wait()?;
+    cluster.down()
+}
+
+#[test]
 fn an_update_whose_tasks_are_never_healthy_rolls_back() -> anyhow::Result<()> {
     let cluster = Cluster::start("healthy", 1, 1)?;
     let manager = cluster.first_manager();

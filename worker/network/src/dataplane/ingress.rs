@@ -5,6 +5,7 @@ use crate::drift::ManagedNetns;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::IpAddr;
+use std::time::Duration;
 use weft_desired::Desired;
 use weft_kernel::monitor::KernelObject;
 use weft_kernel::netlink::Netlink;
@@ -46,6 +47,11 @@ pub trait IngressPlane: Send {
 
     /// Marks the configuration as stale: the next round compares it with the kernel.
     fn invalidate(&mut self) {}
+
+    /// Returns the time until its next round, while it waits for something that nothing announces.
+    fn poll_interval(&self) -> Option<Duration> {
+        None
+    }
 
     /// Returns false if an object is certainly not part of the configuration applied last.
     fn needs(&self, _netns: ManagedNetns, _object: &KernelObject) -> bool {

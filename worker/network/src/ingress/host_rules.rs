@@ -32,6 +32,11 @@ pub(super) fn table() -> Table {
     Table::new(Family::Inet, TABLE)
 }
 
+/// The set of all published ports. A daemon reads that of its predecessor, which may be an older release.
+pub(super) fn published_set() -> Set {
+    Set::new("published", SERVICE)
+}
+
 /// Builds the ruleset for a mesh.
 pub(super) fn rules(mesh: &Mesh) -> Ruleset {
     let mut rules = Ruleset::new(table());
@@ -102,10 +107,7 @@ fn skip_other_addresses() -> impl Iterator<Item = Vec<Expr>> {
 /// sees the client's address.
 fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
     let ports = mesh.ports.keys();
-    rules.set(
-        Set::new("published", SERVICE),
-        ports.map(|service| (service_key(*service), Vec::new())),
-    );
+    rules.set(published_set(), ports.map(|service| (service_key(*service), Vec::new())));
     // Every map lookup consumes a slot. Mesh packets accompany the connections to some of the
     // tasks, so counting them could starve other tasks.
     let mut choices =

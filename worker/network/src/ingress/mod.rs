@@ -34,13 +34,15 @@ mod task_veths;
 mod topology;
 mod traffic;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use nix::errno::Errno;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tracing::warn;
 use weft_kernel::monitor::KernelObject;
 use weft_kernel::netlink::{AddressCache, IfName, Netlink};
@@ -48,6 +50,7 @@ use weft_kernel::netns::{Netns, NetnsId};
 use weft_kernel::nft::{Batch, Nft, NftError};
 use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::error_chain::error_chain;
+use weft_proto::spec::Protocol;
 use weft_proto::{NodeId, TaskId};
 
 use crate::dataplane::{IngressPlane, MeshUnderlay};
@@ -77,6 +80,12 @@ use routes::MeshLinks;
 use stale_flows::{FlowTargets, Stale};
 use task_veths::TaskVeths;
 use topology::Topology;
+
+/// Interval at which a port that another program had first is checked.
+const CONTESTED_INTERVAL: Duration = Duration::from_secs(1);
+/// Time for the managers to store that a port is left, before they hear that the node has applied it:
+/// many times what a write takes. A command would otherwise see the latter first, and succeed.
+const REPORT_TIME: Duration = Duration::from_millis(500);
 
 /// Configuration of the ingress.
 #[derive(Clone, Debug)]
@@ -160,6 +169,41 @@ impl Ingress {
         self.need.subscribe()
     }
 
+    /// Reports in `left` which published ports are left to other programs, and remembers them in a
+    /// `file` that outlasts a reboot.
+    pub fn report_left_ports(
+        &mut self,
+        left: watch::Sender<BTreeSet<(Protocol, u16)>>,
+        file: PathBuf,
+    ) {
+        self.port_conflicts.left = left;
+        self.port_conflicts.file = Some(file);
+    }
+
+    /// Removes the ports from a mesh that other programs have, and returns whether any of them is new.
+    /// A published port takes precedence over the HTTP `router`.
+    fn leave_ports(&mut self, mesh: &mut Mesh, desired: &Desired, router: &BTreeSet<u16>) -> bool {
+        let (host, now) = (self.host.netns(), Instant::now());
+        if self.port_conflicts.is_new() {
+            // There is no table after a reboot.
+            let installed = Nft::open_in(host.as_fd())
+                .and_then(|mut nft| {
+                    nft.elements(&host_rules::table(), &host_rules::published_set())
+                })
+                .unwrap_or_default();
+            let keys: BTreeSet<_> = installed.into_iter().map(|element| element.key).collect();
+            let is_published = |port| keys.contains(&host_rules::service_key(port));
+            self.port_conflicts.adopt(mesh, is_published, now);
+        }
+        let yields =
+            |port: (Protocol, u16)| desired.published.get(&port).is_some_and(|it| it.yields);
+        let in_use = |mesh: &Mesh, port: (Protocol, u16)| {
+            let is_of_router = port.0 == Protocol::Tcp && router.contains(&port.1);
+            !is_of_router && port_conflicts::is_taken(host, mesh, port)
+        };
+        self.port_conflicts.leave(mesh, yields, in_use, now)
+    }
+
     async fn try_reconcile(
         &mut self,
         desired: &Desired,
@@ -177,13 +221,8 @@ impl Ingress {
             Mesh::of(desired, self.config.me, &own, &active).map_err(MeshError::NoMesh)?;
         let router = router_ports::read(&self.config.run_dir);
         let taken = self.host_ports.conflicts(desired, &active, self.host.netns(), &own, &router);
-        for (protocol, port) in self.port_conflicts.new_conflicts(&mesh, self.host.netns()) {
-            warn!(
-                "{port}/{protocol} is published: another program of this node listens there, and \
-                 gets no new connections while it stays published"
-            );
-        }
-        let former = self.former_slices.update(&mesh.slices, tokio::time::Instant::now());
+        let has_news = self.leave_ports(&mut mesh, desired, &router);
+        let former = self.former_slices.update(&mesh.slices, Instant::now());
         mesh.slices.extend(former);
         mesh.reserve_router_ports(desired, &router);
         mesh.publish_host_ports(desired, &active, &taken);
@@ -194,6 +233,9 @@ impl Ingress {
         self.nat_keeper.ensure(self.host.netns());
         problems.extend(taken);
         problems.extend(self.apply(mesh, &underlay, tasks).await?);
+        if has_news {
+            tokio::time::sleep(REPORT_TIME).await;
+        }
         Ok(problems)
     }
 
@@ -343,6 +385,7 @@ impl Ingress {
         self.host_rules = TableSync::default();
         self.nat_keeper = NatKeeper::default();
         self.former_slices = FormerSlices::default();
+        self.port_conflicts.clear();
         self.flow_targets = None;
         let mut failures = Vec::new();
         failures.extend(self.remove_from_host().await.err());
@@ -436,6 +479,10 @@ impl IngressPlane for Ingress {
 
     fn invalidate(&mut self) {
         self.applied = None;
+    }
+
+    fn poll_interval(&self) -> Option<Duration> {
+        self.port_conflicts.is_watching().then_some(CONTESTED_INTERVAL)
     }
 
     fn needs(&self, netns: ManagedNetns, object: &KernelObject) -> bool {

@@ -1,38 +1,141 @@
-//! Detects programs of the host that listen on published ports.
+//! Leaves published ports to the programs of the host that have them.
+//!
+//! A port is checked when it is published, or its addresses change. A program that starts later finds it
+//! published. One that had it first gets it back whenever it listens again, also after a reboot.
 
-use std::collections::BTreeSet;
-use std::io;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, io};
 
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use socket2::{Domain, Socket, Type};
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tracing::warn;
+use weft_kernel::durable;
 use weft_kernel::netns::Netns;
 use weft_proto::spec::Protocol;
 
+use super::host_rules::STUB_RESOLVER;
 use super::mesh::{Mesh, addresses_in};
 
-/// Published ports that were checked already. A program that starts later finds its port published.
+/// How long such a port must be free before it is published: its program may be restarting.
+const HOLD: Duration = Duration::from_secs(30);
+
+type Port = (Protocol, u16);
+
+/// Decides which ports are left to other programs.
 #[derive(Debug, Default)]
 pub(super) struct PortConflicts {
-    known: BTreeSet<(Protocol, u16)>,
+    /// The ports of the last round, with the networks that they are restricted to. `None` before the
+    /// first one.
+    checked: Option<BTreeMap<Port, Option<Vec<IpNet>>>>,
+    /// The ports that another program had first, and until when they are left to it.
+    contested: BTreeMap<Port, Instant>,
+    /// Keeps the contested ports.
+    pub(super) file: Option<PathBuf>,
+    /// Receives the ports that are left.
+    pub(super) left: watch::Sender<BTreeSet<Port>>,
 }
 
 impl PortConflicts {
-    /// Returns newly published ports on which a program of the host listens; it gets no new
-    /// connections from now on. Each port is reported once.
-    pub(super) fn new_conflicts(&mut self, mesh: &Mesh, host: &Netns) -> Vec<(Protocol, u16)> {
-        let published = mesh.ports.keys().copied().collect();
-        let before = std::mem::replace(&mut self.known, published);
-        self.known
-            .difference(&before)
-            .copied()
-            .filter(|port| match mesh.restricted.get(port) {
-                Some(nets) => {
-                    nets.iter().any(|net| port_in_use(host, &mesh.own, *port, Some(*net)))
-                }
-                None => port_in_use(host, &mesh.own, *port, None),
-            })
-            .collect()
+    /// Checks whether [`PortConflicts::adopt`] is due.
+    pub(super) fn is_new(&self) -> bool {
+        self.checked.is_none()
+    }
+
+    /// Checks whether the start or the end of a program can change the outcome.
+    pub(super) fn is_watching(&self) -> bool {
+        !self.contested.is_empty()
+    }
+
+    /// Continues where an earlier daemon has stopped: what it has published stays.
+    pub(super) fn adopt(&mut self, mesh: &Mesh, is_published: impl Fn(Port) -> bool, now: Instant) {
+        let published = mesh.ports.keys().filter(|port| is_published(**port));
+        self.checked =
+            Some(published.map(|port| (*port, mesh.restricted.get(port).cloned())).collect());
+        let saved = self.file.as_ref().and_then(|file| fs::read(file).ok()).unwrap_or_default();
+        for port in serde_json::from_slice::<Vec<Port>>(&saved).unwrap_or_default() {
+            self.contested.insert(port, if is_published(port) { now } else { now + HOLD });
+        }
+    }
+
+    /// Removes the ports from a mesh that are left to other programs, and returns whether any of them
+    /// is new. Only those are checked that `yields` selects.
+    pub(super) fn leave(
+        &mut self,
+        mesh: &mut Mesh,
+        yields: impl Fn(Port) -> bool,
+        in_use: impl Fn(&Mesh, Port) -> bool,
+        now: Instant,
+    ) -> bool {
+        let before = self.checked.take().unwrap_or_default();
+        let checked: BTreeMap<_, _> =
+            mesh.ports.keys().map(|port| (*port, mesh.restricted.get(port).cloned())).collect();
+        let mut contested = BTreeMap::new();
+        for (&port, nets) in checked.iter().filter(|(port, _)| yields(**port)) {
+            let was = before.get(&port);
+            let has_moved = was.is_some_and(|was| was != nets);
+            let until = self.contested.get(&port).copied().filter(|_| !has_moved);
+            let is_due = was.is_none() || has_moved || until.is_some();
+            let until = if is_due && in_use(mesh, port) { Some(now + HOLD) } else { until };
+            contested.extend(until.map(|until| (port, until)));
+        }
+        self.checked = Some(checked);
+        self.set_contested(contested);
+        let held = self.contested.iter().filter(|(_, until)| **until > now);
+        let left: BTreeSet<Port> = held.map(|(port, _)| *port).collect();
+        mesh.ports.retain(|port, _| !left.contains(port));
+        mesh.restricted.retain(|port, _| !left.contains(port));
+        self.report(left)
+    }
+
+    /// Forgets all ports.
+    pub(super) fn clear(&mut self) {
+        (self.checked, self.contested) = (None, BTreeMap::new());
+        self.report(BTreeSet::new());
+        if let Some(file) = &self.file {
+            // There is none unless a port was contested.
+            _ = fs::remove_file(file);
+        }
+    }
+
+    fn set_contested(&mut self, contested: BTreeMap<Port, Instant>) {
+        let has_changed = !contested.keys().eq(self.contested.keys());
+        self.contested = contested;
+        let Some(file) = self.file.as_ref().filter(|_| has_changed) else { return };
+        let ports: Vec<&Port> = self.contested.keys().collect();
+        let saved = serde_json::to_vec(&ports).map_err(io::Error::from);
+        if let Err(error) = saved.and_then(|bytes| durable::replace(file, &bytes)) {
+            warn!(%error, "cannot record which published ports other programs use");
+        }
+    }
+
+    fn report(&self, left: BTreeSet<Port>) -> bool {
+        let before = self.left.borrow().clone();
+        for (protocol, port) in left.difference(&before) {
+            warn!("{port}/{protocol} is not published on this node: another program listens there");
+        }
+        let has_grown = !left.is_subset(&before);
+        if left != before {
+            self.left.send_replace(left);
+        }
+        has_grown
+    }
+}
+
+/// Returns true if a program of the host listens where a port of the mesh would be published.
+pub(super) fn is_taken(host: &Netns, mesh: &Mesh, port: Port) -> bool {
+    let at = |net: IpNet| port_in_use(host, &mesh.own, port, Some(net));
+    match mesh.restricted.get(&port) {
+        Some(nets) => nets.iter().copied().any(at),
+        // The stub resolver keeps its port in any case, so only the node's addresses are tried.
+        None if port.1 == STUB_RESOLVER.port() => {
+            at(Ipv4Net::default().into()) || at(Ipv6Net::default().into())
+        }
+        None => port_in_use(host, &mesh.own, port, None),
     }
 }
 
@@ -66,6 +169,71 @@ pub(super) fn port_in_use<'own>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use weft_desired::Desired;
+    use weft_desired::fixture::node_id;
+    use weft_proto::assignment::PeerRecord;
+
+    const REDIS: Port = (Protocol::Tcp, 6379);
+
+    fn mesh() -> Mesh {
+        let mut desired = Desired::default();
+        let addr = IpAddr::from([192, 0, 2, 1]);
+        let peer = PeerRecord::at(node_id(), "host".to_owned(), 1.try_into().unwrap(), addr);
+        desired.peers.insert(peer.node, peer);
+        let (mut mesh, _) = Mesh::of(&desired, node_id(), &[], &BTreeSet::new()).unwrap();
+        mesh.ports.insert(REDIS, Vec::new());
+        mesh
+    }
+
+    fn publishes(conflicts: &mut PortConflicts, in_use: bool, now: Instant) -> bool {
+        let mut mesh = mesh();
+        conflicts.leave(&mut mesh, |_| true, |_, _| in_use, now);
+        let is_published = mesh.ports.contains_key(&REDIS);
+        assert_ne!(conflicts.left.borrow().contains(&REDIS), is_published);
+        is_published
+    }
+
+    #[test]
+    fn a_port_stays_with_the_program_that_had_it_first_through_restarts_and_reboots() {
+        let dir = tempfile::tempdir().unwrap();
+        let start = |now| {
+            let file = Some(dir.path().join("ports"));
+            let mut conflicts = PortConflicts { file, ..PortConflicts::default() };
+            conflicts.adopt(&mesh(), |_| false, now);
+            conflicts
+        };
+        let now = Instant::now();
+        let mut conflicts = start(now);
+        assert!(!publishes(&mut conflicts, true, now));
+        assert!(!publishes(&mut conflicts, false, now + HOLD / 2), "it may be restarting");
+        assert!(publishes(&mut conflicts, false, now + HOLD));
+        assert!(!publishes(&mut conflicts, true, now + HOLD), "it is back");
+        assert!(!publishes(&mut start(now), false, now), "it may start after the daemon");
+    }
+
+    #[test]
+    fn a_port_that_is_published_or_taken_over_stays() {
+        let now = Instant::now();
+        let mut first = PortConflicts::default();
+        assert!(publishes(&mut first, false, now) && publishes(&mut first, true, now));
+
+        let mut restarted = PortConflicts::default();
+        restarted.adopt(&mesh(), |_| true, now);
+        assert!(publishes(&mut restarted, true, now));
+
+        let mut taken_over = PortConflicts::default();
+        assert!(!publishes(&mut taken_over, true, now));
+        taken_over.leave(&mut mesh(), |_| false, |_, _| true, now);
+        assert!(publishes(&mut taken_over, true, now));
+    }
+
+    #[test]
+    fn a_port_is_checked_again_when_it_gets_more_addresses() {
+        let (mut conflicts, mut narrow, now) = (PortConflicts::default(), mesh(), Instant::now());
+        narrow.restricted.insert(REDIS, vec!["127.0.0.1/32".parse().unwrap()]);
+        conflicts.leave(&mut narrow, |_| true, |_, _| false, now);
+        assert!(!publishes(&mut conflicts, true, now));
+    }
 
     #[test]
     fn a_listener_has_its_port_at_its_own_address() {

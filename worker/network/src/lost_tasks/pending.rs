@@ -227,6 +227,7 @@ mod tests {
                 more_addresses: Vec::new(),
                 backends,
                 prefer: None,
+                yields: false,
             };
             self.cluster.desired.published.insert((Protocol::Tcp, 80), record);
         }

@@ -177,6 +177,7 @@ mod tests {
                 more_addresses: Vec::new(),
                 backends,
                 prefer: None,
+                yields: false,
             };
             desired.published.insert((port.protocol, port.port), port);
         }

@@ -192,6 +192,7 @@ mod tests {
             more_addresses: Vec::new(),
             backends,
             prefer,
+            yields: false,
         };
         desired.http_services.insert(routes.service, Arc::new(routes));
         desired.published.insert((port.protocol, port.port), port);

@@ -10,8 +10,6 @@ use weft_proto::object::WITHHOLD_PORTS_LABEL;
 pub(super) const STOP_CONSTRAINT: &str = "node.labels.keep-in-swarm==true";
 /// The directories in which a node has Docker's socket.
 const SOCKET_DIRS: [&str; 2] = ["/var/run", "/run"];
-/// The ports that make a service a proxy.
-const WEB_PORTS: [u64; 2] = [80, 443];
 /// Length of a container ID in `docker ps`.
 const SHORT_ID: usize = 12;
 
@@ -80,10 +78,7 @@ fn containers(swarm: &Swarm, network: &str) -> Option<String> {
 
 /// Describes a service that should not get its ports as soon as it starts.
 fn ports(service: &Service) -> Option<String> {
-    let number = |port: &Value| {
-        let number = port["PublishedPort"].as_u64()?;
-        (port["PublishMode"] == "host" || WEB_PORTS.contains(&number)).then_some(number)
-    };
+    let number = |port: &Value| port["PublishedPort"].as_u64();
     let ports: BTreeSet<u64> =
         items(&service.spec["EndpointSpec"]["Ports"]).filter_map(number).collect();
     let ports: Vec<String> = ports.iter().map(u64::to_string).collect();

@@ -5,6 +5,7 @@ use crate::release::verdict::Verdict;
 use crate::release::verdict::facts::Facts;
 use crate::release::{members, pruning, step_tasks};
 use std::collections::BTreeSet;
+use weft_core::network::left_ports::LeftPort;
 use weft_core::orchestrator::failure_reason;
 use weft_core::store::State;
 use weft_deploy::plan::is_paused;
@@ -15,11 +16,12 @@ use weft_proto::spec::FailureAction;
 use weft_proto::task_state::TaskState;
 
 /// The first one that applies gives the error.
-const RULES: [fn(&Facts<'_>) -> Option<String>; 6] = [
+const RULES: [fn(&Facts<'_>) -> Option<String>; 7] = [
     update_has_paused,
     attempts_are_used_up,
     new_task_has_ended,
     task_gets_no_node,
+    port_is_in_use,
     port_stays_closed,
     joiner_keeps_failing,
 ];
@@ -96,6 +98,12 @@ fn task_gets_no_node(facts: &Facts<'_>) -> Option<String> {
             && facts.now.since(task.meta.created_at.max(facts.step.since)) > START_DEADLINE
     };
     facts.tasks.iter().copied().find(has_waited_too_long).map(progress::reason)
+}
+
+/// A node leaves a published port to another program. That never stands in the way of a rollback.
+fn port_is_in_use(facts: &Facts<'_>) -> Option<String> {
+    let left = LeftPort::find(facts.state, facts.service).filter(|_| !facts.release.goes_back())?;
+    Some(left.to_string())
 }
 
 /// A service that runs, but that no client can reach, does not work.

@@ -20,7 +20,6 @@ use crate::service::applied_endpoints;
 use facts::Facts;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_deploy::progress::Progress;
 use weft_proto::object::{ReleaseStep, StackRelease, StepGoal, StepState};
@@ -110,7 +109,6 @@ fn unprogrammed_nodes(facts: &Facts<'_>, seen: &Observed) -> Option<Vec<String>>
     if !facts.step.has_acted() || facts.progress.is_job {
         return Some(Vec::new());
     }
-    let (id, applied) = (facts.service.id.as_str(), seen.applied.as_ref()?);
-    let behind = applied_endpoints::behind(facts.state, &Scope::Root, id, applied).ok()?;
-    Some(behind.behind_hostnames)
+    let applied = seen.applied.as_ref()?;
+    Some(applied_endpoints::lagging(facts.state, facts.service, applied).behind_hostnames)
 }

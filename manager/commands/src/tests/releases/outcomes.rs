@@ -2,11 +2,11 @@
 
 use crate::release::history::History;
 use crate::release::rollback;
-use crate::tests::releases::stack::{migrating, plain, request, service};
+use crate::tests::releases::stack::{migrating, plain, publishing, request, service};
 use crate::tests::world::World;
 use weft_core::fixture;
 use weft_core::fixture::tcp_port;
-use weft_proto::spec::{Image, Mode, RestartCondition, ServiceSpec, TaskSpec};
+use weft_proto::spec::{Image, Mode, Protocol, RestartCondition, ServiceSpec, TaskSpec};
 use weft_proto::wire;
 use weft_proto::wire::update_release_request::Action;
 
@@ -28,6 +28,20 @@ fn a_new_service_that_keeps_exiting_fails_however_often_it_is_deployed() {
     for _ in 0..3 {
         assert_eq!(world.deploy(vec![plain("worker", "v1 3 1")]), "paused");
     }
+}
+
+#[test]
+fn a_release_fails_and_names_the_node_that_leaves_its_port_to_another_program() {
+    let mut world = World::with(vec![publishing("web", "v1", &[(8201, 80)])]);
+    world.change_node(fixture::node(1).id, |node| {
+        node.description.left_ports.insert((Protocol::Tcp, 8301));
+    });
+    let second = vec![publishing("web", "v2", &[(8201, 80), (8301, 80)])];
+    assert_eq!(world.deploy(second), "rolled-back");
+    let reason = world.release(2).reason;
+    let words = "port 8301/tcp of service web is in use by another program on n1";
+    assert!(reason.contains(words), "{reason}");
+    assert_eq!(world.running(), "web:v1");
 }
 
 #[test]

@@ -1,7 +1,8 @@
-//! Finds that no node serves published ports and HTTP routes.
+//! Finds that no node serves published ports and HTTP routes, or that some do not serve a port.
 
+use crate::network::left_ports::{LeftPort, leaving_nodes};
 use crate::problems::Problem;
-use crate::problems::problem::{object, stack};
+use crate::problems::problem::{object, service_ref, stack};
 use crate::store::State;
 use weft_proto::problem::ObjectKind;
 
@@ -27,6 +28,25 @@ pub(super) fn problem(state: &State) -> Option<Problem> {
         )
         .of_stacks(affected.iter().filter_map(|service| stack(&service.spec.labels)));
     Some(problem)
+}
+
+/// Returns a problem for each service with a port that a node leaves to another program.
+pub(super) fn left_ports(state: &State) -> Vec<Problem> {
+    let nodes = leaving_nodes(state);
+    if nodes.is_empty() {
+        return Vec::new();
+    }
+    let of_service = state.services().filter_map(|service| {
+        let left = LeftPort::among(&nodes, service)?;
+        let about = service_ref(service);
+        let problem = Problem::new("port-in-use", about, &format!("Published {}", left.what()))
+            .warning()
+            .because(["Clients that connect there reach that program."])
+            .remedy(&format!("Either {}.", LeftPort::remedy()), "")
+            .of_stacks(stack(&service.spec.labels));
+        Some(problem)
+    });
+    of_service.collect()
 }
 
 #[cfg(test)]

@@ -87,6 +87,7 @@ pub fn find(
     found.extend(path_mtu::problems(state));
     found.extend(upgrade::problem(state));
     found.extend(no_ingress);
+    found.extend(ingress::left_ports(state));
     found.extend(dns_names::problems(state, now));
     found.extend(routes::closed_ports(state, observations));
     found.extend(releases::problems(state, &mut of_services, now));

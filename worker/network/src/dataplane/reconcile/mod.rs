@@ -78,6 +78,8 @@ pub struct DataPlane<I> {
     check_every: Duration,
     /// Time of the next resync; `None` before the first round, which compares everything anyway.
     check_at: Option<Instant>,
+    /// Time of the next round that the ingress has asked for.
+    poll_at: Option<Instant>,
     /// Number of resyncs so far.
     checks: usize,
     /// The arguments of the last round.
@@ -133,6 +135,7 @@ impl<I: IngressPlane> DataPlane<I> {
             tasks: BTreeMap::new(),
             check_every: config.check_every,
             check_at: None,
+            poll_at: None,
             checks: 0,
             last_request: Request::default(),
             unresponsive: Arc::default(),
@@ -432,6 +435,7 @@ impl<I: IngressPlane> Network for DataPlane<I> {
             self.settled = None;
         }
         let round = self.round(desired, active).await;
+        self.poll_at = self.ingress.poll_interval().map(|interval| Instant::now() + interval);
         self.monitor_drift(change != Change::None);
         let restarted = self.peers.borrow().news.serving_after_restart(self.me);
         let restarted = self.restarted.update(desired, restarted);
@@ -446,7 +450,8 @@ impl<I: IngressPlane> Network for DataPlane<I> {
     }
 
     async fn changed(&mut self) {
-        let check_at = self.check_at.into_iter().chain(self.resets.deadline()).min();
+        let check_at =
+            self.check_at.into_iter().chain(self.poll_at).chain(self.resets.deadline()).min();
         let check = async {
             match check_at {
                 Some(at) => tokio::time::sleep_until(at).await,

@@ -108,6 +108,7 @@ mod tests {
             more_addresses: Vec::new(),
             backends: Vec::new(),
             prefer: None,
+            yields: false,
         };
         state.published.insert((port.protocol, port.port), port);
         assert_eq!(request.update(&state, &active), Change::Mesh);

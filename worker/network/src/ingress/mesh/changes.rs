@@ -124,6 +124,7 @@ mod tests {
                 more_addresses: Vec::new(),
                 backends: nodes.iter().map(backend).collect(),
                 prefer: None,
+                yields: false,
             };
             desired.published.insert((record.protocol, record.port), record);
         }

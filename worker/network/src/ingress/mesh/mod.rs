@@ -484,6 +484,7 @@ mod tests {
                     port: 80,
                 }],
                 prefer: None,
+                yields: false,
             };
             desired.published.insert((protocol, port), record);
         }
