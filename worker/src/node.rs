@@ -37,6 +37,7 @@ pub struct NodeDataPlane {
     dns_standby: CompanionConfig,
     names: watch::Receiver<NamesOfTasks>,
     need: watch::Receiver<Need>,
+    published: watch::Receiver<Option<BTreeSet<(Protocol, u16)>>>,
 }
 
 /// The data plane could not be opened.
@@ -77,7 +78,7 @@ pub async fn open_data_plane(
     };
     let http_router = companion(router_ports::dir_below(&config.run_dir));
     let dns_standby = companion(dns_standby::dir_below(&config.run_dir));
-    let (names, need) = (config.names.subscribe(), ingress.need());
+    let (names, need, published) = (config.names.subscribe(), ingress.need(), ingress.published());
     let kernel = DataPlane::open(config, ingress).await;
     Ok(NodeDataPlane {
         kernel: kernel.map_err(OpenError::DataPlane)?,
@@ -85,6 +86,7 @@ pub async fn open_data_plane(
         dns_standby,
         names,
         need,
+        published,
     })
 }
 
@@ -102,6 +104,7 @@ pub async fn run_node(
     let end = shutdown.child_token();
     let standby = dns_standby::keep(plane.dns_standby, plane.names, end.clone());
     let firewall = firewall::keep_mesh_open(config.rules_missing.clone(), end.clone());
+    let input_rules = firewall::obey_input_rules(plane.published, end.clone());
     let settings =
         kernel_settings::keep(SYSCTLS.as_ref(), plane.need, config.forwarding_off.clone());
     let _tables = config.metrics.add("kernel", Arc::new(TableMetrics(PROC.into())));
@@ -111,7 +114,7 @@ pub async fn run_node(
         end.cancel();
         outcome
     };
-    tokio::join!(worker, standby, firewall, end.run_until_cancelled(settings)).0
+    tokio::join!(worker, standby, firewall, input_rules, end.run_until_cancelled(settings)).0
 }
 
 /// Removes a worker's tasks, networks and saved assignments as [`clear`] does.

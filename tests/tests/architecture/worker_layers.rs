@@ -53,7 +53,7 @@ pub(crate) const WORKER: &[Layer] = &[
         NO_CLUSTER_OR_RUNTIME,
     ),
     layer("network::drift", &["network::rules"], NO_CLUSTER_OR_RUNTIME),
-    layer("network::firewall", &["network::host_network"], NO_CLUSTER_OR_RUNTIME),
+    layer("network::firewall", &["network::host_network", "network::rules"], NO_CLUSTER_OR_RUNTIME),
     layer("network::host_network", &[], NO_CLUSTER_OR_RUNTIME),
     layer("network::peers", &["network::rules"], NO_CLUSTER_OR_RUNTIME),
     // Its process runs alongside the task supervisors, so it needs the runtime.

@@ -120,60 +120,6 @@ impl<'a> Remedy<'a> {
         }
     }
 
-    /// Closes a published port to all but the `allowed` networks, with the tool of an input rule.
-    /// Forwarded packets have the task's port, so the published one is taken from the connection.
-    pub(super) fn close(
-        &mut self,
-        block: &Block<'_>,
-        family: Family,
-        port: Port,
-        allowed: &[IpNet],
-    ) {
-        let Port(protocol, number) = port;
-        // Each rule is put before the earlier ones.
-        for from in [None].into_iter().chain(allowed.iter().map(Some)) {
-            let (source, target) =
-                from.map_or((String::new(), "DROP"), |net| (format!("-s {net} "), "ACCEPT"));
-            let rule = format!(
-                "{source}-o {MESH_LINK} -p {protocol} -m conntrack --ctdir ORIGINAL --ctorigdstport \
-                 {number} -j {target}"
-            );
-            match &block.table.tool {
-                Tool::Ufw => {
-                    let six = if family == Family::V6 { "6" } else { "" };
-                    let chain = format!("ufw{six}-before-forward");
-                    let edit = format!("sed -i '/^:{chain} /a -A {chain} {rule}'");
-                    add(&mut self.changes, format!("{edit} /etc/ufw/before{six}.rules"));
-                    add(&mut self.finish, "ufw reload".to_owned());
-                }
-                Tool::Firewalld => {
-                    let (family, priority) = (ipv(family), u8::from(from.is_none()));
-                    self.firewalld(&format!(
-                        "--direct --add-rule {family} filter FORWARD {priority} {rule}"
-                    ));
-                    if self.files.sysconfig {
-                        add(
-                            &mut self.notes,
-                            "RHEL 10 needs the package kernel-modules-extra for this".to_owned(),
-                        );
-                    }
-                }
-                Tool::Iptables(program) => self.iptables(program, "filter", "FORWARD", &rule),
-                Tool::Nft => {
-                    let hook = "{ type filter hook forward priority 0; }";
-                    self.nft(block, &format!("add chain {} published {hook}", block.table.id));
-                    let rule = format!(
-                        "{}oifname \"{MESH_LINK}\" meta l4proto {protocol} ct direction original ct \
-                         original proto-dst {number} {}",
-                        from.copied().map(nft_source).unwrap_or_default(),
-                        target.to_lowercase()
-                    );
-                    self.nft_insert(block, "published", &rule);
-                }
-            }
-        }
-    }
-
     fn firewalld(&mut self, options: &str) {
         add(&mut self.changes, format!("firewall-cmd --permanent {options}"));
         add(&mut self.finish, "firewall-cmd --reload".to_owned());

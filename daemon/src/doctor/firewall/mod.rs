@@ -1,5 +1,5 @@
-//! Checks the machine's firewalls: ports that Weft needs must be open, the routing mesh must be
-//! forwarded, and a published port should not answer where the input rules deny it.
+//! Checks the machine's firewalls: ports that Weft needs must be open, and the routing mesh must be
+//! forwarded. Also lists the published ports that they close.
 
 mod fix_commands;
 mod required_ports;
@@ -17,12 +17,10 @@ use weft_kernel::netlink::Family;
 use weft_proto::error_chain::error_chain;
 use weft_proto::finding::{Finding, Grade};
 use weft_proto::spec::Protocol;
-use weft_worker_network::firewall::{Block, Firewall, Flow, stranger};
+use weft_worker_network::firewall::{Block, Firewall, Flow, InputRules, stranger};
 use weft_worker_network::host_network::HostNetwork;
 
 const ABOUT: &str = "firewall";
-/// Maximum number of published ports that get a finding of their own.
-const PUBLISHED_MAX: usize = 10;
 /// Stands for any published port, and for the port of its tasks.
 const ANY_PORT: u16 = 9;
 
@@ -52,18 +50,24 @@ impl Check<'_> {
             self.needs.task.and_then(|task| self.mesh(task)).into_iter().collect();
         found.extend(self.needs.listeners.iter().filter_map(|listener| self.listener(listener)));
         found.sort_by_key(|finding| std::cmp::Reverse(finding.grade));
-        let (mut bypassing, mut closed) = (Vec::new(), Vec::new());
+        let (mut unknown, mut closed) = (Vec::new(), Vec::new());
         for (published, task) in self.needs.published.iter().zip(self.needs.task.iter().cycle()) {
-            let (bypass, is_closed) = self.published(published, *task);
-            bypassing.extend(bypass.map(|finding| (published.port, finding)));
-            closed.extend(is_closed.then(|| published.port.to_string()));
+            let port = published.port;
+            if self.is_closed(published, *task) {
+                closed.push(port.to_string());
+            } else if self.firewall.input_rules(port.0, port.1) == InputRules::Unknown {
+                unknown.push(port.to_string());
+            }
         }
-        let more: Vec<_> =
-            bypassing.iter().skip(PUBLISHED_MAX).map(|(port, _)| port.to_string()).collect();
-        found.extend(bypassing.into_iter().take(PUBLISHED_MAX).map(|(_, finding)| finding));
-        if !more.is_empty() {
-            let says = format!("the same holds for the published ports {}", more.join(", "));
-            found.push(Finding::warning(ABOUT, says, ""));
+        if !unknown.is_empty() {
+            let says = format!(
+                "the published ports {} obey no input rules, since one that names them cannot be \
+                 evaluated",
+                unknown.join(", ")
+            );
+            let remedy = "name only addresses and interfaces in that rule, or limit the ports with a \
+                          rule for forwarded packets";
+            found.push(Finding::warning(ABOUT, says, remedy));
         }
         if found.is_empty() {
             found.push(Finding::ok(ABOUT, "no firewall closes a port that this node needs"));
@@ -172,37 +176,13 @@ impl Check<'_> {
         Some(graded(required && allowed.is_empty(), &blocks, says, remedy))
     }
 
-    /// Returns a warning if the port answers clients that the input rules deny, and whether a rule
-    /// for forwarded packets closes it.
-    fn published(&self, published: &Published, task: Ipv4Addr) -> (Option<Finding>, bool) {
-        let Published { port, address, .. } = *published;
-        let forwarded = published.flow(task);
-        let (mut remedy, mut first, mut families) = (Remedy::new(self.files), None, Vec::new());
-        let mut closed = false;
-        for family in self.families() {
-            let own = self.host.facing(stranger(family)).map(|own| own.net.addr());
-            if address.zip(own).is_some_and(|(served, own)| !served.contains(&own)) {
-                continue;
-            }
-            let blocks = self.firewall.between(self.host, stranger(family), forwarded);
-            closed |= !blocks.is_empty();
-            let input = self.firewall.access(self.host, family, Flow::Local(port.0, port.1));
-            let denied = input.blocks.into_iter().find(|block| !block.unsure);
-            if let Some(block) = denied.filter(|_| blocks.is_empty()) {
-                remedy.close(&block, family, port, &input.allowed);
-                families.push(family);
-                first.get_or_insert(block);
-            }
-        }
-        let warning = first.map(|block| {
-            let says = format!(
-                "the published port {port} answers everyone{} although {block} denies it, since it \
-                 is forwarded. Allow it there if that is intended, or close it",
-                self.by(&families)
-            );
-            Finding::warning(ABOUT, says, remedy.line())
-        });
-        (warning, closed)
+    /// Checks whether a client that no rule names is kept from a published port, in any family.
+    fn is_closed(&self, published: &Published, task: Ipv4Addr) -> bool {
+        self.families().map(stranger).any(|client| {
+            let own = self.host.facing(client).map(|own| own.net.addr());
+            published.address.zip(own).is_none_or(|(served, own)| served.contains(&own))
+                && !self.firewall.between(self.host, client, published.flow(task)).is_empty()
+        })
     }
 
     /// Names the family if only one of two is affected.

@@ -80,8 +80,14 @@ fn a_port_that_was_limited_on_purpose_is_fine_but_trusting_the_nodes_does_not_op
     let found = iptables("iptables", rules);
     assert_eq!(found.len(), 2, "{found:#?}");
     assert!(about(&found, "80/tcp, for").says.contains("to all but 192.0.2.2/32"));
-    let remedy = &about(&found, "8080/tcp answers").remedy;
-    assert!(remedy.contains("-I FORWARD -s 198.51.100.0/24 -o weft0"), "{remedy}");
+    assert_eq!(about(&found, "limits the published ports 8080/tcp").grade, Grade::Ok);
+}
+
+#[test]
+fn a_published_port_is_a_warning_only_if_a_rule_for_it_cannot_be_evaluated() {
+    assert!(iptables("iptables", "").iter().all(|found| !found.says.contains("8080")));
+    let found = iptables("iptables", "-A INPUT -p tcp --dport 8080 -m mark --mark 1 -j ACCEPT\n");
+    assert_eq!(about(&found, "8080/tcp obey no input rules").grade, Grade::Warning);
 }
 
 #[test]

@@ -58,14 +58,28 @@ fn published_ports_outlast_reloads_and_doctors_commands_for_ufw_work() -> anyhow
     let explained = node.weft(&["explain", "n1:80"])?.stdout;
     ensure!(explained.contains("(ufw) on n1 drops connections to 80/tcp"), "{explained}");
 
-    shell(node, "ufw allow 8081/tcp; ufw deny 80")?;
+    // A default leaves a published port open, and a rule that names it applies.
+    let (client, client6) = (cluster.client.addr(), cluster.client.addr6());
+    let from_client = |verb: &str| {
+        format!("for a in {client} {client6}; do ufw {verb} from $a to any port 8081; done")
+    };
+    for (rules, open) in [
+        (from_client("deny"), false),
+        (from_client("delete deny"), true),
+        ("ufw allow from 198.51.100.0/24 to any port 8081".to_owned(), false),
+        (from_client("allow"), true),
+    ] {
+        shell(node, &rules)?;
+        wait_for_port(&cluster, node, 8081, open)?;
+    }
+    wait_for_port(&cluster, node, 8080, true)?;
+    shell(node, "ufw deny 8080/tcp; ufw deny 80")?;
+    wait_for_port(&cluster, node, 8080, false)?;
+    shell(node, "curl -sSf --max-time 5 http://127.0.0.1:8080/")?;
     let found = cluster.wait("doctor to know the ports", || {
         let found = complaints(node, "firewall").ok()?;
         let names = |port| found.iter().any(|one| one["says"].to_string().contains(port));
-        ["8080/tcp answers", "443/tcp", "2378/tcp", "2377/tcp"]
-            .into_iter()
-            .all(names)
-            .then_some(found)
+        ["443/tcp", "2378/tcp", "2377/tcp"].into_iter().all(names).then_some(found)
     })?;
     for finding in &found {
         shell(node, finding["remedy"].as_str().context("no remedy")?)?;

@@ -84,7 +84,13 @@ impl Firewall {
                 output: &own.link,
             }],
         };
-        packets.iter().flat_map(|packet| self.blocks(packet)).collect()
+        let mut blocks: Vec<_> = packets.iter().flat_map(|packet| self.blocks(packet)).collect();
+        if let Flow::Published(protocol, port, _) = flow {
+            let obeyed = self.input_rules(protocol, port);
+            let of_input = self.blocks(&Packet { hook: Hook::Input, ..arriving(protocol, port) });
+            blocks.extend(of_input.into_iter().filter(|block| obeyed.obeys(block.deliberate)));
+        }
+        blocks
     }
 
     /// Finds out which clients of a family get through.

@@ -22,10 +22,12 @@ const LEGACY_LOCK: (&str, &[u8]) = ("/run", b"xtables.lock");
 pub(super) struct Changes {
     nftables: Option<Monitor>,
     legacy: Option<AsyncFd<OwnedFd>>,
+    /// Selects the events of nftables that count.
+    concerns: fn(&KernelEvent) -> bool,
 }
 
 impl Changes {
-    pub(super) fn subscribe() -> Changes {
+    pub(super) fn subscribe(concerns: fn(&KernelEvent) -> bool) -> Changes {
         let nftables = Netns::current()
             .map_err(|error| error_chain(&error))
             .and_then(|host| Monitor::open(&host).map_err(|error| error_chain(&error)));
@@ -33,14 +35,14 @@ impl Changes {
         for error in [nftables.as_ref().err(), legacy.as_ref().err()].into_iter().flatten() {
             warn!(error, "cannot monitor the firewall; only the periodic check restores its rules");
         }
-        Changes { nftables: nftables.ok(), legacy: legacy.ok() }
+        Changes { nftables: nftables.ok(), legacy: legacy.ok(), concerns }
     }
 
-    /// Takes all pending events. Returns true if one of them may concern the routing mesh.
+    /// Takes all pending events. Returns true if one of them counts.
     pub(super) fn take(&mut self) -> bool {
         let events = self.nftables.as_mut().map(Monitor::take).unwrap_or_default();
         let locked = self.legacy.as_ref().is_some_and(|legacy| lock_was_used(legacy.get_ref()));
-        locked || events.iter().any(concerns_mesh)
+        locked || events.iter().any(self.concerns)
     }
 
     /// Waits for such an event. Cancel-safe.
@@ -91,7 +93,7 @@ fn lock_was_used(fd: &OwnedFd) -> bool {
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other objects are no firewall rules")]
-fn concerns_mesh(event: &KernelEvent) -> bool {
+pub(super) fn concerns_mesh(event: &KernelEvent) -> bool {
     let (KernelEvent::Added(object) | KernelEvent::Removed(object)) = event;
     match object {
         KernelObject::Table(table) => ["filter", OWN_TABLE, FIREWALLD].contains(&table.as_str()),

@@ -1,7 +1,8 @@
 //! Keeps the routing mesh exempt from the default of other firewalls, through all their reloads.
 
-use super::changes::Changes;
+use super::changes::{Changes, concerns_mesh};
 use super::mesh_rules::{Forward, Step};
+use super::obey_input_rules::remove_table;
 use super::program::{FirewallError, ask_kernel, iptables_in_use, run};
 use super::{FIREWALLD, OWN_TABLE};
 use crate::host_network::MESH_LINK;
@@ -25,7 +26,7 @@ const STEPS_MAX: usize = 8;
 pub async fn keep_mesh_open(missing: watch::Sender<bool>, stop: CancellationToken) {
     let mut keeper = Keeper { missing, had_own_rules: false };
     let work = async {
-        let mut changes = Changes::subscribe();
+        let mut changes = Changes::subscribe(concerns_mesh);
         let (mut retry_after, mut logged) = (PAUSE, Vec::new());
         loop {
             changes.take();
@@ -46,6 +47,7 @@ pub async fn keep_mesh_open(missing: watch::Sender<bool>, stop: CancellationToke
 /// Removes the rules, for a node that leaves its cluster. Returns what could not be removed.
 pub async fn remove_mesh_rules() -> Option<String> {
     let remove = async {
+        ask_kernel(remove_table).await?;
         let tables = ask_kernel(Nft::tables).await?;
         for program in iptables_in_use(&tables, &["filter"]).await {
             let saved = save(&program).await?;

@@ -1,6 +1,6 @@
 //! Reads the rules of all other firewalls on the machine.
 
-use super::OWN_TABLE;
+use super::is_own;
 use super::program::{FILTERING, FirewallError, ask_kernel, iptables_in_use, run};
 use super::ruleset::{Firewall, Table};
 use weft_kernel::nft::{Family, Nft};
@@ -16,8 +16,7 @@ impl Firewall {
     pub async fn read() -> Result<Firewall, FirewallError> {
         let mut in_nftables = ask_kernel(Nft::tables).await?;
         in_nftables.retain(|table| {
-            table.name != OWN_TABLE
-                && matches!(table.family, Family::Inet | Family::Ip | Family::Ip6)
+            !is_own(&table.name) && matches!(table.family, Family::Inet | Family::Ip | Family::Ip6)
         });
         let mut tables = Vec::new();
         // Tables that iptables has listed only in part.

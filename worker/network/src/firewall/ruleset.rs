@@ -11,7 +11,7 @@ use weft_kernel::nft;
 use weft_proto::spec::Protocol;
 
 /// Maximum depth of jumps; the kernel's limit in nftables.
-const JUMPS_MAX: usize = 16;
+pub(super) const JUMPS_MAX: usize = 16;
 /// A port that a client may connect from.
 const CLIENT_PORT: u16 = 50_000;
 
@@ -201,7 +201,7 @@ impl Firewall {
 }
 
 impl Table {
-    fn sees(&self, family: Family) -> bool {
+    pub(super) fn sees(&self, family: Family) -> bool {
         let only = if family == Family::V4 { nft::Family::Ip } else { nft::Family::Ip6 };
         [only, nft::Family::Inet].contains(&self.id.family)
     }
@@ -260,7 +260,7 @@ impl Condition {
         Condition::new(field, Some(vec![Value::Word(word.to_owned())]), false)
     }
 
-    fn excludes(&self, packet: &Packet<'_>) -> bool {
+    pub(super) fn excludes(&self, packet: &Packet<'_>) -> bool {
         match self {
             Condition::OneOf { field, values, negated } => {
                 values.iter().any(|value| packet.has(*field, value)) == *negated
@@ -269,7 +269,7 @@ impl Condition {
         }
     }
 
-    fn is_specific(&self) -> bool {
+    pub(super) fn is_specific(&self) -> bool {
         let Condition::OneOf { field, values, .. } = self else {
             return false;
         };

@@ -138,3 +138,55 @@ fn rules_of_nftables_are_followed_through_their_chains_sets_and_maps() {
     let by_ipv6 = |port| fate(&firewall, Family::V6, Flow::Local(Protocol::Tcp, port));
     assert_eq!([443, 22, 2378].map(by_ipv6), ["open", "closed", "closed"]);
 }
+
+const NAMING_RULES: &str = "\
+*filter
+:INPUT DROP [0:0]
+:bans - [0:0]
+:ufw-skip-to-policy-input - [0:0]
+-A INPUT -i weft0 -p tcp --dport 5432 -j ACCEPT
+-A INPUT -d 224.0.0.251/32 -p tcp --dport 5353 -j ACCEPT
+-A INPUT -p tcp --dport 445 -j ufw-skip-to-policy-input
+-A INPUT -p tcp --dport 8001 -j DROP
+-A INPUT -s 198.51.100.0/24 -p tcp --dport 8002 -j ACCEPT
+-A INPUT -p tcp --dport 8003 -j bans
+-A INPUT -p tcp --dport 8004 -m set --match-set friends src -j ACCEPT
+-A INPUT -p udp --dport 8005 -j DROP
+-A bans -m iprange --src-range 203.0.113.7-203.0.113.9 -j REJECT
+-A ufw-skip-to-policy-input -j DROP
+COMMIT
+";
+
+#[test]
+fn a_published_port_obeys_the_input_rules_that_name_it_and_no_default_alone() {
+    let firewall = Firewall { tables: Table::from_iptables_save("iptables", NAMING_RULES) };
+    let clients = ["44.128.0.1", "198.51.100.7", "203.0.113.8"];
+    for (port, obeyed, expected) in [
+        (8000, InputRules::Unnamed, [true, true, true]),
+        (8001, InputRules::Deliberate, [false, false, false]),
+        (8002, InputRules::All, [false, true, false]),
+        (8003, InputRules::Deliberate, [true, true, false]),
+        (8004, InputRules::Unknown, [true, true, true]),
+        (8005, InputRules::Unnamed, [true, true, true]),
+        (5432, InputRules::Unnamed, [true, true, true]),
+        (5353, InputRules::Unnamed, [true, true, true]),
+        (445, InputRules::Unnamed, [true, true, true]),
+    ] {
+        assert_eq!(firewall.input_rules(Protocol::Tcp, port), obeyed, "{port}");
+        let flow = Flow::Published(Protocol::Tcp, port, (TASK, 80));
+        let passes =
+            |client: &str| firewall.between(&host(), client.parse().unwrap(), flow).is_empty();
+        assert_eq!(clients.map(passes), expected, "{port}");
+    }
+}
+
+#[test]
+fn there_is_a_table_only_for_published_ports_that_a_rule_names() {
+    let firewall = Firewall { tables: Table::from_iptables_save("iptables", NAMING_RULES) };
+    let chains = |port: u16| {
+        let rules = input_table::rules(&firewall, &[(Protocol::Tcp, port)].into())?;
+        Some(rules.expected_chains().count())
+    };
+    // The default, the base chain, the copy of INPUT and the fingerprint; then also that of `bans`.
+    assert_eq!([8000, 8004, 8001, 8003].map(chains), [None, None, Some(4), Some(5)]);
+}

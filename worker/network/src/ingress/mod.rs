@@ -118,6 +118,7 @@ pub struct Ingress {
     applied: Option<Applied>,
     inner: Option<IngressNetns>,
     need: watch::Sender<Need>,
+    published: watch::Sender<Option<BTreeSet<(Protocol, u16)>>>,
 }
 
 /// The ingress namespace while it is open.
@@ -161,7 +162,13 @@ impl Ingress {
             applied: None,
             inner: None,
             need: watch::Sender::default(),
+            published: watch::Sender::default(),
         })
+    }
+
+    /// Follows the ports that this node publishes, in both modes; `None` before the first round.
+    pub fn published(&self) -> watch::Receiver<Option<BTreeSet<(Protocol, u16)>>> {
+        self.published.subscribe()
     }
 
     /// Follows which settings of the host's kernel the mesh needs.
@@ -247,6 +254,14 @@ impl Ingress {
         tasks: &BTreeMap<TaskId, Netns>,
     ) -> Result<BTreeMap<TaskId, String>, MeshError> {
         self.need.send_replace(devices::need(&mesh));
+        let is_known = self
+            .published
+            .borrow()
+            .as_ref()
+            .is_some_and(|known| known.iter().eq(mesh.ports.keys()));
+        if !is_known {
+            self.published.send_replace(Some(mesh.ports.keys().copied().collect()));
+        }
         let applied = self.applied.take();
         let inner = self.ensure_netns().await?;
         let topology = Topology::of(&mesh, inner.id, underlay).map_err(MeshError::Namespace)?;
