@@ -9,10 +9,12 @@ use crate::metrics::TableMetrics;
 use crate::reconciler::MachineStop;
 use crate::run::{RunError, WorkerConfig, clear, run};
 use async_recursion::async_recursion as boxed;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use weft_proto::spec::Protocol;
 use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
 use weft_worker_network::dataplane::{DataPlane, DataPlaneConfig};
@@ -24,6 +26,9 @@ use weft_worker_network::{
     dataplane, dns_standby, firewall, ingress, kernel_settings, router_ports,
 };
 
+/// File below the state directory with the published ports that other programs had first.
+const PORTS_IN_USE: &str = "published-ports-in-use.json";
+
 /// The data plane of a node: networks in its kernel, the routing mesh, and the processes beside the daemon.
 #[derive(Debug)]
 pub struct NodeDataPlane {
@@ -32,6 +37,7 @@ pub struct NodeDataPlane {
     dns_standby: CompanionConfig,
     names: watch::Receiver<NamesOfTasks>,
     need: watch::Receiver<Need>,
+    published: watch::Receiver<Option<BTreeSet<(Protocol, u16)>>>,
 }
 
 /// The data plane could not be opened.
@@ -45,19 +51,25 @@ pub enum OpenError {
     DataPlane(#[source] dataplane::OpenError),
 }
 
-/// Opens the data plane with its routing mesh, and changes nothing yet.
+/// Opens the data plane with its routing mesh, and changes nothing yet. `left_ports` receives the
+/// published ports that it leaves to other programs.
 ///
 /// # Errors
 /// Fails if either cannot use its directories or the kernel.
 #[boxed]
-pub async fn open_data_plane(config: DataPlaneConfig) -> Result<NodeDataPlane, OpenError> {
-    let ingress = Ingress::open(IngressConfig {
+pub async fn open_data_plane(
+    config: DataPlaneConfig,
+    state_dir: &Path,
+    left_ports: watch::Sender<BTreeSet<(Protocol, u16)>>,
+) -> Result<NodeDataPlane, OpenError> {
+    let mut ingress = Ingress::open(IngressConfig {
         run_dir: config.run_dir.clone(),
         me: config.me,
         data_addr: config.data_addr,
         host: Some(config.host.clone()),
     })
     .map_err(OpenError::Ingress)?;
+    ingress.report_left_ports(left_ports, state_dir.join(PORTS_IN_USE));
     let companion = |dir| CompanionConfig {
         program: config.encryption.program.clone(),
         dir,
@@ -66,7 +78,7 @@ pub async fn open_data_plane(config: DataPlaneConfig) -> Result<NodeDataPlane, O
     };
     let http_router = companion(router_ports::dir_below(&config.run_dir));
     let dns_standby = companion(dns_standby::dir_below(&config.run_dir));
-    let (names, need) = (config.names.subscribe(), ingress.need());
+    let (names, need, published) = (config.names.subscribe(), ingress.need(), ingress.published());
     let kernel = DataPlane::open(config, ingress).await;
     Ok(NodeDataPlane {
         kernel: kernel.map_err(OpenError::DataPlane)?,
@@ -74,6 +86,7 @@ pub async fn open_data_plane(config: DataPlaneConfig) -> Result<NodeDataPlane, O
         dns_standby,
         names,
         need,
+        published,
     })
 }
 
@@ -91,6 +104,7 @@ pub async fn run_node(
     let end = shutdown.child_token();
     let standby = dns_standby::keep(plane.dns_standby, plane.names, end.clone());
     let firewall = firewall::keep_mesh_open(config.rules_missing.clone(), end.clone());
+    let input_rules = firewall::obey_input_rules(plane.published, end.clone());
     let settings =
         kernel_settings::keep(SYSCTLS.as_ref(), plane.need, config.forwarding_off.clone());
     let _tables = config.metrics.add("kernel", Arc::new(TableMetrics(PROC.into())));
@@ -100,7 +114,7 @@ pub async fn run_node(
         end.cancel();
         outcome
     };
-    tokio::join!(worker, standby, firewall, end.run_until_cancelled(settings)).0
+    tokio::join!(worker, standby, firewall, input_rules, end.run_until_cancelled(settings)).0
 }
 
 /// Removes a worker's tasks, networks and saved assignments as [`clear`] does.
