@@ -72,7 +72,7 @@ pub(crate) fn headers(lines: &[(&'static str, &'static str)]) -> HeaderMap {
 
 /// HTTPS with a certificate from a secret.
 pub(crate) fn certificate() -> Option<Tls> {
-    Some(Tls { certificate: secret("cert", None), redirect: None })
+    Some(Tls::with(secret("cert", None)))
 }
 
 pub(crate) fn passthrough(hosts: &[&str]) -> Route {

@@ -15,7 +15,8 @@ pub const DEFAULT_SECRET_NAME: &str = "of the cluster";
 pub struct HttpsSettings {
     /// The certificate of routes that name none.
     pub certificate: Option<DefaultCertificate>,
-    /// Routes that have a certificate redirect plain HTTP to HTTPS.
+    /// All routes that are meant for HTTPS redirect plain HTTP, also before their host has a
+    /// certificate, and in place of Traefik's routers for plain HTTP.
     pub redirect: bool,
     /// The cluster can order certificates for wildcards.
     pub wildcards: bool,
@@ -68,6 +69,13 @@ impl Route {
         self.serves(Scheme::Https)
             && (self.has_certificate()
                 || (!denies && self.tls.as_ref().is_some_and(|tls| only(tls.redirect.is_some()))))
+    }
+
+    /// Whether it redirects plain HTTP to HTTPS for the hosts that have a certificate.
+    pub fn prefers_https(&self) -> bool {
+        matches!(self.action, Action::Forward(_))
+            && self.serves(Scheme::Https)
+            && self.tls.as_ref().is_some_and(|tls| !tls.keeps_http)
     }
 
     /// Returns the names that need a certificate for the route to work as it is meant to.

@@ -163,6 +163,8 @@ pub struct Tls {
     pub certificate: Certificate,
     /// Redirects plain HTTP to HTTPS, with this status.
     pub redirect: Option<u16>,
+    /// Its labels ask for plain HTTP, even where the host has a certificate.
+    pub keeps_http: bool,
 }
 
 /// The certificate of a route's host names.

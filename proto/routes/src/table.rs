@@ -136,6 +136,11 @@ impl<T> Table<T> {
         self.lookup(server_name).connection().unwrap_or_default()
     }
 
+    /// Checks whether a route has a certificate for a host name, and the router terminates its TLS.
+    pub fn terminates_tls(&self, host: &str) -> bool {
+        self.lookup(host).connection().is_some_and(<[_]>::is_empty)
+    }
+
     /// Returns all routes, once for each of their host patterns.
     pub fn entries(&self) -> impl Iterator<Item = &Entry<T>> {
         self.0.values().flat_map(HostRoutes::all)

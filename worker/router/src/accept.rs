@@ -75,6 +75,7 @@ impl Shared {
                 challenges: Vec::new(),
                 access_log: true,
             },
+            serves_https: false,
             table: Table::default(),
             services: Default::default(),
         };
@@ -116,6 +117,7 @@ impl Acceptor {
             CancellationToken::new(),
         );
         worker.tls_failures = Arc::clone(&shared.tls_failures);
+        worker.certificates = Arc::clone(&shared.certificates);
         worker.host_name.clone_from(&shared.host_name);
         Self {
             shared,

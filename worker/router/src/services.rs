@@ -167,6 +167,7 @@ impl Services {
         Some(State {
             revision: self.revision,
             settings: self.settings.clone()?,
+            serves_https: self.ports().contains_key(&Scheme::Https),
             table: self.table.clone(),
             services: self.served.iter().map(|(id, one)| (*id, one.service.clone())).collect(),
         })

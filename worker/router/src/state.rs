@@ -16,6 +16,8 @@ pub(crate) struct State {
     pub(crate) revision: u64,
     /// Settings of this node's router.
     pub(crate) settings: HttpRouterRecord,
+    /// Whether a route needs the HTTPS port, which is closed otherwise.
+    pub(crate) serves_https: bool,
     /// All routes with their services.
     pub(crate) table: Table<Arc<RoutedService>>,
     /// All services, including those that only forward authentication calls.

@@ -1,4 +1,4 @@
-//! Applies the cluster's default certificate, and its redirect to HTTPS.
+//! Applies the cluster's default certificate, and the redirects to HTTPS.
 
 use super::{Labels, values};
 use crate::acme::acme_orders;
@@ -21,10 +21,37 @@ pub(super) fn apply(labels: &Labels, settings: HttpsSettings, routes: &mut Vec<R
                 give_certificate(route, default, settings.wildcards);
             }
         }
-        refuse_unguarded_https(routes);
+        refuse_unguarded_https(routes, |_| true);
+    } else if routes.iter().any(Route::has_certificate) {
+        // Other proxies leave such requests to the wider route.
+        refuse_unguarded_https(routes, |route| route.dialect == Dialect::Weft);
+    }
+    for route in routes.iter_mut() {
+        close_plain_http(labels, route);
     }
     if settings.redirect {
         redirect(labels, routes);
+    }
+}
+
+/// Redirects a route that has its certificate, unless its labels opt out. One that has ordered it asks
+/// for no password while it waits. For all others, only routers know when their host has one: see
+/// [`Route::prefers_https`].
+fn close_plain_http(labels: &Labels, route: &mut Route) {
+    let keeps_http = is_off(labels, route, "https-only");
+    // A refusal shows itself by both schemes.
+    let may_redirect =
+        route.serves(Scheme::Http) && route.serves(Scheme::Https) && !route.refuses();
+    let is_guarded = route.is_guarded();
+    let Some(tls) = &mut route.tls else { return };
+    tls.keeps_http = keeps_http;
+    let redirects = match tls.certificate {
+        Certificate::Secret { .. } => true,
+        Certificate::Automatic | Certificate::Domains(_) => is_guarded,
+        Certificate::Default(_) | Certificate::OfHost => false,
+    };
+    if redirects && may_redirect && !keeps_http {
+        tls.redirect = tls.redirect.or(Some(PERMANENT));
     }
 }
 
@@ -52,16 +79,16 @@ fn give_certificate(route: &mut Route, default: DefaultCertificate, wildcards: b
         return;
     }
     let redirect = route.tls.as_ref().and_then(|tls| tls.redirect);
-    route.tls = Some(Tls { certificate: Certificate::Default(default), redirect });
+    route.tls = Some(Tls { redirect, ..Tls::with(Certificate::Default(default)) });
     if default == DefaultCertificate::Automatic && acme_orders(route, wildcards).is_empty() {
-        route.tls = Some(Tls { certificate: Certificate::OfHost, redirect });
+        route.tls = Some(Tls { redirect, ..Tls::of_host() });
     }
 }
 
 /// Refuses by HTTPS what a route guards by plain HTTP only. Otherwise a wider route of the host,
-/// which has just got a certificate, would serve it to everyone.
-fn refuse_unguarded_https(routes: &mut Vec<Route>) {
-    let plain = routes.iter().filter(|route| route.guards_plain_http_only());
+/// which has a certificate, would serve it to everyone.
+fn refuse_unguarded_https(routes: &mut Vec<Route>, applies: impl Fn(&Route) -> bool) {
+    let plain = routes.iter().filter(|route| route.guards_plain_http_only() && applies(route));
     let refusals: Vec<Route> = plain
         .map(|route| Route {
             matches: only(route, Scheme::Https),

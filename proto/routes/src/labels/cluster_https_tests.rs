@@ -99,6 +99,37 @@ fn routes_can_opt_out_and_those_that_can_get_no_certificate_are_not_redirected()
 }
 
 #[test]
+fn a_route_that_names_a_certificate_asks_for_no_password_by_plain_http() {
+    for labels in [
+        "W.host=a.test\nW.tls=shop\nW.users=staff".to_owned(),
+        "W.host=a.test\nW.tls=auto\nW.users=staff".to_owned(),
+        "W.a.host=a.test\nW.a.tls=shop\nW.a.users=staff".to_owned(),
+        format!("{OPEN}\nW.tls=auto\nW.users=staff"),
+        "com.docker.lb.hosts=a.test\ncom.docker.lb.port=80\ncom.docker.lb.ssl_cert=shop\nW.users=staff"
+            .to_owned(),
+    ] {
+        let routes = read(HttpsSettings::default(), &labels);
+        assert_eq!(outcome(&routes, Scheme::Http, "/"), "redirect", "{labels}");
+        assert_eq!(outcome(&routes, Scheme::Https, "/"), "password", "{labels}");
+
+        let opted_out = format!("{labels}\nW.https-only=false");
+        let opted_out = opted_out.replace("W.a.", "W.");
+        let routes = read(HttpsSettings::default(), &opted_out);
+        assert_eq!(outcome(&routes, Scheme::Http, "/"), "password", "{opted_out}");
+        assert!(!routes.iter().any(Route::prefers_https), "{opted_out}");
+    }
+}
+
+#[test]
+fn a_password_for_plain_http_is_not_bypassed_by_the_certificate_of_a_wider_route() {
+    let labels = "W.host=a.test\nW.tls=shop
+        W.admin.host=a.test\nW.admin.path=/admin\nW.admin.tls=off\nW.admin.users=staff";
+    let routes = read(HttpsSettings::default(), labels);
+    assert_eq!(outcome(&routes, Scheme::Http, "/admin"), "password");
+    assert_eq!(outcome(&routes, Scheme::Https, "/admin"), "denied");
+}
+
+#[test]
 fn the_default_opens_no_guarded_path_by_https() {
     let admin = |rest: &str| format!("{ADMIN}\n{rest}");
     let users = "W.host=a.test\nW.path=/admin\nW.users=staff";

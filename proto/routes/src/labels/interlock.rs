@@ -172,6 +172,7 @@ fn tls(keys: &Keys<'_>) -> Tls {
             None => Certificate::OfHost,
         },
         redirect: keys.flag("ssl_only").then_some(302),
+        keeps_http: false,
     }
 }
 

@@ -31,7 +31,12 @@ impl Route {
 impl Tls {
     /// Serves HTTPS if another route of the host has a certificate.
     pub(crate) fn of_host() -> Self {
-        Self { certificate: Certificate::OfHost, redirect: None }
+        Self::with(Certificate::OfHost)
+    }
+
+    /// Serves HTTPS with this certificate.
+    pub fn with(certificate: Certificate) -> Self {
+        Self { certificate, redirect: None, keeps_http: false }
     }
 }
 

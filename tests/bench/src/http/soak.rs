@@ -27,10 +27,11 @@ const CHAT_PORT: &str = "2015";
 
 /// Routes of the service that changes: balanced by tasks and by services (the two modes of Docker's Interlock),
 /// and with a certificate.
-const TARGET_LABELS: [&str; 6] = [
+const TARGET_LABELS: [&str; 7] = [
     "weft.http.host=tasks,tls.example.com",
     "weft.http.port=8000",
     "weft.http.tls=soak",
+    "weft.http.https-only=false",
     "com.docker.lb.hosts=services",
     "com.docker.lb.port=8000",
     "com.docker.lb.backend_mode=vip",

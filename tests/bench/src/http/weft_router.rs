@@ -93,7 +93,7 @@ fn assignments(
         let mut secrets = Vec::new();
         // The certificate is for the first name only.
         if number == 0 {
-            labels.push(label("tls", SECRET));
+            labels.extend([label("tls", SECRET), label("https-only", "false")]);
             secrets.push(HttpSecret {
                 name: SECRET.to_owned(),
                 id: secret.id,

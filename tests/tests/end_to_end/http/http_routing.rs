@@ -233,12 +233,8 @@ fn certificates(cluster: &Cluster) -> anyhow::Result<()> {
     let first_manager = cluster.first_manager();
     let (old, old_pem) = self_signed_certificate(first_manager, "old")?;
     first_manager.weft_ok(&["secret", "create", "example.pem", &old_pem])?;
-    let labels = [
-        "weft.http.host=safe.example.com",
-        "weft.http.port=8000",
-        "weft.http.tls=example.pem",
-        "weft.http.https-only=true",
-    ];
+    let labels =
+        ["weft.http.host=safe.example.com", "weft.http.port=8000", "weft.http.tls=example.pem"];
     create(cluster, "safe", &labels, &[], WHOAMI)?;
     let trusting = |root: &str, node: &Host, url: &str| {
         http_request(&cluster.client, node, url, &["--cacert", root])

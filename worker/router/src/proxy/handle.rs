@@ -10,6 +10,7 @@ use crate::proxy::request_context::{REQUEST_ID, RequestContext};
 use crate::proxy::response_body::{Payload, ResponseBody, UpstreamBody};
 use crate::proxy::retry::Attempts;
 use crate::proxy::route_backend::{RouteAction, RouteBackend, Upstream};
+use crate::proxy::routes::RouteMatch;
 use crate::proxy::send::send_request;
 use crate::proxy::steps::{authenticate, redirect_response};
 use crate::proxy::tunnel::tunnel;
@@ -105,8 +106,7 @@ async fn respond(
         let found = worker.routes().find(context, &attempts)?;
         let backend = &found.backend;
         context.backend = Some(backend.clone());
-        if let Some(response) = local_response(context, backend, found.routes.settings().tls_port)?
-        {
+        if let Some(response) = local_response(context, &found)? {
             return Ok((response, None));
         }
         let Some(upstream) = backend.upstream() else {
@@ -177,12 +177,12 @@ fn server_options(context: &RequestContext) -> Option<Response<Payload>> {
 /// Returns the response for routes that need no task: redirects and denials.
 fn local_response(
     context: &RequestContext,
-    backend: &RouteBackend,
-    tls_port: u16,
+    found: &RouteMatch,
 ) -> Result<Option<Response<Payload>>, ProxyError> {
+    let tls_port = found.routes.settings().tls_port;
     let uri = &context.head.uri;
     let target = uri.path_and_query().map_or("/", |target| target.as_str());
-    let (status, location) = match (backend.https_only, &backend.action) {
+    let (status, location) = match (found.https_only, &found.backend.action) {
         (Some(status), _) if context.origin.scheme == Scheme::Http => {
             (status, filter::to_https(context.host(), target, tls_port))
         }

@@ -22,6 +22,8 @@ pub(crate) struct RouteBackend {
     pub(crate) service: Arc<RoutedService>,
     /// Status of the redirect from plain HTTP to HTTPS, if there is one.
     pub(crate) https_only: Option<StatusCode>,
+    /// Whether it also redirects without that, for hosts that have a certificate.
+    pub(crate) prefers_https: bool,
     pub(crate) action: RouteAction,
     pub(crate) dialect: Dialect,
 }
@@ -75,6 +77,7 @@ impl RouteBackend {
             service: service.clone(),
             dialect: route.dialect,
             https_only: https_only.and_then(|code| StatusCode::from_u16(code).ok()),
+            prefers_https: route.prefers_https(),
             action: match &route.action {
                 Action::Forward(forward) => {
                     RouteAction::Forward(Box::new(Upstream::new(route, forward, service, worker)))

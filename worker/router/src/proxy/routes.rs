@@ -9,6 +9,7 @@ use crate::proxy::route_backend::{BalanceInput, RouteBackend, Usable};
 use crate::proxy::validation::{Address, is_websocket};
 use crate::state::{RoutedService, State};
 use crate::upstream::Target;
+use http::StatusCode;
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -39,6 +40,8 @@ pub(crate) struct RouteMatch {
     pub(crate) target: Option<Rc<Target>>,
     /// The path for the task; `None`: the one that the client sent.
     pub(crate) path: Option<String>,
+    /// The status of the redirect to HTTPS that a plain request gets.
+    pub(crate) https_only: Option<StatusCode>,
 }
 
 impl Routes {
@@ -108,7 +111,20 @@ impl Routes {
             }
             (Cow::Borrowed(_), _) | (_, None) => None,
         };
-        Ok(RouteMatch { routes: self, backend, target, path })
+        let is_upgraded = context.origin.scheme == Scheme::Http
+            && backend.prefers_https
+            && self.has_certificate(&host, worker);
+        let https_only =
+            backend.https_only.or(is_upgraded.then_some(StatusCode::PERMANENT_REDIRECT));
+        Ok(RouteMatch { routes: self, backend, target, path, https_only })
+    }
+
+    /// Checks whether a route has asked for HTTPS on a host, and got a certificate for its name. One that
+    /// merely fits, and is lent by another host, was not asked for.
+    fn has_certificate(&self, host: &str, worker: &Worker) -> bool {
+        self.state.serves_https
+            && self.state.table.terminates_tls(host)
+            && worker.certificates.load().has_own(host)
     }
 
     fn group(&self, entries: &[Entry<Arc<RoutedService>>], worker: &Worker) -> Option<Rc<Group>> {

@@ -7,6 +7,7 @@ use crate::proxy::retry::RetryBudget;
 use crate::proxy::routes::Routes;
 use crate::proxy::timers::{TICK, Timers};
 use crate::state::State;
+use crate::tls::Certificates;
 use crate::tls_failures::TlsFailures;
 use crate::upstream::{LingeringBodies, Pool};
 use crate::write_batcher::WriteBatcher;
@@ -29,6 +30,7 @@ pub(crate) struct Worker {
     pub(crate) clients: Arc<Clients>,
     pub(crate) limits: Limits,
     pub(crate) tls_failures: Arc<TlsFailures>,
+    pub(crate) certificates: Arc<ArcSwap<Certificates>>,
     /// The name of this node, for `X-Forwarded-Server`.
     pub(crate) host_name: Option<HeaderValue>,
     /// The last port that a `Host` header named. Most requests name the same one, if any.
@@ -61,6 +63,7 @@ impl Worker {
             clients,
             limits: Limits::default(),
             tls_failures: Arc::default(),
+            certificates: Arc::default(),
             host_name: None,
             last_port: RefCell::new(HeaderValue::from_static("80")),
             timers: Timers::new(),

@@ -1,6 +1,6 @@
 //! TLS termination and TLS passthrough.
 
-use super::fixture::{TIMEOUT, TestRouter, get, get_over, serve_task, task};
+use super::fixture::{TIMEOUT, TestRouter, get, get_over, get_path, serve_task, task};
 use crate::fixture::{named, secret, service};
 use crate::tls::fixture::{TestCertificate, make};
 use rustls::crypto::aws_lc_rs::default_provider;
@@ -67,6 +67,39 @@ fn shop(
     record.secrets.push(named(&name, version));
     let secret = secret(&name, version, generated.bundle());
     vec![Assignment::HttpService(record), secret]
+}
+
+#[tokio::test]
+async fn every_route_of_a_host_with_a_certificate_redirects_unless_it_opts_out() {
+    let mut router = TestRouter::start().await;
+    let port = task("one").await;
+    let mut all = shop(1, "a.test", port, 1, &make(&["a.test"], 0));
+    // A certificate for all other hosts is not that of b.test.
+    all.extend(shop(2, "", port, 1, &make(&["c.test"], 0)));
+    let port = port.to_string();
+    for (number, host, path, more) in [
+        (3, "a.test", "/admin", None),
+        (4, "a.test", "/plain", Some(("weft.http.https-only", "false"))),
+        (5, "a.test", "/off", Some(("weft.http.tls", "off"))),
+        (6, "b.test", "/", None),
+    ] {
+        let labels =
+            [("weft.http.host", host), ("weft.http.path", path), ("weft.http.port", &port)];
+        let labels: Vec<_> = labels.into_iter().chain(more).collect();
+        all.push(Assignment::HttpService(service(number, &labels, &[number])));
+    }
+    router.reset(all).await;
+    for (host, path, status) in [
+        ("a.test", "/", 308),
+        ("a.test", "/admin", 308),
+        ("A.test:80", "/admin", 308),
+        ("a.test", "/plain", 200),
+        ("a.test", "/off", 200),
+        ("b.test", "/", 200),
+    ] {
+        let response = get_path(router.settings.port, host, path).await.unwrap();
+        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{host}{path}: {response}");
+    }
 }
 
 #[tokio::test]

@@ -49,10 +49,7 @@ fn route() -> Route {
         owner: weft_routes::Owner::default(),
         service_cluster: None,
         matches: Matches { hosts: scope().into_iter().collect(), ..Matches::default() },
-        tls: Some(Tls {
-            certificate: Source::Secret { certificate: "shop".to_owned(), key: None },
-            redirect: None,
-        }),
+        tls: Some(Tls::with(Source::Secret { certificate: "shop".to_owned(), key: None })),
         action: Action::Forward(Box::new(Forward::to(80))),
     }
 }

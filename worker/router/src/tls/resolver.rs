@@ -12,6 +12,7 @@ use rustls::sign::CertifiedKey;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::SystemTime;
+use weft_routes::covering_names;
 
 /// The ALPN protocol of TLS-ALPN-01 challenges (RFC 8737).
 pub(crate) const ACME_TLS: &[u8] = b"acme-tls/1";
@@ -45,6 +46,12 @@ impl Certificates {
     pub(crate) fn has(&self, name: Option<&str>) -> bool {
         self.names.find(name).is_some()
             || name.is_some_and(|name| self.challenge_certificates.contains_key(name))
+    }
+
+    /// Returns true if the certificate for this host was issued for it.
+    pub(crate) fn has_own(&self, host: &str) -> bool {
+        let certificate = self.names.find(Some(host));
+        certificate.is_some_and(|it| covering_names(host).any(|name| it.names.contains(&name)))
     }
 
     /// Returns true if there is a certificate for the names in this scope.

@@ -15,7 +15,8 @@ pub(super) struct CertificateArgs {
     /// Certificate of the routes that name none: automatic ones, or the one in a secret
     #[arg(long, value_name = "auto|SECRET|off")]
     http_tls: Option<String>,
-    /// Redirect plain HTTP to HTTPS on all routes that have a certificate
+    /// Also redirect plain HTTP for Traefik's routers that serve only HTTPS, and before a
+    /// certificate is issued
     #[arg(long, value_name = "true|false")]
     https_only: Option<bool>,
     /// DNS provider for "weft dns", wildcard certificates, and names that the CA cannot reach:

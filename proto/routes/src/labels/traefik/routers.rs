@@ -163,5 +163,5 @@ fn tls(keys: &Keys<'_>, matches: &Matches) -> Tls {
     let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
     let ordered = resolver && !matches.hosts.is_empty() && matches.hosts.iter().all(named);
     let certificate = if ordered { Certificate::Automatic } else { Certificate::OfHost };
-    Tls { certificate, redirect: None }
+    Tls::with(certificate)
 }

@@ -114,10 +114,7 @@ fn router(
 fn tls(keys: &Keys<'_>, matches: &Matches) -> Tls {
     let named = matches.hosts.iter().all(|host| matches!(host, HostPattern::Exact(_)));
     let ordered = named && keys.has("tls.certresolver");
-    Tls {
-        certificate: if ordered { Certificate::Automatic } else { Certificate::OfHost },
-        redirect: None,
-    }
+    Tls::with(if ordered { Certificate::Automatic } else { Certificate::OfHost })
 }
 
 /// Returns why a router cannot share the HTTPS port with the `others`, and the key that says so.

@@ -194,7 +194,7 @@ fn segment(
         let ordered = !matches.hosts.is_empty() && matches.hosts.iter().all(named);
         // Traefik 1 typically requested certificates for all host names in its rules.
         if ordered && matches.scheme == Some(Scheme::Https) {
-            Tls { certificate: Certificate::Automatic, redirect: None }
+            Tls::with(Certificate::Automatic)
         } else {
             Tls::of_host()
         }

@@ -231,7 +231,7 @@ impl Addition<'_> {
         if is_tcp && route.tls.is_none() {
             return;
         }
-        let Some(Tls { certificate, redirect }) = tls::read(keys, &route.matches) else {
+        let Some(Tls { certificate, redirect, .. }) = tls::read(keys, &route.matches) else {
             if route.matches.scheme == Some(Scheme::Https) || is_tcp {
                 keys.reject("tls", format!("conflicts with the TLS of the route {}", route.name));
             }
@@ -255,7 +255,7 @@ impl Addition<'_> {
                 }
             }
             None if !https && (certified || redirect.is_some()) => {
-                route.tls = Some(Tls { certificate, redirect });
+                route.tls = Some(Tls { redirect, ..Tls::with(certificate) });
                 route.matches.scheme = None;
             }
             None if redirect.is_some() => {

@@ -26,7 +26,7 @@ pub(crate) fn read(keys: &Keys<'_>, matches: &Matches) -> Option<Tls> {
              *.example.com: name a secret that holds a certificate instead";
         keys.reject("tls", text);
     }
-    certificate.map(|certificate| Tls { certificate, redirect })
+    certificate.map(|certificate| Tls { redirect, ..Tls::with(certificate) })
 }
 
 /// `auto`, `off`, `CERT`, or `CERT,KEY`.

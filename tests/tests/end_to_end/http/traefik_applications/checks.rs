@@ -63,10 +63,7 @@ pub(super) const WORKING: &[(&str, &[Check])] = &[
                 "https://authentik/",
                 &["location: https://login.example.com/authentik_authentik-proxy"],
             ),
-            redirected(
-                "http://authentik/",
-                &["location: https://login.example.com/authentik_authentik-proxy"],
-            ),
+            moved("http://authentik/", &["location: https://authentik.example.com/"]),
             signed_in(
                 "https://authentik/",
                 &["authentik_whoami:8080", "x-authentik-username: alice\n"],
@@ -205,12 +202,12 @@ pub(super) const WORKING: &[(&str, &[Check])] = &[
     (
         "tinyauth",
         &[
-            served("http://tinyauth/", &["tinyauth_tinyauth:3000"]),
+            served("https://tinyauth/", &["tinyauth_tinyauth:3000"]),
             redirected(
-                "http://behind-tinyauth/",
+                "https://behind-tinyauth/",
                 &["location: https://login.example.com/tinyauth_tinyauth"],
             ),
-            signed_in("http://behind-tinyauth/", &["tinyauth_whoami:8080"]),
+            signed_in("https://behind-tinyauth/", &["tinyauth_whoami:8080"]),
         ],
     ),
     ("uptime-kuma", &[served("https://uptime-kuma/", &["uptime-kuma_uptime-kuma:3001"])]),

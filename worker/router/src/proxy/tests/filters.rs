@@ -57,7 +57,7 @@ fn redirects_and_denials_need_no_task() {
         });
         let refusal = Refusal { reason: "label x: unknown".into(), connections: false };
         let mut secure = route("secure.io", Forward::to(1));
-        secure.tls = Some(Tls { certificate: Certificate::OfHost, redirect: Some(308) });
+        secure.tls = Some(Tls { redirect: Some(308), ..Tls::with(Certificate::OfHost) });
         let rig = Rig::new(vec![
             service(with("old.io", redirect), &[]),
             service(with("closed.io", Action::Deny(403)), &[]),

@@ -125,6 +125,7 @@ pub(super) fn state(services: Vec<Service>, trusted: &[&str]) -> State {
             challenges: Vec::new(),
             access_log: true,
         },
+        serves_https: false,
         table: Table::new(entries),
     }
 }

@@ -125,10 +125,7 @@ fn a_connection_for_one_name_does_not_serve_another() {
     run(async {
         let port = start(1, 0, false, echo).await;
         let mut secure = route("a.io", Forward::to(port));
-        secure.tls = Some(weft_routes::Tls {
-            certificate: weft_routes::Certificate::OfHost,
-            redirect: None,
-        });
+        secure.tls = Some(weft_routes::Tls::with(weft_routes::Certificate::OfHost));
         let state = state(vec![service(secure, &[task(1)])], &[]);
         let rig = Rig::with(state, Limits::default(), Some("a.io")).await;
         for (host, status) in [("a.io", 200), ("a.io:443", 200), ("b.io", 421)] {
