@@ -102,6 +102,8 @@ pub enum Reason {
     UnknownTls,
     /// The route is confined to its stack, and another stack has the host name.
     OtherStack,
+    /// The route matches, but a narrower one of its service is for other clients.
+    KeptOut,
 }
 
 impl fmt::Display for Reason {
@@ -126,12 +128,18 @@ impl fmt::Display for Reason {
                 "has neither entrypoints nor tls, and a route with TLS matches: set one of them",
             ),
             Self::OtherStack => f.write_str("another stack has a route for this host"),
+            Self::KeptOut => {
+                f.write_str("status 403: a narrower route of its service is for other networks")
+            }
         }
     }
 }
 
 /// Explains which of the routes matches a request, using the same logic as [`Table`].
-pub fn explain<'a, T>(entries: &'a [Entry<T>], request: &Request<'_>) -> Explanation<'a, T> {
+pub fn explain<'a, T: PartialEq>(
+    entries: &'a [Entry<T>],
+    request: &Request<'_>,
+) -> Explanation<'a, T> {
     let numbered = entries.iter().enumerate();
     let table =
         Table::new(numbered.map(|(service, entry)| Entry { route: entry.route.clone(), service }));
@@ -141,10 +149,17 @@ pub fn explain<'a, T>(entries: &'a [Entry<T>], request: &Request<'_>) -> Explana
     };
     let found = if passthrough.is_empty() { table.find(request) } else { passthrough };
     let matched: BTreeSet<usize> = found.iter().map(|entry| entry.service).collect();
+    let service = |number: &usize| entries.get(*number).map(|entry| &entry.service);
+    let is_kept_out =
+        table.keeps_out(request, request.path, found, |one, other| service(one) == service(other));
     let mut explanation = Explanation { takes: Vec::new(), others: Vec::new(), ambiguous: None };
     for (number, entry) in entries.iter().enumerate() {
         if matched.contains(&number) {
-            explanation.takes.push(entry)
+            if is_kept_out {
+                explanation.others.push((entry, Reason::KeptOut));
+            } else {
+                explanation.takes.push(entry);
+            }
         } else {
             let mut reason = reason(&entry.route, request, !passthrough.is_empty());
             if reason == Reason::Outranked {

@@ -58,7 +58,11 @@ impl Cluster {
         let table = Table::new(self.entries.iter().cloned());
         let mut found = table.find_passthrough(&target.host);
         if found.is_empty() || target.scheme == Scheme::Http {
-            found = table.find(&target.request("GET", &self.headers, [10, 0, 0, 1].into()));
+            let request = target.request("GET", &self.headers, [10, 0, 0, 1].into());
+            found = table.find(&request);
+            if table.keeps_out(&request, request.path, found, PartialEq::eq) {
+                return "kept out".to_owned();
+            }
         }
         let line = |entry: &Entry<usize>| format!("{} {}", entry.service, kind(&entry.route));
         found.iter().map(line).collect::<Vec<_>>().join(", ")

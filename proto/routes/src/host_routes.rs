@@ -23,6 +23,8 @@ pub(crate) struct HostRoutes<T> {
     /// The routes of Traefik's routers, by priority.
     routers: BySchemes,
     connections: Option<Connections>,
+    /// The routes that list their clients.
+    listed: Vec<Entry<T>>,
     /// The stacks that name the pattern.
     stacks: BTreeSet<Option<String>>,
     /// Expressions for host names that have no pattern to index them by, with their stacks.
@@ -86,7 +88,8 @@ impl<T: Clone> HostRoutes<T> {
         let unindexed = naming().filter(|route| route.matches.hosts.is_empty());
         let expressions = unindexed.flat_map(host_expressions).collect();
         let grouped = groups.order.iter().filter_map(|at| all.get(*at)).cloned().collect();
-        Self { all, grouped, specific, routers, connections, stacks, expressions }
+        let listed = all.iter().filter(|entry| entry.route.lists_clients()).cloned().collect();
+        Self { all, grouped, specific, routers, connections, listed, stacks, expressions }
     }
 }
 
@@ -94,6 +97,11 @@ impl<T> HostRoutes<T> {
     /// Returns all routes of the host pattern, in their original order.
     pub(crate) fn all(&self) -> &[Entry<T>] {
         &self.all
+    }
+
+    /// Returns the routes that list their clients.
+    pub(crate) fn with_listed_clients(&self) -> &[Entry<T>] {
+        &self.listed
     }
 
     /// Returns the most specific of the `eligible` routes that match a request.

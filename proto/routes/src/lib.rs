@@ -9,6 +9,7 @@
 )]
 
 mod acme;
+mod address_lists;
 mod condition;
 mod conflict_index;
 mod conflicts;

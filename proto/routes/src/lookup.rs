@@ -54,6 +54,11 @@ impl<'t, T> Lookup<'t, '_, T> {
         self.first(request, |one| std::ptr::eq(one, route)).is_some()
     }
 
+    /// Returns the routes for the host name that list their clients.
+    pub(crate) fn with_listed_clients(&self) -> impl Iterator<Item = &'t Entry<T>> {
+        self.patterns().flat_map(|(_, routes)| routes.with_listed_clients())
+    }
+
     /// Checks whether Traefik could choose another router than `found` if the host name ends with a
     /// dot: `Host` ignores that dot, but `HostRegexp` sees it.
     pub(crate) fn depends_on_trailing_dot(&self, found: &Route, scheme: Scheme) -> bool {

@@ -26,7 +26,7 @@ const STEPS: [fn(&str) -> Option<String>; 9] = [
 ];
 
 /// Returns a path and all its other readings; `None` if one leads above `/`, or they are too many.
-fn readings(path: &str) -> Option<Vec<String>> {
+pub(crate) fn readings(path: &str) -> Option<Vec<String>> {
     let mut all = vec![path.to_owned()];
     for step in STEPS {
         for reading in all.iter().map(|path| step(path)).collect::<Option<Vec<_>>>()? {

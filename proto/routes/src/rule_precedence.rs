@@ -21,7 +21,7 @@ pub(crate) struct Rule {
     pub(crate) host: HostRule,
     /// Takes precedence over the path.
     pub(crate) priority: Reverse<i32>,
-    length: Reverse<usize>,
+    pub(crate) length: Reverse<usize>,
     /// All conditions but host and path. Compared before the kind of path: more conditions win.
     pub(crate) conditions: Arc<Conditions>,
     /// The path, without a trailing slash unless it is exact. The root is an empty prefix.
@@ -190,6 +190,11 @@ impl Conditions {
         let widest = conditions.clients.iter().map(IpNet::prefix_len).min();
         conditions.narrow = Reverse(widest.unwrap_or_default());
         conditions
+    }
+
+    /// Counts them.
+    pub(crate) fn count(&self) -> usize {
+        self.count.0
     }
 
     /// Checks a request.

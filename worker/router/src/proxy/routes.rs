@@ -111,6 +111,10 @@ impl Routes {
             }
             (Cow::Borrowed(_), _) | (_, None) => None,
         };
+        let sent = path.as_deref().unwrap_or(head.uri.path());
+        if table.keeps_out(&request, sent, entries, |one, other| one.id == other.id) {
+            return Err(ProxyError::Denied(StatusCode::FORBIDDEN));
+        }
         let is_upgraded = context.origin.scheme == Scheme::Http
             && backend.prefers_https
             && self.has_certificate(&host, worker);
