@@ -37,6 +37,8 @@ labels! {
     DefaultHostname = "weft.default-hostname",
     /// Of a service: its restart policy, if its stack file has none.
     DefaultRestart = "weft.default-restart",
+    /// Of a service: whether Traefik's labels define routes, if it has no `traefik.enable`.
+    DefaultTraefikEnable = "weft.default-traefik-enable",
     /// Of a service: whether the route labels of its containers define routes.
     RoutesFromLabels = "weft.routes-from-labels",
     /// Of a service: whether a mounted build context is sent with its ignored files.

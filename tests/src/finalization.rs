@@ -7,9 +7,10 @@ use std::fs;
 use weft_rig::{Host, contract, poll};
 
 /// The labels that an upgrade may add to a service, with their values.
-pub(crate) const ADDED_LABELS: [(&str, &str); 4] = [
+pub(crate) const ADDED_LABELS: [(&str, &str); 5] = [
     ("weft.default-hostname", "{{.Task.Name}}"),
     ("weft.default-restart", "any"),
+    ("weft.default-traefik-enable", "true"),
     ("weft.routes-from-labels", "false"),
     ("weft.send-ignored-files", "true"),
 ];

@@ -24,6 +24,11 @@ pub(crate) enum MergeError {
          put all of them on the service that owns the network"
     )]
     Dialect,
+    #[error(
+        "only some of the services with routes in its network have traefik.enable, which would \
+         apply to all: set it on each"
+    )]
+    Enable,
 }
 
 /// Adds the route labels `more` to the `labels` of an owner: all of them, or none. `of_joiner`: they
@@ -38,6 +43,11 @@ pub(crate) fn add(
     let is_merge = !present.is_empty() && !more.is_empty();
     if is_merge && !present.iter().chain(&more).all(|it| it.key.starts_with("traefik.")) {
         return Err(MergeError::Dialect);
+    }
+    let has_switch =
+        |labels: &[Label]| labels.iter().any(|it| it.key.eq_ignore_ascii_case("traefik.enable"));
+    if is_merge && has_switch(&present) != has_switch(&more) {
+        return Err(MergeError::Enable);
     }
     if of_joiner || is_merge {
         more.extend(implied_services(&more)?);
@@ -135,5 +145,7 @@ mod tests {
         assert_eq!(add(&mut site("a", Some("80")), own, true), Err(MergeError::Dialect));
         let error = add(&mut site("a", Some("80")), site("a", Some("81")), true).unwrap_err();
         assert!(matches!(error, MergeError::Conflict(_)), "{error}");
+        let hidden = site("b", Some("81")).split_off(1);
+        assert_eq!(add(&mut site("a", Some("80")), hidden, true), Err(MergeError::Enable));
     }
 }

@@ -10,6 +10,8 @@ use std::str::FromStr;
 /// Stands for the port of an image that no node has reported yet, in routes that are only checked.
 pub const PLACEHOLDER_PORT: u16 = u16::MAX;
 
+const NEEDS_ENABLE: &str = "traefik.needs-enable";
+
 /// What a service's labels may refer to. Managers compute it and send it along with the labels, so
 /// that a router parses each service on its own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +22,9 @@ pub struct Context {
     pub https: HttpsSettings,
     /// Whose service it is.
     pub owner: Owner,
+    /// Traefik's labels define routes only beside `traefik.enable=true`. Managers say so of all services
+    /// but those that were published without it.
+    pub needs_traefik_enable: bool,
     /// The entry points that an administrator has mapped, by lowercase name.
     pub entry_points: BTreeMap<String, EntryPoint>,
     /// The middlewares that the service uses but does not define, by lowercase `NAME@PROVIDER.KEY`,
@@ -67,11 +72,20 @@ impl Context {
 
     /// Encodes everything but the ports, which routers of all releases receive separately.
     pub fn encode(&self) -> BTreeMap<String, String> {
-        let Self { ports: _, https, owner, entry_points, middlewares, services } = self;
+        let Self {
+            ports: _,
+            https,
+            owner,
+            needs_traefik_enable,
+            entry_points,
+            middlewares,
+            services,
+        } = self;
         let mut pairs = BTreeMap::new();
         pairs.extend(https.encode());
         pairs.extend(owner.stack.clone().map(|stack| ("stack".to_owned(), stack)));
         pairs.extend(owner.confined.then(|| ("confined".to_owned(), String::new())));
+        pairs.extend(needs_traefik_enable.then(|| (NEEDS_ENABLE.to_owned(), String::new())));
         for (name, entry_point) in entry_points {
             pairs.insert(format!("entrypoint.{name}"), entry_point.to_string());
         }
@@ -99,6 +113,7 @@ impl Context {
                 stack: pairs.get("stack").cloned(),
                 confined: pairs.contains_key("confined"),
             },
+            needs_traefik_enable: pairs.contains_key(NEEDS_ENABLE),
             entry_points: below("entrypoint.")
                 .filter_map(|(name, value)| Some((name, value.parse().ok()?)))
                 .collect(),
@@ -157,6 +172,7 @@ mod tests {
                 wildcards: true,
             },
             owner: Owner { stack: Some("shop".into()), confined: true },
+            needs_traefik_enable: true,
             entry_points: [
                 entry_point("public", "http"),
                 entry_point("lan", "https:10.0.0.0/8,fd00::/8"),

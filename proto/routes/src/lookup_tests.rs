@@ -186,3 +186,22 @@ fn stacks_that_an_administrator_gave_one_host_keep_their_paths_and_guards() {
     let broken = ADMIN.replace("=auth", "=gone");
     shared(&broken).check(&[("a.test/admin", "1 refused"), ("a.test", "0 open")]);
 }
+
+#[test]
+fn traefiks_labels_publish_nothing_without_traefik_enable_and_lose_no_guard() {
+    let cluster = |labels: &str| {
+        let mut cluster = Cluster::default();
+        cluster.context.needs_traefik_enable = true;
+        cluster.with(labels)
+    };
+    let hidden = cluster(ALL);
+    hidden.check(&[("a.test/", "")]);
+    let problems = Vec::from_iter(hidden.problems.iter().map(|it| (it.label.as_str(), it.fatal)));
+    assert_eq!(problems, [("traefik.enable", false)]);
+    cluster(&format!("{ALL}\ntraefik.enable=true")).check(&[("a.test/", "0 open")]);
+
+    let beside = cluster(&format!("{ADMIN}\nweft.http.host=a.test"));
+    beside.check(&[("a.test/admin", "0 refused")]);
+    assert!(beside.problems.iter().any(|it| it.fatal));
+    assert_eq!(cluster("traefik.http.middlewares.m.compress=true").problems, []);
+}

@@ -4,7 +4,7 @@ use crate::label::KnownLabel;
 use crate::migrate::Generation;
 use crate::migrate::settings::MIGRATED;
 use crate::object::{Cluster, Service};
-use crate::spec::{FileRef, KeptLabel, RestartCondition, stack_of};
+use crate::spec::{FileRef, KeptLabel, RestartCondition, ServiceSpec, stack_of};
 use crate::wire;
 
 /// The migration of a cluster whose services may still lack their labels.
@@ -42,6 +42,11 @@ impl Migration {
             KeptLabel::DefaultHostname => is_first,
             KeptLabel::DefaultRestart => {
                 is_first && is_in_stack && spec.task.restart.condition == RestartCondition::Any
+            }
+            // A rollback must not take the site down either.
+            KeptLabel::DefaultTraefikEnable => {
+                lacks_traefik_enable(spec)
+                    || service.previous.as_deref().is_some_and(lacks_traefik_enable)
             }
             KeptLabel::RoutesFromLabels => self.hides_routes(service, owner.unwrap_or(service)),
             KeptLabel::SendIgnoredFiles => {
@@ -89,12 +94,21 @@ impl Migration {
     }
 }
 
+/// Checks whether a spec has Traefik's labels, and does not say whether they apply.
+fn lacks_traefik_enable(spec: &ServiceSpec) -> bool {
+    let keys = || spec.labels.keys();
+    keys().any(|key| KnownLabel::TraefikRoutes.matches(key))
+        && !keys().any(|key| key.eq_ignore_ascii_case("traefik.enable"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::fixture;
     use crate::spec::{STACK_LABEL, TREE_MODE};
-    use KeptLabel::{DefaultHostname, DefaultRestart, RoutesFromLabels, SendIgnoredFiles};
+    use KeptLabel::{
+        DefaultHostname, DefaultRestart, DefaultTraefikEnable, RoutesFromLabels, SendIgnoredFiles,
+    };
 
     const RULE: &str = "traefik.http.routers.site.rule";
     const SAFE: Migration = Migration { generation: Generation::FIRST, sent_ignored_files: false };
@@ -125,7 +139,7 @@ mod tests {
         let mut hidden = site(Generation::SECOND);
         assert_eq!(SAFE.labels(&hidden, None), [RoutesFromLabels]);
         hidden.spec.labels.insert(RULE.to_owned(), "Host(`a.test`)".to_owned());
-        assert_eq!(SAFE.labels(&hidden, None), []);
+        assert_eq!(SAFE.labels(&hidden, None), [DefaultTraefikEnable]);
 
         let joiner = site(Generation::LAST);
         assert_eq!(SAFE.labels(&joiner, None), []);
@@ -139,6 +153,18 @@ mod tests {
             labels.insert("traefik.enable".to_owned(), "true".to_owned());
         }
         assert_eq!(SAFE.labels(&admin, Some(&vpn)), [RoutesFromLabels]);
+    }
+
+    #[test]
+    fn a_site_without_traefik_enable_stays_published_also_after_a_rollback() {
+        let mut site = in_stack(Generation::LAST);
+        site.spec.labels.insert(RULE.to_owned(), "Host(`a.test`)".to_owned());
+        assert_eq!(SAFE.labels(&site, None), [DefaultTraefikEnable]);
+        let without = site.spec.clone();
+        site.spec.labels.insert("traefik.enable".to_owned(), "true".to_owned());
+        assert_eq!(SAFE.labels(&site, None), []);
+        site.previous = Some(without.into());
+        assert_eq!(SAFE.labels(&site, None), [DefaultTraefikEnable]);
     }
 
     #[test]

@@ -12,6 +12,9 @@ pub enum KeptLabel {
     DefaultHostname,
     /// A deployment infers no restart policy, so the service is restarted after any exit.
     DefaultRestart,
+    /// Traefik's labels define routes without `traefik.enable`. That label itself cannot be kept: whoever
+    /// removes it from a file means to hide the site.
+    DefaultTraefikEnable,
     /// A deployment does not turn the route labels of its containers into routes.
     RoutesFromLabels,
     /// A deployment sends a mounted build context with its ignored files.
@@ -31,9 +34,10 @@ pub struct KeptLabelError {
 
 impl KeptLabel {
     /// All of them.
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::DefaultHostname,
         Self::DefaultRestart,
+        Self::DefaultTraefikEnable,
         Self::RoutesFromLabels,
         Self::SendIgnoredFiles,
     ];
@@ -43,6 +47,7 @@ impl KeptLabel {
         match self {
             Self::DefaultHostname => KnownLabel::DefaultHostname.key(),
             Self::DefaultRestart => KnownLabel::DefaultRestart.key(),
+            Self::DefaultTraefikEnable => KnownLabel::DefaultTraefikEnable.key(),
             Self::RoutesFromLabels => KnownLabel::RoutesFromLabels.key(),
             Self::SendIgnoredFiles => KnownLabel::SendIgnoredFiles.key(),
         }
@@ -58,6 +63,7 @@ impl KeptLabel {
         match self {
             Self::DefaultHostname => &["{{.Task.Name}}"],
             Self::DefaultRestart => &["any"],
+            Self::DefaultTraefikEnable => &["true"],
             Self::RoutesFromLabels => &["false", "true"],
             Self::SendIgnoredFiles => &["true", "false"],
         }

@@ -44,6 +44,7 @@ fn decide(label: KnownLabel) -> Unreadable {
         | L::MuteProblems
         | L::DefaultHostname
         | L::DefaultRestart
+        | L::DefaultTraefikEnable
         | L::RoutesFromLabels
         | L::SendIgnoredFiles
         | L::MeshRoute => OnService(label.key(), &[]),

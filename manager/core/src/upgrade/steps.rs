@@ -57,6 +57,7 @@ pub fn finalization(state: &State, now: Timestamp) -> Vec<Vec<Change>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::caller::Scope;
     use crate::fixture::{node, service, state, task};
     use crate::store::apply;
     use weft_proto::CommandId;
@@ -104,6 +105,36 @@ mod tests {
         let state = upgraded(old);
         assert_eq!(awaited_nodes(&state).count(), 1);
         assert!(finalization(&state, NOW).is_empty());
+    }
+
+    #[test]
+    fn a_site_without_traefik_enable_is_served_at_each_step_and_after_an_unchanged_deployment() {
+        let site = |number| {
+            let mut site = service(number, 1);
+            site.spec.labels = [
+                ("traefik.http.routers.site.rule", "Host(`a.test`)"),
+                ("traefik.http.services.site.loadbalancer.server.port", "80"),
+            ]
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into();
+            site
+        };
+        let routes = |state: &State, service: &Service| {
+            state.service_routes(service.id).unwrap().read().routes.len()
+        };
+        let (old, new) = (site(3), site(4));
+        let mut state = commit(&upgraded(node(1)), vec![Change::create(old.clone())]);
+        while !state.is_finalized() {
+            assert_eq!(routes(&state, &old), 1);
+            state = commit(&state, finalization(&state, NOW).remove(0));
+        }
+        assert_eq!(routes(&state, &old), 1);
+
+        let stored = Service::clone(state.service(old.id).unwrap());
+        let admitted = admission::update(&state, &Scope::Root, &stored, old.spec.clone()).unwrap();
+        let deployed = Service { spec: admitted.into_spec(), ..stored };
+        let state = commit(&state, vec![Change::update(deployed), Change::create(new.clone())]);
+        assert_eq!([routes(&state, &old), routes(&state, &new)], [1, 0]);
     }
 
     #[test]

@@ -20,6 +20,7 @@ use weft_proto::{ServiceId, UserId, wire};
 
 type Pairs<'a> = &'a [(&'a str, &'a str)];
 
+const ENABLE: (&str, &str) = ("traefik.enable", "true");
 const RULE: (&str, &str) = ("traefik.http.routers.r.rule", "Host(`shop.example.com`)");
 const PORT: (&str, &str) = ("traefik.http.services.s.loadbalancer.server.port", "80");
 const USES: &str = "traefik.http.routers.r.middlewares";
@@ -34,6 +35,8 @@ fn labels(pairs: Pairs<'_>) -> Vec<wire::Label> {
 
 /// Creates `svc<n>`, and returns its ID and the warnings.
 async fn create(harness: &Harness, n: u8, pairs: Pairs<'_>) -> (ServiceId, String) {
+    let has_router = pairs.iter().any(|(key, _)| *key == RULE.0);
+    let pairs = &[pairs, if has_router { &[ENABLE] } else { &[] }].concat();
     let spec = Some(wire::ServiceSpec { labels: labels(pairs), ..spec(n, &[], &[]) });
     let request = rpc(wire::CreateServiceRequest { spec, ..Default::default() });
     let response = harness.control.create_service(request).await.unwrap().into_inner();
@@ -186,7 +189,7 @@ async fn a_called_task_is_told_its_port_if_its_node_may_not_know_the_routes() {
 async fn a_route_without_a_port_gets_that_of_the_image_from_a_task() {
     let mut web = service(1, 1);
     web.spec.task = TaskSpec::of_image(Image::of("web:1".parse().unwrap())).into();
-    web.spec.labels = [(RULE.0.to_owned(), RULE.1.to_owned())].into();
+    web.spec.labels = [RULE, ENABLE].map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let harness = harness(vec![node(1).into(), web.clone().into()]);
     let ports = || weft_routes::ports(harness.fake.view().service_routes(web.id).unwrap().read());
     assert_eq!(ports(), [].into());

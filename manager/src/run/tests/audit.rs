@@ -181,12 +181,13 @@ fn with_volume(mut spec: wire::ServiceSpec) -> wire::ServiceSpec {
 
 fn with_certificate(mut spec: wire::ServiceSpec) -> wire::ServiceSpec {
     let labels = [
-        ("routers.a.rule", "Host(`a.test`)"),
-        ("routers.a.tls.certresolver", "ca"),
-        ("services.a.loadbalancer.server.port", "80"),
+        ("enable", "true"),
+        ("http.routers.a.rule", "Host(`a.test`)"),
+        ("http.routers.a.tls.certresolver", "ca"),
+        ("http.services.a.loadbalancer.server.port", "80"),
     ];
     spec.labels.extend(labels.map(|(key, value)| wire::Label {
-        key: format!("traefik.http.{key}"),
+        key: format!("traefik.{key}"),
         value: value.to_owned(),
     }));
     spec

@@ -211,6 +211,7 @@ fn a_dns_provider_gets_wildcards_and_private_names_and_leaves_no_records() -> an
     ])?;
     update(&["--http-tls", "auto", "--https-only", "true"])?;
     let labels = [
+        "traefik.enable=true",
         "traefik.http.services.s.loadbalancer.server.port=80",
         "traefik.http.routers.a.rule=Host(`a.example.com`)",
         "traefik.http.routers.a.tls.certresolver=ca",

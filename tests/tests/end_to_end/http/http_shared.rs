@@ -45,6 +45,7 @@ fn a_route_is_guarded_by_another_stack_and_by_the_cluster() -> anyhow::Result<()
     ];
     create(&cluster, "auth", "rules", &definitions)?;
     let routers = [
+        "traefik.enable=true",
         PORT,
         "traefik.http.routers.all.rule=Host(`shop.example.com`)",
         "traefik.http.routers.all.entrypoints=near",

@@ -202,6 +202,7 @@ mod tests {
     image: nginx
     deploy:
       labels:
+        traefik.enable: true
         traefik.http.routers.open.rule: Host(`a.test`)
         traefik.http.routers.r.rule: Host(`b.test`)
         traefik.http.routers.r.middlewares: sso

@@ -102,6 +102,7 @@ impl Planned {
             owner: service.owner.clone(),
             middlewares: found.middlewares,
             services: found.services,
+            needs_traefik_enable: true,
             ..self.cluster.clone()
         };
         let mut reading = weft_routes::read(&service.labels, &context);

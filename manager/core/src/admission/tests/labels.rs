@@ -65,7 +65,9 @@ fn decide(label: KnownLabel) -> Decision {
         // Its host name is made of the service's name, which admission decides about.
         L::DefaultHostname => Own,
         // Only deployments read them, and admission decides about the specs that they send.
-        L::DefaultRestart | L::RoutesFromLabels | L::SendIgnoredFiles => Own,
+        L::DefaultRestart | L::DefaultTraefikEnable | L::RoutesFromLabels | L::SendIgnoredFiles => {
+            Own
+        }
         L::TaskId | L::NodeId | L::StandIn | L::RouterCluster | L::Ingress | L::PublicAddr => {
             Internal
         }

@@ -4,8 +4,9 @@ use super::State;
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use weft_proto::ServiceId;
+use weft_proto::migrate::Migration;
 use weft_proto::object::{Cluster, Service};
-use weft_proto::spec::{Labels, ServiceSpec, stack_of};
+use weft_proto::spec::{KeptLabel, Labels, ServiceSpec, stack_of};
 use weft_routes::shared::{Lookup, References, defined_middlewares};
 use weft_routes::{Context, Owner, PLACEHOLDER_PORT, Problem, Reading};
 
@@ -125,10 +126,13 @@ impl State {
     }
 
     fn route_context(&self, spec: &ServiceSpec) -> Context {
+        let cluster = self.cluster_route_context();
         Context {
             ports: self.default_ports(spec),
             owner: self.route_owner(spec),
-            ..self.cluster_route_context()
+            needs_traefik_enable: cluster.needs_traefik_enable
+                && !KeptLabel::DefaultTraefikEnable.applies(&spec.labels),
+            ..cluster
         }
     }
 
@@ -139,6 +143,8 @@ impl State {
         let parse = |text: &str| text.parse().unwrap_or(weft_routes::EntryPoint::Off);
         Context {
             https: self.https_settings(),
+            // Until the migration is over, the services that depend on it lack their label.
+            needs_traefik_enable: self.cluster().is_some_and(|it| Migration::of(it).is_none()),
             entry_points: mapped.map(|(name, text)| (name.clone(), parse(text))).collect(),
             ..Context::default()
         }
@@ -217,7 +223,9 @@ impl State {
     pub(super) fn put_cluster(&mut self, cluster: Arc<Cluster>) {
         let old = self.cluster.replace(Arc::clone(&cluster));
         if old.is_none_or(|old| {
-            old.settings != cluster.settings || old.former_stacks != cluster.former_stacks
+            old.settings != cluster.settings
+                || old.protocol != cluster.protocol
+                || old.former_stacks != cluster.former_stacks
         }) {
             self.index_all_routes();
         }

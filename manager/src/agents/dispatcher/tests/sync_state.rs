@@ -360,6 +360,7 @@ fn change_of_references(view: &View, n: u8, what: u8) -> Option<Change> {
     let rule = format!("Host(`{}.example.com`)", service.spec.name);
     let uses = |name| {
         vec![
+            ("traefik.enable", "true"),
             ("traefik.http.routers.open.rule", rule.as_str()),
             ("traefik.http.routers.r.rule", "Path(`/admin`)"),
             ("traefik.http.routers.r.middlewares", name),

@@ -20,11 +20,12 @@ pub use middlewares::check_middlewares;
 use super::keys::{Label, Report, nearest};
 use super::{Labels, Problem, Reading, dialect_switch, values};
 use crate::context::Context;
-use crate::route::Dialect;
+use crate::route::{Dialect, Route};
 use crate::substitution::Expressions;
 use std::collections::BTreeMap;
 
 pub(crate) const PREFIX: &str = "traefik.";
+const ENABLE: &str = "traefik.enable";
 
 /// Provider keys, which tell Traefik which services to expose and how to reach them.
 const PROVIDER_KEYS: &[&str] = &["enable", "docker", "swarm", "constraint-label", "tags"];
@@ -51,16 +52,38 @@ struct Definitions<'a> {
     transports: Option<transports::Transports<'a>>,
 }
 
-/// Checks whether the labels of a service apply.
+/// Checks whether a service has left its labels on. Its middlewares then apply to others, since those
+/// publish nothing.
 ///
 /// # Errors
 /// The label that says so cannot be read.
 pub fn is_enabled(labels: &Labels) -> Result<bool, Problem> {
-    Ok(dialect_switch::position(labels, "traefik.enable")?.unwrap_or(true))
+    Ok(dialect_switch::position(labels, ENABLE)?.unwrap_or(true))
 }
 
 pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
-    dialect_switch::read(is_enabled(labels), Dialect::Traefik, reading, |reading| {
+    let mut position = is_enabled(labels);
+    if context.needs_traefik_enable && dialect_switch::position(labels, ENABLE) == Ok(None) {
+        let mut hidden = Reading::default();
+        read_routes(labels, context, &mut hidden);
+        let problem = |message: &str, fatal| Problem {
+            label: ENABLE.to_owned(),
+            message: message.to_owned(),
+            fatal,
+        };
+        if hidden.routes.is_empty() {
+            reading.problems.extend(hidden.problems);
+            return;
+        }
+        if reading.routes.is_empty() || !hidden.routes.iter().any(Route::is_guarded) {
+            reading.problems.push(problem("missing: set it to true to publish the service", false));
+            return;
+        }
+        let bypassed = "missing, so the service's other routes would bypass the access control of \
+                        Traefik's labels: set it to true";
+        position = Err(problem(bypassed, true));
+    }
+    dialect_switch::read(position, Dialect::Traefik, reading, |reading| {
         read_routes(labels, context, reading);
     });
 }

@@ -8,5 +8,6 @@ services:
     command: ["3000"]
     deploy:
       labels:
+        - traefik.enable=true
         - traefik.http.routers.grafana.rule=Host(`grafana.example.com`) && PathPrefix(`/grafana`)
         - traefik.http.services.grafana.loadbalancer.server.port=3000

@@ -1,8 +1,8 @@
 //! Deploys the Traefik labels that self-hosted applications recommend, with stand-ins for them.
 //!
 //! Each file names its source. Only the host names are changed, and the labels are under `deploy`,
-//! as Swarm mode needs them. Where they name no port, it is the one that the stand-in's image
-//! exposes.
+//! as Swarm mode needs them, with `traefik.enable`. Where they name no port, it is the one that the
+//! stand-in's image exposes.
 
 mod checks;
 

@@ -7,6 +7,7 @@ services:
     pull_policy: never
     deploy:
       labels:
+        - traefik.enable=true
         - traefik.http.routers.nextcloud.rule=Host(`nextcloud.example.com`)
         - traefik.http.routers.nextcloud.middlewares=nextcloud_redirectregex
         - traefik.http.middlewares.nextcloud_redirectregex.redirectregex.permanent=true

@@ -6,6 +6,7 @@ services:
     pull_policy: never
     deploy:
       labels:
+        - traefik.enable=true
         - traefik.http.routers.photoprism.rule=Host(`photoprism.example.com`)
         - traefik.http.routers.photoprism.tls=true
         - traefik.http.routers.photoprism.tls.certresolver=myresolver

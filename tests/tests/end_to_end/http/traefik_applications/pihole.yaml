@@ -7,6 +7,7 @@ services:
     command: ["80"]
     deploy:
       labels:
+        - traefik.enable=true
         - traefik.http.routers.pihole.rule=Host(`pihole.example.com`)
         - traefik.http.routers.pihole.entrypoints=websecure
         - traefik.http.routers.pihole.tls=true
