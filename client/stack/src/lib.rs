@@ -53,7 +53,7 @@ pub use paths::Bind;
 pub use preserve::preserve_unmanaged_fields;
 pub use project::{Project, SourceFile, Sources};
 pub use report::{Place, Problem, Problems};
-pub use route_labels::mounts_docker_socket;
+pub use route_labels::{UnreadRouteLabels, mounts_docker_socket};
 pub use secrets_and_configs::File;
 pub use service::Service;
 pub use stack::Stack;

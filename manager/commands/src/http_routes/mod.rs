@@ -3,6 +3,7 @@
 
 pub(crate) mod certificate_settings;
 pub mod certificates;
+mod container_labels;
 pub mod contexts;
 pub mod dependents;
 pub(crate) mod route_settings;
@@ -51,12 +52,19 @@ pub(crate) enum RouteError {
         label = router_ports::LABEL
     )]
     RouterPort { service: Name, port: u16, target: u16, whose: String },
+    #[error(
+        "the routes would be served without the access control in the labels of the containers \
+         ({0}): make these labels of the service, which is deploy.labels in a stack file"
+    )]
+    OnContainers(String),
 }
 
 impl Classify for RouteError {
     fn kind(&self) -> ErrorKind {
         match self {
-            RouteError::Labels(_) | RouteError::NoOrders(_) => ErrorKind::InvalidArgument,
+            RouteError::Labels(_) | RouteError::OnContainers(_) | RouteError::NoOrders(_) => {
+                ErrorKind::InvalidArgument
+            }
             RouteError::Taken(_) => ErrorKind::AlreadyExists,
             RouteError::RouterPort { .. } => ErrorKind::FailedPrecondition,
             RouteError::NoSecret { .. } => ErrorKind::NotFound,
@@ -77,6 +85,9 @@ pub(crate) fn check(
     let Some(new) = state.expected_routes_of(spec) else {
         return Ok(None);
     };
+    if spec.task.options.labels.keys().any(|key| weft_routes::is_route_label(key)) {
+        container_labels::check(state, old, spec, &new.read().routes)?;
+    }
     let current = old.and_then(|old| state.expected_routes_of(&old.spec));
     if let (Some(old), Some(current)) = (old, &current)
         && current.same_routes(&new)

@@ -49,6 +49,22 @@ async fn warnings(harness: &Harness, spec: wire::ServiceSpec) -> Vec<String> {
 }
 
 #[tokio::test]
+async fn no_client_publishes_a_route_whose_password_is_on_its_containers() {
+    let harness = edge();
+    let with = |n, key: &str, value: &str| {
+        let mut spec = labelled(n, &[HOST, PORT]);
+        let options = spec.task.get_or_insert_default().options.get_or_insert_default();
+        options.labels.push(wire::Label { key: key.to_owned(), value: value.to_owned() });
+        spec
+    };
+    for (key, value) in [("weft.http.users", "staff"), ("weft.http.from", "10.0.0.0/8")] {
+        let parts = [key, "deploy.labels"];
+        refused(harness.create(with(1, key, value)).await, Code::InvalidArgument, &parts);
+    }
+    harness.create(with(1, "weft.http.compress", "true")).await.unwrap();
+}
+
+#[tokio::test]
 async fn unsupported_labels_are_rejected_by_name() {
     let harness = edge();
     let slip = labelled(1, &[("weft.http.hots", "shop.example.com"), PORT]);

@@ -87,7 +87,7 @@ fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<(String, weft_stack::Service)>>
             .stack(files::ANY_STACK, &every, files::SOURCES)
             .with_context(|| format!("{file} cannot be deployed"))?;
         // As a deployment to a new cluster does.
-        files::print_hints(&stack.copy_route_labels(|_| true));
+        files::print_hints(&stack.copy_route_labels(|_| true)?);
         services.extend(stack.services.into_iter().map(|service| (file.clone(), service)));
     }
     Ok(services)

@@ -92,7 +92,7 @@ fn row(selected: &FileArgs, managers: Check) -> CheckRow {
         row.hints.append(&mut stack.hints);
         // As a deployment to a new cluster does.
         let kept = KeptLabels { deployed: &Deployed::default(), stack: files::ANY_STACK };
-        row.hints.extend(defaults::apply(&mut stack, kept));
+        row.hints.extend(defaults::apply(&mut stack, kept)?);
         row.hints.extend(binds::check(&mut stack, kept)?);
         Ok(stack)
     });

@@ -62,7 +62,7 @@ fn an_old_service_gets_no_policy_no_route_and_no_label_but_a_new_one_gets_the_de
     let apply = |old| {
         let mut stack = written.clone();
         let kept = KeptLabels { deployed: &deployed(old, false), stack: "shop" };
-        let hints = defaults::apply(&mut stack, kept);
+        let hints = defaults::apply(&mut stack, kept).unwrap();
         (web(&stack), hints)
     };
     let (old, hints) = apply(Some(oldest_web()));

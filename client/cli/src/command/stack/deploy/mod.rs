@@ -55,7 +55,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         files::print_hints(&stack.migration_hints);
     }
     let kept = KeptLabels { deployed: &deployed, stack: args.stack.as_str() };
-    files::print_hints(&defaults::apply(&mut stack, kept));
+    files::print_hints(&defaults::apply(&mut stack, kept)?);
     if !args.service.is_empty() {
         let exists = |it: &weft_stack::Service| {
             deployed.service(args.stack.as_str(), &it.spec.name).is_some()
