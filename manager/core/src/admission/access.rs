@@ -2,7 +2,7 @@
 
 use crate::admission::refusal::Reach;
 use crate::admission::team::Team;
-use crate::admission::{Refusal, privileges, volumes, weft_files};
+use crate::admission::{Refusal, admins_only, privileges, volumes};
 use crate::caller::Scope;
 use crate::shared_network;
 use crate::store::State;
@@ -73,7 +73,8 @@ fn check_reach(
             reach.extend(volumes().iter().filter_map(|name| volumes::on_node(&team, name)));
             reach
         }
-        None => weft_files::in_task(state, scope, task),
+        None if scope.is_admin() => return Ok(()),
+        None => admins_only::in_task(state, task, volumes()),
     };
     reach.into_iter().next().map_or(Ok(()), |reach| Err(Refusal::NoAccess(reach.what)))
 }
@@ -83,9 +84,11 @@ fn check_reach(
 /// # Errors
 /// Its options lead to a path of the node that the caller could not mount.
 pub fn check_volume_access(state: &State, scope: &Scope, name: &str) -> Result<(), Refusal> {
-    match (Team::of(state, scope), state.volume_named(name)) {
-        (Some(team), _) => volumes::on_node(&team, name).map_or(Ok(()), |it| Err(team.refuse(it))),
-        (None, Some(volume)) => weft_files::check_volume(scope, &volume.spec),
-        (None, None) => Ok(()),
+    match Team::of(state, scope) {
+        Some(team) => volumes::on_node(&team, name).map_or(Ok(()), |it| Err(team.refuse(it))),
+        None if scope.is_admin() => Ok(()),
+        None => {
+            admins_only::in_volume(state, name).map_or(Ok(()), |it| Err(Refusal::AdminOnly(it)))
+        }
     }
 }

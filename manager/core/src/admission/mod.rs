@@ -1,13 +1,15 @@
 //! Decides whether a caller may write a spec. Pure.
 //!
 //! Nothing that the user of a stack writes may read, change or block what belongs to another stack
-//! or to a node. Every way to a spec ends here: the orchestrator's functions that put one into a
-//! service take an [`Admitted`], which only this module can make.
+//! or to a node, and only admins give a task what takes a node over. Every way to a spec ends here: the
+//! orchestrator's functions that put one into a service take an [`Admitted`], which only this module can
+//! make.
 //!
 //! A change is judged by what it adds to the current spec. So a user can scale and restart a service
 //! to which an admin gave more, but cannot change what runs with it.
 
 mod access;
+mod admins_only;
 mod allowances;
 mod images;
 mod kept_labels;
@@ -20,12 +22,12 @@ mod refusal;
 mod route_hosts;
 mod team;
 mod volumes;
-mod weft_files;
 
 #[cfg(test)]
 mod tests;
 
 pub use access::{check_access, check_task_access, check_volume_access};
+pub use admins_only::reserved_for_admins;
 pub(crate) use allowances::allowances_in_use;
 pub use images::may_use_shared_logins;
 pub use names::check_name;
@@ -34,7 +36,6 @@ pub use refusal::Refusal;
 pub use volumes::check_volume;
 
 use crate::caller::Scope;
-use crate::shared_network;
 use crate::store::State;
 use refusal::Reach;
 use std::collections::BTreeSet;
@@ -166,15 +167,10 @@ fn admit(
             check_claims(team, old, &spec)?;
         }
         None => {
-            let privileges = |spec: &ServiceSpec| {
-                let mut found = weft_files::in_task(state, scope, &spec.task);
-                for partner in shared_network::partners(state, spec) {
-                    let its = weft_files::in_task(state, scope, &partner.spec.task).into_iter();
-                    found.extend(its.map(|reach| reach.through_network_of(partner)));
-                }
-                found
-            };
-            check_privileges(old, &spec, privileges, |reach| Refusal::AdminOnly(reach.what))?;
+            if !scope.is_admin() {
+                let privileges = |spec: &ServiceSpec| admins_only::in_service(state, id, spec);
+                check_privileges(old, &spec, privileges, |reach| Refusal::AdminOnly(reach.what))?;
+            }
             volumes::check_not_taken_first(state, id, old, &spec)?;
             images::check_pusher(state, id, old, &spec)?;
         }

@@ -7,7 +7,12 @@ use crate::shared_network;
 use std::collections::BTreeSet;
 use weft_proto::ServiceId;
 use weft_proto::object::Allowance;
-use weft_proto::spec::{ContainerOptions, Labels, MountSource, ServiceSpec, TaskSpec, stack_of};
+use weft_proto::spec::{
+    BindSource, ContainerOptions, Labels, MountSource, ServiceSpec, TaskSpec, stack_of,
+};
+
+/// What a task without an image has.
+pub(super) const NO_IMAGE: &str = "a view of the node's files (no image)";
 
 /// The only security option that reduces privileges.
 const NO_NEW_PRIVILEGES: &str = "no-new-privileges";
@@ -61,10 +66,7 @@ fn own(team: &Team<'_>, id: ServiceId, spec: &ServiceSpec) -> BTreeSet<Reach> {
 /// Lists what lets a task escape its isolation.
 pub(super) fn on_node(team: &Team<'_>, task: &TaskSpec) -> BTreeSet<Reach> {
     let mounts = task.mounts.iter().filter_map(|mount| match &mount.source {
-        MountSource::Bind(bind) => {
-            let access = if mount.read_only { "read-only " } else { "" };
-            Some(format!("{access}directory {} of the node", bind.path))
-        }
+        MountSource::Bind(bind) => Some(directory(bind, mount.read_only)),
         // The options of a volume may name any directory or device of the node.
         MountSource::Volume(volume)
             if volume.driver.is_some() || !volume.driver_options.is_empty() =>
@@ -77,13 +79,19 @@ pub(super) fn on_node(team: &Team<'_>, task: &TaskSpec) -> BTreeSet<Reach> {
     let mut found: BTreeSet<Reach> = mounts.chain(options(&task.options)).map(Reach::of).collect();
     found.extend(node_access::beyond(team, task));
     if task.image.is_none() && !team.is_allowed(|one| *one == Allowance::NoImage) {
-        let what = "a view of the node's files (no image)".to_owned();
-        found.insert(Reach::unless_allowed(what, "add --image", "no-image"));
+        found.insert(Reach::unless_allowed(NO_IMAGE.to_owned(), "add --image", "no-image"));
     }
     found
 }
 
-fn options(options: &ContainerOptions) -> Vec<String> {
+/// Describes a bind mount.
+pub(super) fn directory(bind: &BindSource, read_only: bool) -> String {
+    let access = if read_only { "read-only " } else { "" };
+    format!("{access}directory {} of the node", bind.path)
+}
+
+/// Describes the options that let a container escape its isolation.
+pub(super) fn options(options: &ContainerOptions) -> Vec<String> {
     let security = options
         .security_opt
         .iter()

@@ -107,10 +107,9 @@ pub enum Refusal {
          each alternative of its rule"
     )]
     AnyHost(String),
-    /// It would give an operator Weft's own files.
+    /// It would give an operator a node.
     #[error(
-        "{0} gives access to Weft's state or sockets, which only admins may have: choose a \
-         narrower one, or ask an admin"
+        "only admins may add or use {0}, since it gives a node away: do without it, or ask an admin"
     )]
     AdminOnly(String),
     /// A stack with limited users has the name of another stack's volume.

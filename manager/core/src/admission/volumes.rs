@@ -4,7 +4,7 @@
 use crate::admission::names::fit;
 use crate::admission::refusal::{Reach, Refusal};
 use crate::admission::team::Team;
-use crate::admission::{names, weft_files};
+use crate::admission::{admins_only, names};
 use crate::caller::Scope;
 use crate::store::State;
 use std::cell::OnceCell;
@@ -26,7 +26,7 @@ pub fn check_volume(state: &State, scope: &Scope, spec: &VolumeSpec) -> Result<(
     let is_new = state.volume_named(&spec.name).is_none();
     let owners = Owners::new(state);
     let Some(team) = Team::of(state, scope) else {
-        weft_files::check_volume(scope, spec)?;
+        admins_only::check_volume(scope, spec)?;
         let stack = stack_of(&spec.labels).filter(|_| is_new);
         return stack.map_or(Ok(()), |stack| owners.check_free(&spec.name, stack, true));
     };

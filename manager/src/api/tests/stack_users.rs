@@ -87,7 +87,7 @@ async fn the_user_of_a_stack_pulls_with_no_login_that_another_user_stored() {
 }
 
 #[tokio::test]
-async fn only_admins_mount_the_state_and_the_sockets_of_weft() {
+async fn only_admins_mount_the_paths_of_nodes() {
     let harness = cluster(vec![]);
     let binding = |n, path: &str| {
         let mut spec = of_shop(n, "nginx").spec;
@@ -98,11 +98,10 @@ async fn only_admins_mount_the_state_and_the_sockets_of_weft() {
         harness.create((&spec).into())
     };
     let paths =
-        "/ /var/lib /var/lib/weft/raft //run/./weft/ /var/run /var/run/weft/weft.sock /dev/sda";
+        "/ /var/lib /var/lib/weft/raft //run/./weft/ /var/run /var/run/docker.sock /dev/sda /home";
     for path in paths.split(' ').chain(["/srv/{{index .Service.Labels \"x\"}}"]) {
         refused(as_user(&harness, 2, binding(1, path)).await, Code::PermissionDenied, &["admins"]);
     }
-    as_user(&harness, 2, binding(1, "/var/lib/weft-backups")).await.unwrap();
     binding(2, "/var/lib/weft").await.unwrap();
 
     let volume = |key: &str, value: &str| {
@@ -115,7 +114,7 @@ async fn only_admins_mount_the_state_and_the_sockets_of_weft() {
     for (key, value) in [("device", "var/lib/weft"), ("o", "ro,lowerdir=/srv:/run/weft")] {
         refused(volume(key, value).await, Code::PermissionDenied, &["admins"]);
     }
-    volume("device", ":/").await.unwrap();
+    volume("type", "nfs").await.unwrap();
 }
 
 #[tokio::test]

@@ -280,7 +280,9 @@ fn roles_are_enforced(workstation: &Workstation) -> anyhow::Result<()> {
     let create = ["service", "create", "-d", "--name", "web", "--", "sleep", "1000"];
     let of = |context| [&["--context", context], &create[..]].concat();
     workstation.rejected(&of("vera"), &["role viewer", "operator or admin"])?;
-    workstation.ok(&of("otto"))?;
+    workstation.rejected(&of("otto"), &["only admins", "no image"])?;
+    let image = ["--name", "web", "--pull", "never", "--image", "idle:1"];
+    workstation.ok(&[&["--context", "otto", "service", "create", "-d"], &image[..]].concat())?;
     workstation.rejected(&["--context", "otto", "node", "demote", "n2"], &["only admins"])?;
     workstation
         .rejected(&["--context", "otto", "cluster", "join-token", "worker"], &["ask an admin"])?;

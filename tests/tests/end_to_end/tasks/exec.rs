@@ -215,7 +215,7 @@ fn a_command_stops_when_its_user_is_gone(
     wait_gone(cluster, workstation, target, numbers[0])?;
 
     let otto = format!("otto-{}", numbers[1]);
-    workstation.add_user(cluster, &otto, &["--role", "operator"])?;
+    workstation.add_user(cluster, &otto, &["--role", "admin"])?;
     let mut child = spawn_long_command(workstation, &otto, target, numbers[1])?;
     cluster.first_manager().weft_ok(&["user", "rm", &otto])?;
     let ended =

@@ -53,7 +53,8 @@ pub(crate) struct CreateArgs {
     /// Username (1 to 63 lowercase letters, digits and '-')
     #[arg(value_name = "NAME", value_parser = |text: &str| text.parse::<PlainName>().map(Name::from))]
     name: Name,
-    /// Role: viewer (read-only), operator (manages services and networks) or admin (full access)
+    /// Role: viewer (read-only), operator (manages services and networks, without access to
+    /// nodes) or admin (full access)
     #[arg(long, value_name = "ROLE")]
     role: UserRole,
     /// Restrict the user to the services and networks of a stack, i.e. those labeled

@@ -4,6 +4,7 @@ mod fields;
 mod kinds;
 mod labels;
 mod node_access;
+mod operators;
 mod shared_network;
 
 use crate::admission::refusal::Refusal;

@@ -30,7 +30,8 @@ impl Operator {
         let key = PrivateKey::generate()?;
         let request = wire::CreateUserRequest {
             name: host.name().to_owned(),
-            role: wire::UserRole::Operator.into(),
+            // Only admins write services without an image. Calls wait alike whatever the role.
+            role: wire::UserRole::Admin.into(),
             csr_der: certificate_request(&key)?,
             request_id: request_id(),
             ..wire::CreateUserRequest::default()
