@@ -173,6 +173,7 @@ type Uses = fn(&Object) -> bool;
 
 /// The stored fields that 0.6.0 would drop. No object may use one until the upgrade is finalized.
 const NEW_FIELDS: &[(&str, Uses)] = &[
+    ("Node.join_token_id", |object| matches!(object, Object::Node(it) if it.join_token.is_some())),
     (
         "Cluster.protocol",
         |object| matches!(object, Object::Cluster(it) if it.protocol > ProtocolVersion::PREVIOUS),

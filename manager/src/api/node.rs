@@ -12,6 +12,7 @@ use weft_core::caller::Scope;
 use weft_core::membership::quorum::{BrokenLinks, Managers};
 use weft_core::store::State;
 use weft_core::volumes;
+use weft_pki::TokenSecret;
 use weft_proto::wire;
 
 pub(super) async fn list(
@@ -90,13 +91,17 @@ pub(super) async fn remove(
     let id = RequestId::read(&request.request_id)?.command("remove node");
     let broken_links = probe_links(api, &request.target).await;
     let mut loss = volumes::Loss::default();
+    let secrets = node::NewSecrets::from_source(TokenSecret::random).map_err(ApiError::Token)?;
+    let mut ended_tokens = Vec::new();
     let remove = |state: &State| {
         let node = node::find(state, &request.target, this)?;
         loss = volumes::without_node(state, node.id);
         let members = managers(api, &broken_links);
         if request.revoke {
             request_context::set_summary(format!("revoked node {}", node.description.hostname));
-            return node::revoke(state, &node, this, &members);
+            let (removed, notes) = node::revoke(state, &node, this, &members, &secrets)?;
+            ended_tokens = notes;
+            return Ok(removed);
         }
         node::remove(state, &node, request.force, &members)
     };
@@ -105,7 +110,7 @@ pub(super) async fn remove(
     Ok(wire::RemoveNodeResponse {
         node_id: removed_id(removed, "node", &request.target),
         lost_volumes,
-        warnings,
+        warnings: [warnings, ended_tokens].concat(),
     })
 }
 

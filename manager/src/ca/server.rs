@@ -240,8 +240,13 @@ impl CaService {
         if let Some(proof) = &request.proof {
             let trust = Authority::of(&cluster)?.trust().clone();
             let node = reattest(state, &trust, admission.role, request, proof)?;
+            let mut changes = vec![guard, admission.consume(&cluster)];
+            // The machine now has two tokens, and a revocation must end both.
+            if node.join_token.is_some_and(|first| first != token.secret().id()) {
+                changes.push(Change::update(Node { join_token: None, ..node.clone() }));
+            }
             return Ok(Decision {
-                changes: vec![guard, admission.consume(&cluster)],
+                changes,
                 outcome: self.certify(&cluster, node.clone(), request)?,
             });
         }
@@ -257,7 +262,7 @@ impl CaService {
         if let Some(issued) = issued {
             joining.labels = issued.labels.clone();
         }
-        let enrolled = enroll::enroll(state, &cluster, &joining, now)?;
+        let enrolled = enroll::enroll(state, &cluster, &joining, token.secret().id(), now)?;
         let changes = [guard, admission.consume(&cluster)].into_iter().chain(enrolled.changes);
         Ok(Decision {
             changes: changes.collect(),

@@ -429,6 +429,7 @@ pub(super) fn node() -> impl Strategy<Value = Node> {
             volume_removals: rest.2,
             recovery: None,
             data_choices: Default::default(),
+            join_token: (number.get() % 2 == 1).then(|| JoinTokenId::from_entropy(7)),
             extra_numbers: vec![number; usize::from(number.get() % 3)],
             spec_version: Some(meta.version / 2).filter(|version| version % 2 == 1),
         },

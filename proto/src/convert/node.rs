@@ -33,6 +33,7 @@ impl From<&Node> for wire::Node {
             recovery: node.recovery.as_deref().map(wire_recovery),
             data_choices: data::wire_choices(&node.data_choices),
             spec_version: node.spec_version.unwrap_or_default(),
+            join_token_id: node.join_token.map(|id| id.to_string()).unwrap_or_default(),
         }
     }
 }
@@ -70,6 +71,7 @@ pub(super) fn read(wire: wire::Node) -> Result<Node, ConvertError> {
         recovery: wire.recovery.map(read_recovery).transpose()?.map(Box::new),
         data_choices: data::read_choices(wire.data_choices),
         spec_version: Some(wire.spec_version).filter(|version| *version != 0),
+        join_token: field::optional("join_token_id", &wire.join_token_id, field::parse)?,
     })
 }
 

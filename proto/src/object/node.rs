@@ -2,7 +2,7 @@
 //! managers see it.
 
 use crate::addr::NodeNumber;
-use crate::id::{NodeId, VolumeId};
+use crate::id::{JoinTokenId, NodeId, VolumeId};
 use crate::key::TunnelKey;
 use crate::named_enum::named_enum;
 use crate::object::{
@@ -60,6 +60,9 @@ pub struct Node {
     /// for `meta.version`, which is never lower.
     #[serde(skip)]
     pub spec_version: Option<u64>,
+    /// The token with which it joined, which may be a default one. `None`: unknown, or several.
+    #[serde(skip)]
+    pub join_token: Option<JoinTokenId>,
 }
 
 /// Description of a node, as reported by its agent.

@@ -53,12 +53,22 @@ pub fn rotate_token(
     secret: &TokenSecret,
 ) -> Result<Decision<()>, ApiError> {
     let mut cluster = Cluster::clone(&*get(state)?);
-    let digest = root(&cluster)?.digest();
+    replace_token(&mut cluster, role, secret)?;
+    Ok(Decision { changes: vec![Change::update(cluster)], outcome: () })
+}
+
+/// Gives the default join token of a role another secret.
+pub(crate) fn replace_token(
+    cluster: &mut Cluster,
+    role: Role,
+    secret: &TokenSecret,
+) -> Result<(), ApiError> {
+    let digest = root(cluster)?.digest();
     let token = JoinToken::new(role, cluster.id, digest, secret.clone());
     let text = SecretText::from(&token.reveal());
     match role {
         Role::Worker => cluster.worker_token = text,
         Role::Manager => cluster.manager_token = text,
     }
-    Ok(Decision { changes: vec![Change::update(cluster)], outcome: () })
+    Ok(())
 }

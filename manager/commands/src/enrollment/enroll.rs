@@ -14,7 +14,7 @@ use weft_proto::object::{
 };
 use weft_proto::spec::{Availability, Labels, NodeSpec};
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, Role, wire};
+use weft_proto::{JoinTokenId, NodeId, Role, wire};
 
 /// Maximum length of a host name (RFC 1035 s. 2.3.4), and far more than the other strings need.
 /// They are replicated, so a joining machine must not be able to fill the log with them.
@@ -109,6 +109,7 @@ pub fn enroll(
     state: &State,
     cluster: &Cluster,
     joining: &JoiningNode,
+    token: JoinTokenId,
     now: Timestamp,
 ) -> Result<Decision<Node>, CaError> {
     let JoiningNode { id, description, data_addr, advertise_addr, labels, availability } = joining;
@@ -131,6 +132,7 @@ pub fn enroll(
     node.description.external = external;
     node.spec.labels = labels.clone();
     node.spec.availability = *availability;
+    node.join_token = state.is_finalized().then_some(token);
     changes.push(Change::create(node.clone()));
     Ok(Decision { changes, outcome: node })
 }
@@ -174,6 +176,7 @@ pub fn new_node(
         recovery: None,
         data_choices: std::collections::BTreeMap::new(),
         spec_version: None,
+        join_token: None,
     }
 }
 

@@ -100,7 +100,7 @@ pub fn accept(
         labels: token.labels.clone(),
         availability: pending.availability,
     };
-    let mut decision = enroll::enroll(state, &cluster, &joining, now)?;
+    let mut decision = enroll::enroll(state, &cluster, &joining, token.id, now)?;
     let mut token = token.clone();
     token.pending.retain(|node| node.id != pending.id);
     decision.changes.push(Change::update(token));

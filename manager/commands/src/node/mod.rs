@@ -2,6 +2,9 @@
 
 pub mod departure;
 pub mod join_token;
+mod revoked_tokens;
+
+pub use revoked_tokens::NewSecrets;
 
 use crate::error::ApiError;
 use crate::{lookup, size_limit};
@@ -149,17 +152,21 @@ fn change_role(
 }
 
 /// Removes a node that is no longer trusted, whatever its state: managers drop its connections, and
-/// other nodes its packets. A manager is only removed if the others keep a quorum.
+/// other nodes its packets. A manager is only removed if the others keep a quorum. Returns a sentence
+/// about each join token that ends with it.
 pub fn revoke(
     state: &State,
     node: &Node,
     this: NodeId,
     members: &Managers,
-) -> Result<Decision<NodeId>, ApiError> {
+    secrets: &NewSecrets,
+) -> Result<(Decision<NodeId>, Vec<String>), ApiError> {
     if node.id == this {
         return Err(ApiError::RevokesItself { node: node.description.hostname.clone() });
     }
-    removal(state, node, volumes::without_node(state, node.id), members)
+    let mut removed = removal(state, node, volumes::without_node(state, node.id), members)?;
+    let notes = revoked_tokens::end(state, node, secrets, &mut removed.changes)?;
+    Ok((removed, notes))
 }
 
 fn removal(

@@ -1,7 +1,11 @@
+use crate::api::tests::cluster::harness_with_ca;
 use crate::api::tests::{Harness, harness, member, refused, rpc};
 use tonic::{Code, Status};
+use weft_commands::enrollment::join_token::admit;
 use weft_core::fixture::{manager, node};
-use weft_proto::object::{Node, NodeState};
+use weft_pki::JoinToken;
+use weft_proto::command::Change;
+use weft_proto::object::{Cluster, Node, NodeState, Object};
 use weft_proto::wire::control_server::Control;
 use weft_proto::{Role, wire};
 
@@ -260,10 +264,62 @@ async fn revoke(harness: &Harness, target: &str) -> Result<String, Status> {
     Ok(response.into_inner().node_id)
 }
 
+/// A harness whose cluster has real default tokens.
+fn with_tokens(objects: Vec<Object>) -> Harness {
+    let real = Cluster::clone(harness_with_ca().fake.view().cluster().unwrap());
+    let harness = harness(objects);
+    let meta = harness.fake.view().cluster().unwrap().meta;
+    harness.fake.write(vec![Change::update(Cluster { meta, ..real })]);
+    harness
+}
+
+#[tokio::test]
+async fn a_revocation_ends_the_tokens_that_the_machine_may_have_and_a_removal_none() {
+    const WORKER: wire::NodeRole = wire::NodeRole::Worker;
+    const MANAGER: wire::NodeRole = wire::NodeRole::Manager;
+    // The tokens are the default one and an issued one for workers, and then those for managers.
+    for (machine, joined_with, is_revoked, expected) in [
+        (node(4), Some(0), true, [false, true, true, true]),
+        (node(4), Some(1), true, [true, false, true, true]),
+        (node(4), None, true, [false, false, true, true]),
+        (manager(3), Some(1), true, [false, false, false, true]),
+        (manager(3), None, true, [false; 4]),
+        (node(4), Some(0), false, [true; 4]),
+    ] {
+        let harness = with_tokens(vec![manager(1).into(), manager(2).into()]);
+        *harness.members.0.lock() = vec![member(1, true), member(2, true), member(3, true)];
+        let mut tokens = Vec::new();
+        for role in [WORKER, MANAGER].map(i32::from) {
+            let get = rpc(wire::GetJoinTokenRequest { role, ..Default::default() });
+            tokens.push(harness.control.get_join_token(get).await.unwrap().into_inner().token);
+            let create = rpc(wire::CreateJoinTokenRequest { role, ..Default::default() });
+            tokens
+                .push(harness.control.create_join_token(create).await.unwrap().into_inner().token);
+        }
+        let tokens = Vec::from_iter(tokens.iter().map(|text| JoinToken::parse(text).unwrap()));
+        let join_token = joined_with.map(|at: usize| tokens[at].secret().id());
+        let target = machine.id.to_string();
+        harness.fake.write(vec![Change::create(Node { join_token, ..machine })]);
+
+        let request = wire::RemoveNodeRequest {
+            target,
+            force: true,
+            revoke: is_revoked,
+            ..Default::default()
+        };
+        let said = harness.control.remove_node(rpc(request)).await.unwrap().into_inner().warnings;
+        let view = harness.fake.view();
+        let admits =
+            |token| admit(&view, view.cluster().unwrap(), token, Default::default()).is_ok();
+        assert_eq!(Vec::from_iter(tokens.iter().map(admits)), expected, "{said:?}");
+        assert_eq!(said.len(), expected.iter().filter(|admits| !**admits).count(), "{said:?}");
+    }
+}
+
 #[tokio::test]
 async fn node_is_revoked_in_any_state_but_a_manager_only_if_quorum_remains() {
     let nodes = [manager(1), manager(2), manager(3), node(4)];
-    let harness = harness(nodes.map(Into::into).to_vec());
+    let harness = with_tokens(nodes.map(Into::into).to_vec());
     revoke(&harness, "n4").await.unwrap();
     refused(revoke(&harness, "n1").await, Code::FailedPrecondition, &["itself", "another manager"]);
     *harness.members.0.lock() = vec![member(1, true), member(2, true), member(3, false)];

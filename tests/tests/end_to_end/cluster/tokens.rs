@@ -225,6 +225,28 @@ fn a_revoked_node_is_cut_off_at_every_manager_and_by_every_peer() -> anyhow::Res
 }
 
 #[test]
+fn a_revoked_machine_cannot_join_again_with_its_token() -> anyhow::Result<()> {
+    let cluster = Cluster::start("rejoin", 1, 0)?;
+    let manager = cluster.first_manager();
+    let default = || manager.weft_ok(&["cluster", "join-token", "worker", "-q"]);
+    let issued = token(&cluster, &["--role", "worker", "--name", "template"])?;
+    let (first, n2) = (default()?, machine(&cluster, "n2")?);
+    // Ending the issued token leaves the default one, with which the machine joins next.
+    for (token, name) in [(issued.as_str(), "template"), (first.trim(), "default worker token")] {
+        n2.weft_ok(&join(&cluster, &n2, token))?;
+        let revoked = manager.weft(&["node", "revoke", "n2"])?;
+        assert!(revoked.success() && revoked.stderr.contains(name), "{revoked:?}");
+        cluster.wait("a machine without a cluster", || {
+            (cluster.state_of(&n2)? == "none").then_some(())
+        })?;
+        let refused = n2.weft(&join(&cluster, &n2, token))?;
+        assert!(!refused.success() && refused.stderr.contains("token"), "{refused:?}");
+    }
+    n2.weft_ok(&join(&cluster, &n2, default()?.trim()))?;
+    cluster.down()
+}
+
+#[test]
 fn a_second_machine_with_the_same_identity_is_rejected_and_reported() -> anyhow::Result<()> {
     let cluster = Cluster::start("double", 2, 1)?;
     let (manager, victim) = (cluster.first_manager(), &cluster.workers[0]);

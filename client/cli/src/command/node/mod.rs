@@ -62,7 +62,7 @@ pub(crate) enum NodeCommand {
     Demote(RoleArgs),
     /// Remove one or more nodes from the cluster
     Rm(RmArgs),
-    /// Remove compromised nodes immediately and revoke their certificates
+    /// Remove compromised nodes immediately, and revoke their certificates and join tokens
     Revoke(RevokeArgs),
     /// Approve one or more pending nodes (those that joined with an --approve token)
     Accept(ApprovalArgs),
