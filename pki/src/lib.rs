@@ -17,6 +17,7 @@ mod issue;
 mod key;
 mod keystore;
 mod local_key;
+pub mod locked_backup;
 mod peer_cert_error;
 pub mod proof;
 pub mod renewal;

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use aws_lc_rs::rand;
+use aws_lc_rs::{hmac, rand};
 use zeroize::Zeroizing;
 
 use crate::EntropyError;
@@ -23,6 +23,13 @@ impl LocalKey {
         let mut key = Zeroizing::new([0; KEY_BYTES]);
         rand::fill(key.as_mut()).map_err(|_| EntropyError)?;
         Ok(Self(key))
+    }
+
+    /// Takes a key that was derived with HMAC-SHA256.
+    pub(crate) fn from_tag(tag: &hmac::Tag) -> Self {
+        let mut key = Zeroizing::new([0; KEY_BYTES]);
+        key.iter_mut().zip(tag.as_ref()).for_each(|(to, from)| *to = *from);
+        Self(key)
     }
 
     /// Returns the key as hexadecimal digits, for a file.

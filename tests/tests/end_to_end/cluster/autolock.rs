@@ -210,3 +210,39 @@ fn a_cluster_with_autolock_from_the_start_never_stores_a_plaintext_key() -> anyh
     assert!(!joined.state_dir().join("raft").exists());
     cluster.down()
 }
+
+#[test]
+fn the_backup_file_of_a_locked_cluster_needs_its_unlock_key() -> anyhow::Result<()> {
+    const CANARY: &str = "a canary in a secret";
+    let cluster = Cluster::start("lockedfile", 1, 0)?;
+    let manager = cluster.first_manager();
+    let path = |name: &str| cluster.client.dir().join(name).display().to_string();
+    let has_canary = |file: &str| {
+        anyhow::Ok(std::fs::read(file)?.windows(CANARY.len()).any(|it| it == CANARY.as_bytes()))
+    };
+    std::fs::write(path("secret"), CANARY)?;
+    manager.weft_ok(&["secret", "create", "canary", &path("secret")])?;
+    manager.weft_ok(&["cluster", "backup", &path("clear")])?;
+    manager.weft_ok(&["cluster", "update", "--autolock=true"])?;
+    manager.weft_ok(&["cluster", "backup", &path("locked")])?;
+    assert_eq!([has_canary(&path("clear"))?, has_canary(&path("locked"))?], [true, false]);
+    std::fs::write(path("key"), unlock_key(manager)?)?;
+    manager.weft_ok(&["cluster", "unlock-key", "--rotate"])?;
+    std::fs::write(path("later-key"), unlock_key(manager)?)?;
+
+    let (file, addr) = (path("locked"), manager.addr().to_string());
+    manager.weft_ok(&["cluster", "leave", "--force"])?;
+    let restore = |more: &[&str]| {
+        manager.weft(&[&["cluster", "restore", &file, "--advertise-addr", &addr], more].concat())
+    };
+    for (key, reason) in
+        [("/dev/null".to_owned(), "--key-file"), (path("later-key"), "another unlock key")]
+    {
+        let refused = restore(&["--key-file", &key])?;
+        assert!(!refused.success() && refused.stderr.contains(reason), "{refused:?}");
+    }
+    let restored = restore(&["--key-file", &path("key")])?;
+    assert!(restored.success(), "{restored:?}");
+    assert!(manager.weft_ok(&["secret", "ls"])?.contains("canary"));
+    cluster.down()
+}

@@ -98,7 +98,7 @@ pub(super) async fn unlock_key(context: &CliContext, args: &UnlockKeyArgs) -> an
     output::text(&format!(
         "The unlock key was rotated. Running managers have the new key. A manager that is down or \
          locked needs the old key until it has caught up, so keep the old key until \
-         then.\n\n{shown}"
+         then, and as long as you keep backup files from before now.\n\n{shown}"
     ))
 }
 
@@ -113,7 +113,8 @@ fn warn_lagging_managers(managers: &[String]) {
     }
 }
 
-fn read_key(file: Option<&Path>) -> anyhow::Result<Zeroizing<String>> {
+/// Reads an unlock key from a file, from standard input, or at a prompt.
+pub(super) fn read_key(file: Option<&Path>) -> anyhow::Result<Zeroizing<String>> {
     let stdin = io::stdin();
     match file {
         Some(path) if path.as_os_str() != "-" => {

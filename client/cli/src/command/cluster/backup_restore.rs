@@ -3,6 +3,7 @@
 use crate::cli_context::CliContext;
 use crate::command::cluster::address::AddressArgs;
 use crate::command::cluster::backup_source::{self, SourceArgs};
+use crate::command::cluster::locked_backup;
 use crate::convergence::volume_job::{self, JobRunner};
 use crate::output::Format;
 use crate::render::time;
@@ -120,6 +121,7 @@ pub(super) async fn backup(context: &CliContext, args: &BackupArgs) -> anyhow::R
     }
     // Verify the backup before writing it.
     let backup = Backup::decode(&bytes)?;
+    let (bytes, advice) = locked_backup::seal(&backup, bytes)?;
     if to_stdout {
         let mut out = std::io::stdout().lock();
         out.write_all(&bytes)?;
@@ -141,9 +143,7 @@ pub(super) async fn backup(context: &CliContext, args: &BackupArgs) -> anyhow::R
     match args.format {
         Format::Json => output::json(&summary),
         Format::Table => output::text(&format!(
-            "Cluster {} was backed up to {} ({} bytes, revision {}).\nThe file contains the \
-             cluster's private keys: anyone who can read it can impersonate any node. Protect it \
-             like a root password, and do not keep it on a node, where tasks can read it.",
+            "Cluster {} was backed up to {} ({} bytes, revision {}).\n{advice}",
             backup.cluster.short(),
             file.display(),
             summary.size,
@@ -189,7 +189,10 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
         let bytes =
             std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
         // Invalid files are rejected before they are sent.
-        let backup = Backup::decode(&bytes).with_context(|| file.display().to_string())?;
+        let name = || file.display().to_string();
+        let bytes =
+            locked_backup::open(bytes, args.source.key_file.as_deref()).with_context(name)?;
+        let backup = Backup::decode(&bytes).with_context(name)?;
         (bytes, backup, None, context.connect_to_node().await?)
     } else {
         let client = context.connect_to_node().await?;

@@ -26,9 +26,9 @@ pub(super) struct SourceArgs {
     /// location of restic
     #[arg(long, value_name = "LOCATION", requires = "key_file", conflicts_with = "file")]
     from: Option<String>,
-    /// With --from: file with the target's recovery key
-    #[arg(long, value_name = "FILE", conflicts_with = "file")]
-    key_file: Option<PathBuf>,
+    /// File with the recovery key of the target, or with the unlock key of an encrypted backup file
+    #[arg(long, value_name = "FILE")]
+    pub(super) key_file: Option<PathBuf>,
     /// With --from: server of an s3:// location [default: Amazon S3]
     #[arg(long, value_name = "URL", conflicts_with = "file")]
     endpoint: Option<String>,

@@ -14,6 +14,7 @@ pub(super) mod join;
 mod join_token;
 mod keys;
 pub(super) mod leave;
+mod locked_backup;
 mod resume;
 mod route_settings;
 mod update;
