@@ -197,7 +197,9 @@ class Changes(unittest.TestCase):
 
     def test_a_backup_is_restored_and_that_is_undone(self):
         (FILES / "backups").mkdir()
+        weft("volume update shop_data --label-add weft.backup.schedule=manual")
         weft("backup target add nas", f"dir://{FILES}/backups")
+        weft("backup target update nas --default=false")
         in_api("echo monday >/data/day")
         with signed_in("ada", "volumes/shop_data") as browser:
             browser.click("Back up now")

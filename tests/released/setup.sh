@@ -169,6 +169,7 @@ weft service create --name ledger --constraint node.labels.disk==hdd --restart-d
     --mount source=ledger,target=/data -- weft whoami
 weft exec ledger -- sh -c 'echo data of a backup >/data/note'
 weft backup target add vault node://n1 >"$RELEASE/recovery.key"
+weft backup target update vault --default=false
 weft volume update ledger --label-add weft.backup.to=vault --label-add weft.backup.schedule=manual
 weft volume backup ledger
 weft exec ledger -- sh -c 'echo data after the backup >/data/later'

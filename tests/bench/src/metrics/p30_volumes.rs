@@ -131,7 +131,9 @@ impl<'a> Volume<'a> {
     fn with_weft(&self) -> anyhow::Result<Values> {
         self.sh(self.from, "mkdir target")?;
         let location = format!("dir://{}", self.scratch.join("target").display());
+        self.weft(&["volume", "update", "data", "--label-add", "weft.backup.schedule=manual"])?;
         self.weft(&["backup", "target", "add", "local", &location])?;
+        self.weft(&["backup", "target", "update", "local", "--default=false"])?;
         self.weft(&["volume", "update", "data", "--label-add", "weft.copy.max-pause=60s"])?;
         let backup = self.weft(&["volume", "backup", "data", "--to", "local"])?;
         let size = self.megabytes("target/volumes/data")?;

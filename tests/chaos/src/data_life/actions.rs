@@ -21,6 +21,7 @@ impl Session {
             let add = ["backup", "target", "add", target, &self.targets.location(target)];
             let key = poll::until(TIMEOUT, || self.machines.manager.weft_ok(&add).ok());
             fs::write(self.targets.key_file(target), key.context("cannot add a target")?)?;
+            self.require(&format!("backup target update {target} --default=false"))?;
         }
         SERVICES.iter().try_for_each(|(service, volumes)| self.create(service, volumes))?;
         self.settle()?;

@@ -17,6 +17,7 @@ fn restored_data_brings_its_host_name_or_the_restore_names_it() -> anyhow::Resul
         ))
     };
     weft("backup target add local node://n1")?;
+    weft("backup target update local --default=false")?;
     create("--label weft.default-hostname={{.Task.Name}}")?;
     weft("exec queue -- cp /etc/passwd /data")?;
     weft("volume backup mail --to local")?;

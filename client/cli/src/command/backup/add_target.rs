@@ -5,12 +5,14 @@ use crate::command::backup::target_requests::{remove, send};
 use crate::convergence::volume_job::follow;
 use crate::error::Interrupted;
 use crate::interrupt::Interrupt;
-use crate::output;
+use crate::render::backup::TargetRow;
 use crate::value::credentials;
+use crate::{fetch, output};
 use clap::Args;
 use std::path::PathBuf;
 use weft_client::{Client, Control};
 use weft_proto::convert::wire_credentials;
+use weft_proto::object::TargetAccess;
 use weft_proto::wire;
 
 const ADD_EXAMPLES: &str = "\
@@ -18,7 +20,7 @@ Examples:
   # s3.env has the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=...
   weft backup target add offsite s3://backups/prod --credentials-stdin < s3.env > recovery.key
 
-  # A directory that every node has mounted, for all volumes that name no other target
+  # A directory that every node has mounted, as the default in place of an earlier target
   weft backup target add nas dir:///mnt/nas/weft --default > recovery.key
 
   # The disk of a node
@@ -47,7 +49,7 @@ pub(crate) struct AddArgs {
     /// Read credentials from standard input, as KEY=VALUE lines with the variables of restic
     #[arg(long)]
     credentials_stdin: bool,
-    /// Back up every volume there that has no label weft.backup.to
+    /// Back up every volume there that has no label weft.backup.to, as the first writable target does anyway
     #[arg(long, conflicts_with = "read_only")]
     default: bool,
     /// Never delete anything there, as for a server that refuses it
@@ -78,6 +80,9 @@ pub(super) async fn add(
         append_only: args.append_only,
         request_id: context.request_id(),
     };
+    let is_default =
+        args.default || !args.read_only && is_first(&fetch::backup_targets(client).await?);
+    let is_default = is_default.then_some(true);
     let sent = client.send(&request, Control::add_backup_target);
     let added = sent.await?;
     let (what, note) = if key.is_some() {
@@ -96,13 +101,19 @@ pub(super) async fn add(
     let trial = follow(context, client, &added.job_id, what, false);
     match Interrupt::listen()?.during(&note, trial).await {
         Ok(_) => {}
-        Err(error) if error.is::<Interrupted>() => return Err(error),
+        Err(error) if error.is::<Interrupted>() => {
+            // The target stays, and there is no earlier default that works better.
+            if !args.default && is_default.is_some() && key.is_none() {
+                let settings = wire::UpdateBackupTargetRequest { is_default, ..Default::default() };
+                send(context, client, &name, settings).await?;
+            }
+            return Err(error);
+        }
         Err(error) => return Err(error.context(undo(context, client, &name).await)),
     }
     // Only a target that works takes over as the default.
     let paused = (key.is_some() && !args.read_only).then_some(false);
-    if paused.is_some() || args.default {
-        let is_default = args.default.then_some(true);
+    if paused.is_some() || is_default.is_some() {
         let settings = wire::UpdateBackupTargetRequest { paused, is_default, ..Default::default() };
         if let Err(error) = send(context, client, &name, settings).await {
             return Err(error.context(undo(context, client, &name).await));
@@ -112,7 +123,7 @@ pub(super) async fn add(
         eprintln!("The backups in {name} are attached: \"weft backup ls\" lists them.");
         return Ok(());
     }
-    let next = match args.default {
+    let next = match is_default.is_some() {
         true => "Volumes without the label weft.backup.to are backed up to it.".to_owned(),
         false => format!("To back a volume up, give it the label weft.backup.to={name}."),
     };
@@ -122,6 +133,11 @@ pub(super) async fn add(
          outside the cluster: it opens all backups in the target, and without it nobody can restore them."
     );
     output::lines(&[added.recovery_key])
+}
+
+/// Checks whether a new target is the first that the cluster is meant to write to.
+fn is_first(others: &[TargetRow]) -> bool {
+    others.iter().all(|other| !other.default && other.access == Some(TargetAccess::ReadOnly))
 }
 
 /// Removes a target that does not work, and says how that went.

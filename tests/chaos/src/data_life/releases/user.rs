@@ -42,6 +42,7 @@ impl<'a> User<'a> {
         let targets = Targets::create(machines.rig.layout().run.join("targets"))?;
         let add = ["backup", "target", "add", TARGET, &targets.location(TARGET)];
         fs::write(targets.key_file(TARGET), machines.manager.weft_ok(&add)?)?;
+        machines.manager.weft_ok(&["backup", "target", "update", TARGET, "--default=false"])?;
         machines.manager.weft_ok(&["cluster", "update", "--release-monitor", "1s"])?;
         Ok(User {
             machines,

@@ -2,7 +2,7 @@
 
 use super::commands::{
     TARGET, add_directory_target, backups, files, list, newest_backup, run, time, volume,
-    wait_for_spare, words,
+    wait_for_spare, without_default, words,
 };
 use super::ledger::{Ledger, Report, VOLUMES};
 use anyhow::{Context, ensure};
@@ -95,6 +95,7 @@ fn backups_on_a_node_are_restored_as_new_volumes_and_hidden_from_other_stacks() 
 {
     let cluster = Cluster::start("vnode", 1, 1)?;
     run(&cluster, &format!("backup target add {TARGET} node://n1"))?;
+    without_default(&cluster, TARGET)?;
     run(&cluster, "backup target add second node://n2")?;
     run(&cluster, "backup target rm second")?;
     let mut ledger = Ledger::start(&cluster, "node.role==worker")?;

@@ -117,7 +117,13 @@ pub(super) fn add_directory_target(cluster: &Cluster) -> anyhow::Result<(PathBuf
     let dir = cluster.client.dir().join("backups");
     std::fs::create_dir_all(&dir)?;
     let key = run(cluster, &format!("backup target add {TARGET} dir://{}", dir.display()))?;
+    without_default(cluster, TARGET)?;
     Ok((dir, key.trim().to_owned()))
+}
+
+/// Leaves it to the test when volumes are backed up to the first target.
+pub(super) fn without_default(cluster: &Cluster, target: &str) -> anyhow::Result<()> {
+    run(cluster, &format!("backup target update {target} --default=false")).map(drop)
 }
 
 /// The files of a volume of process tasks.

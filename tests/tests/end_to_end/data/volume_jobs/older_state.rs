@@ -231,6 +231,7 @@ fn the_node_that_a_volume_has_left_does_not_empty_its_standby() -> anyhow::Resul
 fn a_backup_brings_the_host_name_of_its_data_along() -> anyhow::Result<()> {
     let cluster = Cluster::start("vhostname", 1, 1)?;
     run(&cluster, "backup target add vault node://n1")?;
+    run(&cluster, "backup target update vault --default=false")?;
     for (name, options) in [("old", "--label weft.default-hostname={{.Task.Name}}"), ("new", "")] {
         create_with(&cluster, name, options)?;
         run(&cluster, &format!("volume backup {name} --to vault"))?;

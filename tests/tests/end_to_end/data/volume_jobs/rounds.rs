@@ -88,6 +88,7 @@ impl<'a> Trial<'a> {
     pub(super) fn start(cluster: &'a Cluster) -> anyhow::Result<Self> {
         let store = cluster.first_manager().name();
         run(cluster, &format!("backup target add {TARGET} node://{store}"))?;
+        run(cluster, &format!("backup target update {TARGET} --default=false"))?;
         let ledger = Ledger::start(cluster, "node.role==worker")?;
         let owner = cluster.node(&cluster.wait_running("db", 1)?[0].1)?;
         let other = cluster.workers.iter().find(|node| node.name() != owner.name());

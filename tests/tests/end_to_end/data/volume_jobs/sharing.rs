@@ -61,6 +61,7 @@ fn a_proxy_and_further_replicas_read_the_files_of_two_writers() -> anyhow::Resul
 fn a_node_with_backups_or_an_unused_volume_leaves_only_by_force() -> anyhow::Result<()> {
     let cluster = Cluster::start("vleave", 1, 1)?;
     run(&cluster, "backup target add near node://n2")?;
+    run(&cluster, "backup target update near --default=false")?;
     run(
         &cluster,
         "service create --name db --mount source=db,target=/data --constraint node.role==worker -- sleep 999",

@@ -18,7 +18,10 @@ fn start(name: &str) -> anyhow::Result<(Cluster, QuickRestic)> {
     let restic = QuickRestic::new(&weft_binary()?)?;
     let cluster =
         Cluster::start_on_rig(Rig::new(name, &restic.weft())?, &Machines::Namespaces, 1, 0, &[])?;
-    run(&cluster, "volume create --label weft.backup.keep=1 db")?;
+    run(
+        &cluster,
+        "volume create --label weft.backup.keep=1 --label weft.backup.schedule=manual db",
+    )?;
     run(&cluster, "service create --name db --mount source=db,target=/data -- sleep infinity")?;
     Ok((cluster, restic))
 }
@@ -78,6 +81,25 @@ fn what_a_server_has_done_is_read_back_and_one_that_deletes_nothing_works() -> a
     run(&cluster, "backup verify db")?;
     assert_eq!(server.count("/volumes/db/snapshots/"), 1);
     assert_eq!(restored(&cluster, "copy")?, "two");
+    cluster.down()
+}
+
+#[test]
+fn the_first_target_gets_the_backups_of_all_volumes_and_a_second_does_not_take_over()
+-> anyhow::Result<()> {
+    let (cluster, _restic) = start("vfirst")?;
+    shell(&cluster, "printf one > /data/file")?;
+    run(&cluster, "volume update db --label-rm weft.backup.schedule")?;
+    for name in ["first", "second"] {
+        let dir = cluster.client.dir().join(name);
+        fs::create_dir(&dir)?;
+        run(&cluster, &format!("backup target add {name} dir://{}", dir.display()))?;
+    }
+    let targets = cluster.query_json(&["backup", "target", "ls", "--format", "json"])?;
+    let defaults = contract::rows(&targets).iter().map(|target| target["default"] == true);
+    assert_eq!(Vec::from_iter(defaults), [true, false], "{targets}");
+    cluster.wait("a backup", || backups(&cluster, "db").ok().filter(|all| !all.is_empty()))?;
+    assert_eq!(restored(&cluster, "copy")?, "one");
     cluster.down()
 }
 

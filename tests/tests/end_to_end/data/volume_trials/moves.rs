@@ -67,6 +67,7 @@ fn move_once(
 fn back_up(cluster: &Cluster, load: &Load) -> anyhow::Result<Vec<u64>> {
     let dir = cluster.client.state_dir().join("backups");
     fs::create_dir_all(&dir)?;
+    weft(cluster, "volume update db --label-add weft.backup.schedule=manual")?;
     weft(cluster, &format!("backup target add local dir://{}", dir.display()))?;
     weft(cluster, "volume update db --label-add weft.copy.max-pause=60s")?;
     let rows = load.rows();

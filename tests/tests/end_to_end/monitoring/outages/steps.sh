@@ -36,7 +36,10 @@ END
 
 # database: a service that keeps writing to the row's volume.
 database() { service 'while date >/data/file; do sleep 10; done' --mount "source=$IT,target=/data"; }
-target() { mkdir target && weft backup target add "$IT" "dir://$PWD/target"; }
+# Other rows share the cluster, and their volumes must not depend on this target.
+target() {
+    mkdir target && weft backup target add "$IT" "dir://$PWD/target" && weft backup target update "$IT" --default=false
+}
 label() { weft volume update "$IT" --label-add "$@"; }
 
 # certificate NAME SECONDS: a secret with a certificate of 90 days, of which so many seconds are left.
