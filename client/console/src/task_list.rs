@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use tonic::Status;
 use weft_client::{Control, stale_read};
+use weft_proto::convert::SharedTask;
 use weft_proto::wire;
 
 /// Tasks in a page, unless one service has more: a few megabytes.
@@ -26,8 +27,8 @@ pub(crate) struct ListedTask {
     pub(crate) spec: Option<Arc<wire::TaskSpec>>,
 }
 
-impl From<wire::Task> for ListedTask {
-    fn from(task: wire::Task) -> Self {
+impl From<SharedTask> for ListedTask {
+    fn from((task, spec): SharedTask) -> Self {
         let wire::Task {
             id, service_id, service_name, slot, node_id, desired_state, status, ..
         } = task;
@@ -45,7 +46,7 @@ impl From<wire::Task> for ListedTask {
             desired_state,
             status,
             addresses,
-            spec: task.spec.map(Arc::new),
+            spec,
         }
     }
 }
@@ -62,15 +63,8 @@ pub(crate) struct TaskList {
 }
 
 impl From<wire::ListTasksResponse> for TaskList {
-    fn from(listed: wire::ListTasksResponse) -> Self {
-        let mut tasks: Vec<ListedTask> = Vec::with_capacity(listed.tasks.len());
-        for mut task in listed.tasks.into_iter().map(ListedTask::from) {
-            // Between two replicas is the history of a slot.
-            if let Some(alike) = tasks.iter().rev().take(8).find(|other| other.spec == task.spec) {
-                task.spec.clone_from(&alike.spec);
-            }
-            tasks.push(task);
-        }
+    fn from(mut listed: wire::ListTasksResponse) -> Self {
+        let tasks = listed.take_tasks().into_iter().map(ListedTask::from).collect();
         let digests = listed.index.into_iter().map(|it| (it.service_id, it.digest)).collect();
         TaskList { tasks, nodes: listed.nodes, digests }
     }
@@ -82,7 +76,7 @@ impl TaskList {
         let request = wire::ListTasksRequest {
             read: stale_read(revision),
             max_tasks: PAGE,
-            ..Default::default()
+            ..wire::ListTasksRequest::all()
         };
         let listed = control.list_tasks(request).await?.into_inner();
         // A page must not be older than its digest.
@@ -97,7 +91,11 @@ impl TaskList {
         self.tasks.into_iter().filter(|task| is_same(&task.service_id)).for_each(&mut add);
         for service_ids in pages(index.iter().filter(|it| !is_same(&it.service_id))) {
             let page = control
-                .list_tasks(wire::ListTasksRequest { read, service_ids, ..Default::default() })
+                .list_tasks(wire::ListTasksRequest {
+                    read,
+                    service_ids,
+                    ..wire::ListTasksRequest::all()
+                })
                 .await?;
             TaskList::from(page.into_inner()).tasks.into_iter().for_each(&mut add);
         }
@@ -169,6 +167,7 @@ mod tests {
             assert_eq!(String::from_iter(list.tasks.iter().map(|task| task.id.as_str())), expected);
         }
         let asked = fake.requests::<wire::ListTasksRequest>("ListTasks");
+        assert!(asked.iter().all(|it| it.shares_specs));
         assert_eq!(
             Vec::from_iter(asked.iter().map(|it| it.service_ids.concat())),
             ["", "ab", "c", "", "a", ""]

@@ -38,13 +38,14 @@ pub(crate) struct Json<T>(pub(crate) T);
 
 impl<T: Serialize> IntoResponse for Json<T> {
     fn into_response(self) -> Response {
-        match serde_json::to_vec(&self.0) {
-            Ok(text) => ([(CONTENT_TYPE, "application/json")], text).into_response(),
-            Err(err) => ApiError::new(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                format!("cannot serialize the response as JSON: {err}"),
-            )
-            .into_response(),
-        }
+        serialize(&self.0).map(|text| ([(CONTENT_TYPE, "application/json")], text)).into_response()
     }
+}
+
+/// Returns the JSON of a response, or of a part of one.
+pub(crate) fn serialize(value: &impl Serialize) -> Result<Vec<u8>, ApiError> {
+    serde_json::to_vec(value).map_err(|err| {
+        let message = format!("cannot serialize the response as JSON: {err}");
+        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
+    })
 }

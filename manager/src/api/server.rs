@@ -41,6 +41,14 @@ macro_rules! handlers {
                 Ok(response)
             }
 
+            async fn list_tasks(
+                &self,
+                request: Request<ListTasksRequest>,
+            ) -> Result<Response<ListTasksResponse>, Status> {
+                let (scope, message) = with_scope(request)?;
+                Ok(task::list(self, &scope, message).await?)
+            }
+
             $(async fn $raw(&self, request: Request<$in>) -> Result<Response<$out>, Status> {
                 Ok(Response::new($raw_handler(self, request).await?))
             })*
@@ -143,7 +151,6 @@ handlers! {
     list_services(ListServicesRequest) -> ListServicesResponse = service::list;
     get_programmed(GetProgrammedRequest) -> GetProgrammedResponse = service::programmed;
     get_stats(GetStatsRequest) -> GetStatsResponse = stats::handlers::get;
-    list_tasks(ListTasksRequest) -> ListTasksResponse = task::list;
     create_user(CreateUserRequest) -> CreateUserResponse = user::create;
     list_users(ListUsersRequest) -> ListUsersResponse = user::list;
     update_user(UpdateUserRequest) -> UpdateUserResponse = user::update;

@@ -16,7 +16,7 @@ use prost::Message;
 use std::collections::HashMap;
 
 /// Field numbers of the .proto files, on the way from a command or a snapshot to a task spec.
-mod number {
+pub(super) mod number {
     pub(super) const COMMAND_CHANGES: u8 = 3;
     pub(super) const SNAPSHOT_OBJECTS: u8 = 2;
     pub(super) const CHANGE_PUT: u8 = 1;
@@ -27,7 +27,7 @@ mod number {
     pub(super) const SERVICE_SPEC: u8 = 3;
     pub(super) const SERVICE_PREVIOUS: u8 = 6;
     pub(super) const SERVICE_SPEC_TASK: u8 = 3;
-    pub(super) const TASK_SPEC: u8 = 7;
+    pub(in crate::convert) const TASK_SPEC: u8 = 7;
 }
 
 /// Bytes of encoded specs that a decoder holds before it first drops those that nothing uses.
@@ -82,7 +82,7 @@ fn write_service_spec(out: &mut Vec<u8>, spec: &ServiceSpec) {
     write_nested(out, number::SERVICE_SPEC_TASK, |out| out.extend(encoded(&spec.task)));
 }
 
-fn encoded(spec: &Shared<TaskSpec>) -> &[u8] {
+pub(super) fn encoded(spec: &Shared<TaskSpec>) -> &[u8] {
     spec.encoded(|spec| wire::TaskSpec::from(spec).encode_to_vec())
 }
 

@@ -50,6 +50,7 @@ mod snapshot_stream;
 mod stack_release;
 mod stored_image;
 mod task;
+mod task_list;
 mod task_spec;
 mod trace;
 mod trace_port;
@@ -95,6 +96,7 @@ pub use network::added_subnets;
 pub use service::resolve_networks;
 pub use signal::{signal_name, signal_number};
 pub use snapshot_stream::SnapshotError;
+pub use task_list::{EncodedTask, SharedTask};
 
 /// Implements `TryFrom` with a reader whose error paths are relative to the message, and prefixes
 /// them with `$root`: `ports[0].published` becomes `service.ports[0].published`.

@@ -130,14 +130,13 @@ type Listed = (Vec<Task>, Vec<Node>, Vec<wire::TaskWait>);
 pub(crate) async fn tasks_and_nodes(client: &Client, target: &str) -> anyhow::Result<Listed> {
     let request = wire::ListTasksRequest {
         service: target.to_owned(),
-
         read: client.read_options(),
-        ..Default::default()
+        ..wire::ListTasksRequest::all()
     };
-    let response =
+    let mut response =
         client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
     client.report_revision(response.shown.as_ref());
-    let tasks: Result<Vec<_>, _> = response.tasks.into_iter().map(Task::try_from).collect();
+    let tasks = response.read_tasks();
     let nodes: Result<Vec<_>, _> = response.nodes.into_iter().map(Node::try_from).collect();
     Ok((tasks?, nodes?, response.waits))
 }
@@ -151,14 +150,15 @@ pub(crate) async fn tasks_of_node(
     let request = wire::ListTasksRequest {
         node: node.to_string(),
         read: client.read_options(),
-        ..Default::default()
+        ..wire::ListTasksRequest::all()
     };
-    let response = match client.control().list_tasks(request).await.map_err(RequestError::from) {
+    let mut response = match client.control().list_tasks(request).await.map_err(RequestError::from)
+    {
         Ok(response) => response.into_inner(),
         Err(error) if error.is_not_found() => return Ok((Vec::new(), None)),
         Err(error) => return Err(error.into()),
     };
-    let tasks: Result<Vec<_>, _> = response.tasks.into_iter().map(Task::try_from).collect();
+    let tasks = response.read_tasks();
     let nodes: Result<Vec<_>, _> = response.nodes.into_iter().map(Node::try_from).collect();
     Ok((tasks?, nodes?.into_iter().find(|found| found.id == node)))
 }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_client::settings::NetworkNames;
 use weft_client::{STALE, settings};
+use weft_proto::convert::SharedTask;
 use weft_proto::spec::ServiceSpec;
 use weft_proto::wire;
 
@@ -63,14 +64,15 @@ pub(super) async fn spec(user: User, Path(target): Path<String>) -> Result<Json<
         .ok_or_else(|| ApiError::not_found("service", &target))?;
     let request = wire::ListNetworksRequest { target: String::new(), read: STALE };
     let networks = control.list_networks(request).await?.into_inner().networks;
-    let request = wire::ListTasksRequest { service: target, read: STALE, ..Default::default() };
-    let tasks = control.list_tasks(request).await?.into_inner().tasks;
+    let request =
+        wire::ListTasksRequest { service: target, read: STALE, ..wire::ListTasksRequest::all() };
+    let tasks = control.list_tasks(request).await?.into_inner().take_tasks();
     let names: NetworkNames =
         networks.into_iter().filter_map(|it| Some((it.id.parse().ok()?, it.spec?.name))).collect();
     Ok(Json(describe(service, &tasks, &names)?))
 }
 
-fn describe(service: wire::Service, tasks: &[wire::Task], networks: &NetworkNames) -> Result<Spec> {
+fn describe(service: wire::Service, tasks: &[SharedTask], networks: &NetworkNames) -> Result<Spec> {
     let spec = service.spec.unwrap_or_default();
     let image = image_name(spec.task.as_ref());
     let spec = ServiceSpec::try_from(spec)?;
@@ -91,7 +93,7 @@ fn describe(service: wire::Service, tasks: &[wire::Task], networks: &NetworkName
     });
     let other_images = tasks
         .iter()
-        .map(|task| (task.id.clone(), image_name(task.spec.as_ref())))
+        .map(|(task, spec)| (task.id.clone(), image_name(spec.as_deref())))
         .filter(|(_, name)| *name != image)
         .collect();
     let routed = spec.labels.keys().any(|key| weft_routes::is_route_label(key));

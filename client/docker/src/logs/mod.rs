@@ -16,6 +16,7 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use futures::StreamExt;
 use serde::Deserialize;
+use weft_proto::convert::SharedTask;
 use weft_proto::wire;
 
 pub(crate) fn routes() -> Router<Cluster> {
@@ -65,7 +66,7 @@ async fn service_logs(
     let source = Source {
         target: service.id.clone(),
         service_id: service.id,
-        tty: has_tty(service.spec.and_then(|spec| spec.task)),
+        tty: has_tty(service.spec.and_then(|spec| spec.task).as_ref()),
     };
     logs(&cluster, source, &query, version).await
 }
@@ -76,27 +77,27 @@ async fn task_logs(
     Query(query): Query<LogsQuery>,
     version: Version,
 ) -> Result<Response> {
-    let request = wire::ListTasksRequest::default();
-    let tasks = cluster.control().list_tasks(request).await?.into_inner().tasks;
+    let request = wire::ListTasksRequest::all();
+    let tasks = cluster.control().list_tasks(request).await?.into_inner().take_tasks();
     let source = task(tasks, &target)?;
     logs(&cluster, source, &query, version).await
 }
 
 /// Finds a task by its ID or an ID prefix.
-fn task(tasks: Vec<wire::Task>, target: &str) -> Result<Source> {
+fn task(tasks: Vec<SharedTask>, target: &str) -> Result<Source> {
     let mut found =
-        tasks.into_iter().filter(|task| !target.is_empty() && task.id.starts_with(target));
-    let Some(task) = found.next() else {
+        tasks.into_iter().filter(|(task, _)| !target.is_empty() && task.id.starts_with(target));
+    let Some((task, spec)) = found.next() else {
         return Err(ApiError::not_found(format!("task {target} not found")));
     };
     if found.next().is_some() {
         return Err(ApiError::invalid(format!("task {target} is ambiguous")));
     }
-    Ok(Source { target: task.id, service_id: task.service_id, tty: has_tty(task.spec) })
+    Ok(Source { target: task.id, service_id: task.service_id, tty: has_tty(spec.as_deref()) })
 }
 
-fn has_tty(task: Option<wire::TaskSpec>) -> bool {
-    let options = task.and_then(|task| task.options);
+fn has_tty(task: Option<&wire::TaskSpec>) -> bool {
+    let options = task.and_then(|task| task.options.as_ref());
     options.is_some_and(|options| options.tty)
 }
 
@@ -184,7 +185,7 @@ mod tests {
             service_id: "s1".to_owned(),
             ..wire::Task::default()
         };
-        let tasks = || vec![named("ab1"), named("ab2")];
+        let tasks = || vec![(named("ab1"), None), (named("ab2"), None)];
         assert_eq!(task(tasks(), "ab2").unwrap().target, "ab2");
         assert_eq!(task(tasks(), "ab").unwrap_err().status.as_u16(), 400);
         assert_eq!(task(tasks(), "c").unwrap_err().status.as_u16(), 404);

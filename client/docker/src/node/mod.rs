@@ -66,8 +66,7 @@ async fn nodes(cluster: &Cluster) -> Result<Vec<DockerNode>> {
         // Docker's CLI lists the nodes while it waits for a service. Users who are limited to a
         // stack get those of their tasks.
         Err(status) if status.code() == Code::PermissionDenied => {
-            let nodes =
-                control.list_tasks(wire::ListTasksRequest::default()).await?.into_inner().nodes;
+            let nodes = control.list_tasks(wire::ListTasksRequest::all()).await?.into_inner().nodes;
             let response = wire::ListNodesResponse { nodes, ..wire::ListNodesResponse::default() };
             return Ok(convert::nodes(response, &wire::GetCaResponse::default()));
         }

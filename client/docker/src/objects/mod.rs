@@ -18,6 +18,7 @@ mod spec;
 mod stopped;
 mod task;
 mod task_handlers;
+mod task_list;
 mod units;
 mod unknown_fields;
 

@@ -20,7 +20,9 @@ pub(crate) struct Task {
     #[serde(flatten)]
     meta: ObjectMeta,
     labels: Labels,
-    spec: TaskSpec,
+    /// A list adds this and the attachments later, since its tasks share them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    spec: Option<TaskSpec>,
     #[serde(rename = "ServiceID")]
     service_id: String,
     /// Absent for global services, whose tasks clients name after the node.
@@ -30,7 +32,8 @@ pub(crate) struct Task {
     node_id: String,
     status: TaskStatus,
     desired_state: &'static str,
-    networks_attachments: Vec<Attachment>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    networks_attachments: Option<Vec<Attachment>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     job_iteration: Option<Iteration>,
 }
@@ -73,7 +76,7 @@ struct Attachment {
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct AttachedNetwork {
+pub(super) struct AttachedNetwork {
     #[serde(rename = "ID")]
     id: String,
     #[serde(flatten)]
@@ -101,16 +104,26 @@ const OVERLAY: Driver = Driver { name: "overlay" };
 
 impl Task {
     /// Converts a task of a service in `mode`.
-    pub(crate) fn show(task: wire::Task, mode: &Mode, networks: &Networks) -> Task {
-        let spec = task.spec.unwrap_or_default();
-        let status = task.status.unwrap_or_default();
-        let state = TaskState::from_number(status.state).unwrap_or(TaskState::New);
-        let answers = state == TaskState::Running;
-        let ports = spec.host_ports.iter().filter(|_| answers);
+    pub(crate) fn show(
+        task: wire::Task,
+        spec: &wire::TaskSpec,
+        mode: &Mode,
+        networks: &Networks,
+    ) -> Task {
         let attachments = task.addresses.iter().map(|address| Attachment {
             network: attached(&address.network_id, networks),
             addresses: vec![networks.with_prefix(&address.network_id, &address.addr)],
         });
+        let networks_attachments = Some(attachments.collect());
+        Task { spec: Some(spec.into()), networks_attachments, ..Task::own_part(task, spec, mode) }
+    }
+
+    /// Converts all of it but its spec and its attachments.
+    pub(super) fn own_part(task: wire::Task, spec: &wire::TaskSpec, mode: &Mode) -> Task {
+        let status = task.status.unwrap_or_default();
+        let state = TaskState::from_number(status.state).unwrap_or(TaskState::New);
+        let answers = state == TaskState::Running;
+        let ports = spec.host_ports.iter().filter(|_| answers);
         Task {
             id: task.id,
             meta: task.meta.into(),
@@ -134,9 +147,9 @@ impl Task {
                 port_status: PortStatus { ports: ports.map(Port::of_host).collect() },
             },
             desired_state: desired(task.desired_state, mode),
-            networks_attachments: attachments.collect(),
+            networks_attachments: None,
             job_iteration: mode.is_job().then_some(Iteration { index: task.iteration }),
-            spec: (&spec).into(),
+            spec: None,
         }
     }
 }
@@ -151,7 +164,7 @@ pub(crate) fn desired(number: u32, mode: &Mode) -> &'static str {
     }
 }
 
-fn attached(id: &str, networks: &Networks) -> AttachedNetwork {
+pub(super) fn attached(id: &str, networks: &Networks) -> AttachedNetwork {
     let network = networks.get(id).cloned().unwrap_or_default();
     let spec = network.spec.unwrap_or_default();
     AttachedNetwork {
@@ -188,7 +201,8 @@ mod tests {
             }],
             ..wire::Task::default()
         };
-        serde_json::to_value(Task::show(task, &mode, &Networks::default())).unwrap()
+        let spec = wire::TaskSpec::default();
+        serde_json::to_value(Task::show(task, &spec, &mode, &Networks::default())).unwrap()
     }
 
     #[test]

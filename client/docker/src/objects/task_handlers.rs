@@ -8,13 +8,18 @@ use crate::objects::addresses::Networks;
 use crate::objects::service_handlers;
 use crate::objects::spec::Mode;
 use crate::objects::task::{Task, desired};
+use crate::objects::task_list::TaskList;
 use crate::objects::units::labels;
+use crate::unread::UNREAD;
 use axum::Router;
 use axum::extract::{Path, Query, State};
+use axum::response::Response;
 use axum::routing::get;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::mem;
 use weft_client::STALE;
+use weft_proto::convert::SharedTask;
 use weft_proto::wire;
 
 const FILTERS: [&str; 8] = [
@@ -41,28 +46,23 @@ struct ListQuery {
 
 /// Tasks, with the objects that they refer to.
 struct Found {
-    tasks: Vec<wire::Task>,
+    tasks: Vec<SharedTask>,
     nodes: Vec<wire::Node>,
     services: BTreeMap<String, wire::Service>,
     networks: Networks,
 }
 
-async fn list(
-    State(cluster): State<Cluster>,
-    Query(query): Query<ListQuery>,
-) -> Result<Json<Vec<Task>>> {
+async fn list(State(cluster): State<Cluster>, Query(query): Query<ListQuery>) -> Result<Response> {
     let filters = Filters::parse(query.filters.as_deref(), &FILTERS)?;
-    let found = fetch(&cluster, filters.values("service")).await?;
-    let matches = |task: &wire::Task| {
-        let service = found.services.get(&task.service_id);
-        service.is_some_and(|service| matches(&filters, task, service, &found.nodes))
-    };
-    let (matching, _): (Vec<_>, Vec<_>) = found.tasks.into_iter().partition(matches);
-    let show = |task: wire::Task| {
-        let mode = mode(found.services.get(&task.service_id));
-        Task::show(task, &mode, &found.networks)
-    };
-    Ok(Json(matching.into_iter().map(show).collect()))
+    let mut found = fetch(&cluster, filters.values("service")).await?;
+    let mut list = TaskList::new(&found.networks);
+    for task in mem::take(&mut found.tasks) {
+        let service = found.services.get(&task.0.service_id);
+        if service.is_some_and(|service| matches(&filters, &task, service, &found.nodes)) {
+            list.add(task, &mode(service))?;
+        }
+    }
+    Ok(UNREAD.json(list.finish()))
 }
 
 /// Fetches the tasks of some services, or all of them.
@@ -79,14 +79,17 @@ async fn fetch(cluster: &Cluster, services: &[String]) -> Result<Found> {
         networks: Networks::default(),
     };
     for target in targets {
-        let request =
-            wire::ListTasksRequest { service: target.clone(), read: STALE, ..Default::default() };
+        let request = wire::ListTasksRequest {
+            service: target.clone(),
+            read: STALE,
+            ..wire::ListTasksRequest::all()
+        };
         let mut control = cluster.control();
         let tasks = async { Ok::<_, ApiError>(control.list_tasks(request).await?) };
         let (tasks, (services, networks)) =
             futures::try_join!(tasks, service_handlers::fetch(cluster, target))?;
-        let tasks = tasks.into_inner();
-        found.tasks.extend(tasks.tasks);
+        let mut tasks = tasks.into_inner();
+        found.tasks.extend(tasks.take_tasks());
         found.nodes = tasks.nodes;
         found.networks = networks;
         let services = services
@@ -104,7 +107,7 @@ fn mode(service: Option<&wire::Service>) -> Mode {
 
 fn matches(
     filters: &Filters,
-    task: &wire::Task,
+    (task, own_spec): &SharedTask,
     service: &wire::Service,
     nodes: &[wire::Node],
 ) -> bool {
@@ -116,7 +119,7 @@ fn matches(
             .and_then(|node| node.description.as_ref());
         task.node_id == *node || hostname.is_some_and(|found| found.hostname == *node)
     };
-    let is_current = || spec.is_some_and(|spec| spec.task == task.spec);
+    let is_current = || spec.is_some_and(|spec| spec.task.as_ref() == own_spec.as_deref());
     let full_name = || format!("{}.{}.{}", task.service_name, task.slot, task.id);
     let desired = desired(task.desired_state, &mode(Some(service)));
     filters.any("desired-state", |state| desired == state)
@@ -131,13 +134,13 @@ fn matches(
 
 async fn inspect(State(cluster): State<Cluster>, Path(id): Path<String>) -> Result<Json<Task>> {
     let found = fetch(&cluster, &[]).await?;
-    let mut matching = found.tasks.into_iter().filter(|task| task.id.starts_with(&id));
-    let first =
+    let mut matching = found.tasks.into_iter().filter(|(task, _)| task.id.starts_with(&id));
+    let (first, spec) =
         matching.next().ok_or_else(|| ApiError::not_found(format!("task {id} not found")))?;
     if first.id != id && matching.next().is_some() {
         let problem = format!("task {id} is ambiguous: give more of its ID");
         return Err(ApiError::invalid(problem));
     }
     let mode = mode(found.services.get(&first.service_id));
-    Ok(Json(Task::show(first, &mode, &found.networks)))
+    Ok(Json(Task::show(first, &spec.unwrap_or_default(), &mode, &found.networks)))
 }

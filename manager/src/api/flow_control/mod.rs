@@ -9,6 +9,7 @@ mod tests;
 
 use crate::api::blocking::block_in_place_if_large;
 use crate::api::flow_control::queue::{Flow, Flows, Limit, Running};
+use crate::api::task::whole_tasks;
 use crate::request_context;
 use crate::request_context::LogLimiter;
 use crate::store::Store;
@@ -117,7 +118,7 @@ where
                 // left behind would otherwise be started, each making room for the next.
                 yield_now().await;
             }
-            let response = inner.call(request).await?;
+            let response = whole_tasks::complete(inner.call(request).await?);
             running.is_answered = true;
             // A list takes memory until its client has read it. Streams may last forever.
             Ok(if is_list && !response.body().is_end_stream() {

@@ -3,6 +3,7 @@
 pub(super) mod access;
 mod log_lines;
 pub(super) mod logs;
+pub(super) mod whole_tasks;
 
 use crate::agents::logs::follow;
 use crate::api::blocking::block_in_place_if_large;
@@ -11,7 +12,7 @@ use crate::consensus::propose::ProposeError;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
-use tonic::Status;
+use tonic::{Response, Status};
 use weft_commands::error::ApiError;
 use weft_commands::{lookup, node, task};
 use weft_core::caller::Scope;
@@ -23,7 +24,7 @@ pub(super) async fn list(
     api: &ControlService,
     scope: &Scope,
     request: wire::ListTasksRequest,
-) -> RpcResult<wire::ListTasksResponse> {
+) -> RpcResult<Response<wire::ListTasksResponse>> {
     let view = api.read(request.read).await?;
     let service = match request.service.as_str() {
         "" => None,
@@ -34,7 +35,7 @@ pub(super) async fn list(
         target => Some(node::find(&view, target, api.members.this_node())?.id),
     };
     let shown = api.shown(&view);
-    let response = block_in_place_if_large(&view, || {
+    block_in_place_if_large(&view, || {
         let is_page = !request.service_ids.is_empty();
         if !is_page
             && service.is_none()
@@ -49,7 +50,8 @@ pub(super) async fn list(
                 .filter(|it| task::in_scope(&view, scope, it));
             let nodes = task::nodes_of(&view, &Vec::from_iter(own.cloned()));
             let nodes = nodes.iter().map(|node| task::shown_node(scope, node)).collect();
-            return wire::ListTasksResponse { index, nodes, shown, ..Default::default() };
+            let listed = wire::ListTasksResponse { index, nodes, shown, ..Default::default() };
+            return Ok(Response::new(listed));
         }
         let (mut tasks, mut waits) = if is_page {
             task::page(&view, &request.service_ids.iter().flat_map(|id| id.parse()).collect())
@@ -60,15 +62,17 @@ pub(super) async fn list(
         let listed: BTreeSet<TaskId> = tasks.iter().map(|task| task.id).collect();
         waits.retain(|id, _| listed.contains(id));
         let nodes = if is_page { Vec::new() } else { task::nodes_of(&view, &tasks) };
-        wire::ListTasksResponse {
-            tasks: tasks.iter().map(|task| (&**task).into()).collect(),
-            waits: waits.into_iter().map(|(task, until)| task_wait(task, until)).collect(),
-            nodes: nodes.iter().map(|node| task::shown_node(scope, node)).collect(),
-            shown,
-            index: Vec::new(),
-        }
-    });
-    Ok(response)
+        let mut response = if request.shares_specs {
+            Response::new(wire::ListTasksResponse::sharing_specs(&tasks))
+        } else {
+            whole_tasks::response(tasks)?
+        };
+        let listed = response.get_mut();
+        listed.waits = waits.into_iter().map(|(task, until)| task_wait(task, until)).collect();
+        listed.nodes = nodes.iter().map(|node| task::shown_node(scope, node)).collect();
+        listed.shown = shown;
+        Ok(response)
+    })
 }
 
 pub(super) async fn logs(

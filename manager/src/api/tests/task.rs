@@ -1,6 +1,12 @@
+use crate::api::FlowControl;
+use crate::api::task::whole_tasks;
 use crate::api::tests::{Harness, harness, refused, rpc};
 use crate::consensus::propose::Proposer;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use prost::Message;
 use std::time::Duration;
+use tonic::body::Body;
 use tonic::{Code, Status};
 use weft_core::fixture::{TaskFixture, node, service, task, task_id, update_status};
 use weft_proto::command::Change;
@@ -8,7 +14,8 @@ use weft_proto::object::{Node, NodeState, Object, Task, UpdateState};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
-use weft_proto::wire::control_server::Control;
+use weft_proto::wire::control_client::ControlClient;
+use weft_proto::wire::control_server::{Control, ControlServer};
 
 /// Service 1 with three tasks on nodes 1 and 2, one of them old; task 9 of a service that is gone.
 fn some_tasks() -> Harness {
@@ -138,4 +145,62 @@ async fn many_tasks_come_as_an_index_that_changes_with_them_and_then_in_pages() 
         harness.fake.write(vec![change]);
         assert_ne!(index(&harness, 2).await, before);
     }
+}
+
+/// A service with a variable of 100 KB, and its tasks.
+fn large_replicas(count: u32) -> (Harness, Vec<Task>) {
+    let mut svc = service(1, count);
+    svc.spec.task.env = vec![format!("A={}", "a".repeat(100_000))];
+    let tasks = Vec::from_iter((1..=count).map(|slot| task(slot.into(), &svc).slot(slot)));
+    let objects = tasks.iter().cloned().map(Object::from);
+    (harness(objects.chain([svc.into()]).collect()), tasks)
+}
+
+#[tokio::test]
+async fn a_list_has_the_spec_of_replicas_once() {
+    let (harness, tasks) = large_replicas(100);
+    let listed = harness.control.list_tasks(rpc(wire::ListTasksRequest::all())).await;
+    let mut listed = listed.unwrap().into_inner();
+    assert!(listed.encoded_len() < 150_000, "{}", listed.encoded_len());
+    let read = listed.read_tasks().unwrap();
+    assert_eq!(read.len(), 100);
+    assert!(read.iter().all(|it| it.spec.is_same(&read[0].spec) && it.spec == tasks[0].spec));
+}
+
+#[tokio::test]
+async fn a_large_list_with_a_spec_in_each_task_is_sent_in_pieces() {
+    let (harness, tasks) = large_replicas(100);
+    let listed = harness.control.list_tasks(rpc(wire::ListTasksRequest::default())).await;
+    let (_, message, extensions) = listed.unwrap().into_parts();
+    let length = u32::try_from(message.encoded_len()).unwrap().to_be_bytes();
+    let encoded = [&[0], &length[..], &message.encode_to_vec()].concat();
+    let mut response = http::Response::new(Body::new(Full::new(Bytes::from(encoded))));
+    *response.extensions_mut() = extensions;
+    let (mut body, mut received) = (whole_tasks::complete(response).into_body(), Vec::new());
+    while let Some(frame) = body.frame().await {
+        let piece = frame.unwrap().into_data().unwrap();
+        assert!(piece.len() < 400_000, "{}", piece.len());
+        received.extend_from_slice(&piece);
+    }
+    assert_eq!(received[1..5], u32::try_from(received.len() - 5).unwrap().to_be_bytes());
+    let whole = wire::ListTasksResponse::decode(&received[5..]).unwrap();
+    assert_eq!(whole.shown, message.shown);
+    let read = whole.tasks.into_iter().map(|it| Task::try_from(it).unwrap());
+    assert!(read.map(|it| (it.id, it.spec)).eq(tasks.into_iter().map(|it| (it.id, it.spec))));
+}
+
+#[tokio::test]
+async fn a_client_that_does_not_ask_for_shared_specs_gets_one_in_each_task_of_a_large_list() {
+    let (harness, tasks) = large_replicas(30);
+    let store = harness.control.replica.store.clone();
+    let server = FlowControl::new(ControlServer::new(harness.control), store);
+    let listed = ControlClient::new(server).list_tasks(rpc(Default::default())).await;
+    let read = listed.unwrap().into_inner().tasks.into_iter().map(|it| Task::try_from(it).unwrap());
+    assert!(read.map(|it| (it.id, it.spec)).eq(tasks.into_iter().map(|it| (it.id, it.spec))));
+}
+
+#[tokio::test]
+async fn a_list_that_no_client_would_accept_is_refused_with_its_limit() {
+    let (harness, _) = large_replicas(5_400);
+    refused(list(&harness, "", "").await, Code::ResourceExhausted, &["limit 512 MiB"]);
 }

@@ -269,11 +269,11 @@ fn quorum(managers: &Managers, nodes: &[Node]) -> Blocker {
 
 /// Fetches the tasks on a node that have not stopped.
 async fn tasks(client: &Client, node: &Node) -> anyhow::Result<Vec<Task>> {
-    let request = wire::ListTasksRequest { node: node.id.to_string(), ..Default::default() };
-    let response =
+    let request =
+        wire::ListTasksRequest { node: node.id.to_string(), ..wire::ListTasksRequest::all() };
+    let mut response =
         client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
-    let tasks: Result<Vec<Task>, _> = response.tasks.into_iter().map(Task::try_from).collect();
-    let mut tasks = tasks?;
+    let mut tasks = response.read_tasks()?;
     tasks.retain(|task| !task.status.state.is_terminal());
     Ok(tasks)
 }

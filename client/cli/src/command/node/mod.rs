@@ -27,7 +27,7 @@ use anyhow::bail;
 use clap::{Args, Subcommand};
 use std::io::IsTerminal;
 use weft_client::{Client, Control, RequestError};
-use weft_proto::object::{Node, Task};
+use weft_proto::object::Node;
 use weft_proto::{Role, spec, wire};
 
 /// Subcommands of `weft node`. Targets are host names, IDs or unique ID prefixes.
@@ -242,14 +242,12 @@ async fn ps(context: &CliContext, client: &Client, args: PsArgs) -> anyhow::Resu
         let request = wire::ListTasksRequest {
             node: fetch::find_node(&nodes.all, &nodes.own, target)?.id.to_string(),
             read: client.read_options(),
-            ..Default::default()
+            ..wire::ListTasksRequest::all()
         };
-        let response =
+        let mut response =
             client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
         client.report_revision(response.shown.as_ref());
-        for task in response.tasks {
-            tasks.push(Task::try_from(task)?);
-        }
+        tasks.extend(response.read_tasks()?);
         Ok(())
     })
     .await;

@@ -202,7 +202,8 @@ impl Import<'_> {
     }
 
     async fn has_tasks(&self, service: &wire::Service) -> Result<bool> {
-        let request = wire::ListTasksRequest { service: service.id.clone(), ..Default::default() };
+        let request =
+            wire::ListTasksRequest { service: service.id.clone(), ..wire::ListTasksRequest::all() };
         Ok(!self.cluster.control().list_tasks(request).await?.into_inner().tasks.is_empty())
     }
 }
