@@ -147,6 +147,24 @@ pub fn in_scope(state: &State, scope: &Scope, task: &Task) -> bool {
     }
 }
 
+/// Returns the tasks of a removed service on a node that have not ended, and are not [in the
+/// scope](in_scope). Nothing records whose they were, so the caller learns no more than their slots, and
+/// only by the ID of the service, which cannot be guessed.
+pub fn hidden_stopping(
+    state: &State,
+    scope: &Scope,
+    service: ServiceId,
+    node: NodeId,
+) -> Vec<Arc<Task>> {
+    if state.service(service).is_some() {
+        return Vec::new();
+    }
+    let own = state.tasks_of_node(node).filter(|task| task.service == service);
+    own.filter(|task| !task.status.state.is_terminal() && !in_scope(state, scope, task))
+        .cloned()
+        .collect()
+}
+
 /// Returns a node as the caller may see it. Its data has the names of all stacks' volumes and
 /// services.
 pub fn shown_node(scope: &Scope, node: &Node) -> wire::Node {

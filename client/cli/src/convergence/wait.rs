@@ -381,19 +381,17 @@ async fn remaining_tasks(
 ) -> anyhow::Result<RemainingTasks> {
     let mut remaining = RemainingTasks::default();
     for id in nodes {
-        let (tasks, node) = fetch::tasks_of_node(client, *id).await?;
-        let alive = tasks
-            .iter()
-            .filter(|task: &&Task| task.service == service.id && !task.status.state.is_terminal());
+        let (slots, node) = fetch::stopping_slots(client, service.id, *id).await?;
         let responses = |node: &Node| node.status.state != NodeState::Down && !node.is_away();
         match node.filter(|node| !responses(node)) {
             Some(node) => {
-                let names: Vec<String> = alive.map(Task::name).collect();
+                let name = |slot| format!("{}.{slot}", service.spec.name);
+                let names: Vec<String> = slots.iter().map(name).collect();
                 if !names.is_empty() {
                     remaining.lost.insert(node.description.hostname, names);
                 }
             }
-            None => remaining.surplus += alive.count(),
+            None => remaining.surplus += slots.len(),
         }
     }
     Ok(remaining)
@@ -425,5 +423,17 @@ mod tests {
         assert_eq!(lost(&[]), None);
         let several = lost(&[("n4", &["web.1", "web.2"]), ("n5", &["web.3"])]).unwrap();
         assert!(several.ends_with("back: web.1, web.2 on n4; web.3 on n5"), "{several}");
+    }
+
+    #[tokio::test]
+    async fn a_task_that_the_user_may_not_see_has_not_stopped() {
+        let listed =
+            weft_proto::wire::ListTasksResponse { stopping_slots: vec![2], ..Default::default() };
+        let fake = weft_client::fake::FakeCluster::default().returns("ListTasks", &listed);
+        let (client, service) = (Client::new(fake.channel()), crate::test_objects::service(2));
+        let remaining = remaining_tasks(&client, &service, &[NodeId::FIRST].into()).await;
+        assert_eq!(remaining.unwrap().surplus, 1);
+        let asked = fake.requests::<weft_proto::wire::ListTasksRequest>("ListTasks");
+        assert_eq!(asked[0].removed_service_id, service.id.as_str());
     }
 }

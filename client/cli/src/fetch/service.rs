@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use weft_client::{Client, RequestError};
 use weft_proto::migrate::Migration;
 use weft_proto::object::{Node, NodeState, Service, Task};
-use weft_proto::{NodeId, wire};
+use weft_proto::{NodeId, ServiceId, wire};
 
 /// Fetches a service, or all with an empty target, with its task counts.
 pub(crate) async fn services(
@@ -141,14 +141,16 @@ pub(crate) async fn tasks_and_nodes(client: &Client, target: &str) -> anyhow::Re
     Ok((tasks?, nodes?, response.waits))
 }
 
-/// Fetches a node's tasks, including those of removed services, and the node itself if it has
-/// tasks. Returns nothing if the node was removed.
-pub(crate) async fn tasks_of_node(
+/// Fetches the slots of a removed service's tasks that have not ended on a node, and that node if it
+/// has tasks. Returns nothing if the node was removed.
+pub(crate) async fn stopping_slots(
     client: &Client,
+    service: ServiceId,
     node: NodeId,
-) -> anyhow::Result<(Vec<Task>, Option<Node>)> {
+) -> anyhow::Result<(Vec<u32>, Option<Node>)> {
     let request = wire::ListTasksRequest {
         node: node.to_string(),
+        removed_service_id: service.to_string(),
         read: client.read_options(),
         ..wire::ListTasksRequest::all()
     };
@@ -158,7 +160,9 @@ pub(crate) async fn tasks_of_node(
         Err(error) if error.is_not_found() => return Ok((Vec::new(), None)),
         Err(error) => return Err(error.into()),
     };
-    let tasks = response.read_tasks();
+    let mut tasks = response.read_tasks()?;
+    tasks.retain(|task| task.service == service && !task.status.state.is_terminal());
+    let slots = tasks.iter().map(|task| task.slot).chain(response.stopping_slots).collect();
     let nodes: Result<Vec<_>, _> = response.nodes.into_iter().map(Node::try_from).collect();
-    Ok((tasks?, nodes?.into_iter().find(|found| found.id == node)))
+    Ok((slots, nodes?.into_iter().find(|found| found.id == node)))
 }

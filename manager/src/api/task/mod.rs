@@ -61,7 +61,14 @@ pub(super) async fn list(
         tasks.retain(|task| task::in_scope(&view, scope, task));
         let listed: BTreeSet<TaskId> = tasks.iter().map(|task| task.id).collect();
         waits.retain(|id, _| listed.contains(id));
-        let nodes = if is_page { Vec::new() } else { task::nodes_of(&view, &tasks) };
+        let removed = request.removed_service_id.parse().ok().zip(node);
+        let stopping = removed.map(|(id, node)| task::hidden_stopping(&view, scope, id, node));
+        let stopping = stopping.unwrap_or_default();
+        let nodes = if is_page {
+            Vec::new()
+        } else {
+            task::nodes_of(&view, &[tasks.as_slice(), &stopping].concat())
+        };
         let mut response = if request.shares_specs {
             Response::new(wire::ListTasksResponse::sharing_specs(&tasks))
         } else {
@@ -70,6 +77,7 @@ pub(super) async fn list(
         let listed = response.get_mut();
         listed.waits = waits.into_iter().map(|(task, until)| task_wait(task, until)).collect();
         listed.nodes = nodes.iter().map(|node| task::shown_node(scope, node)).collect();
+        listed.stopping_slots = stopping.iter().map(|task| task.slot).collect();
         listed.shown = shown;
         Ok(response)
     })

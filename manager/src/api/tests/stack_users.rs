@@ -10,6 +10,7 @@ use weft_core::images::registry_logins;
 use weft_proto::login::Credentials;
 use weft_proto::object::{Object, Service, User};
 use weft_proto::spec::{BindSource, Image, Mount, MountSource, NetworkRef, STACK_LABEL, TaskSpec};
+use weft_proto::task_state::TaskState;
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 
@@ -144,5 +145,29 @@ async fn the_index_and_the_pages_of_tasks_have_nothing_of_other_stacks() {
         let list = async { harness.control.list_tasks(rpc(request)).await };
         let listed = as_user(&harness, 1, list).await.unwrap().into_inner();
         assert_eq!((listed.index.len(), listed.tasks.len()), expected);
+    }
+}
+
+#[tokio::test]
+async fn the_user_of_a_stack_learns_only_the_slots_in_which_a_removed_service_still_runs() {
+    let (node, removed, other) = (node(1), of_shop(1, "nginx"), service(2, 1));
+    let tasks = [
+        task(1, &removed).on(&node).state(TaskState::Shutdown),
+        task(2, &removed).slot(2).on(&node).state(TaskState::Running),
+        task(3, &other).on(&node).state(TaskState::Running),
+    ];
+    let objects = [node.clone().into(), other.clone().into()];
+    let harness = cluster(objects.into_iter().chain(tasks.map(Into::into)).collect());
+    for (user, service, expected) in
+        [(1, &removed, (vec![2], 0, 1)), (1, &other, (vec![], 0, 0)), (2, &removed, (vec![], 3, 1))]
+    {
+        let request = wire::ListTasksRequest {
+            node: node.id.to_string(),
+            removed_service_id: service.id.to_string(),
+            ..wire::ListTasksRequest::all()
+        };
+        let list = async { harness.control.list_tasks(rpc(request)).await };
+        let listed = as_user(&harness, user, list).await.unwrap().into_inner();
+        assert_eq!((listed.stopping_slots, listed.tasks.len(), listed.nodes.len()), expected);
     }
 }
