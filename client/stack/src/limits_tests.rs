@@ -76,11 +76,25 @@ fn nesting_is_limited() {
 #[test]
 fn large_files_are_read() {
     let services = lines(10_000, |n| format!(" s{n}: {{extends: base, depends_on: [s{}]}}", n + 1));
-    let text = format!(
-        "services:\n{services} s10000: {{image: a}}\n base: {{image: a}}\n big: {{image: a, env_file: e}}"
-    );
+    let text = format!("services:\n{services} s10000: {{image: a}}\n base: {{image: a}}");
+    assert_eq!(stack(&text, &|_| None).unwrap().services.len(), 10_002);
     let env = |name: &str| (name == "e").then(|| lines(100_000, |n| format!("V{}=x", n % 50_000)));
-    let stack = stack(&text, &env).unwrap();
-    assert_eq!(stack.services.len(), 10_003);
-    assert_eq!(stack.services[10_002].spec.task.as_ref().unwrap().env.len(), 50_000);
+    // Each of the 50,000 variables counts once, with about ten bytes.
+    let big = stack("services: {big: {image: a, env_file: e}}", &env);
+    assert_refused(big, "service s_big is too large: 48");
+}
+
+#[test]
+fn what_is_too_large_for_a_request_is_refused_with_its_place_and_the_limit_of_specs() {
+    let large = format!("{{A: {}}}", "x".repeat(5 << 20));
+    let with = |keys: &str, rest: &str| format!("services: {{web: {{image: a, {keys}}}}}\n{rest}");
+    for (text, start) in [
+        (with("environment: @", ""), "f:1:17: the spec of service s_web"),
+        (with("", "networks: {default: {labels: @}}"), "f:2:21: the spec of network s_default"),
+        (with("volumes: ['d:/d']", "volumes: {d: {labels: @}}"), "f:1:17: the spec of service"),
+        (with("", "configs: {c: {content: x, labels: @}}"), "f:2:14: the spec of config s_c"),
+    ] {
+        let error = stack(&text.replace('@', &large), &|_| None).map(drop).unwrap_err();
+        assert!(error.starts_with(start) && error.contains("(limit 131072)"), "{error:.200}");
+    }
 }

@@ -7,7 +7,7 @@ use crate::report::{Problems, Report};
 use crate::scope::Scope;
 use crate::secrets_and_configs::File;
 use crate::service::{Service, depends_on, foreign_templates, gaps, links};
-use crate::validate::check;
+use crate::validate::{check, check_labels};
 use crate::variable_lookup::Values;
 use crate::volumes::Volume;
 use crate::{
@@ -200,6 +200,7 @@ impl Project {
             hints: Vec::new(),
             migration_hints: report.take_migration_hints(),
         };
+        check_labels(&stack, &report);
         let (mut stack, hints) = report.finish(stack)?;
         stack.hints = hints;
         // `.env` is read again, by its absolute path, if it is also an `env_file`.

@@ -1,17 +1,43 @@
 //! Validates specs as managers will, so that errors are reported with their location in the file.
 
-use crate::report::Report;
+use crate::Stack;
+use crate::networks::Network;
+use crate::report::{Place, Report};
+use crate::secrets_and_configs::File;
 use crate::service::Service;
+use crate::volumes::Volume;
 use weft_deploy::invalid_field;
-use weft_proto::convert::ConvertError;
-use weft_proto::spec::ServiceSpec;
-use weft_proto::{NetworkId, SecretOrConfigId};
+use weft_proto::convert::{ConvertError, TooLarge};
+use weft_proto::spec::{SecretOrConfigKind, ServiceSpec};
+use weft_proto::{NetworkId, SecretOrConfigId, wire};
 
 /// Rejects a service whose spec managers would reject.
 pub(crate) fn check(service: &Service, report: &Report) {
-    if let Err(error) = read(service) {
+    if let Err(error) = TooLarge::check_unsent(&service.spec) {
+        report.reject(&service.place, error.to_string());
+    } else if let Err(error) = read(service) {
         let error = invalid_field::by_key(&error);
         report.reject(&service.place, format!("service {}: {error}", service.name));
+    }
+}
+
+/// Rejects the networks, volumes, secrets and configs whose labels managers would reject.
+pub(crate) fn check_labels(stack: &Stack, report: &Report) {
+    let check = |place: &Place, kind, name: &str, lists: &[&[wire::Label]]| {
+        let size = lists.iter().copied().flatten().map(|it| it.key.len() + it.value.len()).sum();
+        if let Err(error) = TooLarge::check_labels(kind, name, size) {
+            report.reject(place, error.to_string());
+        }
+    };
+    for Network { place, spec, .. } in stack.networks.iter().filter(|it| !it.external) {
+        check(place, "network", &spec.name, &[&spec.labels]);
+    }
+    for Volume { place, spec, .. } in &stack.volumes {
+        check(place, "volume", &spec.name, &[&spec.labels, &spec.options]);
+    }
+    for File { place, spec, kind, .. } in &stack.files {
+        let kind = if *kind == SecretOrConfigKind::Secret { "secret" } else { "config" };
+        check(place, kind, &spec.name, &[&spec.labels]);
     }
 }
 

@@ -10,7 +10,7 @@ use weft_core::membership::quorum::QuorumLoss;
 use weft_core::volume_jobs::JobError;
 use weft_deploy::invalid_field;
 use weft_pki::root_rotation_stages::RotationError;
-use weft_proto::convert::{ConvertError, MAX_SPEC_BYTES};
+use weft_proto::convert::ConvertError;
 use weft_proto::object::NodeState;
 use weft_proto::protocol::NotFinalized;
 use weft_proto::reason::UsedBy;
@@ -66,10 +66,6 @@ pub enum ApiError {
          --autolock=true\""
     )]
     NotAutolocked,
-    #[error(
-        "the spec of {kind} {name} is too large: {size} bytes (limit {MAX_SPEC_BYTES}); {remedy}"
-    )]
-    TooLarge { kind: &'static str, name: String, size: usize, remedy: &'static str },
     #[error(transparent)]
     NotFinalized(#[from] NotFinalized),
     #[error(transparent)]
@@ -300,7 +296,6 @@ impl ApiError {
             ApiError::Subject(error) => error.kind(),
             ApiError::Incomplete(_)
             | ApiError::Field(_)
-            | ApiError::TooLarge { .. }
             | ApiError::SubnetOverlaps { .. }
             | ApiError::SubnetQuarantined { .. }
             | ApiError::Infeasible(_)

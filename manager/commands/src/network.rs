@@ -1,7 +1,7 @@
 //! Creates, extends, lists and removes networks.
 
 use crate::error::ApiError;
-use crate::{docker_request, lookup};
+use crate::{docker_request, lookup, size_limit};
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -54,6 +54,7 @@ pub fn create_with_json(
     docker_json: &str,
 ) -> Result<Decision<Network>, ApiError> {
     admission::check_network(state, scope, spec)?;
+    size_limit::labels("network", spec.name.as_str(), &[&spec.labels])?;
     if let Some(created) = state.network(id) {
         return Ok(Decision { changes: Vec::new(), outcome: Network::clone(created) });
     }

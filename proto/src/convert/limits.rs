@@ -6,7 +6,7 @@ use std::time::Duration;
 /// Maximum number of replicas of a service: more than fit into any sensible subnet, and few enough
 /// that a typo does not flood the log with tasks.
 pub const MAX_REPLICAS: u32 = 10_000;
-/// Maximum size of a service or node spec, in bytes. A slot's old and new tasks change in one log
+/// Maximum size of a spec, or of the labels of any object, in bytes. A slot's old and new tasks change in one log
 /// entry and each contains the spec, so several must fit into an entry. This is also Linux's limit
 /// for one program argument (`MAX_ARG_STRLEN`). Larger data belongs in a config.
 pub const MAX_SPEC_BYTES: usize = 128 << 10;

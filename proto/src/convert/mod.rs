@@ -45,6 +45,7 @@ mod receiver;
 mod secret_or_config;
 mod service;
 mod signal;
+mod size;
 mod snapshot;
 mod snapshot_stream;
 mod stack_release;
@@ -95,6 +96,7 @@ pub use log_codec::Decoder;
 pub use network::added_subnets;
 pub use service::resolve_networks;
 pub use signal::{signal_name, signal_number};
+pub use size::TooLarge;
 pub use snapshot_stream::SnapshotError;
 pub use task_list::{EncodedTask, SharedTask};
 

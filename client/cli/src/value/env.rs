@@ -1,6 +1,7 @@
 //! Parses environment variables: `NAME=value`, `NAME` taken from this process, and files of both.
 
 use crate::value::shell_words::Words;
+use std::collections::BTreeMap;
 use weft_client::env::check_name;
 pub(crate) use weft_client::env::{name, put};
 
@@ -13,11 +14,16 @@ pub(crate) type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// An entry has no name.
 pub(crate) fn merge(entries: &[String], lookup: Lookup<'_>) -> Result<Vec<String>, String> {
     let mut merged: Vec<String> = Vec::new();
-    for entry in entries {
-        let Some(entry) = resolve(entry, lookup)? else {
+    let mut positions = BTreeMap::new();
+    for written in entries {
+        let Some(entry) = resolve(written, lookup)? else {
             continue;
         };
-        put(&mut merged, entry);
+        let at = *positions.entry(name(written)).or_insert(merged.len());
+        match merged.get_mut(at) {
+            Some(earlier) => *earlier = entry,
+            None => merged.push(entry),
+        }
     }
     Ok(merged)
 }

@@ -5,7 +5,7 @@ pub mod relabel;
 
 use crate::error::ApiError;
 use crate::error_kind::{Classify, ErrorKind};
-use crate::lookup;
+use crate::{lookup, size_limit};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_core::caller::Scope;
@@ -119,6 +119,7 @@ pub fn create(
     data: &Data,
 ) -> Result<Decision<SecretOrConfig>, ApiError> {
     admission::check_name(state, scope, noun(kind), spec.name.as_str(), &spec.labels)?;
+    size_limit::labels(noun(kind), spec.name.as_str(), &[&spec.labels])?;
     check_login(scope, kind, spec)?;
     if kind == SecretOrConfigKind::Secret && spec.name.as_str().starts_with(INTERNAL_SECRET_PREFIX)
     {

@@ -2,9 +2,9 @@
 //! rolled out for them.
 
 use crate::error::ApiError;
-use crate::lookup;
 use crate::lookup::check_stack;
 use crate::secret_or_config::{Updated, noun};
+use crate::{lookup, size_limit};
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
@@ -22,6 +22,7 @@ pub fn relabel(
 ) -> Result<Decision<SecretOrConfig>, ApiError> {
     let old = lookup::secret_or_config(state, scope, kind, target)?;
     check_stack(scope, noun(kind), labels)?;
+    size_limit::changed_labels(noun(kind), old.spec.name.as_str(), &old.spec.labels, labels)?;
     let mut object = SecretOrConfig::clone(&old);
     object.spec.labels.clone_from(labels);
     let changes = if object == *old { Vec::new() } else { vec![Change::update(object.clone())] };
@@ -40,6 +41,7 @@ pub fn with_labels(
     if object.spec.labels == *labels {
         return Ok(done);
     }
+    size_limit::changed_labels(noun(kind), object.spec.name.as_str(), &object.spec.labels, labels)?;
     object.spec.labels.clone_from(labels);
     let written = done.changes.iter_mut().find_map(|change| match change {
         Change::Put { object: Object::SecretOrConfig(written), .. } => Some(written),

@@ -14,8 +14,8 @@ pub mod removed;
 pub use removal::remove;
 
 use crate::error::ApiError;
-use crate::lookup;
 use crate::volume::data_copies::Copies;
+use crate::{lookup, size_limit};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_core::caller::Scope;
@@ -40,6 +40,7 @@ pub fn create(
     spec: &VolumeSpec,
 ) -> Result<Decision<Volume>, ApiError> {
     admission::check_volume(state, scope, spec)?;
+    size_limit::labels("volume", &spec.name, &[&spec.labels, &spec.options])?;
     check_protection(state, &spec.labels)?;
     let same = |known: &VolumeSpec| {
         (known.driver(), &known.options) == (spec.driver(), &spec.options)
@@ -117,11 +118,7 @@ pub fn relabel(
         admission::check_volume_access(state, scope, &volume.spec.name)?;
         volume_jobs::check_labels(state, labels, |key| added.contains_key(key))?;
     }
-    let size: usize = labels.iter().map(|(key, value)| key.len() + value.len()).sum();
-    if size > weft_proto::convert::MAX_SPEC_BYTES {
-        let (kind, name) = ("volume", volume.spec.name);
-        return Err(ApiError::TooLarge { kind, name, size, remedy: "remove some labels" });
-    }
+    size_limit::changed_labels("volume", &volume.spec.name, &old.spec.labels, labels)?;
     if volume != *old {
         changes.push(Change::update(volume.clone()));
     }

@@ -19,6 +19,7 @@ use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
 use weft_client::{Control, text_file};
+use weft_proto::convert::TooLarge;
 use weft_proto::object::Service;
 use weft_proto::spec::{Constraint, SpreadPreference, TaskSpec};
 use weft_proto::{Name, wire};
@@ -188,6 +189,7 @@ fn spec(
     task.command = args.command;
     // Nothing is removed, so there can be no warnings.
     ContainerChanges::from(args.container).apply(task, &mut Warnings::default());
+    TooLarge::check_unsent(&spec)?;
     Ok(spec)
 }
 

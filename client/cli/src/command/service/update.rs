@@ -13,6 +13,7 @@ use crate::value::shell_words::Words;
 use crate::{environment, fetch, output};
 use clap::{Arg, Args};
 use weft_client::{Client, Control, RequestError, service_change};
+use weft_proto::convert::TooLarge;
 use weft_proto::object::Service;
 use weft_proto::wire;
 
@@ -104,6 +105,7 @@ fn spec(
     if args.force {
         service_change::force_update(task);
     }
+    TooLarge::check_unsent(&spec)?;
     Ok((spec, warnings))
 }
 
