@@ -42,8 +42,8 @@ impl Size {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Excess {
     #[error(
-        "the files expand to too many values here (limit {MAX_VALUES}): use fewer nested aliases, \
-         or split the stack"
+        "the files expand to too many values here (limit {MAX_VALUES}): use fewer nested aliases \
+         and smaller ranges of ports, or split the stack"
     )]
     Values,
     #[error(

@@ -98,3 +98,18 @@ fn what_is_too_large_for_a_request_is_refused_with_its_place_and_the_limit_of_sp
         assert!(error.starts_with(start) && error.contains("(limit 131072)"), "{error:.200}");
     }
 }
+
+/// With quadratic time, this takes minutes.
+#[test]
+fn ranges_of_ports_are_refused_before_they_are_expanded_and_count_as_values() {
+    let services = |count, ports: &str| {
+        let services = lines(count, |n| format!(" s{n}: {{image: a, ports: [{ports}]}}"));
+        stack(&format!("services:\n{services}"), &|_| None)
+    };
+    let error = services(200, "'1-65535:1-65535'").map(drop).unwrap_err();
+    assert_eq!(error.matches("65535 ports do not fit into the spec").count(), 200);
+    assert_refused(services(200, "'1-20000:1-20000'"), "limit 2000000");
+    assert_refused(services(1, "'1-9000:1-9000', '1-9000:2-9001'"), "published twice");
+    let read = services(1, "'1-9000:1-9000', '5000-10000:5000-10000'").unwrap();
+    assert!(read.services[0].spec.ports.iter().map(|it| it.published).eq(1..=10_000));
+}

@@ -1,12 +1,15 @@
 //! Reads published ports: `127.0.0.1:8080:80/udp`, ranges, and the long form.
 
 use crate::field::{Field, amount};
+use crate::limits::Size;
 use crate::object_name::stable_hash;
 use crate::report::Report;
 use crate::yaml::{Content, Node};
 use ipnet::IpNet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::{Range, RangeInclusive};
+use weft_proto::convert::MAX_SPEC_BYTES;
 use weft_proto::wire;
 
 const EXPECTED_FORMAT: &str = "expected e.g. \"8080:80\", \"8080:80/udp\" or \"127.0.0.1:8080:80\"";
@@ -14,6 +17,12 @@ const EXPECTED_FORMAT: &str = "expected e.g. \"8080:80\", \"8080:80/udp\" or \"1
 /// Numbers for host-mode ports that have none: below the cluster's automatic ports and the kernel's
 /// ephemeral ones.
 const CHOSEN_HOST_PORTS: Range<u32> = 20_000..30_000;
+
+/// What a port takes of a spec at least: two bytes each for its frame, its protocol and its target.
+const MIN_PORT_BYTES: usize = 6;
+
+/// All addresses of IPv4, and of IPv6.
+const FAMILIES: [&str; 2] = ["0.0.0.0/0", "::/0"];
 
 /// A published port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,18 +32,50 @@ pub(crate) struct Published {
     pub(crate) host: bool,
 }
 
+/// Consecutive ports, as one item names them.
+#[derive(Debug)]
+struct PortRange {
+    first: Published,
+    count: usize,
+}
+
+impl PortRange {
+    fn ports(&self) -> impl Iterator<Item = Published> {
+        (0..).take(self.count).map(|offset: u32| {
+            let mut next = self.first.clone();
+            next.port.target += offset;
+            // Without a number, each gets a free one.
+            next.port.published += if next.port.published == 0 { 0 } else { offset };
+            next
+        })
+    }
+}
+
 /// Returns the identity of a `ports` item for merging.
 pub(crate) fn identity(node: &Node) -> Option<String> {
     let report = Report::default();
-    let ports = read_item(Field::new("ports", node, &report));
-    report.finish(ports).ok().map(|(ports, _)| format!("{ports:?}"))
+    let range = read_item(Field::new("ports", node, &report));
+    report.finish(range).ok().map(|(range, _)| format!("{range:?}"))
 }
 
 /// Reads the ports of the service with this name in the cluster.
 pub(crate) fn read(field: Field<'_>, service: &str) -> Vec<Published> {
-    let mut ports: Vec<Published> = Vec::new();
+    let mut ports = Ports::default();
     for item in field.items() {
-        for mut new in read_item(item) {
+        let Some(range) = read_item(item) else { continue };
+        if range.count > MAX_SPEC_BYTES / MIN_PORT_BYTES {
+            item.reject(format!(
+                "{} ports do not fit into the spec of a service (limit {} KiB): use network_mode: \
+                 host instead",
+                range.count,
+                MAX_SPEC_BYTES >> 10
+            ));
+            continue;
+        }
+        if !item.report.afford(&item.node.place, Size { values: range.count, bytes: 0 }) {
+            break;
+        }
+        let added = range.ports().try_for_each(|mut new| {
             if new.host && new.port.published == 0 {
                 new.port.published = host_port(service, new.port.target);
                 item.hint(format!(
@@ -43,10 +84,13 @@ pub(crate) fn read(field: Field<'_>, service: &str) -> Vec<Published> {
                     new.port.target, new.port.published
                 ));
             }
-            add(&mut ports, new, item);
+            ports.add(new)
+        });
+        if let Err(conflict) = added {
+            item.reject(conflict);
         }
     }
-    ports
+    ports.written.into_iter().flatten().collect()
 }
 
 /// Derives a number from the service, so that it is the same at every deployment.
@@ -55,51 +99,74 @@ fn host_port(service: &str, target: u32) -> u32 {
     start + stable_hash(service).wrapping_add(target) % (end - start)
 }
 
-/// Adds a port, unless it is published at these addresses already.
-fn add(ports: &mut Vec<Published>, mut new: Published, item: Field<'_>) {
-    if ports.contains(&new) {
-        return;
-    }
-    let (number, protocol) = (new.port.published, new.port.protocol);
-    let same = |old: &Published| {
-        number != 0 && (old.port.published, old.port.protocol) == (number, protocol)
-    };
-    let differs = |old: &&Published| (old.port.target, old.host) != (new.port.target, new.host);
-    if let Some(other) = ports.iter().filter(|old| same(old)).find(differs) {
-        item.reject(format!(
-            "port {number} is published twice, for {} and {}: a port has one target and one mode \
-             on all addresses, so change one of them",
-            other.port.target, new.port.target
-        ));
-        return;
-    }
-    let is_family = |port: &Published| matches!(port.port.address.as_str(), "0.0.0.0/0" | "::/0");
-    if is_family(&new) && ports.iter().any(|old| same(old) && is_family(old)) {
-        // Both families.
-        new.port.address.clear();
-    }
-    if !ports.iter().any(|old| same(old) && covers(old, &new)) {
-        ports.retain(|old| !(same(old) && covers(&new, old)));
-        ports.push(new);
+/// The ports of a service so far.
+#[derive(Default)]
+struct Ports {
+    /// In the order of the file; `None` where a later one has taken over its addresses.
+    written: Vec<Option<Published>>,
+    /// Their positions by address, for each published number and protocol.
+    numbered: BTreeMap<(u32, i32), BTreeMap<String, usize>>,
+    /// The target, protocol and address of those that get a free number.
+    unnumbered: BTreeSet<(u32, i32, String)>,
+}
+
+impl Ports {
+    /// Adds a port, unless it is published at these addresses already.
+    fn add(&mut self, mut new: Published) -> Result<(), String> {
+        let wire::Port { published: number, protocol, target, .. } = new.port;
+        if number == 0 {
+            if self.unnumbered.insert((target, protocol, new.port.address.clone())) {
+                self.written.push(Some(new));
+            }
+            return Ok(());
+        }
+        let same = self.numbered.entry((number, protocol)).or_default();
+        let other = same.values().next().and_then(|at| self.written[*at].as_ref());
+        if let Some(other) = other.filter(|it| (it.port.target, it.host) != (target, new.host)) {
+            return Err(format!(
+                "port {number} is published twice, for {} and {target}: a port has one target and \
+                 one mode on all addresses, so change one of them",
+                other.port.target
+            ));
+        }
+        if covering(&new.port.address).iter().any(|address| same.contains_key(*address)) {
+            return Ok(());
+        }
+        let is_family = FAMILIES.contains(&new.port.address.as_str());
+        if is_family && FAMILIES.iter().any(|family| same.contains_key(*family)) {
+            // Both families.
+            new.port.address.clear();
+        }
+        let address = new.port.address.as_str();
+        if is_family || address.is_empty() {
+            for (_, at) in same.extract_if(.., |old, _| covering(old).contains(&address)) {
+                self.written[at] = None;
+            }
+        }
+        same.insert(address.to_owned(), self.written.len());
+        self.written.push(Some(new));
+        Ok(())
     }
 }
 
-/// Checks whether the addresses of a port include those of another.
-fn covers(port: &Published, other: &Published) -> bool {
-    let [net, other] = [port, other].map(|one| one.port.address.parse::<IpNet>().ok());
-    net.is_none_or(|net| other.is_some_and(|other| net.contains(&other)))
+/// Lists the addresses that include this one: itself, its family, and all.
+fn covering(address: &str) -> [&str; 3] {
+    let [v4, v6] = FAMILIES;
+    match address {
+        "" => [""; 3],
+        _ if address.contains(':') => [address, v6, ""],
+        _ => [address, v4, ""],
+    }
 }
 
-fn read_item(item: Field<'_>) -> Vec<Published> {
+fn read_item(item: Field<'_>) -> Option<PortRange> {
     match &item.node.content {
         Content::Map(_) => long(item),
-        Content::Null | Content::Text { .. } | Content::List(_) => {
-            item.parse(short).unwrap_or_default()
-        }
+        Content::Null | Content::Text { .. } | Content::List(_) => item.parse(short),
     }
 }
 
-fn short(text: &str) -> Result<Vec<Published>, String> {
+fn short(text: &str) -> Result<PortRange, String> {
     let (numbers, name) = text.split_once('/').unwrap_or((text, "tcp"));
     let protocol = protocol(name)?;
     // Split from the right, since IPv6 addresses contain colons.
@@ -112,12 +179,12 @@ fn short(text: &str) -> Result<Vec<Published>, String> {
     let address =
         parts.next().filter(|text| !text.is_empty()).map_or(Ok(String::new()), address)?;
     pair(target, published, |port| Published {
-        port: wire::Port { protocol, address: address.clone(), ..port },
+        port: wire::Port { protocol, address, ..port },
         host: false,
     })
 }
 
-fn long(item: Field<'_>) -> Vec<Published> {
+fn long(item: Field<'_>) -> Option<PortRange> {
     let mut fields = item.fields();
     // Only informational, or used by other platforms' proxies.
     fields.skip(&["name", "app_protocol"]);
@@ -140,38 +207,34 @@ fn long(item: Field<'_>) -> Vec<Published> {
     if missing {
         item.reject("a port has no target: add target: PORT, which the service listens on");
     }
-    let Some(target) = target else {
-        return Vec::new();
-    };
-    pair(target, published, |port| Published {
+    pair(target?, published, |port| Published {
         port: wire::Port {
             protocol: protocol.unwrap_or(wire::Protocol::Tcp.into()),
-            address: address.clone().unwrap_or_default(),
+            address: address.unwrap_or_default(),
             ..port
         },
         host: host.unwrap_or_default(),
     })
-    .unwrap_or_else(|error| {
-        item.reject(format!("invalid ports: {error}"));
-        Vec::new()
-    })
+    .inspect_err(|error| item.reject(format!("invalid ports: {error}")))
+    .ok()
 }
 
 /// Pairs a range of targets with the published ports.
 fn pair(
     target: RangeInclusive<u16>,
     published: Option<RangeInclusive<u16>>,
-    make: impl Fn(wire::Port) -> Published,
-) -> Result<Vec<Published>, String> {
-    let port = |target: u16, published: u16| {
-        make(wire::Port {
-            target: target.into(),
+    make: impl FnOnce(wire::Port) -> Published,
+) -> Result<PortRange, String> {
+    let starting_at = |published: u16| PortRange {
+        first: make(wire::Port {
+            target: (*target.start()).into(),
             published: published.into(),
             ..wire::Port::default()
-        })
+        }),
+        count: target.len(),
     };
     let Some(published) = published else {
-        return Ok(target.map(|target| port(target, 0)).collect());
+        return Ok(starting_at(0));
     };
     // Compose takes a free port of the range for each replica. Here one port serves them all.
     if target.len() != published.len() && target.len() != 1 {
@@ -182,7 +245,7 @@ fn pair(
             target.len()
         ));
     }
-    Ok(target.zip(published).map(|(target, published)| port(target, published)).collect())
+    Ok(starting_at(*published.start()))
 }
 
 fn range(text: &str) -> Result<RangeInclusive<u16>, String> {
