@@ -14,6 +14,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 
 /// Maximum size of a request body. Only secrets and configs may be larger.
 const BODY_MAX: usize = 16 << 10;
@@ -59,8 +60,22 @@ async fn check_request(State(console): State<Console>, request: Request, next: N
         Ok(()) => next.run(request).await,
         Err(error) => error.into_response(),
     };
+    if response.status() == StatusCode::PAYLOAD_TOO_LARGE {
+        response = too_large().into_response();
+    }
     security::add_headers(response.headers_mut());
     response
+}
+
+/// Replaces the refusal of an extractor, which names no limit.
+fn too_large() -> ApiError {
+    let message = format!(
+        "the request is too large (limit {} KiB, and {} KiB for the data of a secret or config): \
+         send less",
+        BODY_MAX >> 10,
+        MAX_SECRET_OR_CONFIG_BYTES >> 10
+    );
+    ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
 }
 
 async fn sign_in(State(console): State<Console>, code: String) -> Result<Response> {

@@ -8,8 +8,31 @@ use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
+use futures::StreamExt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+/// Maximum size of a request body: a config is at most 500 KiB, and a spec a few hundred. Bodies
+/// that are forwarded to the container engine, such as build contexts, are not limited.
+pub(crate) const BODY_MAX: usize = 4 << 20;
+
+/// Reads the body of a request.
+pub(crate) async fn read(body: axum::body::Body) -> Result<Bytes, ApiError> {
+    let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
+    while let Some(chunk) = chunks.next().await {
+        let chunk =
+            chunk.map_err(|err| ApiError::invalid(format!("cannot read the request: {err}")))?;
+        if bytes.len() + chunk.len() > BODY_MAX {
+            let message = format!(
+                "the request is too large (limit {} MiB): keep large data in an image or a volume",
+                BODY_MAX >> 20
+            );
+            return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message));
+        }
+        bytes.extend_from_slice(&chunk);
+    }
+    Ok(bytes.into())
+}
 
 /// JSON body; an empty one is an empty object. See [`loose_json`] for how fields are matched.
 #[derive(Clone, Debug)]
@@ -18,10 +41,8 @@ pub(crate) struct Body<T>(pub(crate) T);
 impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
     type Rejection = ApiError;
 
-    async fn from_request(request: Request, state: &S) -> Result<Self, ApiError> {
-        let bytes = Bytes::from_request(request, state)
-            .await
-            .map_err(|err| ApiError::new(err.status(), err.body_text()))?;
+    async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
+        let bytes = read(request.into_body()).await?;
         let text: &[u8] = if bytes.is_empty() { b"{}" } else { &bytes };
         loose_json::from_slice(text)
             .map(Body)

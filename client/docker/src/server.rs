@@ -1,13 +1,14 @@
 //! Serves the API on a socket, with the headers that Docker's clients expect on every response.
 
 use crate::api_version::ApiVersion;
+use crate::body::BODY_MAX;
 use crate::cluster::Cluster;
 use crate::error::ApiError;
 use crate::unread::UNREAD;
 use crate::{api_version, engine, events, logs, node, objects, swarm, system};
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use axum::extract::{DefaultBodyLimit, Request};
+use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
@@ -20,10 +21,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
-
-/// Maximum size of a request body: a config is at most 500 KiB, and a spec a few hundred. Bodies
-/// that are forwarded to the container engine, such as build contexts, are not limited.
-pub(crate) const BODY_MAX: usize = 4 << 20;
 
 /// Serves the API on a Unix socket until `stop`.
 ///
@@ -92,7 +89,6 @@ pub fn routes(cluster: Cluster) -> Router {
         .layer(from_fn_with_state(cluster.clone(), engine::with_local_networks))
         .layer(from_fn_with_state(cluster.clone(), engine::with_attachments))
         .layer(from_fn_with_state(cluster.clone(), engine::with_tasks))
-        .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(cluster);
     // Wraps the router, since layers see a request only after it has been routed.
     Router::new().fallback(move |request| respond(api.clone(), request))

@@ -175,3 +175,16 @@ async fn a_secret_of_the_largest_size_arrives_unchanged() {
     let sent = fake.requests::<wire::UpdateMaterialRequest>("UpdateSecret").remove(0);
     assert_eq!(sent.data, data.into_bytes());
 }
+
+#[tokio::test]
+async fn a_request_that_is_too_large_is_told_the_limit() {
+    let (_, browser) = open().await;
+    for (path, kib) in
+        [("/api/services/s1/variable", 17), ("/api/sign-in", 17), ("/api/secrets/f1/update", 2000)]
+    {
+        let response = browser.post(path, &" ".repeat(kib << 10)).await;
+        assert_eq!(response.status(), StatusCode::PAYLOAD_TOO_LARGE, "{path}");
+        let text = super::text(response).await;
+        assert!(text.contains("limit 16 KiB, and 500 KiB for the data"), "{text}");
+    }
+}

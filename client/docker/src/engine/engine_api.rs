@@ -3,7 +3,6 @@
 use crate::api_version::ApiVersion;
 use crate::engine::forward::forward;
 use crate::error::{ApiError, Result};
-use crate::server::BODY_MAX;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::Request;
 use axum::http::request::Parts;
@@ -66,7 +65,7 @@ impl EngineApi {
             .map_err(|err| ApiError::invalid(err.to_string()))?;
         let response = forward(&self.0, request).await?;
         let status = response.status();
-        let body = parse(&read(response.into_body(), RESPONSE_MAX).await?);
+        let body = parse(&read(response.into_body()).await?);
         if status.is_success() {
             Ok(body)
         } else {
@@ -75,8 +74,8 @@ impl EngineApi {
     }
 }
 
-async fn read(body: Body, max: usize) -> Result<Bytes> {
-    to_bytes(body, max).await.map_err(|err| ApiError::invalid(err.to_string()))
+async fn read(body: Body) -> Result<Bytes> {
+    to_bytes(body, RESPONSE_MAX).await.map_err(|err| ApiError::invalid(err.to_string()))
 }
 
 /// An invalid body becomes null. Its receiver rejects it with a reason.
@@ -95,7 +94,7 @@ pub(super) struct JsonRequest {
 impl JsonRequest {
     pub(super) async fn read(request: Request) -> Result<Self> {
         let (parts, body) = request.into_parts();
-        let original = read(body, BODY_MAX).await?;
+        let original = crate::body::read(body).await?;
         Ok(JsonRequest { parts, json: parse(&original), original })
     }
 

@@ -6,7 +6,6 @@ use crate::cluster::Cluster;
 use crate::engine::forward::{forward, send_get};
 use crate::error::{ApiError, Result};
 use crate::loose_json;
-use crate::server::BODY_MAX;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode};
@@ -93,8 +92,7 @@ pub(crate) async fn with_local_networks(
         }
         Backend::ByDriver => {
             let (parts, body) = request.into_parts();
-            let body =
-                to_bytes(body, BODY_MAX).await.map_err(|err| ApiError::invalid(err.to_string()))?;
+            let body = crate::body::read(body).await?;
             // An invalid body goes to the cluster, which rejects it with a reason.
             let new = loose_json::from_slice::<NewNetwork>(&body);
             let request = Request::from_parts(parts, Body::from(body));

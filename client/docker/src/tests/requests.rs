@@ -246,3 +246,14 @@ async fn a_user_of_one_stack_gets_the_nodes_of_its_tasks() {
     assert_eq!(listed.as_array().unwrap().len(), 1, "{listed}");
     assert_eq!(listed[0]["Description"]["Hostname"], "n2");
 }
+
+#[tokio::test]
+async fn a_request_that_is_too_large_is_told_the_limit() {
+    let cluster = FakeCluster::default().connect();
+    let body = format!("{{}}{}", " ".repeat(4 << 20));
+    for path in ["/services/create", "/secrets/create", "/networks/create"] {
+        let response = call(&cluster, "POST", path, &body).await;
+        assert_eq!(response.status, StatusCode::PAYLOAD_TOO_LARGE, "{path}");
+        assert!(response.text.contains("(limit 4 MiB)"), "{}", response.text);
+    }
+}
