@@ -1,8 +1,15 @@
 //! Reads text files as editors save them: UTF-8 or UTF-16, with or without a byte order mark.
 
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::Path;
-use std::{fs, io};
 use zeroize::Zeroizing;
+
+/// Maximum size of a file. Real ones have a few KiB, and generated stack files a few MiB.
+const MAX_BYTES: usize = 16 << 20;
+
+/// Room for a file of keys or passwords, which a growing buffer would leave behind in freed memory.
+const FIRST_BYTES: usize = 64 << 10;
 
 /// Byte order mark.
 const BOM: char = '\u{feff}';
@@ -20,10 +27,25 @@ pub enum TextError {
 /// Reads a text file without its byte order mark. It may hold a secret, so it is wiped after use.
 ///
 /// # Errors
-/// The file cannot be read, or is not text.
+/// The file cannot be read, is too large, or is not text.
 pub fn read(path: &Path) -> io::Result<Zeroizing<String>> {
-    let bytes = Zeroizing::new(fs::read(path)?);
+    let bytes = read_bytes(File::open(path)?)?;
     decode(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}
+
+/// Reads a file or standard input without decoding it. The size is limited because some files, such as
+/// devices, never end.
+///
+/// # Errors
+/// It cannot be read, or has more than 16 MiB.
+pub fn read_bytes(input: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
+    let mut bytes = Zeroizing::new(Vec::with_capacity(FIRST_BYTES));
+    input.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > MAX_BYTES {
+        let text = format!("it is too large (limit {} MiB)", MAX_BYTES >> 20);
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
+    }
+    Ok(bytes)
 }
 
 /// Decodes text, and removes its byte order mark.
@@ -109,5 +131,12 @@ mod tests {
             let error = text(bytes).unwrap_err();
             assert!(error.contains(part), "{bytes:x?}: {error}");
         }
+    }
+
+    #[test]
+    fn a_file_without_an_end_is_refused_and_one_at_the_limit_is_read() {
+        let error = read(Path::new("/dev/zero")).unwrap_err();
+        assert_eq!(error.to_string(), "it is too large (limit 16 MiB)");
+        assert_eq!(read_bytes(io::repeat(b'a').take(16 << 20)).unwrap().len(), 16 << 20);
     }
 }

@@ -16,14 +16,11 @@ use weft_manager::membership::recovery::create_log;
 use weft_manager::request_context;
 use weft_pki::LiveCredentials;
 use weft_proto::backup::Backup;
-use weft_proto::convert::read_credentials;
+use weft_proto::convert::{MAX_BACKUP_BYTES, read_credentials};
 use weft_proto::object::Object;
 use weft_proto::time::Timestamp;
 use weft_proto::wire::restore_part::Part;
 use weft_proto::{NodeId, VolumeJobId, wire};
-
-/// Maximum size of a backup: far larger than any real state, but small enough to fit in memory.
-const MAX_BACKUP_BYTES: usize = 1 << 30;
 
 /// Receives the header and the file.
 pub(super) async fn receive(

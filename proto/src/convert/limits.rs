@@ -13,6 +13,9 @@ pub const MAX_SPEC_BYTES: usize = 128 << 10;
 /// Maximum size of a request in Docker's format that is stored with its object, in bytes. JSON is
 /// larger than the spec, and a service's log entry has two.
 pub const MAX_DOCKER_JSON_BYTES: usize = 160 << 10;
+/// Maximum size of a backup of the state: far larger than any real one, but small enough to fit in
+/// memory.
+pub const MAX_BACKUP_BYTES: usize = 1 << 30;
 /// Maximum grace period of a task: draining a node must finish within a day.
 pub const MAX_STOP_GRACE: Duration = Duration::from_secs(24 * 3600);
 /// Range of health check durations: each check starts a process, so more than a few per second cost

@@ -10,7 +10,7 @@ use http::{StatusCode, Uri};
 use std::net::Ipv4Addr;
 use std::process::Stdio;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::process::Command;
 use tokio::sync::mpsc::{self, Sender};
@@ -20,6 +20,9 @@ use weft_client::contexts::{BUNDLE_VARIABLE, Bundle, Remote};
 use weft_client::terminal_text::one_line;
 use weft_proto::object::Issuer;
 use weft_proto::{Hex, Name, wire};
+
+/// Maximum size of all that is pasted. An address has a few KiB, and standard input may have no end.
+const MAX_PASTED_BYTES: u64 = 1 << 20;
 
 const PORT: u16 = Issuer::LOGIN_PORT;
 
@@ -187,7 +190,7 @@ impl Callback {
     }
 
     async fn read_pasted(self) {
-        let mut lines = BufReader::new(tokio::io::stdin()).lines();
+        let mut lines = BufReader::new(tokio::io::stdin().take(MAX_PASTED_BYTES)).lines();
         while let Ok(Some(line)) = lines.next_line().await {
             // Some browsers hide the scheme.
             let address = line

@@ -1,13 +1,12 @@
 //! Reads the credentials of a backup target: `KEY=VALUE` lines, as in a file for a shell.
 
 use anyhow::{Context, ensure};
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, IsTerminal};
 use std::path::Path;
 use weft_client::text_file;
 use weft_proto::convert::read_credentials;
 use weft_proto::object::Credentials;
 use weft_proto::{SecretText, wire};
-use zeroize::Zeroizing;
 
 /// Reads credentials from standard input; none unless they are `wanted`.
 pub(crate) fn from_stdin(wanted: bool) -> anyhow::Result<Credentials> {
@@ -18,8 +17,7 @@ pub(crate) fn from_stdin(wanted: bool) -> anyhow::Result<Credentials> {
         eprintln!("Enter the credentials as KEY=VALUE lines, then press Ctrl-D:");
     }
     let failed = "cannot read the credentials from standard input";
-    let mut bytes = Zeroizing::new(Vec::new());
-    io::stdin().read_to_end(&mut bytes).context(failed)?;
+    let bytes = text_file::read_bytes(io::stdin()).context(failed)?;
     parse(&bytes).context(failed)
 }
 
@@ -70,8 +68,7 @@ pub(crate) fn text_from_stdin(what: &str) -> anyhow::Result<String> {
         eprintln!("Enter the {what}, then press Enter and Ctrl-D:");
     }
     let failed = format!("cannot read the {what} from standard input");
-    let mut bytes = Zeroizing::new(Vec::new());
-    io::stdin().read_to_end(&mut bytes).with_context(|| failed.clone())?;
+    let bytes = text_file::read_bytes(io::stdin()).with_context(|| failed.clone())?;
     let text = text_file::decode(&bytes).with_context(|| failed.clone())?;
     ensure!(!text.trim().is_empty(), "{failed}: it is empty");
     Ok(text.trim().to_owned())

@@ -11,12 +11,13 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 use serde::Serialize;
 use std::fs::{File, OpenOptions};
-use std::io::Write;
+use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use weft_client::RequestError;
 use weft_client::terminal_text::one_line;
-use weft_proto::backup::Backup;
+use weft_proto::backup::{Backup, BackupError};
+use weft_proto::convert::MAX_BACKUP_BYTES;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 use weft_proto::wire::restore_part::Part;
@@ -184,10 +185,23 @@ fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     File::open(dir.unwrap_or(Path::new(".")))?.sync_all()
 }
 
+/// Reads a file, but only the start of one that is no backup, since that may have no end.
+fn read_backup(path: &Path) -> anyhow::Result<Vec<u8>> {
+    const START_BYTES: u64 = 64;
+    let (mut file, mut bytes) = (File::open(path)?.take(MAX_BACKUP_BYTES as u64 + 1), Vec::new());
+    Read::by_ref(&mut file).take(START_BYTES).read_to_end(&mut bytes)?;
+    if !matches!(Backup::decode(&bytes), Err(BackupError::Foreign)) {
+        file.read_to_end(&mut bytes)?;
+    }
+    if bytes.len() > MAX_BACKUP_BYTES {
+        bail!("it is too large (limit {} GiB)", MAX_BACKUP_BYTES >> 30);
+    }
+    Ok(bytes)
+}
+
 pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::Result<()> {
     let (bytes, backup, source, client) = if let Some(file) = &args.file {
-        let bytes =
-            std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+        let bytes = read_backup(file).with_context(|| format!("cannot read {}", file.display()))?;
         // Invalid files are rejected before they are sent.
         let backup = Backup::decode(&bytes).with_context(|| file.display().to_string())?;
         (bytes, backup, None, context.connect_to_node().await?)
@@ -287,5 +301,11 @@ mod tests {
         let mode = std::fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_file_without_an_end_is_no_backup() {
+        let start = read_backup(Path::new("/dev/zero")).unwrap();
+        assert!(matches!(Backup::decode(&start), Err(BackupError::Foreign)));
     }
 }

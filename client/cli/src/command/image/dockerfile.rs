@@ -2,8 +2,8 @@
 //! does not understand is left to the engine.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
+use weft_client::text_file;
 use weft_stack::Recipe;
 
 /// Options of `COPY` and `ADD` that Docker's legacy builder has. It has none for `RUN`.
@@ -28,8 +28,10 @@ struct Stage {
 impl<'a> Dockerfile<'a> {
     /// Reads that of a recipe. It is empty if this machine does not have it.
     pub(crate) fn of(recipe: &'a Recipe) -> Self {
-        let text =
-            recipe.inline.clone().or_else(|| fs::read_to_string(recipe.dockerfile_path()).ok());
+        let text = recipe
+            .inline
+            .clone()
+            .or_else(|| Some(text_file::read(&recipe.dockerfile_path()).ok()?.to_string()));
         let lines = text.iter().flat_map(|text| text.lines()).map(str::trim);
         let lines: Vec<_> = lines.filter(|line| !line.starts_with('#')).collect();
         let instruction = |line: &str| {

@@ -44,7 +44,8 @@ pub(super) fn find(
     registry: &LoginScope,
 ) -> anyhow::Result<Option<Credentials>> {
     for path in files {
-        let Ok(text) = std::fs::read(path).map(Zeroizing::new) else {
+        let Ok(text) = std::fs::File::open(path).and_then(weft_client::text_file::read_bytes)
+        else {
             continue;
         };
         let file: CredentialsFile = serde_json::from_slice(&text).map_err(|error| {

@@ -6,11 +6,8 @@ use clap::Args;
 use std::io;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use weft_client::text_file;
 use weft_stack::{LoadError, Project, Selection, Sources};
-
-/// Maximum size of a stack file and of any file it references. Real ones have a few KiB, and
-/// generated ones a few MiB.
-const MAX_BYTES: u64 = 16 << 20;
 
 /// Placeholder stack name for validating files; the result does not depend on the name.
 pub(crate) const ANY_STACK: &str = "stack";
@@ -37,15 +34,8 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     read_all(std::fs::File::open(path)?)
 }
 
-/// The size is limited because some files, such as devices, never end.
 fn read_all(input: impl Read) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    input.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > MAX_BYTES {
-        Err(io::Error::other(format!("it is too large (limit {} MiB)", MAX_BYTES >> 20)))
-    } else {
-        Ok(bytes)
-    }
+    Ok(text_file::read_bytes(input)?.to_vec())
 }
 
 impl FileArgs {

@@ -4,8 +4,8 @@
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
+use weft_client::text_file;
 
 /// The rules for the files below a directory.
 pub(super) struct IgnoreRules {
@@ -27,11 +27,11 @@ pub(super) struct DockerIgnore {
 impl DockerIgnore {
     /// Reads the Dockerfile's own file, or else that of the context.
     pub(super) fn read(context: &Path, dockerfile: &Path) -> Self {
-        let text = fs::read_to_string(dockerfile.with_added_extension("dockerignore"));
+        let text = text_file::read(&dockerfile.with_added_extension("dockerignore"));
         let text =
-            text.or_else(|_| fs::read_to_string(context.join(".dockerignore"))).unwrap_or_default();
+            text.or_else(|_| text_file::read(&context.join(".dockerignore"))).unwrap_or_default();
         let (mut builder, mut exceptions) = (GitignoreBuilder::new(context), Vec::new());
-        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+        let lines = text.lines().map(str::trim);
         for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (sign, pattern) = line.strip_prefix('!').map_or(("", line), |rest| ("!", rest));
             let pattern = pattern.trim_start_matches("./").trim_matches('/');
