@@ -6,7 +6,7 @@ use crate::error_kind::{ErrorKind, Rejection};
 use crate::image::registry_login;
 use crate::service::data_check;
 use crate::volume::earlier_data;
-use crate::{network, secret_or_config, service};
+use crate::{lookup, network, secret_or_config, service};
 use weft_core::allocator::{network_demand, shortage};
 use weft_core::caller::Scope;
 use weft_core::store;
@@ -46,9 +46,36 @@ impl DryRun {
 
     /// Applies a request, with random `bits` for the IDs. A refused one changes nothing.
     pub fn apply(&mut self, request: wire::DeploymentRequest, bits: u128) -> Result<(), ApiError> {
-        let request = request.request.ok_or(ApiError::Incomplete("request"))?;
+        let wire::DeploymentRequest { request, keeps_data, .. } = request;
+        let request = request.ok_or(ApiError::Incomplete("request"))?;
+        // First, since another refusal would hide it, and the `--force` of the next attempt accept it unseen.
+        match &request {
+            Request::CreateService(create) if keeps_data => {
+                self.check_data(create.spec.as_ref())?
+            }
+            Request::UpdateService(update) if keeps_data => {
+                self.check_data(update.spec.as_ref())?
+            }
+            _ => {}
+        }
         let (changes, written) = self.decide(request, bits)?;
         self.commit(changes, written, bits)
+    }
+
+    /// Refuses a spec that gives other data to the service that has its name so far.
+    fn check_data(&self, spec: Option<&wire::ServiceSpec>) -> Result<(), ApiError> {
+        let Some(spec) = spec else { return Ok(()) };
+        let found = lookup::service(&self.before, &self.scope, &spec.name).ok();
+        let Some(old) = found.filter(|old| old.spec.name.as_str() == spec.name) else {
+            return Ok(());
+        };
+        // The request itself says why it cannot be read.
+        let Ok(spec) = service::read(&self.state, &self.scope, spec, Some(&old.spec.task)) else {
+            return Ok(());
+        };
+        let id = self.state.service(old.id).map_or(ServiceId::FIRST, |kept| kept.id);
+        let new = Service { id, spec, update: None, ..Service::clone(&old) };
+        data_check::check_kept(&self.before, &old, &new)
     }
 
     pub(crate) fn state(&self) -> &State {

@@ -55,7 +55,8 @@ impl fmt::Display for Location {
 /// A program would no longer find the data that it has at a path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DataChange {
-    path: PathBuf,
+    /// The path in the task.
+    pub path: PathBuf,
     /// What the path has now.
     pub before: Location,
     /// The `VOLUME` that the new image declares in place of `path`.

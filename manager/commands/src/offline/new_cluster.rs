@@ -86,7 +86,9 @@ impl NewCluster {
 
     fn apply(&mut self, request: Request) -> Result<(), ApiError> {
         let id = self.next_id();
-        self.dry_run.apply(wire::DeploymentRequest { request: Some(request), in_release: true }, id)
+        let request = Some(request);
+        self.dry_run
+            .apply(wire::DeploymentRequest { request, in_release: true, keeps_data: false }, id)
     }
 }
 

@@ -9,8 +9,10 @@ use weft_proto::command::Change;
 use weft_proto::object::{Object, Service, Task};
 use weft_proto::spec::ServiceSpec;
 
-/// Maximum number of paths that a message names. Each replica may have its own volume.
-const MAX_LISTED: usize = 8;
+/// Maximum number of changes that a message names, and of those at one path. Each replica may have its
+/// own volume there, which must not push the other paths out.
+const MAX_LISTED: usize = 40;
+const MAX_LISTED_OF_PATH: usize = 4;
 
 /// Refuses to replace `old` unless that keeps its data, or is forced.
 pub fn check(
@@ -23,10 +25,17 @@ pub fn check(
     if force {
         // For the nodes, which check the image.
         mark_forced(written);
-    } else if let Some(changes) = changes(state, old, &written.outcome) {
-        return Err(ApiError::OtherData { service: old.spec.name.clone(), changes });
+        return Ok(());
     }
-    Ok(())
+    check_kept(state, old, &written.outcome)
+}
+
+/// Refuses `new` unless it has the data of `old`.
+pub(crate) fn check_kept(state: &State, old: &Service, new: &Service) -> Result<(), ApiError> {
+    match changes(state, old, new) {
+        Some(changes) => Err(ApiError::OtherData { service: old.spec.name.clone(), changes }),
+        None => Ok(()),
+    }
 }
 
 /// As [`check`], for a request to update a service. Docker's clients express `--force` only by the
@@ -56,9 +65,15 @@ fn mark_forced(written: &mut Decision<Service>) {
 }
 
 fn changes(state: &State, old: &Service, new: &Service) -> Option<String> {
-    let changed = volumes::data_changes(state, old, new).into_iter().map(|it| it.to_string());
-    let texts: Vec<String> =
-        changed.chain(removed_volumes(state, old, new)).take(MAX_LISTED).collect();
+    let changed = Vec::from_iter(volumes::data_changes(state, old, new));
+    let removed = removed_volumes(state, old, new);
+    let count = changed.len() + removed.len();
+    let paths = changed.chunk_by(|one, other| one.path == other.path);
+    let listed = paths.flat_map(|same| same.iter().take(MAX_LISTED_OF_PATH));
+    let mut texts = Vec::from_iter(listed.map(ToString::to_string).chain(removed).take(MAX_LISTED));
+    if count > texts.len() {
+        texts.push(format!("and {} more", count - texts.len()));
+    }
     (!texts.is_empty()).then(|| texts.join("; "))
 }
 

@@ -19,7 +19,7 @@ fn refusals_for(scope: Scope, requests: impl IntoIterator<Item = Request>) -> Ve
     let mut dry_run = DryRun::new(state, scope, Timestamp::from_millis(1));
     let apply = |(request, bits)| {
         let refusal = dry_run
-            .apply(wire::DeploymentRequest { request: Some(request), in_release: false }, bits)
+            .apply(wire::DeploymentRequest { request: Some(request), ..Default::default() }, bits)
             .err();
         refusal.map(|error| error.message()).unwrap_or_default()
     };

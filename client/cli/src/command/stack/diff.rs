@@ -21,6 +21,8 @@ pub(super) struct Cluster {
     pub(super) listings: Vec<wire::VolumeListing>,
     pub(super) files: Vec<SecretOrConfig>,
     pub(super) services: Vec<(Service, Counts)>,
+    /// The user sees only the objects of one stack.
+    pub(super) is_limited: bool,
 }
 
 /// The planned change to a service.

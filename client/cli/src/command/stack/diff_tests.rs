@@ -70,6 +70,7 @@ pub(super) fn cluster() -> (Cluster, wire::ServiceSpec) {
     task.files[0].mode = None;
     let counts = Counts { running: 2, wanted: 2, completed: 0 };
     let cluster = Cluster {
+        is_limited: false,
         networks: vec![network(test_objects::network(), "front")],
         volumes: Vec::new(),
         listings: Vec::new(),

@@ -12,6 +12,7 @@ pub(super) mod files;
 mod kept_labels;
 mod ls;
 mod members;
+mod obstacles;
 mod offline;
 mod preflight;
 mod releases;

@@ -44,6 +44,12 @@ impl Site<'_> {
         self.weft(&format!("stack deploy -c {} {arguments}", file.display()))
     }
 
+    fn refuses(&self, arguments: &str, text: &str, reasons: &[&str]) -> anyhow::Result<()> {
+        let error = self.deploy(arguments, text).err().context("it was deployed")?.to_string();
+        ensure!(reasons.iter().all(|reason| error.contains(reason)), "{reasons:?}: {error}");
+        Ok(())
+    }
+
     /// Runs a script in the service `app` of a stack.
     fn sh(&self, stack: &str, script: &str) -> anyhow::Result<String> {
         let service = format!("{stack}_app");
@@ -365,6 +371,32 @@ fn a_replaced_file_is_named_once_with_its_copy() -> anyhow::Result<()> {
         assert_eq!(fs::read_to_string(saved.context(deployed.clone())?)?, "edited\n");
         let again = site.deploy("shop", &file)?;
         assert!(!again.contains("weft-replaced"), "{again}");
+        Ok(())
+    })
+}
+
+#[test]
+fn one_refusal_names_all_that_force_would_accept() -> anyhow::Result<()> {
+    with_site("vforce", |site| {
+        let file = |volume: &str, keys: &str| {
+            stack(&format!("'{volume}:/data'"), &format!("{volume}: {{}}"))
+                .replace("never,", &format!("never, environment: {{A: $WEFT_TEST_PW}}, {keys}"))
+        };
+        fs::write(site.dir.join(".env"), "WEFT_TEST_PW=1")?;
+        site.deploy("shop", &file("db", ""))?;
+        site.sh("shop", "echo row >/data/file")?;
+        fs::remove_file(site.dir.join(".env"))?;
+        let both = ["WEFT_TEST_PW is not set, so", "/data gets volume shop_new instead of"];
+        site.refuses("shop", &file("new", ""), &[both[0], both[1], "anyway, use --force"])?;
+        // Neither an error in that service, nor its replacement by a job, hides its data.
+        let errors = file("new", "ports: ['22:22'], secrets: [key],");
+        let errors = errors + "secrets: {key: {external: true}}";
+        let all = [both[0], both[1], "SSH", "external secret key"];
+        site.refuses("shop --force", &errors, &all)?;
+        site.refuses("shop", &file("new", "deploy: {mode: replicated-job},"), &both)?;
+        assert_eq!(site.sh("shop", "cat /data/file")?, "row");
+        site.deploy("shop --force", &file("new", ""))?;
+        assert_eq!(site.sh("shop", "ls /data")?, "");
         Ok(())
     })
 }

@@ -126,14 +126,15 @@ impl LocalFiles {
             let ignored = ignored.borrow();
             let is_decided =
                 |path: PathBuf| rules.docker_excludes(&path) || self.0.contains_key(&path);
-            let open: Vec<_> = ignored
-                .iter()
-                .filter(|it| !is_decided(bind.path.join(it)))
-                .take(MAX_LISTED)
-                .collect();
+            let mut undecided = ignored.iter().filter(|it| !is_decided(bind.path.join(it)));
+            let open: Vec<_> = undecided.by_ref().take(MAX_LISTED).collect();
             open.first()?;
+            let more = match undecided.count() {
+                0 => String::new(),
+                count => format!(" and {count} more"),
+            };
             Some(format!(
-                "{}: {} would be sent without {open:?}, which .gitignore excludes: mount those that the \
+                "{}: {} would be sent without {open:?}{more}, which .gitignore excludes: mount those that the \
                  service needs by themselves, and list the others in .dockerignore",
                 bind.place,
                 bind.relative.as_ref()?

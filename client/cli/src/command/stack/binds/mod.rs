@@ -7,6 +7,7 @@ mod local_files;
 use crate::cli_context::CliContext;
 use crate::command::stack::binds::local_files::LocalFiles;
 use crate::command::stack::kept_labels::KeptLabels;
+use crate::command::stack::obstacles::Obstacles;
 use crate::command::stack::requests::Requests;
 use crate::command::stack::{files, unused_binds};
 use crate::fetch;
@@ -25,7 +26,7 @@ pub(super) async fn place(
     kept: KeptLabels<'_>,
     stack: &mut Stack,
     dry_run: bool,
-    force: bool,
+    obstacles: &mut Obstacles,
 ) -> anyhow::Result<Placed> {
     files::print_hints(&local_files::hidden_code(stack));
     let mut mounts =
@@ -66,7 +67,7 @@ pub(super) async fn place(
             != 1,
     };
     let placed = stack.place_binds(&around)?;
-    local.check_shared(stack, &placed)?;
+    obstacles.record(local.check_shared(stack, &placed).map_err(Into::into))?;
     kept.record_left_out_files(stack);
     let undecided = local.undecided(&placed, |name| {
         stack
@@ -74,11 +75,7 @@ pub(super) async fn place(
             .iter()
             .any(|it| it.name == name && deployed.service(&stack.name, &it.spec.name).is_none())
     });
-    anyhow::ensure!(
-        undecided.is_empty() || force,
-        "{}\nnothing was deployed: to deploy without these files, use --force",
-        undecided.join("\n")
-    );
+    obstacles.mistakes.extend(undecided);
     files::print_hints(&local.hints(&placed));
     files::print_hints(&placed.hints);
     if dry_run {

@@ -57,7 +57,7 @@ pub(crate) struct DeployArgs {
     #[arg(long, value_name = "STACK", conflicts_with_all = ["build", "no_build"])]
     pub(super) images_from: Option<Name>,
     /// Deploy although it looks like a mistake, such as a missing variable, a renamed volume or
-    /// another project's file
+    /// another project's file; without it, the refusal lists all that it accepts
     #[arg(long)]
     pub(super) force: bool,
     #[command(flatten)]

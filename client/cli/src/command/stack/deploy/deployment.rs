@@ -4,6 +4,7 @@ use crate::command::stack::deploy::args::DeployArgs;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::members;
 use crate::command::stack::requests::Requests;
+use crate::fetch::Deployed;
 use crate::{fetch, output};
 use anyhow::Context as _;
 use std::collections::BTreeSet;
@@ -26,12 +27,15 @@ impl Cluster {
         }
         let listings = members::volume_listings(client).await?;
         let volumes = listings.iter().filter_map(|listing| listing.volume.clone());
+        let networks = fetch::networks(client, "").await?;
+        let Deployed { services, is_limited, .. } = fetch::deployed(client).await?;
         Ok(Cluster {
-            networks: fetch::networks(client, "").await?,
+            networks,
             volumes: volumes.map(TryInto::try_into).collect::<Result<_, _>>()?,
             listings,
             files,
-            services: fetch::services(client, "").await?,
+            services,
+            is_limited,
         })
     }
 }
@@ -42,6 +46,8 @@ pub(super) struct Deployment<'a> {
     pub(super) cluster: Cluster,
     pub(super) stack: &'a Stack,
     pub(super) args: &'a DeployArgs,
+    /// Whether managers are told to accept other data; see [`super::checks`].
+    pub(super) force: bool,
     /// Changes that have been printed.
     pub(super) announced: BTreeSet<String>,
     /// Services whose turn has come, by their names in the file. A retry does not run them again.
@@ -49,7 +55,7 @@ pub(super) struct Deployment<'a> {
 }
 
 impl Deployment<'_> {
-    /// Rejects a stack that the cluster cannot run, before anything is changed.
+    /// Rejects a stack that the cluster cannot run after a concurrent change.
     pub(super) fn check(&self) -> anyhow::Result<()> {
         let mut problems = self.cluster.problems(self.stack);
         problems.sort();

@@ -1,16 +1,15 @@
 //! Has a manager decide all requests of a deployment on a copy of the state, so that a refusal
 //! comes before the first change.
 
-use crate::command::stack::deploy::deployment::{ATTEMPTS, Deployment};
+use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::deploy::order::Order;
 use crate::command::stack::diff::{Cluster, ServiceChange};
-use crate::output;
 use std::collections::BTreeSet;
 use weft_proto::object::Service;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 use weft_proto::wire::deployment_request::Request;
-use weft_stack::{File, Place, Problem, Problems, Stack};
+use weft_stack::{File, Place, Problem, Stack};
 
 /// A request that the deployment will send.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,59 +23,71 @@ struct Planned<'a> {
     place: Option<&'a Place>,
 }
 
+/// What managers say to the requests of a deployment.
+#[derive(Debug, Default)]
+pub(super) struct Verdict {
+    /// What they refuse even if it is forced.
+    pub(super) errors: Vec<Problem>,
+    /// What they refuse unless it is forced.
+    pub(super) other_data: Vec<Problem>,
+    pub(super) warnings: Vec<String>,
+}
+
 impl Deployment<'_> {
-    /// Rejects a deployment of which managers would refuse any part.
-    pub(super) async fn check_with_managers(&mut self) -> anyhow::Result<()> {
-        let mut planned = plan(self.stack, &self.cluster, self.args.prune);
-        let mut problems = self.refusals(&planned).await?;
-        for _ in 1..ATTEMPTS {
-            if problems.is_empty() {
-                return Ok(());
-            }
-            // A concurrent deployment may have created the same objects.
-            self.cluster = Cluster::fetch(self.requests.client, self.stack).await?;
-            self.check()?;
-            let again = plan(self.stack, &self.cluster, self.args.prune);
-            if again == planned {
-                break;
-            }
-            planned = again;
-            problems = self.refusals(&planned).await?;
+    /// Finds all parts of the deployment that managers would refuse.
+    pub(super) async fn ask_managers(&self) -> anyhow::Result<Verdict> {
+        let planned = plan(self.stack, &self.cluster, self.args.prune);
+        let mut unforced = self.try_out(&planned, false).await?;
+        if unforced.refusals.iter().all(String::is_empty) {
+            return Ok(Verdict { warnings: unforced.warnings, ..Verdict::default() });
         }
-        if problems.is_empty() { Ok(()) } else { Err(Problems(problems).into()) }
+        let forced = self.try_out(&planned, true).await?;
+        for (refusal, stays) in unforced.refusals.iter_mut().zip(&forced.refusals) {
+            if refusal == stays {
+                refusal.clear();
+            }
+        }
+        let leftovers = self.cluster.leftovers(self.stack).filter(|_| !self.args.prune);
+        let leftovers: Vec<_> = leftovers.collect();
+        Ok(Verdict {
+            errors: problems(self.stack, &planned, &forced.refusals, &leftovers),
+            other_data: problems(self.stack, &planned, &unforced.refusals, &leftovers),
+            warnings: if self.args.force { forced.warnings } else { unforced.warnings },
+        })
     }
 
-    async fn refusals(&self, planned: &[Planned<'_>]) -> anyhow::Result<Vec<Problem>> {
+    /// Checks whether the deployment would send the same to a cluster in that state.
+    pub(super) fn has_same_requests_in(&self, other: &Cluster) -> bool {
+        plan(self.stack, other, self.args.prune) == plan(self.stack, &self.cluster, self.args.prune)
+    }
+
+    async fn try_out(
+        &self,
+        planned: &[Planned<'_>],
+        force: bool,
+    ) -> anyhow::Result<wire::CheckDeploymentResponse> {
         if planned.is_empty() {
-            return Ok(Vec::new());
+            return Ok(wire::CheckDeploymentResponse::default());
         }
         let request = |one: &Planned<'_>| {
             let mut request = one.request.clone();
             if let Request::UpdateService(update) = &mut request {
-                update.force = self.args.force;
+                update.force = force;
             }
             let in_release =
                 matches!(request, Request::CreateService(_) | Request::UpdateService(_));
-            wire::DeploymentRequest { request: Some(request), in_release }
+            wire::DeploymentRequest { request: Some(request), in_release, keeps_data: !force }
         };
         let requests: Vec<_> = planned.iter().map(request).collect();
         match self.requests.check_deployment(&requests).await {
-            Ok(wire::CheckDeploymentResponse { refusals, warnings }) => {
-                // Otherwise they come with the changes.
-                if self.args.dry_run {
-                    output::warnings(&warnings);
-                }
-                let leftovers = self.cluster.leftovers(self.stack).filter(|_| !self.args.prune);
-                Ok(problems(self.stack, planned, &refusals, &leftovers.collect::<Vec<_>>()))
-            }
             // Viewers may make dry runs, but not this call.
             Err(error) if error.is_denied() => {
                 eprintln!(
                     "weft: the changes are not checked in advance: that needs the role operator"
                 );
-                Ok(Vec::new())
+                Ok(wire::CheckDeploymentResponse::default())
             }
-            Err(error) => Err(error.into()),
+            checked => Ok(checked?),
         }
     }
 }
@@ -103,8 +114,13 @@ fn plan<'a>(stack: &'a Stack, cluster: &Cluster, prune: bool) -> Vec<Planned<'a>
 }
 
 fn plan_file<'a>(file: &'a File, cluster: &Cluster, deferred: &[String]) -> Option<Planned<'a>> {
-    let data = file.data.as_ref()?.bytes().to_vec();
     let (kind, name) = (file.kind, file.spec.name.clone());
+    let data = match &file.data {
+        Some(data) => data.bytes().to_vec(),
+        // It is refused, but with a stand-in, the services that use it are checked too.
+        None if cluster.file(kind, &name).is_none() => b"missing".to_vec(),
+        None => return None,
+    };
     let is_secret = kind == SecretOrConfigKind::Secret;
     let (verb, request) = if cluster.file(kind, &name).is_some() {
         let request = wire::UpdateMaterialRequest {

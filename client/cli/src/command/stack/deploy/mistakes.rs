@@ -1,16 +1,15 @@
-//! Stops a deployment that is valid, but hardly what its user means.
+//! Finds what makes a deployment valid, but hardly what its user means.
 
 use crate::command::stack::deploy::args::DeployArgs;
 use crate::fetch::Deployed;
 use crate::output;
-use anyhow::bail;
 use std::collections::BTreeSet;
 use weft_proto::spec::{Labels, RUN_LABEL, ServiceSpec, stack_of};
 use weft_routes::{Context, PLACEHOLDER_PORT, host_patterns};
 use weft_stack::Stack;
 
-/// Refuses likely mistakes, or only warns of them with `--force`.
-pub(super) fn check(deployed: &Deployed, stack: &Stack, args: &DeployArgs) -> anyhow::Result<()> {
+/// Returns the likely mistakes.
+pub(super) fn find(deployed: &Deployed, stack: &Stack, args: &DeployArgs) -> Vec<String> {
     let emptied = stack.services.iter().filter_map(|service| {
         Some(service.emptied_values(&deployed.service(&stack.name, &service.spec.name)?.0.spec))
     });
@@ -24,11 +23,7 @@ pub(super) fn check(deployed: &Deployed, stack: &Stack, args: &DeployArgs) -> an
         Some(Dropped::Alone(text)) => output::warnings(&[text]),
         None => {}
     }
-    if !args.force && !mistakes.is_empty() {
-        bail!("{}\nnothing was deployed: to deploy this anyway, use --force", mistakes.join("\n"));
-    }
-    output::warnings(&mistakes);
-    Ok(())
+    mistakes
 }
 
 /// Describes host names that the stack would stop serving.

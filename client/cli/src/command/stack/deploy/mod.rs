@@ -2,6 +2,7 @@
 
 mod args;
 pub(super) mod build;
+mod checks;
 mod deployment;
 pub(super) mod differences;
 mod dry_run;
@@ -24,12 +25,12 @@ use crate::command::stack::deploy::release::{Beginning, Submitted};
 use crate::command::stack::deploy::rollout::Rollout;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::kept_labels::KeptLabels;
+use crate::command::stack::obstacles::Obstacles;
 use crate::command::stack::requests::Requests;
 use crate::command::stack::{binds, defaults, files, releases};
 use crate::convergence::release::{conclude, print_urls, watch};
 use crate::interrupt::Interrupt;
 use anyhow::ensure;
-use std::collections::BTreeSet;
 use weft_client::RequestError;
 use weft_proto::object::ReleaseState;
 use weft_proto::spec::SecretOrConfigKind;
@@ -55,6 +56,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         files::print_hints(&stack.migration_hints);
     }
     let kept = KeptLabels { deployed: &deployed, stack: args.stack.as_str() };
+    let mut obstacles = Obstacles::default();
     files::print_hints(&defaults::apply(&mut stack, kept));
     if !args.service.is_empty() {
         let exists = |it: &weft_stack::Service| {
@@ -62,35 +64,35 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         };
         stack.select(&args.service, exists).map_err(anyhow::Error::msg)?;
     }
-    mistakes::check(&deployed, &stack, &args)?;
+    obstacles.mistakes.extend(mistakes::find(&deployed, &stack, &args));
     files::print_hints(&differences::hints(&deployed, &stack));
-    let placed = binds::place(context, &client, kept, &mut stack, args.dry_run, args.force).await?;
-    let jobs = build::jobs(&client, &deployed, &stack, &args).await?;
-    let has_images = !jobs.is_empty() || args.images_from.is_some();
-    let mut interrupt = has_images.then(Interrupt::listen).transpose()?;
-    if let Some(interrupt) = &mut interrupt {
+    let placed =
+        binds::place(context, &client, kept, &mut stack, args.dry_run, &mut obstacles).await;
+    let placed = obstacles.record(placed)?;
+    let images = build::plan(&client, &deployed, &args, &mut stack, &mut obstacles.mistakes).await;
+    let images = obstacles.record(images)?;
+    crate::gpus::place(&client, &mut stack.services).await?;
+    let Some((placed, images)) = placed.zip(images) else {
+        return Err(checks::incomplete(&client, &stack, obstacles).await);
+    };
+    let mut interrupt = None;
+    if images.stores_images() && !args.dry_run {
+        // Nothing is built for a deployment that will be refused.
+        let requests = Requests { context, client: &client };
+        checks::run(requests, &mut stack, &args, obstacles.clone()).await?;
         let note = "no service has changed; deploy again to continue where this stopped";
-        let built = build::run(context, &mut client, &deployed, &args, &jobs, &mut stack);
-        interrupt.during(note, built).await?;
+        let built = images.run(context, &mut client, &deployed, &args, &mut stack);
+        interrupt.insert(Interrupt::listen()?).during(note, built).await?;
+    } else {
+        images.run(context, &mut client, &deployed, &args, &mut stack).await?;
     }
     if args.with_registry_auth && !args.dry_run {
         logins::attach(&mut stack)?;
     }
-    crate::gpus::place(&client, &mut stack.services).await?;
-    volumes::await_external(&client, &deployed, &stack).await?;
-    let cluster = Cluster::fetch(&client, &stack).await?;
-    files::print_hints(&cluster.keep_scaling(&mut stack));
-    let mut deployment = Deployment {
-        requests: Requests { context, client: &client },
-        cluster,
-        stack: &stack,
-        args: &args,
-        announced: BTreeSet::new(),
-        visited: BTreeSet::new(),
-    };
-    deployment.check()?;
-    deployment.check_with_managers().await?;
-    for hint in deployment.cluster.volume_hints(&stack) {
+    let requests = Requests { context, client: &client };
+    let (mut deployment, accepted) = checks::run(requests, &mut stack, &args, obstacles).await?;
+    crate::output::warnings(&accepted.mistakes);
+    for hint in deployment.cluster.volume_hints(deployment.stack) {
         eprintln!("weft: {hint}");
     }
     let applied = apply_with_retries(&mut deployment, &beginning);
@@ -103,7 +105,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
             finish_release(&deployment, submitted, beginning.newest, &placed).await
         }
         Applied::ByClient(rollout) => {
-            let would_build = args.dry_run && !args.no_build && !jobs.is_empty();
+            let would_build = args.dry_run && images.builds();
             finish_rollout(&deployment, rollout, would_build, &placed).await
         }
     }

@@ -70,7 +70,7 @@ impl Deployment<'_> {
             services,
             unselected: self.stack.unselected().cloned().collect(),
             prune: self.args.prune,
-            force: self.args.force,
+            force: self.force,
             knows_kept_labels: true,
             canary: self.args.canary,
             message: self.args.message.clone().unwrap_or_default(),

@@ -148,7 +148,7 @@ impl<'a> Deployment<'a> {
         if resolve {
             clear_digest(&mut spec);
         }
-        self.requests.update_service(old, spec, resolve, self.args.force).await
+        self.requests.update_service(old, spec, resolve, self.force).await
     }
 
     /// Resolves the digest of an unchanged image name again. Returns the updated service if the

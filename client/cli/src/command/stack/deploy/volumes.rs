@@ -1,11 +1,11 @@
 //! Records which volumes a stack owns, and gives them the labels that set up backups and standbys.
 
 use crate::command::stack::deploy::deployment::Deployment;
+use crate::command::stack::diff::Cluster;
 use crate::command::stack::members;
 use crate::command::stack::requests::Requests;
 use crate::command::stack::unused_volumes::Before;
 use crate::command::volume::owner_update;
-use crate::fetch::Deployed;
 use anyhow::anyhow;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -23,10 +23,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// otherwise start on an empty one on another node.
 pub(super) async fn await_external(
     client: &Client,
-    deployed: &Deployed,
+    cluster: &mut Cluster,
     stack: &Stack,
 ) -> anyhow::Result<()> {
-    let mounted = Declarations::of(deployed.services.iter().map(|(service, _)| service));
+    let mounted = Declarations::of(cluster.services.iter().map(|(service, _)| service));
     let mut missing: Vec<&String> = stack
         .volumes
         .iter()
@@ -38,6 +38,7 @@ pub(super) async fn await_external(
     while !missing.is_empty() && Instant::now() < deadline {
         let listings = members::volume_listings(client).await?;
         missing.retain(|name| listings.iter().all(|listing| listing.source != **name));
+        cluster.listings = listings;
         if !missing.is_empty() {
             sleep(POLL_INTERVAL).await;
         }

@@ -14,15 +14,15 @@ use weft_proto::object::{StoredImage, UpdateState};
 use weft_proto::spec::{ImageRef, stack_of};
 use weft_stack::Stack;
 
-type Images = BTreeMap<ImageRef, StoredImage>;
+pub(crate) type Images = BTreeMap<ImageRef, StoredImage>;
 
 /// Returns the stored images of `source`, by their names in `stack`, and pins those of registries.
 pub(super) fn find(
     source: &Name,
     deployed: &Deployed,
     stored: &[StoredImage],
-    force: bool,
     stack: &mut Stack,
+    mistakes: &mut Vec<String>,
 ) -> anyhow::Result<Images> {
     ensure!(
         !deployed.is_limited,
@@ -52,14 +52,12 @@ pub(super) fn find(
         let is_settled = theirs.update.as_ref().is_none_or(|update| {
             matches!(update.state, UpdateState::Completed | UpdateState::RollbackCompleted)
         });
-        ensure!(
-            is_settled || force,
-            "{place}: the update of {other} has not completed: wait for it, or use --force"
-        );
-        ensure!(
-            named == name || named.repository() != name.repository() || force,
-            "{place}: {other} runs {named}, not {name}: name that tag, or use --force to take it anyway"
-        );
+        if !is_settled {
+            mistakes.push(format!("{place}: the update of {other} has not completed: wait for it"));
+        }
+        if named != name && named.repository() == name.repository() {
+            mistakes.push(format!("{place}: {other} runs {named}, not {name}: name that tag"));
+        }
         let own = service.spec.task.as_mut().and_then(|task| task.image.as_mut());
         match (stored.iter().find(|it| Some(it.id) == image.stored), own) {
             (Some(stored), _) => {
@@ -87,9 +85,9 @@ pub(super) async fn copy(
     context: &CliContext,
     client: &mut Client,
     args: &DeployArgs,
-    images: Images,
-) -> anyhow::Result<Images> {
-    for (name, image) in &images {
+    images: &Images,
+) -> anyhow::Result<()> {
+    for (name, image) in images {
         let prefix = if args.dry_run { "would " } else { "" };
         output::text(&format!(
             "{prefix}copy image {} ({}) to {name}",
@@ -103,5 +101,5 @@ pub(super) async fn copy(
                 .await?;
         }
     }
-    Ok(images)
+    Ok(())
 }
