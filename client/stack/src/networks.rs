@@ -42,8 +42,15 @@ impl Network {
     pub fn differences(&self, existing: &Existing) -> Vec<&'static str> {
         let old = wire::NetworkSpec::from(&existing.spec);
         let new = &self.spec;
+        if self.external {
+            // It is used as it is, but not without an isolation that the file asks for.
+            return Vec::from_iter((new.internal && !old.internal).then_some("internal"));
+        }
+        let is_reserved =
+            |wanted: &wire::ReservedAddress| old.reserved.iter().any(|it| it.addr == wanted.addr);
         let differs = [
             ("internal", old.internal != new.internal),
+            ("attachable", old.attachable != new.attachable),
             ("encrypted", old.encrypted != new.encrypted),
             // A file that does not mention IPv6 fits either kind, as after an import from Swarm.
             ("enable_ipv6", !new.default_ipv6 && old.ipv4_only != new.ipv4_only),
@@ -52,6 +59,8 @@ impl Network {
                 "ip_range",
                 !self.derived_range && !new.ip_range.is_empty() && old.ip_range != new.ip_range,
             ),
+            ("IPv6 subnet", !new.subnet6.is_empty() && old.subnet6 != new.subnet6),
+            ("aux_addresses", !new.reserved.iter().all(is_reserved)),
         ];
         differs.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
     }
@@ -161,8 +170,30 @@ fn options(field: Field<'_>, spec: &mut wire::NetworkSpec) {
             ("com.docker.network.driver.mtu", _) => {
                 option.hint("the MTU is chosen by the cluster, so this is ignored");
             }
-            (name, _) => option.hint(format!("option {name} has no effect on overlay networks")),
+            (name, value) => match isolation_instead(name, value.unwrap_or_default()) {
+                Some(remedy) => option.reject(format!(
+                    "option {name} would not protect an overlay network: remove it, and {remedy}"
+                )),
+                None => option.hint(format!("option {name} has no effect on overlay networks")),
+            },
         }
+    }
+}
+
+/// Returns what replaces an option with which Docker's bridges keep traffic out or in.
+fn isolation_instead(option: &str, value: &str) -> Option<&'static str> {
+    let is_off = ["false", "f", "0"].iter().any(|off| value.eq_ignore_ascii_case(off));
+    let is_one_address = value.parse::<IpAddr>().is_ok_and(|address| !address.is_unspecified());
+    match option.strip_prefix("com.docker.network.bridge.")? {
+        "enable_icc" if is_off => Some("give each service a network of its own"),
+        "enable_ip_masquerade" if is_off => Some("write internal: true"),
+        "gateway_mode_ipv4" | "gateway_mode_ipv6" if value == "isolated" => {
+            Some("write internal: true")
+        }
+        "host_binding_ipv4" if is_one_address => {
+            Some("write the address before each port, as in 127.0.0.1:8080:80")
+        }
+        _ => None,
     }
 }
 
@@ -264,6 +295,8 @@ mod tests {
         assert_eq!(spec.ip_range, "10.9.0.128/25");
         assert_eq!(spec.reserved[0].addr, "10.9.0.9");
         assert!(read_one("{driver_opts: {encrypted: ''}}").0.spec.encrypted);
+        let harmless = "{driver_opts: {com.docker.network.bridge.enable_icc: 'true'}}";
+        assert_eq!(read_one(harmless).1.len(), 1);
         assert_eq!(read_one("{driver: bridge}").1, [] as [&str; 0]);
     }
 
@@ -275,6 +308,15 @@ mod tests {
             ("{ipam: {config: [{subnet: 10.9.0.0/24}, {subnet: 10.8.0.0/24}]}}", "one subnet"),
             ("{ipam: {config: [{subnet: ten}]}}", "expected e.g. 10.1.2.0/24"),
             ("{atachable: true}", "did you mean attachable?"),
+            ("{driver_opts: {com.docker.network.bridge.enable_icc: 'false'}}", "would not protect"),
+            (
+                "{driver_opts: {com.docker.network.bridge.enable_ip_masquerade: 0}}",
+                "internal: true",
+            ),
+            (
+                "{driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}",
+                "each port",
+            ),
             ("overlay", "expected a map"),
         ] {
             let report = Report::default();

@@ -46,9 +46,11 @@ impl Volume {
         let options = |spec: &wire::VolumeSpec| -> BTreeMap<String, String> {
             spec.options.iter().cloned().map(|option| (option.key, option.value)).collect()
         };
+        // The volume may have them with their placeholders filled in.
+        let is_literal = self.spec.options.iter().all(|option| !option.value.contains("{{"));
         let differs = [
             ("driver", driver(&old) != driver(&self.spec)),
-            ("driver_opts", options(&old) != options(&self.spec)),
+            ("driver_opts", is_literal && options(&old) != options(&self.spec)),
         ];
         differs.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
     }

@@ -157,6 +157,9 @@ impl Stacks {
         for network in stack.networks.iter().filter(|network| network.external) {
             let _ = self.weft(&["network", "create", &network.spec.name]);
         }
+        for volume in stack.volumes.iter().filter(|volume| volume.external) {
+            let _ = self.weft(&["volume", "create", &volume.spec.name]);
+        }
         for file in stack.files.iter().filter(|file| file.data.is_none()) {
             let kind = match file.kind {
                 SecretOrConfigKind::Secret => "secret",

@@ -19,6 +19,16 @@ pub(super) enum Plan {
     Volume(Part, Sent),
 }
 
+impl Plan {
+    fn is_together_with(&self, other: &Plan) -> bool {
+        match (self, other) {
+            (Plan::Volume(one, _), Plan::Volume(other, _)) => one.volume == other.volume,
+            (Plan::Node(_), Plan::Node(_)) => true,
+            _ => false,
+        }
+    }
+}
+
 /// A volume, or something in it.
 #[derive(Clone, Debug)]
 pub(super) struct Part {
@@ -264,8 +274,12 @@ impl Planner<'_> {
             Content::Unfit(why) => why.as_str(),
             Content::Files(files) if !files.local.tree.is_blank() => {
                 if part.shape.is_some_and(|known| Some(known) != shape(source)) {
-                    "has changed between file and directory"
-                } else if source.content.is_database()
+                    return Err(format!(
+                        "{name} has changed between file and directory, but volume {volume} has what it \
+                         was before: change it back, or give the new one another name"
+                    ));
+                }
+                if source.content.is_database()
                     && is_mounted
                     && (!had_files || files.local.tree.is_file())
                 {
@@ -312,23 +326,37 @@ pub(super) fn shape(source: &Source<'_>) -> Option<Shape> {
     Some(if is_file { Shape::File } else { Shape::Directory })
 }
 
-/// Points out a directory that does not show what tasks write to a part of it.
-pub(super) fn hint_separated(plans: &[(&Source<'_>, Plan)], report: &Report) {
+/// Refuses a directory that would not show what tasks write to a part of it.
+pub(super) fn check_separated(plans: &[(&Source<'_>, Plan)], report: &Report) {
     for (inner, plan) in plans.iter().filter(|(inner, _)| !inner.mount.read_only) {
         for (outer, other) in
             plans.iter().filter(|(outer, _)| inner.bind.path.starts_with(&outer.bind.path))
         {
-            let together = match (plan, other) {
-                (Plan::Volume(one, _), Plan::Volume(other, _)) => one.volume == other.volume,
-                (Plan::Node(_), Plan::Node(_)) => true,
-                _ => false,
+            let inside = inner.bind.path.strip_prefix(&outer.bind.path).unwrap_or(Path::new(""));
+            let target = Path::new(&outer.bind.target).join(inside);
+            let is_mounted_there = |(own, theirs): &(&Source<'_>, Plan)| {
+                own.service.name == outer.service.name
+                    && own.bind.path == inner.bind.path
+                    && Path::new(&own.bind.target) == target
+                    && plan.is_together_with(theirs)
             };
-            if !together {
-                report.hint(&outer.bind.place, format!(
-                    "{} does not show what {} writes to {}, whose data stays where it was deployed before",
-                    outer.name, inner.service.name, inner.name
-                ));
+            if plan.is_together_with(other) || plans.iter().any(is_mounted_there) {
+                continue;
             }
+            let remedy = if inner.bind.path == outer.bind.path {
+                "write the absolute path of its node in both, or use different sources".to_owned()
+            } else {
+                format!(
+                    "also mount {} at {} in {}",
+                    inner.name,
+                    target.display(),
+                    outer.service.name
+                )
+            };
+            report.reject(&outer.bind.place, format!(
+                "{} would not show what {} writes to {}, whose data stays where it was deployed before: {remedy}",
+                outer.name, inner.service.name, inner.name
+            ));
         }
     }
 }

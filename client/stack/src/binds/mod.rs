@@ -47,7 +47,7 @@ impl Stack {
                 Err(why) => report.reject(&source.bind.place, why),
             }
         }
-        decide::hint_separated(&plans, &report);
+        decide::check_separated(&plans, &report);
         for (source, plan) in plans {
             apply::apply(self, source, plan, &mut placed, &report);
         }

@@ -228,9 +228,13 @@ fn sources_inside_each_other_share_a_volume_and_keep_it() {
 
     let mut cluster = Cluster::default();
     let alone = cluster.deploy(&inner, On::Laptop, &Found::Missing).unwrap();
-    let stack = cluster.deploy(&both, On::Laptop, &Found::Missing).unwrap();
+    let error = cluster.deploy(&both, On::Laptop, &Found::Missing).unwrap_err().to_string();
+    assert!(error.contains("./data would not show what db writes"), "{error}");
+    assert!(error.ends_with("also mount ./data/db at /b/db in backup"), "{error}");
+    let advised = both.replace("'./data:/b:ro'", "'./data:/b:ro', './data/db:/b/db:ro'");
+    let stack = cluster.deploy(&advised, On::Laptop, &Found::Missing).unwrap();
     assert_eq!(task(&stack, 1).mounts, task(&alone, 0).mounts);
-    assert!(cluster.hints.contains("./data does not show what db writes"), "{}", cluster.hints);
+    assert_eq!(task(&stack, 0).mounts[1].source, task(&alone, 0).mounts[0].source);
 }
 
 #[test]

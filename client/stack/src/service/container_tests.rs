@@ -95,3 +95,18 @@ fn ignored_options_get_a_hint_and_unsupported_isolation_is_rejected() {
         assert!(service(key).unwrap_err().starts_with("1.yml:4:"), "{key}");
     }
 }
+
+#[test]
+fn a_limit_or_restriction_that_would_not_be_in_force_is_rejected() {
+    let bind = "volumes: [{type: bind, source: /a, target: /a, bind: {recursive: @}}]";
+    for (key, refused, accepted) in [
+        ("cpu_quota: @", "50000", "-1"),
+        ("cpuset: @", "0-1", "''"),
+        ("blkio_config: @", "{device_read_bps: [{path: /dev/sda, rate: 1mb}]}", "{}"),
+        ("network_mode: host\nports: ['@']", "127.0.0.1:80:80", "80:80"),
+        (bind, "readonly", "enabled"),
+    ] {
+        assert!(service(&key.replace('@', refused)).is_err(), "{key}");
+        assert!(service(&key.replace('@', accepted)).is_ok(), "{key}");
+    }
+}

@@ -221,6 +221,12 @@ fn publish(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
     };
     let task = spec.task.get_or_insert_default();
     if task.options.as_ref().is_some_and(|o| o.host_network) {
+        if ports::restricts_address(field) {
+            field.reject(
+                "on the host network, a port cannot be restricted to an address: have the program \
+                 listen on that address and remove ports, or leave the host network",
+            );
+        }
         // As in Compose.
         field.hint(
             "the service uses the host network, where all of its ports are reachable, so this is \

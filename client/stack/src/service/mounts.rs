@@ -214,7 +214,15 @@ fn bind_options(mut fields: Fields<'_>, mount: &mut wire::Mount) {
     let propagation = fields.get("propagation").and_then(Field::text);
     mount.propagation = propagation.unwrap_or_default().to_owned();
     mount.create_source = fields.get("create_host_path").is_some_and(Field::flag);
-    fields.skip(&["selinux", "recursive"]);
+    if let Some(field) = fields.get("recursive")
+        && let Some(mode @ ("disabled" | "readonly")) = field.text()
+    {
+        field.reject(format!(
+            "recursive: {mode} is not supported, so tasks could reach the mounts below the source: \
+             mount only the directories that they need, and remove it"
+        ));
+    }
+    fields.skip(&["selinux"]);
     fields.finish();
 }
 

@@ -93,6 +93,15 @@ pub(crate) fn read(field: Field<'_>, service: &str) -> Vec<Published> {
     ports.written.into_iter().flatten().collect()
 }
 
+/// Checks whether any of these ports is meant for one address only.
+pub(crate) fn restricts_address(field: Field<'_>) -> bool {
+    // Ports that are not published need not be valid.
+    let report = Report::default();
+    let items = Field::new("ports", field.node, &report).items();
+    let mut addresses = items.into_iter().filter_map(read_item).map(|it| it.first.port.address);
+    addresses.any(|address| !address.is_empty() && !FAMILIES.contains(&address.as_str()))
+}
+
 /// Derives a number from the service, so that it is the same at every deployment.
 fn host_port(service: &str, target: u32) -> u32 {
     let Range { start, end } = CHOSEN_HOST_PORTS;

@@ -19,17 +19,14 @@ const IGNORED: &[&str] = &[
 
 /// Keys that the service can run without, each with its hint.
 const HINTS: &[(&str, &str)] = &[
-    ("blkio_config", "disk bandwidth is not limited"),
     ("cgroup", "each container has its own cgroup"),
     ("cgroup_parent", "each container has its own cgroup"),
     ("cpu_count", "use deploy.resources.limits.cpus"),
     ("cpu_percent", "use deploy.resources.limits.cpus"),
     ("cpu_period", "use deploy.resources.limits.cpus"),
-    ("cpu_quota", "use deploy.resources.limits.cpus"),
     ("cpu_rt_period", "use deploy.resources.limits.cpus"),
     ("cpu_rt_runtime", "use deploy.resources.limits.cpus"),
     ("cpu_shares", "use deploy.resources.reservations.cpus"),
-    ("cpuset", "use deploy.resources.limits.cpus"),
     ("domainname", "write the fully qualified name in hostname"),
     ("mac_address", "the cluster assigns it"),
     ("mem_swappiness", "the node's setting applies"),
@@ -40,6 +37,9 @@ const HINTS: &[(&str, &str)] = &[
 
 /// Keys that cannot be ignored safely, each with a suggested fix.
 const REJECTED: &[(&str, &str)] = &[
+    ("blkio_config", "disk bandwidth cannot be limited, so remove it"),
+    ("cpu_quota", "use deploy.resources.limits.cpus"),
+    ("cpuset", "use deploy.resources.limits.cpus"),
     ("credential_spec", "nodes run Linux: remove it"),
     ("device_cgroup_rules", "list the devices under devices"),
     ("models", "run the model as a service"),
@@ -103,7 +103,10 @@ fn asks_for_something(field: &Field<'_>) -> bool {
         Content::Map(entries) => !entries.is_empty(),
         Content::Text { text, .. } => !matches!(
             (field.name, text.to_ascii_lowercase().as_str()),
-            (_, "false") | ("cgroup", "private") | ("userns_mode", "host")
+            (_, "false")
+                | ("cgroup", "private")
+                | ("userns_mode", "host")
+                | ("cpu_quota", "0" | "-1")
         ),
     }
 }

@@ -7,7 +7,7 @@ pub(crate) mod file_refs;
 pub mod follow_tag;
 pub mod image_volumes;
 pub(crate) mod mode_validation;
-pub mod mount_changes;
+mod mount_changes;
 mod quorum_hints;
 pub(crate) mod unrunnable_specs;
 pub mod update_order;
@@ -67,6 +67,7 @@ fn create_as(
     let copied = registry_login::predecessor(state, scope, None, spec);
     let docker = spec.docker.as_ref();
     let mut spec = read(state, scope, spec, None)?;
+    mount_changes::check(state, scope, id, None, &spec)?;
     own_networks_first(state, &mut spec);
     weft_core::volumes::hostnames::inherit(state, id, &mut spec);
     let admitted = admission::create(state, scope, id, spec, copied.as_deref())?;
@@ -115,6 +116,7 @@ pub fn update(
     }
     mode_validation::same_mode(&old, &spec)?;
     unrunnable_specs::check(state, Some(&old.spec), &spec)?;
+    mount_changes::check(state, scope, old.id, Some(&old.spec), &spec)?;
     let admitted = admission::update(state, scope, &old, spec)?;
     let mut service = orchestrator::updated(state, &old, admitted);
     if let Some(json) = docker {

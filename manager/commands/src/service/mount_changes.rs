@@ -1,25 +1,46 @@
-//! Warns when the mounts of a service do not give it the data that its spec suggests. Pure.
+//! Refuses mounts that would not give a service the volume that its spec describes. Pure.
 
+use crate::error::ApiError;
+use crate::error_kind::ErrorKind;
+use weft_core::caller::Scope;
 use weft_core::store::State;
-use weft_proto::object::{Service, Task};
+use weft_proto::ServiceId;
+use weft_proto::object::Task;
+use weft_proto::spec::{MountSource, ServiceSpec, VolumeSource};
 
-/// Warns of volumes that exist with other options than the service asks for.
-pub(crate) fn ignored_options(state: &State, service: &Service) -> Vec<String> {
-    let task = Task::planned(service.id, &service.spec, 1);
-    let volumes = task.volumes(None);
-    let differing = volumes.into_iter().filter(|(name, source)| {
+/// Refuses a volume that exists with another driver or other options than a mount names. Mounts that
+/// the service has in its `old` spec stay as they are.
+pub(super) fn check(
+    state: &State,
+    scope: &Scope,
+    id: ServiceId,
+    old: Option<&ServiceSpec>,
+    spec: &ServiceSpec,
+) -> Result<(), ApiError> {
+    let is_new = |source: &VolumeSource| {
+        let mut before = old.iter().flat_map(|old| &old.task.mounts);
+        !before.any(|it| matches!(&it.source, MountSource::Volume(it) if it == source))
+    };
+    let task = Task::planned(id, spec, 1);
+    for (name, source) in task.volumes(None).into_iter().filter(|(_, source)| is_new(source)) {
+        // The answer would tell the user of one stack about the options of another.
+        let Some(known) = state.volume_named(&name).filter(|it| scope.has(&it.spec.labels)) else {
+            continue;
+        };
         let options = &source.driver_options;
         let literal = !options.is_empty() && options.values().all(|value| !value.contains("{{"));
-        literal && state.volume_named(name).is_some_and(|known| known.spec.options != *options)
-    });
-    differing
-        .map(|(name, _)| {
-            format!(
-                "volume {name} exists with other options, and keeps them on the nodes that have \
-                 it: to use the new ones, give the volume another name"
-            )
-        })
-        .collect()
+        if source.driver.as_deref().is_some_and(|driver| driver != known.spec.driver())
+            || literal && known.spec.options != *options
+        {
+            let text = format!(
+                "volume {name} exists with another driver or other options, and volumes cannot be \
+                 changed: to use it as it is, leave them out; for a new and empty one, give the volume \
+                 another name"
+            );
+            return Err(ErrorKind::FailedPrecondition.with(text).into());
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -28,7 +49,8 @@ mod tests {
     use crate::service::data_check;
     use weft_core::fixture::{node, node_id, service, state, task, volume_of};
     use weft_proto::VolumeId;
-    use weft_proto::spec::{Image, Labels, Mount, MountSource, TaskSpec, VolumeSource, VolumeSpec};
+    use weft_proto::object::Service;
+    use weft_proto::spec::{Image, Labels, Mount, TaskSpec, VolumeSpec};
 
     fn device(path: &str) -> Labels {
         [("device".to_owned(), path.to_owned())].into()
@@ -43,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn options_that_an_existing_volume_ignores_get_a_warning() {
+    fn options_that_an_existing_volume_would_ignore_are_refused() {
         let spec = VolumeSpec {
             name: "db".into(),
             driver: None,
@@ -51,8 +73,13 @@ mod tests {
             labels: Labels::new(),
         };
         let state = state(vec![volume_of(VolumeId::FIRST, spec).into()]);
-        let warnings = |options| ignored_options(&state, &mounting(service(1, 1), options)).len();
-        assert_eq!([device("/a"), Labels::new(), device("/b")].map(warnings), [0, 0, 1]);
+        let with = |options| mounting(service(1, 1), options).spec;
+        let is_accepted = |old: Option<&ServiceSpec>, options| {
+            check(&state, &Scope::Root, ServiceId::FIRST, old, &with(options)).is_ok()
+        };
+        let new = [device("/a"), Labels::new(), device("/b")].map(|it| is_accepted(None, it));
+        assert_eq!(new, [true, true, false]);
+        assert!(is_accepted(Some(&with(device("/b"))), device("/b")), "it has that mount already");
     }
 
     #[test]

@@ -1,9 +1,7 @@
 //! Collects the warnings about a service that was written.
 
 use crate::http_routes::dependents;
-use crate::service::{
-    data_check, dns_conflicts, image_volumes, mount_changes, quorum_hints, update_order,
-};
+use crate::service::{data_check, dns_conflicts, image_volumes, quorum_hints, update_order};
 use crate::volume::earlier_data;
 use crate::{http_routes, port_validation, service};
 use weft_core::caller::Scope;
@@ -60,7 +58,6 @@ pub fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> 
     warnings.extend(volumes::hostnames::inherited_warning(state, service));
     warnings.extend(update_order::warning(state, service));
     warnings.extend(port_validation::warning(&service.spec));
-    warnings.extend(mount_changes::ignored_options(state, service));
     warnings.extend(crate::volume::unrestored(state, scope, service));
     // The users of a stack may not probe the labels of all nodes.
     warnings.extend(unknown_zone_label(state, service).filter(|_| scope.only().is_none()));

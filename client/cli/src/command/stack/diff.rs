@@ -195,8 +195,8 @@ impl Cluster {
         spec
     }
 
-    /// Keeps the driver and options of a mount if the file differs from its volume, which cannot be
-    /// changed: the tasks would be restarted for nothing.
+    /// Keeps the driver and options of a mount if the file does not name those of its volume, as for an
+    /// external one: the tasks would be restarted for nothing.
     fn keep_driver(&self, mount: &mut wire::Mount, before: &[wire::Mount]) {
         let options: Labels = mount
             .driver_options
@@ -259,7 +259,7 @@ pub(super) struct Predecessor<'a> {
 
 /// Converts a spec for comparison. A dry run creates no networks, secrets or configs, so
 /// placeholders stand in for the missing ones.
-fn read(spec: &wire::ServiceSpec) -> Option<ServiceSpec> {
+pub(super) fn read(spec: &wire::ServiceSpec) -> Option<ServiceSpec> {
     let mut spec = spec.clone();
     let task = spec.task.get_or_insert_default();
     for (number, network) in (1..).zip(&mut task.networks) {

@@ -1,10 +1,12 @@
-//! Finds what prevents a stack from being deployed: name conflicts and missing external objects.
-//! Pure.
+//! Finds what prevents a stack from being deployed: name conflicts, missing external objects, and
+//! objects that differ from the file and cannot be changed. Pure.
 
-use crate::command::stack::diff::Cluster;
-use weft_proto::object::Service;
-use weft_proto::spec::{DOCKER_STACK_LABEL, MountSource, stack_of};
-use weft_stack::{Place, Problem, Stack, Volume};
+use crate::command::stack::diff::{Cluster, read};
+use std::collections::BTreeSet;
+use weft_proto::ServiceId;
+use weft_proto::object::{Service, Task};
+use weft_proto::spec::{DOCKER_STACK_LABEL, MountSource, VolumeSource, stack_of};
+use weft_stack::{Network, Place, Problem, Stack, Volume};
 
 impl Cluster {
     /// Returns the problems that depend on the state of the cluster.
@@ -13,6 +15,9 @@ impl Cluster {
         problems.extend(self.name_conflicts(stack));
         problems.extend(self.adoptions(stack));
         problems.extend(self.changed_templates(stack));
+        problems.extend(self.changed_networks(stack));
+        problems.extend(self.changed_volumes(stack));
+        problems.extend(self.missing_volumes(stack));
         problems
     }
 
@@ -127,29 +132,83 @@ impl Cluster {
         problems
     }
 
-    /// Returns hints about volumes that are valid but may not behave as intended.
-    pub(super) fn volume_hints(&self, stack: &Stack) -> Vec<Problem> {
-        let hint = |volume: &Volume| {
-            let name = volume.spec.name.as_str();
-            let text = match self.volume(name) {
-                None if self.listing(name).is_some() => return None,
-                // A name with a placeholder refers to many volumes.
-                None if volume.external && !name.contains("{{") => format!(
-                    "no node has reported the external volume {name}: the service starts with an \
-                     empty one, unless a node has it by then"
-                ),
-                Some(existing) if !volume.external && !volume.differences(existing).is_empty() => {
-                    format!(
-                        "volume {name} exists with another {}, and volumes cannot be changed: \
-                         remove it with its data to re-create it (weft volume rm {name})",
-                        volume.differences(existing).join(", ")
-                    )
-                }
-                Some(_) | None => return None,
+    fn changed_networks(&self, stack: &Stack) -> Vec<Problem> {
+        let problem = |wanted: &Network| {
+            let name = &wanted.spec.name;
+            let differences = wanted.differences(self.network(name)?);
+            differences.first()?;
+            let text = format!(
+                "network {name} exists with another value of {}, and networks cannot be changed: \
+                 write the value that it has, or give the network another name",
+                differences.join(", ")
+            );
+            Some(Problem { place: wanted.place.clone(), text })
+        };
+        stack.networks.iter().filter_map(problem).collect()
+    }
+
+    fn changed_volumes(&self, stack: &Stack) -> Vec<Problem> {
+        let problem = |wanted: &Volume| {
+            let name = &wanted.spec.name;
+            let differences = wanted.differences(self.volume(name)?);
+            differences.first()?;
+            let text = format!(
+                "volume {name} exists with another {}, and volumes cannot be changed: to use it as it \
+                 is, write what \"weft volume inspect {name}\" shows; for a new and empty one, give the \
+                 volume another name",
+                differences.join(" and other ")
+            );
+            Some(Problem { place: wanted.place.clone(), text })
+        };
+        stack.volumes.iter().filter(|it| !it.external).filter_map(problem).collect()
+    }
+
+    /// Finds the external volumes that a task would create, and start empty on.
+    pub(super) fn missing_volumes(&self, stack: &Stack) -> Vec<Problem> {
+        let known: BTreeSet<&str> = self.listings.iter().map(|it| it.source.as_str()).collect();
+        let problem = |volume: &Volume| {
+            let names = self.mounted_names(stack, &volume.spec.name);
+            let mut missing = names.iter().filter(|name| !known.contains(name.as_str()));
+            let name = missing.next()?;
+            let more = match missing.count() {
+                0 => String::new(),
+                count => format!(" (and {count} more of other replicas)"),
             };
+            let text = format!(
+                "external volume {name}{more} does not exist, or you may not use it: check its name \
+                 with \"weft volume ls --all\", or create an empty one with \"weft volume create {name}\""
+            );
             Some(Problem { place: volume.place.clone(), text })
         };
-        stack.volumes.iter().filter_map(hint).collect()
+        stack.volumes.iter().filter(|it| it.external).filter_map(problem).collect()
+    }
+
+    /// Returns the volumes that the replicas of a stack mount by a name, which may have placeholders. Those
+    /// that depend on the node of a task are not known yet.
+    fn mounted_names(&self, stack: &Stack, written: &str) -> BTreeSet<String> {
+        let is_written = |source: &VolumeSource| source.name.as_deref() == Some(written);
+        let mut names = BTreeSet::new();
+        for service in &stack.services {
+            let mut mounts = service.spec.task.iter().flat_map(|task| &task.mounts);
+            if !mounts.any(|mount| mount.source == written) {
+                continue;
+            }
+            let old = self.existing(&service.spec.name);
+            let mut old_mounts = old.iter().flat_map(|old| &old.spec.task.mounts);
+            // An admin may have given it a volume that this user cannot see.
+            if self.is_limited
+                && old_mounts
+                    .any(|it| matches!(&it.source, MountSource::Volume(it) if is_written(it)))
+            {
+                continue;
+            }
+            let Some(spec) = read(&service.spec) else { continue };
+            for task in Task::all_planned(old.map_or(ServiceId::FIRST, |old| old.id), &spec) {
+                let own = task.volumes(None).into_iter().filter(|(_, source)| is_written(source));
+                names.extend(own.map(|(name, _)| name));
+            }
+        }
+        names
     }
 
     /// Finds external objects that the stack uses but that do not exist.

@@ -1,6 +1,7 @@
 use super::*;
 use crate::command::stack::diff_tests::{cluster, stack};
 use weft_proto::spec::{Labels, STACK_LABEL, VolumeSpec};
+use weft_proto::wire;
 
 fn messages(cluster: &Cluster, text: &str) -> Vec<String> {
     let problems = cluster.problems(&stack(text));
@@ -66,36 +67,63 @@ fn a_secret_with_another_owner_is_not_overwritten() {
 }
 
 #[test]
-fn volumes_that_differ_from_the_file_get_a_hint() {
-    let stack = stack(
-        "services: {db: {image: a, volumes: [data:/a, out:/b, 'slot:/c']}}\n\
-         volumes: {data: {driver: rexray}, out: {external: true}, \
-         slot: {external: true, name: 's-{{.Task.Slot}}'}}",
-    );
-    let (mut cluster, _) = cluster();
-    let messages = |cluster: &Cluster| {
-        let hints = cluster.volume_hints(&stack);
-        hints.iter().map(|hint| hint.text.clone()).collect::<Vec<_>>()
+fn an_external_volume_must_exist_for_each_replica() {
+    let file = "services: {db: {image: a, volumes: [out:/b, 'slot:/c'], deploy: {replicas: 2}}}\n\
+                volumes: {out: {external: true}, slot: {external: true, name: 's-{{.Task.Slot}}'}}";
+    let with = |names: &[&str]| {
+        let listing =
+            |name: &&str| wire::VolumeListing { source: (*name).to_owned(), ..Default::default() };
+        messages(&Cluster { listings: names.iter().map(listing).collect(), ..cluster().0 }, file)
     };
-    let missing = messages(&cluster);
-    assert_eq!(missing.len(), 1, "{missing:?}");
-    assert!(missing[0].starts_with("no node has reported the external volume out"), "{missing:?}");
-    let volume = |name: &str| {
-        let spec = weft_proto::wire::VolumeSpec {
-            name: name.to_owned(),
-            ..weft_proto::wire::VolumeSpec::default()
-        };
-        let volume = weft_proto::wire::Volume {
-            id: weft_proto::VolumeId::from_entropy(1).to_string(),
-            spec: Some(spec),
-            ..weft_proto::wire::Volume::default()
-        };
-        weft_proto::object::Volume::try_from(volume).unwrap()
+    let [out, slot] = with(&["s-1"]).try_into().unwrap();
+    assert!(out.starts_with("f.yml:2:16: external volume out does not exist"), "{out}");
+    assert!(slot.contains("external volume s-2 does not exist"), "{slot}");
+    assert_eq!(with(&["out", "s-1", "s-2"]), [] as [&str; 0]);
+}
+
+#[test]
+fn a_volume_that_differs_from_the_file_is_refused_unless_it_is_external() {
+    let mut cluster = cluster().0;
+    let spec = VolumeSpec { name: "data".to_owned(), ..VolumeSpec::default() };
+    let volume = wire::Volume {
+        id: weft_proto::VolumeId::FIRST.to_string(),
+        spec: Some((&spec).into()),
+        ..wire::Volume::default()
     };
-    cluster.volumes = vec![volume("shop_data"), volume("out")];
-    let differs = messages(&cluster);
-    assert_eq!(differs.len(), 1, "{differs:?}");
-    assert!(differs[0].contains("exists with another driver"), "{differs:?}");
+    cluster.volumes = vec![volume.try_into().unwrap()];
+    cluster.listings = vec![wire::VolumeListing { source: spec.name, ..Default::default() }];
+    let with = |keys: &str| {
+        let services = "services: {db: {image: a, volumes: [data:/a]}}";
+        messages(&cluster, &format!("{services}\nvolumes: {{data: {{name: data, {keys}}}}}"))
+            .concat()
+    };
+    assert!(with("driver: rexray").contains("exists with another driver,"));
+    assert!(with("driver_opts: {type: nfs}").contains("exists with another driver_opts,"));
+    assert_eq!([with(""), with("external: true")], ["", ""]);
+}
+
+#[test]
+fn a_network_that_differs_from_the_file_is_refused() {
+    let mut cluster = cluster().0;
+    cluster.networks[0].spec.encrypted = true;
+    let with = |keys: &str| {
+        let services = "services: {a: {image: a, networks: [front]}}";
+        messages(&cluster, &format!("{services}\nnetworks: {{front: {{name: front, {keys}}}}}"))
+            .concat()
+    };
+    for (keys, key) in [
+        ("internal: true", "internal"),
+        ("internal: true, external: true", "internal"),
+        ("attachable: true", "attachable"),
+        ("driver_opts: {encrypted: 'false'}", "encrypted"),
+        (
+            "ipam: {config: [{subnet: 10.77.0.0/24, aux_addresses: {a: 10.77.0.9}}]}",
+            "subnet, aux_addresses",
+        ),
+    ] {
+        assert!(with(keys).contains(&format!("another value of {key}, and")), "{}", with(keys));
+    }
+    assert_eq!([with(""), with("external: true")], ["", ""]);
 }
 
 #[test]

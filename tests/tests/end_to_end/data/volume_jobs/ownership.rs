@@ -400,3 +400,29 @@ fn one_refusal_names_all_that_force_would_accept() -> anyhow::Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn a_deployment_that_cannot_do_what_the_file_says_changes_nothing() -> anyhow::Result<()> {
+    with_site("vdiffers", |site| {
+        site.deploy("shop", &stack("'db:/data'", "db: {}"))?;
+        let before = site.weft("service inspect --format {{.Spec}} shop_app")?;
+        let volumes = "db: {driver_opts: {type: tmpfs, device: tmpfs}}, \
+                       old: {external: true, name: shop_dtaa}";
+        let file =
+            stack("'db:/data', 'old:/old'", volumes) + "networks: {default: {internal: true}}";
+        let reasons = [
+            "external volume shop_dtaa does not exist",
+            "volume shop_db exists with another driver_opts",
+            "network shop_default exists with another value of internal",
+        ];
+        site.refuses("shop --force", &file, &reasons)?;
+        assert_eq!(site.weft("service inspect --format {{.Spec}} shop_app")?, before);
+        assert_eq!(site.weft("volume ls --quiet")?.trim(), "shop_db");
+        let mount = "type=volume,source=shop_db,target=/d,volume-opt=type=tmpfs";
+        refused(
+            site.cluster,
+            &format!("service create --mount {mount} --image idle:1"),
+            "other options",
+        )
+    })
+}

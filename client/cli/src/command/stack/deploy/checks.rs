@@ -67,7 +67,9 @@ pub(super) async fn incomplete(
     stack: &Stack,
     mut obstacles: Obstacles,
 ) -> anyhow::Error {
-    if let Ok(cluster) = Cluster::fetch(client, stack).await {
+    if let Ok(mut cluster) = Cluster::fetch(client, stack).await
+        && volumes::await_external(client, &mut cluster, stack).await.is_ok()
+    {
         obstacles.errors.extend(lines(cluster.problems(stack)));
     }
     obstacles.refusal()

@@ -78,7 +78,7 @@ impl Deployment<'_> {
         for wanted in stack.networks.iter().filter(|network| !network.external) {
             let name = &wanted.spec.name;
             if self.cluster.network(name).is_some() {
-                self.compare_network(wanted);
+                self.name_other_owner(wanted);
             } else if self.announce("create", "network", name)? {
                 self.requests
                     .create_network(&wanted.spec)
@@ -92,8 +92,8 @@ impl Deployment<'_> {
         Ok(())
     }
 
-    /// Warns if the existing network differs from the one in the file.
-    fn compare_network(&self, wanted: &Network) {
+    /// Says so if an existing network will not go with the stack.
+    fn name_other_owner(&self, wanted: &Network) {
         let (place, name) = (&wanted.place, &wanted.spec.name);
         let Some(existing) = self.cluster.network(name) else {
             return;
@@ -104,14 +104,6 @@ impl Deployment<'_> {
             eprintln!(
                 "weft: {place}: network {name} belongs to {owner}, and is used as it is: declare \
                  it with external: true"
-            );
-        }
-        let differences = wanted.differences(existing);
-        if !differences.is_empty() {
-            eprintln!(
-                "weft: {place}: network {name} exists with another {}, and networks cannot be \
-                 changed: remove the stack to re-create it",
-                differences.join(", ")
             );
         }
     }

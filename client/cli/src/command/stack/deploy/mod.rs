@@ -92,9 +92,6 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     let requests = Requests { context, client: &client };
     let (mut deployment, accepted) = checks::run(requests, &mut stack, &args, obstacles).await?;
     crate::output::warnings(&accepted.mistakes);
-    for hint in deployment.cluster.volume_hints(deployment.stack) {
-        eprintln!("weft: {hint}");
-    }
     let applied = apply_with_retries(&mut deployment, &beginning);
     let applied = match &mut interrupt {
         Some(interrupt) => interrupt.during("deploy again to finish", applied).await?,

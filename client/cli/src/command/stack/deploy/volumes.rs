@@ -10,38 +10,25 @@ use anyhow::anyhow;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_client::{Client, Control, RequestError};
-use weft_deploy::ownership::{Declarations, recorded_owner};
+use weft_deploy::ownership::recorded_owner;
 use weft_proto::spec::{DUMP_LABEL, Labels, is_protection_label};
 use weft_proto::wire;
 use weft_stack::{Stack, Volume};
 
-/// Nodes report their volumes every five seconds.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(6);
+/// Nodes report their volumes every five seconds, and a busy one later.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Gives nodes the time to report an external volume that has just been created. Its task could
-/// otherwise start on an empty one on another node.
+/// Gives nodes the time to report an external volume that has just been created.
 pub(super) async fn await_external(
     client: &Client,
     cluster: &mut Cluster,
     stack: &Stack,
 ) -> anyhow::Result<()> {
-    let mounted = Declarations::of(cluster.services.iter().map(|(service, _)| service));
-    let mut missing: Vec<&String> = stack
-        .volumes
-        .iter()
-        .filter(|volume| volume.external && !volume.spec.name.contains("{{"))
-        .map(|volume| &volume.spec.name)
-        .filter(|name| !mounted.is_external(name, &stack.name))
-        .collect();
     let deadline = Instant::now() + REPORT_TIMEOUT;
-    while !missing.is_empty() && Instant::now() < deadline {
-        let listings = members::volume_listings(client).await?;
-        missing.retain(|name| listings.iter().all(|listing| listing.source != **name));
-        cluster.listings = listings;
-        if !missing.is_empty() {
-            sleep(POLL_INTERVAL).await;
-        }
+    while !cluster.missing_volumes(stack).is_empty() && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+        cluster.listings = members::volume_listings(client).await?;
     }
     Ok(())
 }
