@@ -175,6 +175,10 @@ type Uses = fn(&Object) -> bool;
 const NEW_FIELDS: &[(&str, Uses)] = &[
     ("Node.join_token_id", |object| matches!(object, Object::Node(it) if it.join_token.is_some())),
     (
+        "NodeDescription.left_ports",
+        |object| matches!(object, Object::Node(it) if !it.description.left_ports.is_empty()),
+    ),
+    (
         "Cluster.protocol",
         |object| matches!(object, Object::Cluster(it) if it.protocol > ProtocolVersion::PREVIOUS),
     ),

@@ -6,13 +6,16 @@ use std::time::Duration;
 /// Maximum number of replicas of a service: more than fit into any sensible subnet, and few enough
 /// that a typo does not flood the log with tasks.
 pub const MAX_REPLICAS: u32 = 10_000;
-/// Maximum size of a service or node spec, in bytes. A slot's old and new tasks change in one log
+/// Maximum size of a spec, or of the labels of any object, in bytes. A slot's old and new tasks change in one log
 /// entry and each contains the spec, so several must fit into an entry. This is also Linux's limit
 /// for one program argument (`MAX_ARG_STRLEN`). Larger data belongs in a config.
 pub const MAX_SPEC_BYTES: usize = 128 << 10;
 /// Maximum size of a request in Docker's format that is stored with its object, in bytes. JSON is
 /// larger than the spec, and a service's log entry has two.
 pub const MAX_DOCKER_JSON_BYTES: usize = 160 << 10;
+/// Maximum size of a backup of the state: far larger than any real one, but small enough to fit in
+/// memory.
+pub const MAX_BACKUP_BYTES: usize = 1 << 30;
 /// Maximum grace period of a task: draining a node must finish within a day.
 pub const MAX_STOP_GRACE: Duration = Duration::from_secs(24 * 3600);
 /// Range of health check durations: each check starts a process, so more than a few per second cost

@@ -45,11 +45,13 @@ mod receiver;
 mod secret_or_config;
 mod service;
 mod signal;
+mod size;
 mod snapshot;
 mod snapshot_stream;
 mod stack_release;
 mod stored_image;
 mod task;
+mod task_list;
 mod task_spec;
 mod trace;
 mod trace_port;
@@ -86,15 +88,17 @@ pub use error::ConvertError;
 pub use field::labels;
 pub(crate) use limits::HEALTH_TIMES;
 pub use limits::{
-    INGRESS_PREFIXES, KEY_ROTATIONS, MAX_DOCKER_JSON_BYTES, MAX_FILE_MODE, MAX_REPLICAS,
-    MAX_SECRET_OR_CONFIG_BYTES, MAX_SPEC_BYTES, MAX_STOP_GRACE, SUBNET_PREFIXES_V4,
+    INGRESS_PREFIXES, KEY_ROTATIONS, MAX_BACKUP_BYTES, MAX_DOCKER_JSON_BYTES, MAX_FILE_MODE,
+    MAX_REPLICAS, MAX_SECRET_OR_CONFIG_BYTES, MAX_SPEC_BYTES, MAX_STOP_GRACE, SUBNET_PREFIXES_V4,
     SUBNET_PREFIXES_V6,
 };
 pub use log_codec::Decoder;
 pub use network::added_subnets;
 pub use service::resolve_networks;
 pub use signal::{signal_name, signal_number};
+pub use size::TooLarge;
 pub use snapshot_stream::SnapshotError;
+pub use task_list::{EncodedTask, SharedTask};
 
 /// Implements `TryFrom` with a reader whose error paths are relative to the message, and prefixes
 /// them with `$root`: `ports[0].published` becomes `service.ports[0].published`.

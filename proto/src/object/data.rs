@@ -138,7 +138,7 @@ pub struct LostCopy {
     pub hostname: String,
     /// The replicas whose copy it was, with their epochs.
     pub replicas: BTreeMap<Replica, DataEpoch>,
-    /// No data had been reported yet, so tasks wait only if it has a backup or a spare copy.
+    /// It is not known to have had data, so tasks wait only if it has a backup or a spare copy.
     pub was_empty: bool,
 }
 

@@ -4,6 +4,7 @@ use crate::command::stack::deploy::args::DeployArgs;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::members;
 use crate::command::stack::requests::Requests;
+use crate::fetch::Deployed;
 use crate::{fetch, output};
 use anyhow::Context as _;
 use std::collections::BTreeSet;
@@ -26,12 +27,15 @@ impl Cluster {
         }
         let listings = members::volume_listings(client).await?;
         let volumes = listings.iter().filter_map(|listing| listing.volume.clone());
+        let networks = fetch::networks(client, "").await?;
+        let Deployed { services, is_limited, .. } = fetch::deployed(client).await?;
         Ok(Cluster {
-            networks: fetch::networks(client, "").await?,
+            networks,
             volumes: volumes.map(TryInto::try_into).collect::<Result<_, _>>()?,
             listings,
             files,
-            services: fetch::services(client, "").await?,
+            services,
+            is_limited,
         })
     }
 }
@@ -42,6 +46,8 @@ pub(super) struct Deployment<'a> {
     pub(super) cluster: Cluster,
     pub(super) stack: &'a Stack,
     pub(super) args: &'a DeployArgs,
+    /// Whether managers are told to accept other data; see [`super::checks`].
+    pub(super) force: bool,
     /// Changes that have been printed.
     pub(super) announced: BTreeSet<String>,
     /// Services whose turn has come, by their names in the file. A retry does not run them again.
@@ -49,7 +55,7 @@ pub(super) struct Deployment<'a> {
 }
 
 impl Deployment<'_> {
-    /// Rejects a stack that the cluster cannot run, before anything is changed.
+    /// Rejects a stack that the cluster cannot run after a concurrent change.
     pub(super) fn check(&self) -> anyhow::Result<()> {
         let mut problems = self.cluster.problems(self.stack);
         problems.sort();
@@ -72,7 +78,7 @@ impl Deployment<'_> {
         for wanted in stack.networks.iter().filter(|network| !network.external) {
             let name = &wanted.spec.name;
             if self.cluster.network(name).is_some() {
-                self.compare_network(wanted);
+                self.name_other_owner(wanted);
             } else if self.announce("create", "network", name)? {
                 self.requests
                     .create_network(&wanted.spec)
@@ -86,8 +92,8 @@ impl Deployment<'_> {
         Ok(())
     }
 
-    /// Warns if the existing network differs from the one in the file.
-    fn compare_network(&self, wanted: &Network) {
+    /// Says so if an existing network will not go with the stack.
+    fn name_other_owner(&self, wanted: &Network) {
         let (place, name) = (&wanted.place, &wanted.spec.name);
         let Some(existing) = self.cluster.network(name) else {
             return;
@@ -98,14 +104,6 @@ impl Deployment<'_> {
             eprintln!(
                 "weft: {place}: network {name} belongs to {owner}, and is used as it is: declare \
                  it with external: true"
-            );
-        }
-        let differences = wanted.differences(existing);
-        if !differences.is_empty() {
-            eprintln!(
-                "weft: {place}: network {name} exists with another {}, and networks cannot be \
-                 changed: remove the stack to re-create it",
-                differences.join(", ")
             );
         }
     }
