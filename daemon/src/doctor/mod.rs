@@ -21,6 +21,7 @@ mod peers;
 mod ports;
 mod problems;
 mod quorum;
+mod upgrade;
 
 use crate::node::{NodeFile, Paths};
 use std::collections::BTreeSet;
@@ -112,6 +113,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
             found.extend(backups::evaluate(&backups::observe(client, info).await, facts.now));
             if info.is_some_and(|info| info.state == "manager") {
                 found.extend(problems::check(client).await);
+                found.extend(upgrade::check(client).await);
             }
             others.extend(path_mtu::nodes(client).await);
         }

@@ -95,7 +95,8 @@ impl Migration {
 }
 
 /// Checks whether a spec has Traefik's labels, and does not say whether they apply.
-fn lacks_traefik_enable(spec: &ServiceSpec) -> bool {
+/// Checks whether a spec has routers of Traefik that only earlier releases publish by default.
+pub fn lacks_traefik_enable(spec: &ServiceSpec) -> bool {
     let keys = || spec.labels.keys();
     keys().any(|key| KnownLabel::TraefikRoutes.matches(key))
         && !keys().any(|key| key.eq_ignore_ascii_case("traefik.enable"))

@@ -10,5 +10,5 @@ mod labels;
 mod settings;
 
 pub use generation::{Generation, Hostnames};
-pub use labels::Migration;
+pub use labels::{Migration, lacks_traefik_enable};
 pub use settings::FormerSettings;

@@ -39,7 +39,7 @@ pub use crate::volumes::task_placement::{Home, Wait};
 pub use copies::SUPERSEDED;
 pub use image_declared::{is_anonymous_of, record_declared, slot_in_name};
 pub use path_changes::{Bypass, bypasses, data_changes, writes_left_behind};
-pub use shared_storage::held_storage;
+pub use shared_storage::{held_storage, written_alone};
 pub use sharing::{scattered_volumes, sharing_notes, split_volumes};
 pub use usage::{VolumeUser, users};
 

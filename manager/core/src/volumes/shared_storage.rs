@@ -7,12 +7,25 @@ use crate::store::State;
 use crate::volumes::scheduling_table::VolumeTable;
 use crate::volumes::task_placement::Wait;
 use crate::volumes::{driver_and_options, is_kept, replicas_mount_one};
-use weft_proto::object::{Content, DataMount, Node, NodeState, RESCHEDULE_DELAY_LABEL, Task};
+use weft_proto::object::{
+    Content, DataMount, Node, NodeState, RESCHEDULE_DELAY_LABEL, Service, Task,
+};
 use weft_proto::spec::DataSource;
 
 /// Returns the shared storage on which no other task starts while this one may still run.
 pub fn held_storage(state: &State, task: &Task) -> Option<DataSource> {
     written(state, task).into_iter().find(|source| wants_one_writer(state, task, source))
+}
+
+/// Returns the shared storage for which the tasks of a service wait for a node that is down.
+pub fn written_alone(state: &State, service: &Service) -> Option<DataSource> {
+    let task = Task::planned(service.id, &service.spec, 1);
+    let is_alone = |mount: &DataMount<'_>| {
+        mount.writable
+            && state.nodes().any(|node| is_shared(state, node, mount))
+            && wants_one_writer(state, &task, &mount.source)
+    };
+    task.data_mounts(None).into_iter().find(is_alone).map(|mount| mount.source)
 }
 
 /// Lists the shared storage that a task may be writing to.

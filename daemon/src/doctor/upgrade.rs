@@ -1,0 +1,189 @@
+//! Lists the steps of the changelog that concern this cluster, until its upgrade is finalized. They are
+//! written anew for each release.
+
+use std::path::Path;
+use weft_client::{Client, STALE};
+use weft_core::admission::reserved_for_admins;
+use weft_core::store::State;
+use weft_core::volumes::{scattered_volumes, written_alone};
+use weft_proto::command::StoreSnapshot;
+use weft_proto::finding::Finding;
+use weft_proto::object::{Node, Object, Service, User, UserRole, Volume};
+use weft_proto::protocol::ProtocolVersion;
+use weft_proto::wire;
+use weft_routes::{Route, is_route_label};
+
+const ABOUT: &str = "upgrade";
+
+/// What changes for some services, and what their owner does about it.
+struct Step {
+    concerns: fn(&State, &Service) -> bool,
+    change: &'static str,
+    remedy: &'static str,
+}
+
+const STEPS: [Step; 8] = [
+    Step {
+        concerns: |state, service| written_alone(state, service).is_some(),
+        change: "wait for a node that is down, as the only writers of shared storage",
+        remedy: "add the label weft.reschedule-delay to those that should fail over",
+    },
+    Step {
+        concerns: |state, service| !scattered_volumes(state, service).is_empty(),
+        change: "cannot be scaled up or created anew, since their replicas get other files on each node",
+        remedy: "keep the replicas on one node with a constraint, or set max_replicas_per_node",
+    },
+    Step {
+        concerns: |_, service| has_unread_route_labels(service),
+        change: "cannot be deployed with other route labels under labels than under deploy.labels",
+        remedy: "put all route labels in one place",
+    },
+    Step {
+        concerns: |_, service| weft_proto::migrate::lacks_traefik_enable(&service.spec),
+        change: "are not published if they are created anew",
+        remedy: "add traefik.enable=true to their files",
+    },
+    Step {
+        concerns: starts_to_redirect,
+        change: "redirect plain HTTP to HTTPS",
+        remedy: "list a proxy in front that ends TLS as trusted, or set weft.http.https-only=false",
+    },
+    Step {
+        concerns: |state, service| {
+            has_route(state, service, |route| route.matches.clients.is_empty())
+                && has_route(state, service, |route| !route.matches.clients.is_empty())
+        },
+        change: "answer 403 to clients outside a route's list, instead of using a wider route",
+        remedy: "where they should be served, add a route for the same host and path without the list",
+    },
+    Step {
+        concerns: |state, service| {
+            state.users().any(|user| user.role == UserRole::Operator && user.stack.is_none())
+                && reserved_for_admins(state, service.id, &service.spec).is_some()
+        },
+        change: "can be changed and entered only by admins",
+        remedy: "make their operators admins, and have an admin set their weft.backup.dump again",
+    },
+    Step {
+        concerns: |_, service| uses_home_directory(service),
+        change: "no longer see the home directory that they use",
+        remedy: "add a bind mount of it",
+    },
+];
+
+/// Queries the local manager, which may run the previous release.
+pub(super) async fn check(client: &Client) -> Vec<Finding> {
+    match observe(client).await {
+        Ok(Some(state)) => evaluate(&state),
+        Ok(None) => Vec::new(),
+        Err(error) => {
+            let says = format!("cannot tell which steps an upgrade needs: {error:#}");
+            vec![Finding::warning(ABOUT, says, "")]
+        }
+    }
+}
+
+/// Returns the objects that the steps concern; `None` once the upgrade is finalized.
+async fn observe(client: &Client) -> anyhow::Result<Option<State>> {
+    let mut control = client.control();
+    let request = wire::ListServicesRequest { read: STALE, ..Default::default() };
+    let listed = control.list_services(request).await?.into_inner();
+    if listed.protocol >= ProtocolVersion::CURRENT.number().into() {
+        return Ok(None);
+    }
+    let mut objects: Vec<Object> = Vec::new();
+    for service in listed.services.into_iter().filter_map(|listing| listing.service) {
+        objects.push(Service::try_from(service)?.into());
+    }
+    let nodes = control.list_nodes(wire::ListNodesRequest { read: STALE }).await?;
+    for node in nodes.into_inner().nodes {
+        objects.push(Node::try_from(node)?.into());
+    }
+    let request = wire::ListVolumesRequest { read: STALE, all: true, ..Default::default() };
+    let volumes = control.list_volumes(request).await?.into_inner().volumes;
+    for volume in volumes.into_iter().filter_map(|listing| listing.volume) {
+        objects.push(Volume::try_from(volume)?.into());
+    }
+    let request = wire::ListUsersRequest { stale: true, ..Default::default() };
+    for user in control.list_users(request).await?.into_inner().users {
+        objects.push(User::try_from(user)?.into());
+    }
+    Ok(Some(State::from_snapshot(StoreSnapshot { objects, ..StoreSnapshot::default() })))
+}
+
+fn evaluate(state: &State) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for step in &STEPS {
+        let concerned = state.services().filter(|service| (step.concerns)(state, service));
+        let mut names: Vec<&str> = concerned.map(|service| service.spec.name.as_str()).collect();
+        names.sort_unstable();
+        if !names.is_empty() {
+            let says = format!("after it, these services {}: {}", step.change, names.join(", "));
+            found.push(Finding::warning(ABOUT, says, step.remedy));
+        }
+    }
+    let rest = "some steps depend on your files and scripts: see \"Action needed\" in the changelog, and \
+                run \"weft stack deploy --dry-run\" for each stack";
+    found.push(Finding::ok(ABOUT, rest));
+    found
+}
+
+fn has_route(state: &State, service: &Service, wanted: fn(&Route) -> bool) -> bool {
+    state.service_routes(service.id).is_some_and(|routes| routes.read().routes.iter().any(wanted))
+}
+
+fn starts_to_redirect(state: &State, service: &Service) -> bool {
+    !service.spec.labels.keys().any(|key| key.ends_with(".https-only"))
+        && has_route(state, service, |route| {
+            route.has_certificate()
+                && route.prefers_https()
+                && route.serves(weft_routes::Scheme::Http)
+        })
+}
+
+fn has_unread_route_labels(service: &Service) -> bool {
+    let (own, of_containers) = (&service.spec.labels, &service.spec.task.options.labels);
+    own.keys().any(|key| is_route_label(key))
+        && of_containers
+            .iter()
+            .any(|(key, value)| is_route_label(key) && own.get(key) != Some(value))
+}
+
+fn uses_home_directory(service: &Service) -> bool {
+    let task = &service.spec.task;
+    let is_hidden = |word: &String| {
+        let path = Path::new(word);
+        (path.starts_with("/root") || path.starts_with("/home"))
+            && !task.mounts.iter().any(|mount| path.starts_with(&mount.target))
+    };
+    task.image.is_none() && task.command.iter().chain(&task.working_dir).any(is_hidden)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_proto::fixture::{node, service, volume_mount};
+    use weft_proto::spec::MountSource;
+
+    #[test]
+    fn each_step_names_the_services_that_it_concerns() {
+        let mut services = [service(1, 1), service(2, 3), service(3, 1), service(4, 1)];
+        let mut shared = volume_mount("db", "/data");
+        let MountSource::Volume(volume) = &mut shared.source else { unreachable!() };
+        volume.driver = Some("nas".to_owned());
+        services[0].spec.task.mounts = vec![shared];
+        services[1].spec.task.mounts = vec![volume_mount("up", "/up")];
+        services[2].spec.task.command = vec!["/home/ann/server".to_owned()];
+        let mut objects = Vec::from(services.map(Object::from));
+        objects.extend([1, 2].map(|number| Object::from(node(number))));
+
+        let found =
+            evaluate(&State::from_snapshot(StoreSnapshot { objects, ..Default::default() }));
+        let ends =
+            ["shared storage: svc1", "on each node: svc2", "that they use: svc3", "each stack"];
+        assert_eq!(found.len(), ends.len(), "{found:?}");
+        for (finding, end) in found.iter().zip(ends) {
+            assert!(finding.says.ends_with(end), "{}", finding.says);
+        }
+    }
+}
