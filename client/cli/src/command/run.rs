@@ -216,8 +216,11 @@ fn spec(
     // The image's health check would kill a command that is not a server.
     let image = task.image.is_some();
     task.health = image.then(|| (&HealthCheck::off()).into());
-    let of_slot =
-        |mount: &wire::Mount| mount.kind() == wire::mount::Kind::Volume && mount.source.is_empty();
+    // It runs in slot 1, and would be a second writer on the data of that replica.
+    let of_slot = |mount: &wire::Mount| {
+        mount.kind() == wire::mount::Kind::Volume
+            && (mount.source.is_empty() || mount.source.contains(".Task.Slot"))
+    };
     match image {
         // The container falls back to the image's directory, or to a volume that is removed with
         // it.

@@ -64,7 +64,8 @@ fn a_run_does_not_mount_per_task_volumes() {
             like = with_image(like);
         }
         let mut settings = wire::ServiceSpec::from(&like.spec);
-        settings.task.as_mut().unwrap().mounts = vec![volume(""), volume("shared")];
+        let of_slot = wire::Mount { source: "db-{{.Task.Slot}}".to_owned(), ..volume("db") };
+        settings.task.as_mut().unwrap().mounts = vec![volume(""), of_slot, volume("shared")];
         like.spec = settings.try_into().unwrap();
         let spec = spec(&like, &args("weft run --like web true"), None, &|_| None, 1).unwrap();
         let mounts = spec.task.unwrap().mounts;
@@ -73,7 +74,8 @@ fn a_run_does_not_mount_per_task_volumes() {
     let shared = (wire::mount::Kind::Volume, "/shareddata".to_owned());
     assert_eq!(mounts(true), std::slice::from_ref(&shared));
     let own = (wire::mount::Kind::Tmpfs, "/data".to_owned());
-    assert_eq!(mounts(false), [own, shared]);
+    let of_slot = (wire::mount::Kind::Tmpfs, "/dbdata".to_owned());
+    assert_eq!(mounts(false), [own, of_slot, shared]);
 }
 
 #[test]
