@@ -43,7 +43,7 @@ pub(crate) struct RmArgs {
     /// Name of the target
     #[arg(value_name = "NAME")]
     name: String,
-    /// Remove it even if volumes are backed up to it, and do not ask
+    /// Remove it even if it has backups or volumes are backed up to it, and do not ask
     #[arg(short, long)]
     force: bool,
 }
@@ -92,7 +92,12 @@ async fn rm(
 ) -> anyhow::Result<()> {
     let [backups, _] = fetch::backups(client, "").await?;
     let count = backups.iter().filter(|backup| backup.target == name).count();
-    if count > 0 && !force && io::stdin().is_terminal() && io::stderr().is_terminal() {
+    if count > 0 && !force {
+        ensure!(
+            io::stdin().is_terminal() && io::stderr().is_terminal(),
+            "backup target {name} has {count} backups, and the cluster would forget their recovery \
+             key: save it with \"weft backup target key {name}\", and add --force"
+        );
         eprint!(
             "The cluster will forget the recovery key of {name}, without which nobody can read its \
              {count} backups.\n\"weft backup target key {name}\" prints the key. Remove the target? [y/N] "

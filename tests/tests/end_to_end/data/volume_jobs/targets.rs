@@ -221,6 +221,8 @@ fn backups_go_on_beside_a_damaged_one_and_can_be_moved_and_attached_again() -> a
     run(&cluster, "cluster backup --to vault")?;
 
     let (is_ok, said) = attempt(&cluster, "backup target rm vault")?;
+    assert!(!is_ok && said.contains("would forget their recovery key"), "{said}");
+    let (is_ok, said) = attempt(&cluster, "backup target rm --force vault")?;
     assert!(is_ok && said.contains("--key-file"), "{said}");
     let key_file = location.with_file_name("key");
     let attach = format!(
