@@ -224,11 +224,8 @@ pub fn switch(
 pub(crate) fn withheld_ports_warning(service: &Service) -> Option<String> {
     let name = &service.spec.name;
     let label = service.withholding_label()?;
-    let is_interval = service.spec.labels.get(label)?.starts_with(|c: char| c.is_ascii_digit());
-    let misplaced =
-        if is_interval { " (a standby of its data is a label of the volume)" } else { "" };
     Some(format!(
-        "service {name} withholds its published ports{misplaced}: it takes them with \"weft \
+        "service {name} withholds its published ports: it takes them with \"weft \
          service update --label-rm {label} {name}\""
     ))
 }

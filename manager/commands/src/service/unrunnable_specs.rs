@@ -5,6 +5,8 @@ use crate::error::ApiError;
 use weft_core::allocator::{service_demand, shortage};
 use weft_core::shared_network;
 use weft_core::store::State;
+use weft_proto::convert::ConvertError;
+use weft_proto::object::STANDBY_LABEL;
 use weft_proto::spec::{Constraint, InfeasibleError, ServiceSpec, SharedNetworkError};
 
 /// Checks the settings in which `spec` differs from the service's previous spec.
@@ -14,6 +16,7 @@ pub(crate) fn check(
     spec: &ServiceSpec,
 ) -> Result<(), ApiError> {
     spec.check_feasible(old)?;
+    check_standby(old, spec)?;
     check_joiner(state, old, spec).map_err(InfeasibleError::from)?;
     if spec.task.options.host_network
         && spec.labels.keys().any(|it| weft_routes::is_route_label(it))
@@ -33,6 +36,17 @@ pub(crate) fn check(
         if let Some(short) = short {
             return Err(ApiError::Addresses(Box::new(short)));
         }
+    }
+    Ok(())
+}
+
+/// Refuses the interval of a volume's standby on a service, where it would only withhold the ports.
+fn check_standby(old: Option<&ServiceSpec>, spec: &ServiceSpec) -> Result<(), ConvertError> {
+    let Some(value) = spec.labels.get(STANDBY_LABEL) else { return Ok(()) };
+    let is_new = old.is_none_or(|old| old.labels.get(STANDBY_LABEL) != Some(value));
+    if is_new && weft_units::duration(value).is_ok() {
+        let problem = "a service has no standby: put this label on its volume";
+        return Err(ConvertError::at(STANDBY_LABEL, problem));
     }
     Ok(())
 }
@@ -82,6 +96,17 @@ mod tests {
         let mut spec = old.cloned().unwrap_or(service(1, 1).spec);
         change(&mut spec);
         check(&state, old, &spec).map_or_else(|error| error.to_string(), |()| String::new())
+    }
+
+    #[test]
+    fn the_interval_of_a_standby_is_refused_on_a_service() {
+        let labeled = |value: &str| {
+            refused(None, |spec| {
+                spec.labels.insert(STANDBY_LABEL.to_owned(), value.to_owned());
+            })
+        };
+        assert!(labeled("5m").contains("put this label on its volume"));
+        assert_eq!(labeled("true"), "");
     }
 
     #[test]
