@@ -4,7 +4,7 @@
 use crate::error::ApiError;
 use crate::error_kind::{ErrorKind, Rejection};
 use crate::image::registry_login;
-use crate::service::data_check;
+use crate::service::{data_check, replica_volumes};
 use crate::volume::earlier_data;
 use crate::{lookup, network, secret_or_config, service};
 use weft_core::allocator::{network_demand, shortage};
@@ -42,6 +42,14 @@ impl DryRun {
         }
         all.extend(earlier_data::of_all(&self.before, &self.state, &self.scope, &self.written));
         all
+    }
+
+    /// Returns the refusals that only the state after all requests decides, by the name of their service.
+    pub fn final_refusals(&self) -> impl Iterator<Item = (&str, ApiError)> {
+        self.written.iter().filter_map(|service| {
+            let refusal = replica_volumes::check(&self.before, &self.state, service).err()?;
+            Some((service.spec.name.as_str(), refusal))
+        })
     }
 
     /// Applies a request, with random `bits` for the IDs. A refused one changes nothing.

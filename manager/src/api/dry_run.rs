@@ -2,11 +2,13 @@
 
 use crate::api::control_service::{ControlService, RpcResult};
 use prost::Message;
+use std::collections::BTreeMap;
 use tonic::{Status, Streaming};
 use weft_commands::dry_run::{DryRun, take_steps};
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::wire;
+use weft_proto::wire::deployment_request::Request;
 
 /// Maximum number of requests, and their total size. The copy of the state holds them in memory.
 const MAX_REQUESTS: usize = 50_000;
@@ -24,6 +26,7 @@ pub(super) async fn check_deployment(
     let mut refusals = Vec::new();
     let mut bytes = 0;
     let mut waiting = Vec::new();
+    let mut positions = BTreeMap::new();
     while let Some(request) = requests.message().await? {
         bytes += request.encoded_len();
         if bytes > MAX_BYTES || refusals.len() == MAX_REQUESTS {
@@ -33,6 +36,9 @@ pub(super) async fn check_deployment(
                 MAX_BYTES >> 20
             ))
             .into());
+        }
+        if let Some(name) = written_service(&request) {
+            positions.insert(name.to_owned(), refusals.len());
         }
         let step = (request.in_release && waiting.len() < MAX_WAITING).then(|| request.clone());
         let mut refusal = dry_run.apply(request, api.bits()).err();
@@ -49,5 +55,26 @@ pub(super) async fn check_deployment(
     {
         refusals[at] = error.message_for_stack_file();
     }
+    for (service, error) in dry_run.final_refusals() {
+        if let Some(&at) = positions.get(service) {
+            refusals[at] = error.message_for_stack_file();
+        }
+    }
     Ok(wire::CheckDeploymentResponse { refusals, warnings: dry_run.warnings() })
+}
+
+/// Returns the name of the service whose spec a request writes.
+fn written_service(request: &wire::DeploymentRequest) -> Option<&str> {
+    let spec = match request.request.as_ref()? {
+        Request::CreateService(create) => create.spec.as_ref(),
+        Request::UpdateService(update) => update.spec.as_ref(),
+        Request::CreateNetwork(_)
+        | Request::CreateSecret(_)
+        | Request::CreateConfig(_)
+        | Request::UpdateSecret(_)
+        | Request::UpdateConfig(_)
+        | Request::StopService(_)
+        | Request::RemoveService(_) => None,
+    };
+    spec.map(|spec| spec.name.as_str())
 }

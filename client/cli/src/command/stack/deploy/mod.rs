@@ -57,7 +57,8 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     }
     let kept = KeptLabels { deployed: &deployed, stack: args.stack.as_str() };
     let mut obstacles = Obstacles::default();
-    files::print_hints(&defaults::apply(&mut stack, kept)?);
+    let hints = obstacles.record(defaults::apply(&mut stack, kept).map_err(Into::into))?;
+    files::print_hints(&hints.unwrap_or_default());
     if !args.service.is_empty() {
         let exists = |it: &weft_stack::Service| {
             deployed.service(args.stack.as_str(), &it.spec.name).is_some()
