@@ -57,14 +57,8 @@ impl DryRun {
         let wire::DeploymentRequest { request, keeps_data, .. } = request;
         let request = request.ok_or(ApiError::Incomplete("request"))?;
         // First, since another refusal would hide it, and the `--force` of the next attempt accept it unseen.
-        match &request {
-            Request::CreateService(create) if keeps_data => {
-                self.check_data(create.spec.as_ref())?
-            }
-            Request::UpdateService(update) if keeps_data => {
-                self.check_data(update.spec.as_ref())?
-            }
-            _ => {}
+        if keeps_data {
+            self.check_data(written_spec(&request))?;
         }
         let (changes, written) = self.decide(request, bits)?;
         self.commit(changes, written, bits)
@@ -178,6 +172,21 @@ impl DryRun {
         let updated =
             secret_or_config::update(&self.state, &self.scope, kind, target, &data, deferred)?;
         Ok(updated.changes)
+    }
+}
+
+/// Returns the spec of the service that a request writes.
+pub fn written_spec(request: &Request) -> Option<&wire::ServiceSpec> {
+    match request {
+        Request::CreateService(create) => create.spec.as_ref(),
+        Request::UpdateService(update) => update.spec.as_ref(),
+        Request::CreateNetwork(_)
+        | Request::CreateSecret(_)
+        | Request::CreateConfig(_)
+        | Request::UpdateSecret(_)
+        | Request::UpdateConfig(_)
+        | Request::StopService(_)
+        | Request::RemoveService(_) => None,
     }
 }
 

@@ -4,11 +4,10 @@ use crate::api::control_service::{ControlService, RpcResult};
 use prost::Message;
 use std::collections::BTreeMap;
 use tonic::{Status, Streaming};
-use weft_commands::dry_run::{DryRun, take_steps};
+use weft_commands::dry_run::{DryRun, take_steps, written_spec};
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::wire;
-use weft_proto::wire::deployment_request::Request;
 
 /// Maximum number of requests, and their total size. The copy of the state holds them in memory.
 const MAX_REQUESTS: usize = 50_000;
@@ -37,8 +36,8 @@ pub(super) async fn check_deployment(
             ))
             .into());
         }
-        if let Some(name) = written_service(&request) {
-            positions.insert(name.to_owned(), refusals.len());
+        if let Some(spec) = request.request.as_ref().and_then(written_spec) {
+            positions.insert(spec.name.clone(), refusals.len());
         }
         let step = (request.in_release && waiting.len() < MAX_WAITING).then(|| request.clone());
         let mut refusal = dry_run.apply(request, api.bits()).err();
@@ -61,20 +60,4 @@ pub(super) async fn check_deployment(
         }
     }
     Ok(wire::CheckDeploymentResponse { refusals, warnings: dry_run.warnings() })
-}
-
-/// Returns the name of the service whose spec a request writes.
-fn written_service(request: &wire::DeploymentRequest) -> Option<&str> {
-    let spec = match request.request.as_ref()? {
-        Request::CreateService(create) => create.spec.as_ref(),
-        Request::UpdateService(update) => update.spec.as_ref(),
-        Request::CreateNetwork(_)
-        | Request::CreateSecret(_)
-        | Request::CreateConfig(_)
-        | Request::UpdateSecret(_)
-        | Request::UpdateConfig(_)
-        | Request::StopService(_)
-        | Request::RemoveService(_) => None,
-    };
-    spec.map(|spec| spec.name.as_str())
 }

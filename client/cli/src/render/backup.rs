@@ -97,7 +97,7 @@ pub(crate) struct TargetRow {
     pub(crate) access: Option<TargetAccess>,
     append_only: bool,
     /// Volumes that name no target are backed up to it.
-    default: bool,
+    pub(crate) default: bool,
     /// Time of the newest backup of the cluster's state.
     cluster_backup_at: Option<Timestamp>,
     pub(crate) problems: Vec<String>,

@@ -4,6 +4,8 @@ use super::fixture;
 use crate::lists::Lists;
 use crate::overview::Overview;
 use crate::row::Health;
+use crate::task_list::ListedTask;
+use std::sync::Arc;
 use tonic::Status;
 use weft_client::fake::NOW_MS;
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -37,6 +39,11 @@ fn lists() -> Lists {
 
 fn titles(lists: &Lists) -> Vec<String> {
     Overview::new(lists, NOW).problems.into_iter().map(|problem| problem.title).collect()
+}
+
+fn listed(mut task: wire::Task) -> ListedTask {
+    let spec = task.spec.take().map(Arc::new);
+    (task, spec).into()
 }
 
 #[test]
@@ -95,7 +102,7 @@ fn a_service_that_is_part_of_the_problem_of_a_node_or_release_is_red() {
         [("node", Health::Bad), ("stack", Health::Bad), ("volume", Health::Working)]
     {
         let mut lists = Lists { services: fixture::services(1, 2), ..lists() };
-        lists.tasks.tasks[0] = fixture::failed(1).into();
+        lists.tasks.tasks[0] = listed(fixture::failed(1));
         let object = Some(wire::ObjectRef { kind: kind.to_owned(), ..Default::default() });
         lists
             .problems
@@ -133,7 +140,7 @@ fn a_slot_that_keeps_failing_gives_its_reason_once() {
         desired_state: DesiredState::Shutdown.number(),
         ..fixture::failed(slot)
     };
-    lists.tasks.tasks = [1, 1, 1, 2].map(old).map(Into::into).into();
+    lists.tasks.tasks = [1, 1, 1, 2].map(old).map(listed).into();
     assert_eq!(Overview::new(&lists, NOW).services[0].says, "web.1 and 1 more: exit code 7");
 }
 
@@ -143,7 +150,7 @@ fn a_stopped_service_is_neither_healthy_nor_a_problem() {
         let mut lists = lists();
         lists.services = fixture::services(running, 0);
         lists.services.services[0].service.as_mut().unwrap().stopped = true;
-        lists.tasks.tasks = vec![fixture::failed(1).into()];
+        lists.tasks.tasks = vec![listed(fixture::failed(1))];
         let overview = Overview::new(&lists, NOW);
         assert!(overview.services[0].stopped);
         assert_eq!(overview.services[0].health, health);

@@ -38,7 +38,7 @@ fn a_release_fails_and_names_the_node_that_leaves_its_port_to_another_program() 
     });
     let second = vec![publishing("web", "v2", &[(8201, 80), (8301, 80)])];
     assert_eq!(world.deploy(second), "rolled-back");
-    let reason = world.release(2).reason;
+    let reason = world.release(2).steps.remove(0).error;
     let words = "port 8301/tcp of service web is in use by another program on n1";
     assert!(reason.contains(words), "{reason}");
     assert_eq!(world.running(), "web:v1");

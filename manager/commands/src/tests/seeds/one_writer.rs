@@ -139,6 +139,8 @@ impl Admin {
             let MountSource::Volume(source) = &mut mount.source else { unreachable!() };
             source.driver = driver.map(str::to_owned);
             (spec.name, spec.task.mounts) = (name.parse().unwrap(), vec![mount]);
+            // Only workers are removed.
+            spec.task.constraints = vec!["node.role==worker".parse().unwrap()];
             let view = self.user.world.view();
             let id = ServiceId::from_entropy(self.user.world.outside.number().into());
             let decision = service::switch(&view, &Scope::Root, name, false)
@@ -230,7 +232,8 @@ impl Admin {
     fn give_up(&mut self) {
         let view = self.user.world.view();
         let Some(lost) = view.lost_copies().first() else { return };
-        let Some(node) = self.user.any_node(false).and_then(|id| view.node(id)) else { return };
+        let node = self.user.any_node(false).and_then(|id| view.node(id));
+        let Some(node) = node.filter(|node| node.manager.is_none()) else { return };
         let source = lost.source.to_string();
         self.user.say(format!("volume use {source} {} --empty", node.description.hostname));
         let request = wire::UseVolumeRequest { source, empty: true, ..Default::default() };
