@@ -135,9 +135,7 @@ fn has_route(state: &State, service: &Service, wanted: fn(&Route) -> bool) -> bo
 fn starts_to_redirect(state: &State, service: &Service) -> bool {
     !service.spec.labels.keys().any(|key| key.ends_with(".https-only"))
         && has_route(state, service, |route| {
-            route.has_certificate()
-                && route.prefers_https()
-                && route.serves(weft_routes::Scheme::Http)
+            route.has_certificate() && route.prefers_https() && route.matches.scheme.is_none()
         })
 }
 
@@ -162,17 +160,23 @@ fn uses_home_directory(service: &Service) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_proto::fixture::{node, service, volume_mount};
-    use weft_proto::spec::MountSource;
+    use weft_proto::fixture::{node, service};
+    use weft_proto::spec::{Mount, MountSource, VolumeSource};
+
+    fn volume(name: &str, driver: Option<&str>) -> Mount {
+        let source = VolumeSource {
+            name: Some(name.to_owned()),
+            driver: driver.map(str::to_owned),
+            ..VolumeSource::default()
+        };
+        Mount { target: "/data".to_owned(), read_only: false, source: MountSource::Volume(source) }
+    }
 
     #[test]
     fn each_step_names_the_services_that_it_concerns() {
         let mut services = [service(1, 1), service(2, 3), service(3, 1), service(4, 1)];
-        let mut shared = volume_mount("db", "/data");
-        let MountSource::Volume(volume) = &mut shared.source else { unreachable!() };
-        volume.driver = Some("nas".to_owned());
-        services[0].spec.task.mounts = vec![shared];
-        services[1].spec.task.mounts = vec![volume_mount("up", "/up")];
+        services[0].spec.task.mounts = vec![volume("db", Some("nas"))];
+        services[1].spec.task.mounts = vec![volume("up", None)];
         services[2].spec.task.command = vec!["/home/ann/server".to_owned()];
         let mut objects = Vec::from(services.map(Object::from));
         objects.extend([1, 2].map(|number| Object::from(node(number))));

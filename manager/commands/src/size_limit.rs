@@ -63,7 +63,10 @@ mod tests {
     #[test]
     fn all_objects_have_one_limit_for_their_labels_from_their_creation_on() {
         let old = secret(1, 1);
-        let (state, root) = (state(vec![weft_core::fixture::cluster().into(), node(1).into(), old.clone().into()]), &Scope::Root);
+        let (state, root) = (
+            state(vec![weft_core::fixture::cluster().into(), node(1).into(), old.clone().into()]),
+            &Scope::Root,
+        );
         let write = |labels: Labels| {
             let net = NetworkSpec {
                 labels: labels.clone(),

@@ -75,7 +75,7 @@ impl Plan {
         from_stack::copy(context, client, args, &self.copies).await?;
         if args.dry_run || !self.builds() {
             let announce = |job: &Job| output::text(&format!("would build image {}", job.name));
-            return Ok(self.jobs.iter().try_for_each(announce)?);
+            return self.jobs.iter().try_for_each(announce);
         }
         let listed = fetch::images(client).await?;
         let mut stored = stored_images(listed.images)?;
