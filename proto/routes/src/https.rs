@@ -2,7 +2,7 @@
 
 use crate::acme::certificate_name;
 use crate::context::Owner;
-use crate::route::{Action, Route, Scheme};
+use crate::route::{Action, Dialect, Route, Scheme};
 use crate::traefik_priority::Guard;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,7 +73,11 @@ impl Route {
 
     /// Whether it redirects plain HTTP to HTTPS for the hosts that have a certificate.
     pub fn prefers_https(&self) -> bool {
-        matches!(self.action, Action::Forward(_))
+        // A router of Traefik says by which schemes it serves, unless Weft gives it a certificate.
+        let is_open =
+            self.dialect != Dialect::Traefik || self.has_certificate() && self.serves(Scheme::Http);
+        is_open
+            && matches!(self.action, Action::Forward(_))
             && self.serves(Scheme::Https)
             && self.tls.as_ref().is_some_and(|tls| !tls.keeps_http)
     }

@@ -91,10 +91,21 @@ fn is_labels_of_service(path: &str) -> bool {
         || (path.contains("/services/") && path.ends_with(" .Spec .Labels"))
 }
 
+/// Checks for a changed default: a route with a certificate redirects plain HTTP, and its summary says so.
+fn is_redirected_now(path: &str, stored: &Map<String, Value>, today: &Map<String, Value>) -> bool {
+    path.starts_with("route ls ")
+        && stored.get("tls").is_some_and(Value::is_string)
+        && stored.get("details").is_some_and(|details| details == "")
+        && today.get("details").is_some_and(|details| details == "only by HTTPS")
+}
+
 fn compare(path: &str, stored: &Value, today: &Value, differences: &mut Vec<String>) {
     match (stored, today) {
         (Value::Object(stored), Value::Object(today)) => {
-            for (key, stored) in stored {
+            let is_redirected = is_redirected_now(path, stored, today);
+            for (key, stored) in
+                stored.iter().filter(|(key, _)| !is_redirected || *key != "details")
+            {
                 let today = today.get(key);
                 if today.is_some() || !REMOVED_KEYS.contains(&key.as_str()) {
                     let today = today.unwrap_or(&Value::Null);

@@ -91,9 +91,9 @@ fn the_route_list_shows_targets_and_problems() {
     let table = table(&rows);
     let lines: Vec<&str> = table.lines().collect();
     let expected = [
-        "HOST/PATH              SERVICE   PORT   TLS         DETAILS            STATUS",
-        "shop.example.com       web       80     shop-cert   sticky by cookie   1 task ready",
-        "shop.example.com/api   api       9000   -           only GET           no task ready",
+        "HOST/PATH              SERVICE   PORT   TLS         DETAILS                           STATUS",
+        "shop.example.com       web       80     shop-cert   only by HTTPS, sticky by cookie   1 task ready",
+        "shop.example.com/api   api       9000   -           only GET                          no task ready",
     ];
     assert_eq!([lines[0], lines[2], lines[3]], expected);
     assert!(lines[1].starts_with("old.example.com        old"), "{table}");
@@ -128,7 +128,7 @@ fn a_service_that_publishes_the_http_port_is_named() {
 const EXPLAINED: &str = "\
 https://shop.example.com/cart goes to:
 
-https://shop.example.com -> web:80, sticky by cookie
+https://shop.example.com -> web:80, only by HTTPS, sticky by cookie
 
 TASK    NODE   READY   STATE
 web.1   n1     yes     running

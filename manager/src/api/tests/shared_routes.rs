@@ -78,8 +78,11 @@ async fn settings_are_changed_by_name_and_reach_the_routers() {
     let replace = wire::RouteSettingsChange { replace_middlewares, ..Default::default() };
     change(&harness, replace).await.unwrap();
     let context: Vec<_> = sent(&harness, id).unwrap().context.into_iter().collect();
-    let expected =
-        [("entrypoint.lan", "https:10.0.0.0/8"), ("middleware.auth@file.basicauth.users", "c:d")];
+    let expected = [
+        ("entrypoint.lan", "https:10.0.0.0/8"),
+        ("middleware.auth@file.basicauth.users", "c:d"),
+        ("traefik.needs-enable", ""),
+    ];
     assert_eq!(context, expected.map(|(key, value)| (key.to_owned(), value.to_owned())));
 
     let remove_middlewares = vec!["auth@file".to_owned()];

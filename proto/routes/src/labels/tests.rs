@@ -106,7 +106,7 @@ fn labels_of_known_stacks_give_the_expected_routes() {
                 ("com.docker.lb.ssl_cert", "demo_app.example.org.cert"),
                 ("com.docker.lb.ssl_key", "demo_app.example.org.key"),
             ],
-            &["https://app.example.org -> web:8080"],
+            &["https://app.example.org -> web:8080, only by HTTPS"],
         ),
         (
             &[("com.docker.lb.default_backend", "true"), ("com.docker.lb.port", "80")],

@@ -26,6 +26,7 @@ fn independent_clients_speak_http2_grpc_and_websockets() -> anyhow::Result<()> {
             format!("--label=weft.http.{name}.port={port}"),
             format!("--label=weft.http.{name}.protocol={protocol}"),
             format!("--label=weft.http.{name}.tls=example.pem"),
+            format!("--label=weft.http.{name}.https-only=false"),
         ]
     });
     let mut create = vec!["service", "create", "--name", "servers"];

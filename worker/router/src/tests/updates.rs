@@ -53,8 +53,12 @@ async fn a_port_in_use_is_left_to_its_program_until_it_is_released() {
     let (http, https) = (router.settings.port, router.settings.tls_port);
     let other = TcpListener::bind((Ipv4Addr::UNSPECIFIED, https)).unwrap();
     let port = task("one").await.to_string();
-    let labels =
-        [("weft.http.host", "a.test"), ("weft.http.port", &port), ("weft.http.tls", "shop")];
+    let labels = [
+        ("weft.http.host", "a.test"),
+        ("weft.http.port", &port),
+        ("weft.http.tls", "shop"),
+        ("weft.http.https-only", "false"),
+    ];
     let mut record = service(1, &labels, &[1]);
     record.secrets.push(crate::fixture::named("shop", 1));
     let report = router.reset(vec![Assignment::HttpService(record)]).await;
