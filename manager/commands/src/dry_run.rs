@@ -13,7 +13,7 @@ use weft_core::store;
 use weft_core::store::State;
 use weft_proto::command::{Change, Command};
 use weft_proto::object::{Data, Service};
-use weft_proto::spec::{SecretOrConfigKind, SecretOrConfigSpec};
+use weft_proto::spec::{SecretOrConfigKind, SecretOrConfigSpec, ServiceSpec};
 use weft_proto::time::Timestamp;
 use weft_proto::wire::deployment_request::Request;
 use weft_proto::{CommandId, NetworkId, SecretOrConfigId, ServiceId, wire};
@@ -71,8 +71,9 @@ impl DryRun {
         let Some(old) = found.filter(|old| old.spec.name.as_str() == spec.name) else {
             return Ok(());
         };
-        // The request itself says why it cannot be read.
-        let Ok(spec) = service::read(&self.state, &self.scope, spec, Some(&old.spec.task)) else {
+        let spec = with_mounts_of(&old.spec, spec);
+        // The request itself says why its mounts cannot be read.
+        let Ok(spec) = service::read(&self.state, &self.scope, &spec, Some(&old.spec.task)) else {
             return Ok(());
         };
         let id = self.state.service(old.id).map_or(ServiceId::FIRST, |kept| kept.id);
@@ -173,6 +174,21 @@ impl DryRun {
             secret_or_config::update(&self.state, &self.scope, kind, target, &data, deferred)?;
         Ok(updated.changes)
     }
+}
+
+/// Returns the `old` spec with only what decides the data of the `new` one, so that no mistake elsewhere
+/// in that hides a change of data.
+fn with_mounts_of(old: &ServiceSpec, new: &wire::ServiceSpec) -> wire::ServiceSpec {
+    let mut spec = wire::ServiceSpec::from(old);
+    // The names of volumes may have placeholders for labels.
+    spec.labels = new.labels.iter().filter(|it| !it.key.starts_with("weft.")).cloned().collect();
+    if let (Some(task), Some(new)) = (&mut spec.task, &new.task) {
+        task.mounts.clone_from(&new.mounts);
+        task.files.clear();
+        let labels = new.options.iter().flat_map(|options| &options.labels);
+        task.options.get_or_insert_default().labels = labels.cloned().collect();
+    }
+    spec
 }
 
 /// Returns the spec of the service that a request writes.

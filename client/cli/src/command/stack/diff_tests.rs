@@ -205,7 +205,9 @@ fn read(path: &Path, value: Option<&str>) -> Option<Stack> {
 fn deployed(stack: &Stack) -> Cluster {
     let mut cluster = Cluster::default();
     for (number, wanted) in (1..).zip(&stack.networks) {
-        cluster.networks.push(network(NetworkId::from_entropy(number), &wanted.spec.name));
+        let mut existing = network(NetworkId::from_entropy(number), &wanted.spec.name);
+        existing.spec = wanted.spec.clone().try_into().unwrap();
+        cluster.networks.push(existing);
     }
     for (number, wanted) in (1..).zip(&stack.files) {
         cluster.files.push(SecretOrConfig {

@@ -17,6 +17,8 @@ pub(super) struct Obstacles {
     pub(super) mistakes: Vec<String>,
     /// The refusals of managers that `--force` would end.
     pub(super) other_data: Vec<String>,
+    /// The stack's last release has failed, and its error may have advised `--force`.
+    pub(super) follows_failure: bool,
 }
 
 impl Obstacles {
@@ -43,7 +45,7 @@ impl Obstacles {
     pub(super) fn refusal(&self) -> anyhow::Error {
         let errors = self.errors.join("\n");
         let accepted = [self.mistakes.as_slice(), &self.other_data].concat().join("\n");
-        let unforeseen = if self.other_data.is_empty() { "" } else { UNFORESEEN };
+        let unforeseen = if self.concern_managers() { UNFORESEEN } else { "" };
         if errors.is_empty() {
             anyhow!(
                 "{accepted}\nnothing was deployed: to deploy this anyway, use --force{unforeseen}"
@@ -59,10 +61,10 @@ impl Obstacles {
         }
     }
 
-    /// Checks whether `--force` is meant for the managers. It is not if the client's own findings
-    /// explain it. If there are none at all, it answers a release that has failed.
+    /// Checks whether `--force` is meant for the managers. It is not if only the client's own findings
+    /// can explain it.
     pub(super) fn concern_managers(&self) -> bool {
-        !self.other_data.is_empty() || self.mistakes.is_empty()
+        !self.other_data.is_empty() || self.mistakes.is_empty() || self.follows_failure
     }
 }
 
@@ -76,6 +78,7 @@ mod tests {
             errors: owned(errors),
             mistakes: owned(mistakes),
             other_data: owned(other_data),
+            follows_failure: false,
         }
     }
 
@@ -94,6 +97,13 @@ mod tests {
     fn force_for_a_variable_does_not_reach_the_managers() {
         assert!(!found(&[], &["variable"], &[]).concern_managers());
         assert!(found(&[], &[], &[]).concern_managers());
+    }
+
+    #[test]
+    fn force_answers_a_failed_release_although_a_variable_is_missing_too() {
+        let again = Obstacles { follows_failure: true, ..found(&[], &["variable"], &[]) };
+        assert!(again.concern_managers());
+        assert!(again.refusal().to_string().contains("VOLUMEs"));
     }
 
     #[test]

@@ -56,7 +56,9 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         files::print_hints(&stack.migration_hints);
     }
     let kept = KeptLabels { deployed: &deployed, stack: args.stack.as_str() };
-    let mut obstacles = Obstacles::default();
+    let last = beginning.newest.as_ref().and_then(weft_client::release::state);
+    let follows_failure = matches!(last, Some(ReleaseState::RolledBack | ReleaseState::Paused));
+    let mut obstacles = Obstacles { follows_failure, ..Obstacles::default() };
     let hints = obstacles.record(defaults::apply(&mut stack, kept).map_err(Into::into))?;
     files::print_hints(&hints.unwrap_or_default());
     if !args.service.is_empty() {
