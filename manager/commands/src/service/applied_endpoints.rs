@@ -6,7 +6,7 @@ use crate::lookup;
 use std::collections::BTreeMap;
 use weft_core::caller::Scope;
 use weft_core::network::drain::TrafficSources;
-use weft_core::network::left_ports::LeftPort;
+use weft_core::network::left_ports::LeftPorts;
 use weft_core::store::State;
 use weft_proto::object::Service;
 use weft_proto::{NodeId, wire};
@@ -23,7 +23,7 @@ pub fn behind(
     applied: &BTreeMap<NodeId, u64>,
 ) -> Result<wire::GetProgrammedResponse, ApiError> {
     let service = lookup::service(state, scope, target)?;
-    if let Some(left) = LeftPort::find(state, &service) {
+    if let Some(left) = LeftPorts::find(state, &service) {
         let refusal = ErrorKind::FailedPrecondition.with(left.to_string());
         return Err(ApiError::Subject(Box::new(refusal)));
     }

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use weft_proto::object::{Node, NodeState, Service, WITHHOLD_PORTS_LABEL, abbreviate_names};
 use weft_proto::spec::Protocol;
 
-/// A port of a service that some nodes do not publish.
+/// The ports of a service that some nodes do not publish.
 #[derive(Debug)]
-pub struct LeftPort<'a> {
+pub struct LeftPorts<'a> {
     service: &'a Service,
-    port: (Protocol, u16),
+    ports: BTreeSet<(Protocol, u16)>,
     nodes: Vec<&'a Node>,
 }
 
@@ -23,8 +23,8 @@ pub(crate) fn leaving_nodes(state: &State) -> Vec<&Node> {
     state.nodes().map(Arc::as_ref).filter(leaves).collect()
 }
 
-impl<'a> LeftPort<'a> {
-    /// Returns the first such port of a service.
+impl<'a> LeftPorts<'a> {
+    /// Returns those of a service, if there are any.
     pub fn find(state: &'a State, service: &'a Service) -> Option<Self> {
         if service.ports.is_empty() {
             return None;
@@ -38,21 +38,27 @@ impl<'a> LeftPort<'a> {
         if !service.takes_its_ports() || service.takes_ports_over() {
             return None;
         }
-        service.ports.iter().find_map(|port| {
-            let port = (port.protocol, port.published?);
-            let leaves = |node: &&Node| node.description.left_ports.contains(&port);
-            let nodes: Vec<_> = nodes.iter().copied().filter(leaves).collect();
-            (!nodes.is_empty()).then_some(LeftPort { service, port, nodes })
-        })
+        let mut left = LeftPorts { service, ports: BTreeSet::new(), nodes: Vec::new() };
+        for port in service.ports.iter().filter_map(|it| Some((it.protocol, it.published?))) {
+            for node in nodes.iter().filter(|node| node.description.left_ports.contains(&port)) {
+                left.ports.insert(port);
+                left.nodes.push(node);
+            }
+        }
+        (!left.ports.is_empty()).then_some(left)
     }
 
     /// Says what is wrong, starting with "port".
     pub(crate) fn what(&self) -> String {
-        let ((protocol, number), name) = (self.port, &self.service.spec.name);
+        let name = &self.service.spec.name;
+        let ports: Vec<String> =
+            self.ports.iter().map(|(protocol, number)| format!("{number}/{protocol}")).collect();
+        let (noun, verb) = if ports.len() == 1 { ("port", "is") } else { ("ports", "are") };
         let hosts: BTreeSet<&str> =
             self.nodes.iter().map(|node| node.description.hostname.as_str()).collect();
         format!(
-            "port {number}/{protocol} of service {name} is in use by another program on {}",
+            "{noun} {} of service {name} {verb} in use by another program on {}",
+            abbreviate_names(ports.iter().map(String::as_str)),
             abbreviate_names(hosts)
         )
     }
@@ -66,7 +72,7 @@ impl<'a> LeftPort<'a> {
     }
 }
 
-impl fmt::Display for LeftPort<'_> {
+impl fmt::Display for LeftPorts<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}, which keeps it: {}", self.what(), Self::remedy())
     }
@@ -80,9 +86,9 @@ mod tests {
     #[test]
     fn a_port_that_a_node_leaves_is_named_with_the_node_unless_it_is_taken_over() {
         let mut leaving = node(3);
-        leaving.description.left_ports.insert((Protocol::Tcp, 6379));
+        leaving.description.left_ports = [(Protocol::Tcp, 6379), (Protocol::Tcp, 6380)].into();
         let state = state(vec![node(2).into(), leaving.into()]);
-        let found = |service: &Service| LeftPort::find(&state, service).map(|left| left.what());
+        let found = |service: &Service| LeftPorts::find(&state, service).map(|left| left.what());
         let mut redis = service(1, 1);
         redis.ports = vec![tcp_port(8080, 80)];
         assert_eq!(found(&redis), None);
@@ -90,6 +96,9 @@ mod tests {
         redis.ports.push(tcp_port(6379, 6379));
         let expected = "port 6379/tcp of service svc1 is in use by another program on n3";
         assert_eq!(found(&redis).as_deref(), Some(expected));
+
+        redis.ports.push(tcp_port(6380, 6380));
+        assert!(found(&redis).unwrap().starts_with("ports 6379/tcp, 6380/tcp of service svc1 are"));
 
         let mut withheld = redis.spec.clone();
         withheld.labels.insert(WITHHOLD_PORTS_LABEL.to_owned(), "true".to_owned());

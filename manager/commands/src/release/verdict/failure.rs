@@ -5,7 +5,7 @@ use crate::release::verdict::Verdict;
 use crate::release::verdict::facts::Facts;
 use crate::release::{members, pruning, step_tasks};
 use std::collections::BTreeSet;
-use weft_core::network::left_ports::LeftPort;
+use weft_core::network::left_ports::LeftPorts;
 use weft_core::orchestrator::failure_reason;
 use weft_core::store::State;
 use weft_deploy::plan::is_paused;
@@ -102,7 +102,8 @@ fn task_gets_no_node(facts: &Facts<'_>) -> Option<String> {
 
 /// A node leaves a published port to another program. That never stands in the way of a rollback.
 fn port_is_in_use(facts: &Facts<'_>) -> Option<String> {
-    let left = LeftPort::find(facts.state, facts.service).filter(|_| !facts.release.goes_back())?;
+    let left =
+        LeftPorts::find(facts.state, facts.service).filter(|_| !facts.release.goes_back())?;
     Some(left.to_string())
 }
 

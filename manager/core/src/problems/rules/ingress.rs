@@ -1,6 +1,6 @@
 //! Finds that no node serves published ports and HTTP routes, or that some do not serve a port.
 
-use crate::network::left_ports::{LeftPort, leaving_nodes};
+use crate::network::left_ports::{LeftPorts, leaving_nodes};
 use crate::problems::Problem;
 use crate::problems::problem::{object, service_ref, stack};
 use crate::store::State;
@@ -37,12 +37,12 @@ pub(super) fn left_ports(state: &State) -> Vec<Problem> {
         return Vec::new();
     }
     let of_service = state.services().filter_map(|service| {
-        let left = LeftPort::among(&nodes, service)?;
+        let left = LeftPorts::among(&nodes, service)?;
         let about = service_ref(service);
         let problem = Problem::new("port-in-use", about, &format!("Published {}", left.what()))
             .warning()
             .because(["Clients that connect there reach that program."])
-            .remedy(&format!("Either {}.", LeftPort::remedy()), "")
+            .remedy(&format!("Either {}.", LeftPorts::remedy()), "")
             .of_stacks(stack(&service.spec.labels));
         Some(problem)
     });
