@@ -33,7 +33,7 @@ pub(super) fn of_data(loss: &Loss) -> Vec<String> {
     }
     if !loss.writers.is_empty() {
         clauses.push(format!(
-            "{}, and another task would start beside it unless the node is drained or switched off",
+            "{}, and another task would start beside it: first have it stop, or switch the machine off",
             loss.writers.join(", ")
         ));
     }

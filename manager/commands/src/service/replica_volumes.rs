@@ -23,11 +23,12 @@ pub fn check(before: &State, after: &State, new: &Service) -> Result<(), ApiErro
     }
     let volumes: Vec<String> = scattered.iter().map(|volume| volume.describe()).collect();
     let message = format!(
-        "the replicas of {} would get other files on each node in {}. To share the files, keep \
-         them on one node with a constraint such as node.hostname==NODE. To give each replica its \
-         own, put {{{{.Task.Slot}}}} into the volume's name, or set max_replicas_per_node \
-         (--replicas-max-per-node) to 1. If the files are no data, mount them read-only, or list \
-         their path in the container label {IGNORE_DATA_LABEL}",
+        "the replicas of {} would get other files on each node in {}. To give each replica its own, \
+         as a database needs, put {{{{.Task.Slot}}}} into the volume's name, or set \
+         max_replicas_per_node (--replicas-max-per-node) to 1. To share the files, as for uploads but \
+         never for a database, keep the replicas on one node with a constraint such as \
+         node.hostname==NODE. If the files are no data, mount them read-only, or list their path in \
+         the container label {IGNORE_DATA_LABEL}",
         new.spec.name,
         volumes.join(" and ")
     );

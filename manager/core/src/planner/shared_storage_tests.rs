@@ -48,6 +48,7 @@ fn it_is_replaced_once_its_node_is_removed() {
     let view = rig.store.view();
     let loss = crate::volumes::without_node(&view, node);
     assert_eq!(loss.writers, ["svc1.1 may be writing to volume db"]);
+    assert!(loss.warnings()[0].contains("switched off"));
     rig.write([vec![Change::remove(Node::clone(view.node(node).unwrap()))], loss.changes].concat());
     rig.settle();
     assert!(runs(&rig));

@@ -48,6 +48,12 @@ impl Loss {
             ways.push(format!("`weft volume use {source} NODE --empty` starts without it"));
             warnings.push(format!("tasks wait for {}: {}", names.join(", "), ways.join("; ")));
         }
+        if !self.writers.is_empty() {
+            warnings.push(format!(
+                "{}, and other tasks take over now: make sure that the machine is switched off",
+                self.writers.join(", ")
+            ));
+        }
         let left = [self.unused.as_slice(), &self.spares].concat();
         if !left.is_empty() {
             warnings.push(format!("these are now only on the node's disk: {}", left.join(", ")));

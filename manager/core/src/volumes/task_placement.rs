@@ -294,7 +294,10 @@ fn explain(source: &DataSource, why: &Undecided) -> String {
             format!("{source} on node {node} was removed and created again, with other files")
         }
         Undecided::Lost(node, _) => format!("{source} on node {node} is empty, but had data"),
-        Undecided::Removed(lost) => describe_lost(lost),
+        Undecided::Removed(lost) if lost.hostname.is_empty() => describe_lost(lost),
+        Undecided::Removed(lost) => {
+            format!("{}; it is used if that machine joins again", describe_lost(lost))
+        }
         Undecided::OnlySpare => {
             format!("no node has {source} any more")
         }

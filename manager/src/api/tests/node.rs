@@ -43,7 +43,7 @@ async fn a_worker_is_removed_only_when_it_is_down_or_by_force() {
     refused(
         remove(&harness, "n1", false).await,
         Code::FailedPrecondition,
-        &["node n1 is ready", "--force"],
+        &["node n1 cannot be removed: it is ready", "--force"],
     );
     assert!(remove(&harness, "n2", false).await.is_ok());
     assert!(remove(&harness, "n3", true).await.is_ok());
@@ -59,7 +59,7 @@ async fn a_manager_is_removed_only_when_it_is_down_and_by_force() {
         refused(
             remove(&harness, target, force).await,
             Code::FailedPrecondition,
-            &["is a manager", "weft cluster leave"],
+            &["is a manager", "--force"],
         );
     }
     assert!(remove(&harness, "n2", true).await.is_ok());

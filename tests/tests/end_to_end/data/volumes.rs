@@ -110,7 +110,7 @@ fn a_database_waits_for_the_data_of_a_removed_node_and_is_not_scaled_apart() -> 
     let cluster = Cluster::start("vremoved", 1, 2)?;
     let manager = cluster.first_manager();
     let create = "service create --name db --mount source=db,target=/data \
-                  --constraint node.role==worker";
+                  --constraint node.role==worker -- sh -c";
     cluster.command(create, PROGRAM)?;
     let home = cluster.node(&cluster.wait_running("db", 1)?[0].1)?;
     let data = Data { cluster: &cluster, home };
@@ -127,6 +127,10 @@ fn a_database_waits_for_the_data_of_a_removed_node_and_is_not_scaled_apart() -> 
         let tasks = manager.weft_ok(&["service", "ps", "--no-trunc", "db"]).ok()?;
         tasks.contains("which was removed").then_some(())
     })?;
+    let status = cluster.wait("the problem", || {
+        manager.weft(&["status"]).ok().filter(|it| it.stdout.contains("which was removed"))
+    })?;
+    assert!(!status.stdout.contains("backup of volume"), "{}", status.stdout);
     for node in cluster.nodes().filter(|node| node.name() != home.name()) {
         assert!(!node.state_dir().join("volumes/db").exists(), "a task has started empty");
     }

@@ -95,7 +95,7 @@ async fn rm(
     if count > 0 && !force {
         ensure!(
             io::stdin().is_terminal() && io::stderr().is_terminal(),
-            "backup target {name} has {count} backups, and the cluster would forget their recovery \
+            "backup target {name} has backups, and the cluster would forget their recovery \
              key: save it with \"weft backup target key {name}\", and add --force"
         );
         eprint!(

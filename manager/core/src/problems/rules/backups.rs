@@ -5,10 +5,12 @@ use crate::problems::problem::{object, stack};
 use crate::problems::rules::nodes::is_down;
 use crate::store::State;
 use crate::volume_jobs::{History, Settings};
+use crate::volumes::awaited;
 use std::collections::BTreeMap;
 use weft_proto::object::abbreviate_names;
 use weft_proto::problem::ObjectKind;
 use weft_proto::reason::RESTIC_OUTPUT;
+use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;
 
 const REMEDY: &str = "Fix the cause of the last job's error. The next attempt starts by itself.";
@@ -52,6 +54,15 @@ pub(super) fn problems(state: &State, now: Timestamp) -> Vec<Problem> {
                 .of_stacks(stack(&volume.spec.labels))
                 .inhibited_if(is_lost);
             let target = Settings::of(state, name).ok().and_then(|settings| settings.target);
+            // Data that was lost without ever having backups is the problem of the tasks that wait for it.
+            let source = DataSource::Volume(name.clone());
+            if cause == "backup"
+                && target.is_none()
+                && last.is_none()
+                && !awaited(state, &source).is_empty()
+            {
+                continue;
+            }
             let target = target.and_then(|name| state.backup_target_named(&name));
             let shared =
                 target.filter(|_| cause == "backup").and_then(|it| of_targets.get_mut(&it.id));

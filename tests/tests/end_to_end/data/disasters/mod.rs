@@ -17,8 +17,8 @@ fn disaster(heading: &str) -> anyhow::Result<Section> {
 fn the_guides_bring_every_row_back_to_a_cluster_with_one_manager() -> anyhow::Result<()> {
     let mut site = Site::start("disaster1", 1, 1)?;
     let preparing = disaster("Preparing")?;
-    let [add, label, _, standby, back_up] = preparing.blocks()?;
-    for block in [add, label, back_up] {
+    let [add, standby, back_up] = preparing.blocks()?;
+    for block in [add, back_up] {
         site.run(block)?;
     }
     // Only the standby gets this row.
@@ -55,8 +55,8 @@ fn the_guides_bring_every_row_back_to_a_cluster_with_one_manager() -> anyhow::Re
 fn the_guides_bring_every_row_back_to_a_cluster_with_three_managers() -> anyhow::Result<()> {
     let mut site = Site::start("disaster3", 3, 0)?;
     let preparing = disaster("Preparing")?;
-    let [add, _, default, _, back_up] = preparing.blocks()?;
-    for block in [add, default, back_up] {
+    let [add, _, back_up] = preparing.blocks()?;
+    for block in [add, back_up] {
         site.run(block)?;
     }
     let section = disaster("A node with a volume")?;

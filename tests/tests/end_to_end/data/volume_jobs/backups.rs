@@ -97,7 +97,7 @@ fn backups_on_a_node_are_restored_as_new_volumes_and_hidden_from_other_stacks() 
     run(&cluster, &format!("backup target add {TARGET} node://n1"))?;
     without_default(&cluster, TARGET)?;
     run(&cluster, "backup target add second node://n2")?;
-    run(&cluster, "backup target rm second")?;
+    run(&cluster, "backup target rm --force second")?;
     let mut ledger = Ledger::start(&cluster, "node.role==worker")?;
     run(&cluster, "volume create --label weft.stack=shop shop_files")?;
     let create = "service create --name shop_app --label weft.stack=shop \
