@@ -72,7 +72,8 @@ impl Loss {
 
 /// Returns what goes with a node that a user removes. That gives up the machine, and not its data.
 pub fn without_node(state: &State, id: NodeId) -> Loss {
-    let (copies, changes) = lost_with(state, &[id]);
+    let (mut copies, changes) = lost_with(state, &[id]);
+    copies.extend(state.node(id).into_iter().flat_map(|node| uninspected(state, node)));
     let mut loss = Loss { changes, ..Loss::default() };
     let pinning: BTreeSet<String> = state
         .tasks_of_node(id)
@@ -143,10 +144,10 @@ fn backups_on(state: &State, node: NodeId) -> impl Iterator<Item = String> {
 pub fn lost_with(state: &State, nodes: &[NodeId]) -> (Vec<LostCopy>, Vec<Change>) {
     let table = VolumeTable::new(state);
     let removed = nodes.iter().filter_map(|id| state.node(*id));
-    let lost: Vec<LostCopy> = removed
-        .flat_map(|node| sources_on(state, node).into_iter().map(move |it| (node, it)))
-        .filter_map(|(node, source)| current_copy(&table, node, &source, nodes))
-        .collect();
+    let reported =
+        removed.flat_map(|node| node.description.data.copies.keys().map(move |it| (node, it)));
+    let lost: Vec<LostCopy> =
+        reported.filter_map(|(node, source)| current_copy(&table, node, source, nodes)).collect();
     let change = |volume: &Arc<Volume>| {
         let mut rest = Volume::clone(volume);
         rest.copies.retain(|node, _| !nodes.contains(node));
@@ -163,11 +164,15 @@ pub fn lost_with(state: &State, nodes: &[NodeId]) -> (Vec<LostCopy>, Vec<Change>
     (lost, changes)
 }
 
-/// Lists the sources that a node reports on, and the cluster's volumes that it could not inspect.
-fn sources_on(state: &State, node: &Node) -> BTreeSet<DataSource> {
+/// Returns the current copies that a node lists but could not inspect, and so may have data.
+fn uninspected(state: &State, node: &Node) -> Vec<LostCopy> {
+    let table = VolumeTable::new(state);
     let listed = node.description.volumes.iter().filter(|name| state.volume_named(name).is_some());
-    let listed = listed.map(|name| DataSource::Volume(name.clone()));
-    node.description.data.copies.keys().cloned().chain(listed).collect()
+    listed
+        .map(|name| DataSource::Volume(name.clone()))
+        .filter(|source| !node.description.data.copies.contains_key(source))
+        .filter_map(|source| current_copy(&table, node, &source, &[node.id]))
+        .collect()
 }
 
 /// Describes a node's copy of a source, if tasks would miss it.
