@@ -2,7 +2,7 @@
 
 use crate::acme::certificate_name;
 use crate::context::Owner;
-use crate::route::{Action, Dialect, Route, Scheme};
+use crate::route::{Action, Certificate, Dialect, Route, Scheme};
 use crate::traefik_priority::Guard;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,13 +73,14 @@ impl Route {
 
     /// Whether it redirects plain HTTP to HTTPS for the hosts that have a certificate.
     pub fn prefers_https(&self) -> bool {
-        // A router of Traefik says by which schemes it serves, unless Weft gives it a certificate.
-        let is_open =
-            self.dialect != Dialect::Traefik || self.has_certificate() && self.serves(Scheme::Http);
+        let Some(tls) = &self.tls else { return false };
+        // A router of Traefik says by which schemes it serves, unless its labels ask Weft for a certificate.
+        let has_asked = !matches!(tls.certificate, Certificate::OfHost | Certificate::Default(_));
+        let is_open = self.dialect != Dialect::Traefik || has_asked && self.serves(Scheme::Http);
         is_open
             && matches!(self.action, Action::Forward(_))
             && self.serves(Scheme::Https)
-            && self.tls.as_ref().is_some_and(|tls| !tls.keeps_http)
+            && !tls.keeps_http
     }
 
     /// Returns the names that need a certificate for the route to work as it is meant to.
