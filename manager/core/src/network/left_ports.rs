@@ -98,7 +98,9 @@ mod tests {
         assert_eq!(found(&redis).as_deref(), Some(expected));
 
         redis.ports.push(tcp_port(6380, 6380));
-        assert!(found(&redis).unwrap().starts_with("ports 6379/tcp, 6380/tcp of service svc1 are"));
+        assert!(
+            found(&redis).unwrap().starts_with("ports 6379/tcp and 6380/tcp of service svc1 are")
+        );
 
         let mut withheld = redis.spec.clone();
         withheld.labels.insert(WITHHOLD_PORTS_LABEL.to_owned(), "true".to_owned());

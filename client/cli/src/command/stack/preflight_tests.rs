@@ -132,6 +132,7 @@ fn a_network_or_volume_of_another_stack_is_used_only_if_it_is_declared_external(
     let labels = Labels::from([(DOCKER_STACK_LABEL.to_owned(), "bank".to_owned())]);
     cluster.networks[0].spec.labels = labels.clone();
     cluster.networks[0].spec.encrypted = true;
+    cluster.listings.push(wire::VolumeListing { source: "data".to_owned(), ..Default::default() });
     cluster.volumes.push(weft_proto::object::Volume {
         meta: Default::default(),
         id: weft_proto::VolumeId::FIRST,
