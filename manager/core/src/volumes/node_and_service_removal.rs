@@ -4,11 +4,13 @@ use crate::store::State;
 use crate::volumes::copies::SUPERSEDED;
 use crate::volumes::image_declared::adopt;
 use crate::volumes::lost_copies::{exists, set_lost};
-use crate::volumes::{VolumeTable, held_storage, pinning_volumes, slot_in_name, usage, ways_back};
+use crate::volumes::{VolumeTable, held_storage, slot_in_name, usage, ways_back};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{BackupLocation, Content, DataChoice, LostCopy, Node, Object, Volume};
+use weft_proto::object::{
+    BackupLocation, Content, DataChoice, LostCopy, Node, NodeState, Object, Volume,
+};
 use weft_proto::spec::{DataSource, is_protection_label};
 use weft_proto::{NodeId, ServiceId, VolumeId};
 
@@ -72,20 +74,10 @@ impl Loss {
 
 /// Returns what goes with a node that a user removes. That gives up the machine, and not its data.
 pub fn without_node(state: &State, id: NodeId) -> Loss {
-    let (mut copies, changes) = lost_with(state, &[id]);
-    copies.extend(state.node(id).into_iter().flat_map(|node| uninspected(state, node)));
+    let (_, changes) = lost_with(state, &[id]);
     let mut loss = Loss { changes, ..Loss::default() };
-    let pinning: BTreeSet<String> = state
-        .tasks_of_node(id)
-        .filter(|task| !task.status.state.is_terminal())
-        .flat_map(|task| pinning_volumes(state, task))
-        .collect();
-    for mut copy in copies {
+    for copy in state.node(id).into_iter().flat_map(|node| possible_data(state, node)) {
         let ways = ways_back(state, &copy.source, &[id]);
-        // A task on a silent node may have written to it since the last report.
-        if ways.is_empty() && pinning.contains(copy.source.as_str()) {
-            copy.was_empty = false;
-        }
         if copy.was_empty && ways.is_empty() {
             continue;
         }
@@ -164,15 +156,36 @@ pub fn lost_with(state: &State, nodes: &[NodeId]) -> (Vec<LostCopy>, Vec<Change>
     (lost, changes)
 }
 
-/// Returns the current copies that a node lists but could not inspect, and so may have data.
-fn uninspected(state: &State, node: &Node) -> Vec<LostCopy> {
+/// Returns the current copies on a node, as having data unless its reports rule that out.
+fn possible_data(state: &State, node: &Node) -> Vec<LostCopy> {
     let table = VolumeTable::new(state);
+    // What it lists and could not inspect may have data too.
     let listed = node.description.volumes.iter().filter(|name| state.volume_named(name).is_some());
-    listed
-        .map(|name| DataSource::Volume(name.clone()))
-        .filter(|source| !node.description.data.copies.contains_key(source))
-        .filter_map(|source| current_copy(&table, node, &source, &[node.id]))
-        .collect()
+    let mut sources: BTreeSet<DataSource> = listed.cloned().map(DataSource::Volume).collect();
+    sources.extend(node.description.data.copies.keys().chain(node.data_choices.keys()).cloned());
+    let is_silent = node.status.state == NodeState::Down || node.is_away();
+    let describe = |source: &DataSource| {
+        let mut copy = chosen_copy(&table, node, source)
+            .or_else(|| current_copy(&table, node, source, &[node.id]))?;
+        // A task may have written to it since the last report. Deployed files wait for no node.
+        if is_silent && !state.tasks_of_node(node.id).any(|it| it.spec.deploys_files_to(source)) {
+            copy.was_empty = false;
+        }
+        Some(copy)
+    };
+    sources.iter().filter_map(describe).collect()
+}
+
+/// Describes a node's copy if a user has chosen it. Even an empty one has the epochs by which it outranks
+/// the data that was given up for it, and that may return with its machine.
+fn chosen_copy(table: &VolumeTable<'_>, node: &Node, source: &DataSource) -> Option<LostCopy> {
+    let copies = table.copies(source);
+    let own =
+        copies.all.iter().find(|it| it.node.id == node.id && it.is_chosen() && !it.had_data())?;
+    let mut replicas = own.replicas.clone();
+    replicas.retain(|replica, _| !copies.is_outdated_for(own, replica));
+    let (source, hostname) = (source.clone(), own.hostname().to_owned());
+    (!replicas.is_empty()).then_some(LostCopy { source, hostname, replicas, was_empty: false })
 }
 
 /// Describes a node's copy of a source, if tasks would miss it.

@@ -232,8 +232,8 @@ impl Admin {
     fn give_up(&mut self) {
         let view = self.user.world.view();
         let Some(lost) = view.lost_copies().first() else { return };
-        let node = self.user.any_node(false).and_then(|id| view.node(id));
-        let Some(node) = node.filter(|node| node.manager.is_none()) else { return };
+        let workers: Vec<_> = view.nodes().filter(|node| node.manager.is_none()).collect();
+        let node = self.user.pick(&workers);
         let source = lost.source.to_string();
         self.user.say(format!("volume use {source} {} --empty", node.description.hostname));
         let request = wire::UseVolumeRequest { source, empty: true, ..Default::default() };
@@ -259,6 +259,11 @@ impl Admin {
         self.deploy();
         for (name, _) in VOLUMES {
             self.user.world.update_service(name, |it| it.mode = Mode::Replicated { replicas: 1 });
+        }
+        // Nobody can tell a volume that has stayed empty on a silent node from one that is still away.
+        if self.history.get("local").is_none_or(Records::is_empty) {
+            self.user.world.settle();
+            self.give_up();
         }
         for _ in 0..3 {
             self.user.pass(Duration::from_mins(5));
@@ -296,6 +301,13 @@ pub(super) fn run(seeds: Range<u64>) {
 #[test]
 fn a_volume_has_one_history_and_one_writer_while_daemons_stop_and_nodes_are_removed() {
     run(0..20);
+}
+
+/// Here a node is removed a day after its daemon has stopped, with a volume that it had reported as empty.
+#[test]
+fn what_a_task_wrote_in_silence_is_waited_for_after_it_was_orphaned() {
+    let mut admin = Admin::new(1061);
+    assert_eq!((0..STEPS).try_for_each(|_| admin.step()), Ok(()));
 }
 
 #[test]
