@@ -63,7 +63,10 @@ pub(super) const WORKING: &[(&str, &[Check])] = &[
                 "https://authentik/",
                 &["location: https://login.example.com/authentik_authentik-proxy"],
             ),
-            moved("http://authentik/", &["location: https://authentik.example.com/"]),
+            redirected(
+                "http://authentik/",
+                &["location: https://login.example.com/authentik_authentik-proxy"],
+            ),
             signed_in(
                 "https://authentik/",
                 &["authentik_whoami:8080", "x-authentik-username: alice\n"],
@@ -202,12 +205,12 @@ pub(super) const WORKING: &[(&str, &[Check])] = &[
     (
         "tinyauth",
         &[
-            served("https://tinyauth/", &["tinyauth_tinyauth:3000"]),
+            served("http://tinyauth/", &["tinyauth_tinyauth:3000"]),
             redirected(
-                "https://behind-tinyauth/",
+                "http://behind-tinyauth/",
                 &["location: https://login.example.com/tinyauth_tinyauth"],
             ),
-            signed_in("https://behind-tinyauth/", &["tinyauth_whoami:8080"]),
+            signed_in("http://behind-tinyauth/", &["tinyauth_whoami:8080"]),
         ],
     ),
     ("uptime-kuma", &[served("https://uptime-kuma/", &["uptime-kuma_uptime-kuma:3001"])]),
