@@ -4,7 +4,7 @@
 //! published. One that had it first gets it back whenever it listens again, also after a reboot.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
@@ -148,17 +148,10 @@ pub(super) fn port_in_use<'own>(
     address: Option<IpNet>,
 ) -> bool {
     let (protocol, port) = published;
-    let bind = |addr: IpAddr| match protocol {
-        Protocol::Tcp => TcpListener::bind((addr, port)).map(drop),
-        Protocol::Udp => UdpSocket::bind((addr, port)).map(drop),
-        // A kernel without SCTP fails with a different error; the port is then free.
-        Protocol::Sctp => {
-            let of = Domain::for_address((addr, 0).into());
-            let socket = Socket::new(of, Type::STREAM, Some(socket2::Protocol::SCTP));
-            socket.and_then(|socket| socket.bind(&SocketAddr::new(addr, port).into()))
-        }
+    let taken = |addr| {
+        probe(protocol, SocketAddr::new(addr, port))
+            .is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
     };
-    let taken = |addr| bind(addr).is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
     let at: Vec<IpAddr> = match address {
         None => vec![Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()],
         Some(net) => addresses_in(own, net).collect(),
@@ -166,8 +159,31 @@ pub(super) fn port_in_use<'own>(
     host.run_in(|| at.into_iter().any(taken)).unwrap_or(false)
 }
 
+/// Binds a socket as a server would.
+///
+/// A child that the daemon forks meanwhile keeps the socket open until it executes its program, and
+/// must not pass for a server. So the socket does not listen, and is for one family only.
+fn probe(protocol: Protocol, addr: SocketAddr) -> io::Result<Socket> {
+    let domain = Domain::for_address(addr);
+    let socket = match protocol {
+        Protocol::Tcp => Socket::new(domain, Type::STREAM, None)?,
+        Protocol::Udp => Socket::new(domain, Type::DGRAM, None)?,
+        // A kernel without SCTP fails with a different error; the port is then free.
+        Protocol::Sctp => Socket::new(domain, Type::STREAM, Some(socket2::Protocol::SCTP))?,
+    };
+    // Closed connections do not have the port. With UDP, the option would hide servers that set it.
+    socket.set_reuse_address(protocol == Protocol::Tcp)?;
+    if addr.is_ipv6() {
+        socket.set_only_v6(true)?;
+    }
+    socket.bind(&addr.into())?;
+    Ok(socket)
+}
+
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use super::*;
     use weft_desired::Desired;
     use weft_desired::fixture::node_id;
@@ -249,5 +265,16 @@ mod tests {
         assert!(!listens_at(Some("::/0")), "at other addresses it is free");
         drop(listener);
         assert!(!listens_at(None));
+    }
+
+    #[test]
+    fn a_probe_that_a_forked_child_keeps_open_is_not_taken_for_a_server() {
+        let host = Netns::current().unwrap();
+        for (protocol, then) in [(Protocol::Tcp, None), (Protocol::Udp, "::/0".parse().ok())] {
+            let kept = probe(protocol, (Ipv4Addr::UNSPECIFIED, 0).into()).unwrap();
+            let port = kept.local_addr().unwrap().as_socket().unwrap().port();
+            let own = [IpAddr::from(Ipv6Addr::UNSPECIFIED)];
+            assert!(!port_in_use(&host, &own, (protocol, port), then), "{protocol}");
+        }
     }
 }
