@@ -3,7 +3,7 @@
 
 use crate::label::KnownLabel;
 use crate::migrate::Generation;
-use crate::object::{Cluster, Object, Service};
+use crate::object::{Cluster, NestedVolumes, Object, Service};
 use crate::protocol::ProtocolVersion;
 use crate::spec::{FileRef, KeptLabel, ServiceSpec};
 use crate::{Name, wire};
@@ -177,6 +177,10 @@ const NEW_FIELDS: &[(&str, Uses)] = &[
     (
         "NodeDescription.left_ports",
         |object| matches!(object, Object::Node(it) if !it.description.left_ports.is_empty()),
+    ),
+    (
+        "Task.merged_volumes",
+        |object| matches!(object, Object::Task(it) if it.nested_volumes != NestedVolumes::Separate),
     ),
     (
         "Cluster.protocol",

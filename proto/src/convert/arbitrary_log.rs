@@ -16,8 +16,8 @@ use crate::convert::arbitrary_volume_job::{volume, *};
 use crate::id::UserId;
 use crate::migrate::Hostnames;
 use crate::object::{
-    ContainerId, ContainerStatus, Fingerprint, KeyDigest, MovedPort, Object, ObjectKey, PortSource,
-    RemovedNode, Task, TaskNaming, TaskPort, TaskStatus, User, UserRole,
+    ContainerId, ContainerStatus, Fingerprint, KeyDigest, MovedPort, NestedVolumes, Object,
+    ObjectKey, PortSource, RemovedNode, Task, TaskNaming, TaskPort, TaskStatus, User, UserRole,
 };
 use crate::spec::VipScheduler;
 use crate::task_state::{DesiredState, TASK_STATES};
@@ -100,6 +100,10 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
             data_epoch: place.5.1,
             hostnames: Hostnames::default(),
             checks_image_volumes: place.5.1.is_some(),
+            nested_volumes: match place.5.1 {
+                None => NestedVolumes::Separate,
+                Some(_) => NestedVolumes::Merged { except: ["db.1.x-data".to_owned()].into() },
+            },
             start_limit: place.5.1.is_some().then_some(crate::object::StartLimit {
                 usual: Some(std::time::Duration::from_secs(9)),
                 alone: true,

@@ -4,8 +4,8 @@ use crate::convert::limits::HEALTH_TIMES;
 use crate::convert::{ConvertError, attachment, field, older_records, task_spec, try_from_wire};
 use crate::migrate::Hostnames;
 use crate::object::{
-    ContainerId, ContainerStatus, DataEpoch, PortSource, StartLimit, Task, TaskNaming, TaskPort,
-    TaskStatus,
+    ContainerId, ContainerStatus, DataEpoch, NestedVolumes, PortSource, StartLimit, Task,
+    TaskNaming, TaskPort, TaskStatus,
 };
 use crate::reason::TaskReason;
 use crate::shared::Shared;
@@ -58,6 +58,12 @@ pub(super) fn without_spec(task: &Task) -> wire::Task {
         network_task_id: task.network_task.map(|id| id.to_string()).unwrap_or_default(),
         defaults: task.hostnames.to_wire(),
         checks_image_volumes: task.checks_image_volumes,
+        merged_volumes: match &task.nested_volumes {
+            NestedVolumes::Separate => None,
+            NestedVolumes::Merged { except } => {
+                Some(wire::task::MergedVolumes { except: except.to_vec() })
+            }
+        },
         data_epoch: task.data_epoch.map_or(0, |epoch| epoch.0),
         stack: task.stack.as_ref().map(ToString::to_string).unwrap_or_default(),
         naming: match task.naming {
@@ -116,6 +122,10 @@ pub(super) fn read_with(
         network_task: field::optional("network_task_id", &wire.network_task_id, field::parse)?,
         hostnames: Hostnames::from_wire(wire.defaults),
         checks_image_volumes: wire.checks_image_volumes,
+        nested_volumes: match wire.merged_volumes {
+            None => NestedVolumes::Separate,
+            Some(merged) => NestedVolumes::Merged { except: merged.except.into() },
+        },
         data_epoch: (wire.data_epoch > 0).then_some(DataEpoch(wire.data_epoch)),
         stack: Some(&wire.stack)
             .filter(|it| !it.is_empty())

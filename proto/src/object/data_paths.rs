@@ -5,7 +5,7 @@
 
 use crate::id::NodeId;
 use crate::object::Task;
-use crate::spec::{DataSource, Mount, MountSource, is_kept_image_volume};
+use crate::spec::{DataSource, Mount, MountSource, TaskSpec, is_kept_image_volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -93,7 +93,12 @@ impl Task {
             let source = DataSource::Volume(self.slot_volume(path));
             (PathBuf::from(path), Location { source, writable: true, subpath: PathBuf::new() })
         };
-        let mut mounts: BTreeMap<_, _> = declared().map(of_image).collect();
+        let is_separate = |path: &&String| {
+            let TaskSpec { mounts, options, .. } = &*self.spec;
+            let anonymous = self.slot_volume(path);
+            self.nested_volumes.merged_into(path, &anonymous, mounts, &options.labels).is_none()
+        };
+        let mut mounts: BTreeMap<_, _> = declared().filter(is_separate).map(of_image).collect();
         for mount in &self.spec.mounts {
             mounts.remove(Path::new(&mount.target));
             mounts.extend(self.location(mount, node).map(|it| (PathBuf::from(&mount.target), it)));
@@ -132,7 +137,8 @@ impl DataPaths {
     /// Lists the paths that get other files in `next`, whether or not they have any now.
     pub fn changes(&self, next: &DataPaths) -> Vec<DataChange> {
         let mounts = self.mounts.iter().chain(&next.mounts).filter(|(_, it)| it.is_data());
-        let paths: BTreeSet<&PathBuf> = mounts.map(|(path, _)| path).collect();
+        let paths: BTreeSet<&PathBuf> =
+            mounts.map(|(path, _)| path).chain(&self.declared).collect();
         let change = |path: &PathBuf| {
             let before = self.at(path).filter(Location::is_data)?;
             let keeps = |path: &PathBuf| next.at(path).is_some_and(|it| it.is_same(&before));
@@ -181,12 +187,15 @@ impl ImageDataCheck {
 mod tests {
     use super::*;
     use crate::fixture;
-    use crate::spec::{BindSource, IGNORE_DATA_LABEL, Image, TaskSpec, VolumeSource};
+    use crate::object::NestedVolumes;
+    use crate::spec::{BindSource, IGNORE_DATA_LABEL, Image, VolumeSource};
 
-    /// Reads `SOURCE:TARGET[:ro]` as a mount, `!PATH` as an ignored path, and `PATH` as a `VOLUME`.
+    /// Reads `SOURCE:TARGET[:ro]` as a mount, `!PATH` as an ignored path, `PATH` as a `VOLUME`, and
+    /// `=PATH` as a `VOLUME` for which the replica has an anonymous volume.
     fn paths(words: &str) -> (DataPaths, String) {
         let mut spec = TaskSpec::of_image(Image::of("db".parse().unwrap()));
         let mut declared = Vec::new();
+        let mut own = Vec::new();
         for word in words.split_whitespace() {
             if let Some(path) = word.strip_prefix('!') {
                 spec.options.labels.insert(IGNORE_DATA_LABEL.to_owned(), path.to_owned());
@@ -200,11 +209,14 @@ mod tests {
                 let (target, read_only) = ((*target).to_owned(), !flags.is_empty());
                 spec.mounts.push(Mount { target, read_only, source });
             } else {
-                declared.push(word.to_owned());
+                own.extend(word.strip_prefix('='));
+                declared.push(word.trim_start_matches('=').to_owned());
             }
         }
         let service = fixture::service(1, 1);
-        let task = Task { spec: spec.into(), ..Task::planned(service.id, &service.spec, 1) };
+        let mut task = Task { spec: spec.into(), ..Task::planned(service.id, &service.spec, 1) };
+        let except = own.iter().map(|path| task.slot_volume(path)).collect();
+        task.nested_volumes = NestedVolumes::Merged { except };
         (task.data_paths(None, &declared), task.volume_prefix())
     }
 
@@ -226,8 +238,13 @@ mod tests {
             ("/db", "", "/db gets no volume instead of volume own-db"),
             (
                 "a:/db",
-                "a:/db /db/x",
+                "a:/db =/db/x",
                 "/db/x gets volume own-db-x instead of directory x of volume a",
+            ),
+            (
+                "a:/db /db/data",
+                "a:/db /db",
+                "the image's VOLUME moves from /db/data to /db, which gets volume a instead of directory data of volume a",
             ),
             (
                 "a:/db/data /db/data",
@@ -240,10 +257,32 @@ mod tests {
     }
 
     #[test]
+    fn a_volume_of_the_image_is_a_part_of_the_nearest_mount_with_data() {
+        for (words, place) in [
+            ("a:/db /db/x", "directory x of volume a"),
+            ("a:/db/ /db/x/", "directory x of volume a"),
+            ("/srv:/db /db/x", "directory x of bind mount /srv"),
+            ("a:/db b:/db/x /db/x", "volume b"),
+            ("a:/db =/db/x", "volume own-db-x"),
+            ("a:/db:ro /db/x", "volume own-db-x"),
+            ("a:/db !/db /db/x", "volume own-db-x"),
+            ("/tmp:/db /db/x", "volume own-db-x"),
+            ("a:/d /db/x", "volume own-db-x"),
+        ] {
+            let (paths, prefix) = paths(words);
+            let found = paths.at(Path::new("/db/x")).unwrap().to_string();
+            assert_eq!(found.replace(&prefix, "own"), place, "{words}");
+        }
+    }
+
+    #[test]
     fn changes_that_keep_the_data_are_not_reported() {
         for (before, after) in [
             ("a:/db", "a:/db/ b:/other /cache"),
             ("a:/db /db", "a:/db"),
+            ("a:/db", "a:/db /db/x"),
+            ("a:/db /db/x", "a:/db"),
+            ("/srv:/db", "/srv:/db /db/x/y"),
             ("a:/db /db", "a:/db a:/new /new"),
             ("/srv:/db", "/srv:/db:ro"),
             ("/srv:/db", "/srv:/db /srv/x:/db/x"),

@@ -18,6 +18,7 @@ mod hostname_template;
 mod issuer;
 mod join_token;
 mod key_ring;
+mod nested_volumes;
 mod network;
 mod node;
 mod node_condition;
@@ -71,6 +72,7 @@ pub use hostname_template::HOSTNAME_MAX;
 pub use issuer::{ClaimRule, Issuer, ParseClaimError, RefreshGrant, RequiredClaim, SessionHolder};
 pub use join_token::{IssuedToken, PendingNode};
 pub use key_ring::{KeyBase, KeyEpoch, KeyPhase, KeyRing};
+pub use nested_volumes::NestedVolumes;
 pub use network::Network;
 pub use node::{
     ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend, WireguardKind,

@@ -5,7 +5,7 @@ use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::migrate::Hostnames;
 use crate::name::Name;
 use crate::object::{
-    ContainerStatus, DataEpoch, Meta, PortSource, StartLimit, TaskNaming, TaskPort,
+    ContainerStatus, DataEpoch, Meta, NestedVolumes, PortSource, StartLimit, TaskNaming, TaskPort,
 };
 use crate::reason::{TaskMessage, TaskReason};
 use crate::shared::Shared;
@@ -75,6 +75,9 @@ pub struct Task {
     /// Its node refuses an image whose `VOLUME`s would give it other data than its replica has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub checks_image_volumes: bool,
+    /// What becomes of its image's `VOLUME`s below its mounts, assigned together with the node.
+    #[serde(skip)]
+    pub nested_volumes: NestedVolumes,
     /// Its host name, if its spec has none. A later change of its service does not rename it.
     #[serde(skip)]
     pub hostnames: Hostnames,
@@ -116,6 +119,7 @@ impl Task {
             network_task: None,
             data_epoch: None,
             checks_image_volumes: false,
+            nested_volumes: NestedVolumes::default(),
             hostnames: Hostnames::default(),
             naming: TaskNaming::default(),
             stack: None,

@@ -208,6 +208,7 @@ mod tests {
             options: ContainerOptions::default(),
             logins: Vec::new(),
             data_check: None,
+            nested_volumes: Default::default(),
             service: None,
             labels: BTreeMap::new(),
         }

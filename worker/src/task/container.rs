@@ -35,6 +35,7 @@ pub(super) fn container(task: &Task, image: &Image, node: &NodeFacts) -> ImageLa
         options,
         logins: Vec::new(),
         data_check: None,
+        nested_volumes: task.nested_volumes.clone(),
         service: Some(task.service),
     }
 }

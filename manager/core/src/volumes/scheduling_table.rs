@@ -10,7 +10,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use weft_proto::object::{
-    Author, DataEpoch, Meta, Node, NodeState, Replica, Task, Volume, VolumeCopy,
+    Author, DataEpoch, Meta, NestedVolumes, Node, NodeState, Replica, Task, Volume, VolumeCopy,
 };
 use weft_proto::spec::{
     DataSource, Labels, STACK_LABEL, VolumeSource, VolumeSpec, is_volume_name, stack_of,
@@ -182,6 +182,17 @@ impl<'a> VolumeTable<'a> {
         is_guarded
             && task.spec.image.is_some()
             && !(task.spec.mounts.is_empty() && self.image_volumes(task).is_empty())
+    }
+
+    /// Decides what becomes of the `VOLUME`s below the mounts of a task. Its node cannot tell which
+    /// anonymous volumes are on their way to it, or which ones its replica has left elsewhere.
+    pub fn nested_volumes(&self, task: &Task) -> NestedVolumes {
+        let has_mounts = task.spec.image.is_some() && !task.spec.mounts.is_empty();
+        if !has_mounts || !self.state.is_finalized() {
+            return NestedVolumes::Separate;
+        }
+        let except = self.image_volumes(task).iter().map(ToString::to_string).collect();
+        NestedVolumes::Merged { except }
     }
 
     pub(super) fn sharers(&self) -> &Sharers {

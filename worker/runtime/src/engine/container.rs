@@ -2,7 +2,7 @@
 
 use crate::attached::WaitingClient;
 use crate::engine::client::{Engine, EngineError, status};
-use crate::engine::{Shared, attached, client, oom, state, watch};
+use crate::engine::{Shared, attached, client, file_trees, oom, state, watch};
 use crate::{ExitReason, StopPolicy, TaskObservation};
 use bollard::errors::Error;
 use bollard::models::{ContainerInspectResponse, ContainerStateStatusEnum};
@@ -103,6 +103,9 @@ pub(super) async fn start_container(
     let removed = || shared.not_started("its container was removed before it started".to_owned());
     let trees = shared.files.trees(task);
     if let Err(why) = trees.fill_volumes().await {
+        return Ok(shared.not_started(why));
+    }
+    if let Err(why) = file_trees::mount_nested_volumes(shared, engine, &trees).await {
         return Ok(shared.not_started(why));
     }
     if let Err(error) = shared.files.permit_start(task) {

@@ -16,6 +16,7 @@ fn container(mounts: Vec<Mount>) -> ImageLaunch {
         options: ContainerOptions::default(),
         logins: Vec::new(),
         data_check: None,
+        nested_volumes: Default::default(),
         service: None,
         labels: BTreeMap::from([("weft.service".to_owned(), "web".to_owned())]),
     }

@@ -196,6 +196,7 @@ pub(super) fn launch(task: TaskId) -> TaskLaunch {
         options: ContainerOptions::default(),
         logins: Vec::new(),
         data_check: None,
+        nested_volumes: Default::default(),
         service: None,
         labels: BTreeMap::new(),
     };

@@ -9,11 +9,14 @@ use crate::engine::container::{NOT_FOUND, remove_container};
 use crate::engine::container_config::{NODE_LABEL, TASK_LABEL};
 use crate::engine::create::create_container;
 use crate::engine::image_pull::ImageDetails;
+use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, HostConfig, Mount, MountType};
 use bollard::query_parameters::{
     ContainerArchiveInfoOptionsBuilder, DownloadFromContainerOptionsBuilder,
 };
+use bytes::Bytes;
 use futures::StreamExt;
+use futures::stream::BoxStream;
 use std::io;
 use tracing::warn;
 
@@ -63,7 +66,18 @@ impl<'a> ImageFiles<'a> {
         name: &str,
         image: &ImageDetails,
     ) -> Self {
-        let body = temporary_container(&shared.config.node, &image.id, &image.volumes);
+        Self::of_image(shared, engine, name, &image.id, &image.volumes)
+    }
+
+    /// Like [`Self::new`], for an image with this ID and these `VOLUME`s.
+    pub(super) fn of_image(
+        shared: &Shared,
+        engine: &'a Engine,
+        name: &str,
+        image: &str,
+        volumes: &[String],
+    ) -> Self {
+        let body = temporary_container(&shared.config.node, image, volumes);
         Self { engine, name: format!("{name}.files"), body, container: None }
     }
 
@@ -105,12 +119,19 @@ impl<'a> ImageFiles<'a> {
         self.engine.kind == EngineKind::Docker
     }
 
-    /// Reads a text file, which is empty if it is missing; `None` if the engine cannot tell.
-    pub(super) async fn read(&mut self, path: &str) -> Option<String> {
+    /// Downloads a file or a directory as a tar archive; `None` if the engine cannot.
+    pub(super) async fn archive(
+        &mut self,
+        path: &str,
+    ) -> Option<BoxStream<'a, Result<Bytes, Error>>> {
         let container = self.container().await?;
         let options = DownloadFromContainerOptionsBuilder::default().path(path).build();
-        let mut chunks =
-            Box::pin(self.engine.docker.download_from_container(&container, Some(options)));
+        Some(self.engine.docker.download_from_container(&container, Some(options)).boxed())
+    }
+
+    /// Reads a text file, which is empty if it is missing; `None` if the engine cannot tell.
+    pub(super) async fn read(&mut self, path: &str) -> Option<String> {
+        let mut chunks = self.archive(path).await?;
         let mut archive = Vec::new();
         while let Some(chunk) = chunks.next().await {
             match chunk {

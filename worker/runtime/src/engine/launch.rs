@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use weft_proto::ServiceId;
 use weft_proto::login::Login;
-use weft_proto::object::ImageDataCheck;
+use weft_proto::object::{ImageDataCheck, NestedVolumes};
 use weft_proto::spec::{ContainerOptions, Image, Mount};
 
 /// The image and options of a task's container. Where a field is `None`, the image's default
@@ -37,6 +37,9 @@ pub struct ImageLaunch {
     /// Decides whether the `VOLUME`s of the image keep the data of the task. Not stored.
     #[serde(skip)]
     pub data_check: Option<Box<ImageDataCheck>>,
+    /// What becomes of the image's `VOLUME`s below the mounts. Not stored.
+    #[serde(skip)]
+    pub nested_volumes: NestedVolumes,
     /// Labels by which the engine's users find the task.
     pub labels: BTreeMap<String, String>,
 }

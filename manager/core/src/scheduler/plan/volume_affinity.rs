@@ -97,6 +97,7 @@ impl Round<'_> {
         for task in self.placement.tasks.iter_mut().filter(|task| NodeInfo::holds(task)) {
             task.data_epoch = volumes.epoch(task);
             task.checks_image_volumes = volumes.checks_image_volumes(task);
+            task.nested_volumes = volumes.nested_volumes(task);
         }
     }
 }

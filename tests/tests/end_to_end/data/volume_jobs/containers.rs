@@ -20,7 +20,14 @@ pub(super) struct Machine<'a> {
 
 impl<'a> Machine<'a> {
     pub(super) fn start(cluster: &'a Cluster, node: &'a Host) -> anyhow::Result<Self> {
-        let docker = Docker::start(&cluster.rig, node)?;
+        Self::with_engine(cluster, node, Docker::start(&cluster.rig, node)?)
+    }
+
+    pub(super) fn with_engine(
+        cluster: &'a Cluster,
+        node: &'a Host,
+        docker: Docker,
+    ) -> anyhow::Result<Self> {
         docker.import("app:1", &[("bin/app", PROGRAM)], &IMAGE)?;
         node.stop_daemon()?;
         node.start_daemon_with(&["--container-engine", &docker.socket().display().to_string()])?;

@@ -119,14 +119,30 @@ fn an_image_whose_volume_has_moved_starts_only_by_force() -> anyhow::Result<()> 
 }
 
 #[test]
-fn a_volume_of_the_image_below_a_named_one_is_reported_and_so_is_the_backup() -> anyhow::Result<()>
-{
+fn an_image_whose_volume_moves_within_a_named_one_starts_only_by_force() -> anyhow::Result<()> {
+    with_shop("vwithin", |cluster, shop| {
+        run(cluster, &shop.deploy("redis:1", "data:/db")?)?;
+        shop.redis("set order paid")?;
+        refused(
+            cluster,
+            &shop.deploy("redis:2", "data:/db")?,
+            "VOLUME moves from /db/data to /db",
+        )?;
+        assert_eq!(shop.redis("get order")?, "paid");
+        Ok(())
+    })
+}
+
+#[test]
+fn an_anonymous_volume_that_gets_a_mount_above_it_keeps_its_files_and_is_reported()
+-> anyhow::Result<()> {
     with_shop("vhidden", |cluster, shop| {
         run(cluster, "cluster update --release-monitor 5s")?;
         add_directory_target(cluster)?;
-        let hidden = "the files in /db/data of shop_db.1 are not in volume shop_data";
-        said(cluster, &shop.deploy("redis:1", "data:/db")?, hidden)?;
+        run(cluster, &shop.deploy("redis:1", "renamed:/other")?)?;
         shop.redis("set order paid")?;
+        let hidden = "the files in /db/data of shop_db.1 are not in volume shop_data";
+        said(cluster, &shop.deploy("redis:1", r#"renamed:/other", "data:/db"#)?, hidden)?;
         run(cluster, "volume backup shop_data")?;
         cluster.wait("the problem of the backup", || {
             let shown = cluster.first_manager().weft(&["status"]).ok()?;
@@ -135,7 +151,7 @@ fn a_volume_of_the_image_below_a_named_one_is_reported_and_so_is_the_backup() ->
         // Following the advice must not cost the data that is there.
         refused(
             cluster,
-            &shop.deploy("redis:1", "data:/db/data")?,
+            &shop.deploy("redis:1", r#"renamed:/other", "data:/db/data"#)?,
             "instead of volume shop_db.1.",
         )?;
         assert_eq!(shop.redis("get order")?, "paid");

@@ -11,6 +11,7 @@ mod faults;
 mod full_disk;
 mod identity;
 mod ledger;
+mod nested_volumes;
 mod older_state;
 mod ownership;
 mod renamed_node;

@@ -7,12 +7,14 @@
 mod directory;
 mod marks;
 mod merge;
+mod nested_volumes;
 mod task_dirs;
 #[cfg(test)]
 mod tests;
 mod volume;
 
 pub use marks::has_only_deployed_files;
+pub(super) use nested_volumes::mount as mount_nested_volumes;
 pub(super) use task_dirs::TreeDirs;
 pub use volume::replaced_files;
 
@@ -32,8 +34,21 @@ use tokio::task::spawn_blocking;
 use weft_archive::{Item, ItemKind, Owner, Tree};
 use weft_proto::spec::{Mount, MountSource, VolumeSource};
 
-/// Writes the trees of a task, and returns its container with the mounts that the engine gets.
+/// Returns the container of a task with the mounts that the engine gets.
 pub(super) async fn prepare(
+    shared: &Shared,
+    engine: &Engine,
+    launch: &TaskLaunch,
+    container: &ImageLaunch,
+    image: &ImageDetails,
+) -> Result<ImageLaunch, RuntimeError> {
+    let mut mounted = write_trees(shared, engine, launch, container, image).await?;
+    let nested = nested_volumes::prepare(shared, engine, launch, container, image).await?;
+    mounted.mounts.extend(nested);
+    Ok(mounted)
+}
+
+async fn write_trees(
     shared: &Shared,
     engine: &Engine,
     launch: &TaskLaunch,

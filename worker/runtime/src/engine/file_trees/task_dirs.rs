@@ -3,11 +3,14 @@
 use crate::TaskLaunch;
 use crate::engine::ImageLaunch;
 use crate::engine::container_files::CONTAINER_FILE;
+use crate::engine::file_trees::directory::Handle;
 use crate::engine::file_trees::merge::Owners;
+use crate::engine::file_trees::nested_volumes::Plan;
 use crate::engine::file_trees::volume::{Filling, create};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use parking_lot::Mutex;
 use rustix::fs::{XattrFlags, lsetxattr};
+use std::ffi::OsStr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -20,6 +23,8 @@ use weft_proto::spec::{BIND_PATH_LABEL, BindSource, Mount, MountSource, VolumeSo
 const OPTIONS: &str = "mode=0700,size=1g";
 /// Where a container has the volume of a single file, so that the engine knows that it is in use.
 const HELD: &str = "/.weft-volume";
+/// The file in a task's trees with its [`Plan`].
+const NESTED_PLAN: &str = "nested.plan";
 
 /// The directories of one task.
 #[derive(Clone, Debug)]
@@ -32,32 +37,45 @@ pub(crate) struct TreeDirs {
     /// Mount points for the subpaths of volumes. Given a path in a volume, the engine would follow a
     /// link that a task has put there meanwhile. Never to be removed recursively.
     parts: PathBuf,
+    /// Like `parts`, for the `VOLUME`s that an image declares below a mount.
+    nested: PathBuf,
 }
 
 impl TreeDirs {
     pub(crate) fn new(root: &Path, task: TaskId) -> Self {
-        let (memory, name) = (root.join("trees"), task.to_string());
-        TreeDirs { task, trees: memory.join(&name), parts: root.join("parts").join(name), memory }
+        let memory = root.join("trees");
+        let name = task.to_string();
+        TreeDirs {
+            task,
+            trees: memory.join(&name),
+            parts: root.join("parts").join(&name),
+            nested: root.join("parts").join(format!("{name}.nested")),
+            memory,
+        }
     }
 
     /// Returns a container with the mounts that give it its trees.
     pub(crate) fn mounted(&self, launch: &TaskLaunch, container: &ImageLaunch) -> ImageLaunch {
         let mut container = container.clone();
         for (number, file) in launch.files.iter().enumerate().filter(|(_, file)| file.is_tree()) {
-            let bind = |dir: &Path| {
+            let bound = |dir: &Path| {
                 let path = dir.join(number.to_string()).display().to_string();
                 MountSource::Bind(BindSource { path, ..BindSource::default() })
             };
             let target = file.target.display().to_string();
             let Some(mount) = container.mounts.iter_mut().find(|mount| mount.target == target)
             else {
-                container.mounts.push(Mount { target, read_only: true, source: bind(&self.trees) });
+                container.mounts.push(Mount {
+                    target,
+                    read_only: true,
+                    source: bound(&self.trees),
+                });
                 continue;
             };
             if let MountSource::Volume(volume) = mount.source.clone()
                 && let Some(subpath) = &volume.subpath
             {
-                mount.source = bind(&self.parts);
+                mount.source = bound(&self.parts);
                 // A directory's volume is held by the service that mounts all of it.
                 let path = volume.labels.get(BIND_PATH_LABEL);
                 if path.is_some_and(|path| Path::new(path).file_name() == Some(subpath.as_ref())) {
@@ -154,24 +172,54 @@ impl TreeDirs {
             let root = filling.fill(self.task, &fs::read(path.with_extension("tar"))?)?;
             if !filling.subpath.as_os_str().is_empty() {
                 let point = self.parts.join(path.file_stem().unwrap_or_default());
-                mount(Some(&root.path()), &point, None::<&str>, MsFlags::MS_BIND, None::<&str>)?;
+                bind(&root, &point)?;
             }
         }
         Ok(())
     }
 
+    /// Stores the plan for the `VOLUME`s below the task's mounts, and creates their mount points.
+    pub(super) fn plan_nested(&self, plan: &Plan, parts: usize) -> io::Result<()> {
+        self.create()?;
+        fs::write(self.trees.join(NESTED_PLAN), serde_json::to_vec(plan)?)?;
+        (0..parts).try_for_each(|number| fs::create_dir_all(self.nested_point(number)))
+    }
+
+    pub(super) fn nested_plan(&self) -> io::Result<Option<Plan>> {
+        match fs::read(self.trees.join(NESTED_PLAN)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            bytes => Ok(serde_json::from_slice(&bytes?)?),
+        }
+    }
+
+    pub(super) fn nested_point(&self, number: usize) -> PathBuf {
+        self.nested.join(number.to_string())
+    }
+
+    /// Mounts a directory until the task has exited, because `docker cp` mounts its source again.
+    pub(super) fn mount_nested(&self, number: usize, dir: &Handle) -> io::Result<()> {
+        let point = self.nested_point(number);
+        unmount(&point);
+        bind(dir, &point)
+    }
+
+    /// Mounts a directory under `name`, in one that has nothing of the node.
+    pub(super) fn lend(&self, dir: &Handle, name: &OsStr) -> io::Result<Lent> {
+        let lent = Lent { root: self.parts.clone(), point: self.parts.join(name) };
+        fs::create_dir_all(&lent.point)?;
+        bind(dir, &lent.point)?;
+        Ok(lent)
+    }
+
     /// Unmounts the parts of volumes: a container that runs has its own mounts of them.
     pub(crate) fn started(&self) {
-        for point in entries(&self.parts) {
-            // It fails if nothing is mounted.
-            _ = umount2(&point, MntFlags::MNT_DETACH);
-        }
+        entries(&self.parts).for_each(|point| unmount(&point));
     }
 
     /// Removes everything of the task.
     pub(crate) fn remove(&self) -> io::Result<()> {
-        self.started();
-        for point in entries(&self.parts) {
+        for point in entries(&self.parts).chain(entries(&self.nested)) {
+            unmount(&point);
             if point.is_dir() { fs::remove_dir(point)? } else { fs::remove_file(point)? }
         }
         let unless_gone = |removed: io::Result<()>| {
@@ -180,8 +228,37 @@ impl TreeDirs {
             })
         };
         unless_gone(fs::remove_dir(&self.parts))?;
+        unless_gone(fs::remove_dir(&self.nested))?;
         unless_gone(fs::remove_dir_all(&self.trees))
     }
+}
+
+/// A directory that is mounted until this is dropped.
+pub(super) struct Lent {
+    root: PathBuf,
+    point: PathBuf,
+}
+
+impl Lent {
+    /// The directory that has the mount point.
+    pub(super) fn root(&self) -> PathBuf {
+        self.root.clone()
+    }
+}
+
+impl Drop for Lent {
+    fn drop(&mut self) {
+        unmount(&self.point);
+    }
+}
+
+fn bind(source: &Handle, point: &Path) -> io::Result<()> {
+    Ok(mount(Some(&source.path()), point, None::<&str>, MsFlags::MS_BIND, None::<&str>)?)
+}
+
+fn unmount(point: &Path) {
+    // It fails if nothing is mounted.
+    _ = umount2(point, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW);
 }
 
 fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
