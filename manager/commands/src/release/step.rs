@@ -15,6 +15,7 @@ use weft_proto::command::{Change, Command};
 use weft_proto::migrate::Migration;
 use weft_proto::object::{
     JobRun, Object, ReleaseStep, Service, StackRelease, StepAction, StepGoal, StepState,
+    UpdateState,
 };
 use weft_proto::spec::ServiceSpec;
 use weft_proto::time::Timestamp;
@@ -116,7 +117,7 @@ impl Writer<'_> {
         }
         // Whether a failed release may be undone has been decided as a whole.
         if release.undo.is_empty() {
-            service::data_check::check(state, old, &mut written, release.force)?;
+            service::data_check::check(state, old, &mut written, is_forced(release, step, old))?;
         }
         // The login was stored under the ID that the service had then, or before it had one.
         let image = step.spec.task.image.as_ref().filter(|_| written.outcome.id != step.id);
@@ -263,4 +264,20 @@ fn amend(written: &mut Decision<Service>, change: impl FnOnce(&mut Service)) {
         }
     }
     written.changes.push(Change::update(written.outcome.clone()));
+}
+
+/// Checks whether the `--force` of a release is meant for a service. It is not if the mounts of another
+/// one explain it: its user has not been told what the image of this one does to its data.
+fn is_forced(release: &StackRelease, step: &ReleaseStep, old: Option<&Service>) -> bool {
+    let remounts = |step: &ReleaseStep| {
+        step.before.as_ref().is_some_and(|before| before.task.mounts != step.spec.task.mounts)
+    };
+    let update = old.and_then(|old| old.update.as_ref());
+    let has_failed = update.is_some_and(|it| it.state != UpdateState::Completed);
+    let keeps_mounts = old.is_some_and(|old| {
+        let (before, after) = (&old.spec.task, &step.spec.task);
+        before.mounts == after.mounts && before.template_labels == after.template_labels
+    });
+    let is_for_another = keeps_mounts && !has_failed && release.steps.iter().any(remounts);
+    release.force && (release.goes_back() || !is_for_another)
 }

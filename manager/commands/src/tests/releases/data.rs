@@ -73,6 +73,16 @@ fn another_volume_needs_force() {
 }
 
 #[test]
+fn force_for_the_volume_of_one_service_does_not_accept_the_image_of_another() {
+    let is_forced = |world: &World, name| world.service_named(name).update.as_ref().unwrap().forced;
+    let mut world = World::with_data();
+    assert_eq!(world.force(vec![mounting("db", "v1", &["new"]), plain("web", "v2")]), "succeeded");
+    assert!(is_forced(&world, "db") && !is_forced(&world, "web"));
+    assert_eq!(world.force(vec![mounting("db", "v1", &["new"]), plain("web", "v3")]), "succeeded");
+    assert!(is_forced(&world, "web"), "nothing else explains it");
+}
+
+#[test]
 fn a_rollback_to_a_removed_volume_is_refused() {
     let mut world = World::with_data();
     assert_eq!(world.force(vec![mounting("db", "v2", &[])]), "succeeded");
