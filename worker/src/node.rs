@@ -19,6 +19,7 @@ use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
 use weft_worker_network::dataplane::{DataPlane, DataPlaneConfig};
 use weft_worker_network::dns::NamesOfTasks;
+use weft_worker_network::firewall::PortsToFilter;
 use weft_worker_network::ingress::{Ingress, IngressConfig};
 use weft_worker_network::kernel_settings::{Need, SYSCTLS};
 use weft_worker_network::kernel_tables::PROC;
@@ -37,7 +38,7 @@ pub struct NodeDataPlane {
     dns_standby: CompanionConfig,
     names: watch::Receiver<NamesOfTasks>,
     need: watch::Receiver<Need>,
-    published: watch::Receiver<Option<BTreeSet<(Protocol, u16)>>>,
+    ports_to_filter: PortsToFilter,
 }
 
 /// The data plane could not be opened.
@@ -78,7 +79,9 @@ pub async fn open_data_plane(
     };
     let http_router = companion(router_ports::dir_below(&config.run_dir));
     let dns_standby = companion(dns_standby::dir_below(&config.run_dir));
-    let (names, need, published) = (config.names.subscribe(), ingress.need(), ingress.published());
+    let names = config.names.subscribe();
+    let need = ingress.need();
+    let ports_to_filter = ingress.ports_to_filter();
     let kernel = DataPlane::open(config, ingress).await;
     Ok(NodeDataPlane {
         kernel: kernel.map_err(OpenError::DataPlane)?,
@@ -86,7 +89,7 @@ pub async fn open_data_plane(
         dns_standby,
         names,
         need,
-        published,
+        ports_to_filter,
     })
 }
 
@@ -104,7 +107,7 @@ pub async fn run_node(
     let end = shutdown.child_token();
     let standby = dns_standby::keep(plane.dns_standby, plane.names, end.clone());
     let firewall = firewall::keep_mesh_open(config.rules_missing.clone(), end.clone());
-    let input_rules = firewall::obey_input_rules(plane.published, end.clone());
+    let input_rules = firewall::obey_input_rules(plane.ports_to_filter, end.clone());
     let settings =
         kernel_settings::keep(SYSCTLS.as_ref(), plane.need, config.forwarding_off.clone());
     let _tables = config.metrics.add("kernel", Arc::new(TableMetrics(PROC.into())));

@@ -64,7 +64,14 @@ pub(crate) const WORKER: &[Layer] = &[
     ),
     layer(
         "network::ingress",
-        &["network", "network::dataplane", "network::drift", "network::rules", "network::diff"],
+        &[
+            "network",
+            "network::dataplane",
+            "network::drift",
+            "network::firewall",
+            "network::rules",
+            "network::diff",
+        ],
         NO_CLUSTER_OR_RUNTIME,
     ),
     // The resolver of a task is part of its network namespace.

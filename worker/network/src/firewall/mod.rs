@@ -9,11 +9,12 @@
 //! - `ruleset` (pure): a model of packet filters, which predicts the fate of a packet.
 //! - `read`, `iptables_save`, `nft_json`: fill that model from the machine's rules.
 //! - `named_ports` (pure): which input rules a published port obeys.
-//! - `input_table` (pure), `obey_input_rules`: put those in force.
+//! - `input_table` (pure), `obey_input_rules`, `filtered_ports`: put those in force.
 //! - `access` (pure): who can reach a port, for `weft doctor` and `weft explain`.
 
 mod access;
 mod changes;
+mod filtered_ports;
 mod input_table;
 mod iptables_save;
 mod keep_mesh_open;
@@ -29,6 +30,8 @@ mod tests;
 
 pub use crate::firewall::keep_mesh_open::{keep_mesh_open, remove_mesh_rules};
 pub use access::{Access, Flow, stranger};
+pub(crate) use filtered_ports::FilteredPorts;
+pub use filtered_ports::PortsToFilter;
 pub use named_ports::InputRules;
 pub use obey_input_rules::obey_input_rules;
 pub use program::FirewallError;

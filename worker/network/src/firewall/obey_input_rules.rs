@@ -3,11 +3,10 @@
 use super::changes::Changes;
 use super::program::ask_kernel;
 use super::ruleset::Firewall;
-use super::{INPUT_TABLE, input_table, is_own};
+use super::{INPUT_TABLE, PortsToFilter, input_table, is_own};
 use crate::rules::sync_table;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -22,22 +21,22 @@ const PAUSE: Duration = Duration::from_millis(500);
 const CHECK_EVERY: Duration = Duration::from_secs(60);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// Follows the firewalls and the `published` ports until `stop`. While either is unknown, the rules stay
+/// Follows the firewalls and the published ports until `stop`. While either is unknown, the rules stay
 /// as they are, also those of an earlier daemon.
-pub async fn obey_input_rules(
-    mut published: watch::Receiver<Option<BTreeSet<(Protocol, u16)>>>,
-    stop: CancellationToken,
-) {
+pub async fn obey_input_rules(ports: PortsToFilter, stop: CancellationToken) {
+    let PortsToFilter { mut published, filtered } = ports;
     let work = async {
         let mut changes = Changes::subscribe(concerns_input);
         let mut logged = None;
         loop {
             changes.take();
             let ports = published.borrow_and_update().clone();
-            let failure = match ports {
-                Some(ports) => apply(ports).await.err(),
-                None => None,
-            };
+            let mut failure = None;
+            if let Some(ports) = ports {
+                failure = apply(ports.clone()).await.err();
+                // A firewall that cannot be read takes no service down.
+                filtered.send_replace(ports);
+            }
             if let Some(error) = failure.as_deref().filter(|_| failure != logged) {
                 warn!(error, "cannot apply the firewall's input rules to published ports");
             }

@@ -55,6 +55,7 @@ use weft_proto::{NodeId, TaskId};
 
 use crate::dataplane::{IngressPlane, MeshUnderlay};
 use crate::drift::ManagedNetns;
+use crate::firewall::{FilteredPorts, PortsToFilter};
 use crate::kernel_settings::Need;
 use crate::router_ports;
 use crate::rules::{Ruleset, TableChange, TableSync};
@@ -118,7 +119,7 @@ pub struct Ingress {
     applied: Option<Applied>,
     inner: Option<IngressNetns>,
     need: watch::Sender<Need>,
-    published: watch::Sender<Option<BTreeSet<(Protocol, u16)>>>,
+    filtered_ports: FilteredPorts,
 }
 
 /// The ingress namespace while it is open.
@@ -162,13 +163,13 @@ impl Ingress {
             applied: None,
             inner: None,
             need: watch::Sender::default(),
-            published: watch::Sender::default(),
+            filtered_ports: FilteredPorts::default(),
         })
     }
 
-    /// Follows the ports that this node publishes, in both modes; `None` before the first round.
-    pub fn published(&self) -> watch::Receiver<Option<BTreeSet<(Protocol, u16)>>> {
-        self.published.subscribe()
+    /// From now on, a new port is published only when the receiver has filtered it.
+    pub fn ports_to_filter(&self) -> PortsToFilter {
+        self.filtered_ports.subscribe()
     }
 
     /// Follows which settings of the host's kernel the mesh needs.
@@ -254,14 +255,7 @@ impl Ingress {
         tasks: &BTreeMap<TaskId, Netns>,
     ) -> Result<BTreeMap<TaskId, String>, MeshError> {
         self.need.send_replace(devices::need(&mesh));
-        let is_known = self
-            .published
-            .borrow()
-            .as_ref()
-            .is_some_and(|known| known.iter().eq(mesh.ports.keys()));
-        if !is_known {
-            self.published.send_replace(Some(mesh.ports.keys().copied().collect()));
-        }
+        self.filtered_ports.announce(mesh.ports.keys().copied()).await;
         let applied = self.applied.take();
         let inner = self.ensure_netns().await?;
         let topology = Topology::of(&mesh, inner.id, underlay).map_err(MeshError::Namespace)?;
