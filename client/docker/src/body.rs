@@ -18,7 +18,8 @@ pub(crate) const BODY_MAX: usize = 4 << 20;
 
 /// Reads the body of a request.
 pub(crate) async fn read(body: axum::body::Body) -> Result<Bytes, ApiError> {
-    let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
+    let mut chunks = body.into_data_stream();
+    let mut bytes = Vec::new();
     while let Some(chunk) = chunks.next().await {
         let chunk =
             chunk.map_err(|err| ApiError::invalid(format!("cannot read the request: {err}")))?;

@@ -103,7 +103,8 @@ impl Unread {
 
     /// Drops older responses to make room.
     fn hold(&self, pieces: Pieces) -> Arc<Held> {
-        let (mut total, mut responses) = (pieces.memory(), lock(&self.responses));
+        let mut total = pieces.memory();
+        let mut responses = lock(&self.responses);
         responses.retain(|held| held.strong_count() > 0);
         for older in responses.iter().rev().filter_map(Weak::upgrade) {
             let mut older = lock(&older);

@@ -71,7 +71,8 @@ impl Stack {
         &mut self,
         may_publish: impl Fn(&Service) -> bool,
     ) -> Result<Vec<String>, UnreadRouteLabels> {
-        let (mut hints, mut refusals) = (Vec::new(), Vec::new());
+        let mut hints = Vec::new();
+        let mut refusals = Vec::new();
         for at in 0..self.services.len() {
             let labels = self.services[at].container_route_labels();
             if labels.is_empty() {

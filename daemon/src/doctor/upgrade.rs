@@ -140,7 +140,8 @@ fn starts_to_redirect(state: &State, service: &Service) -> bool {
 }
 
 fn has_unread_route_labels(service: &Service) -> bool {
-    let (own, of_containers) = (&service.spec.labels, &service.spec.task.options.labels);
+    let own = &service.spec.labels;
+    let of_containers = &service.spec.task.options.labels;
     own.keys().any(|key| is_route_label(key))
         && of_containers
             .iter()

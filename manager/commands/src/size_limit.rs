@@ -82,7 +82,8 @@ mod tests {
                 labels: labels.clone(),
                 template: false,
             };
-            let (id, data) = (SecretOrConfigId::from_entropy(99), Data::new(b"x".to_vec()));
+            let id = SecretOrConfigId::from_entropy(99);
+            let data = Data::new(b"x".to_vec());
             let create =
                 |kind| secret_or_config::create(&state, root, kind, id, &file, &data).err();
             [
@@ -108,7 +109,8 @@ mod tests {
         let spec = VolumeSpec { name: "db".into(), labels, ..Default::default() };
         let state = state(vec![volume_of(VolumeId::FIRST, spec).into()]);
         let relabel = |change| volume::relabel(&state, &Scope::Root, "db", change).is_ok();
-        let (none, more) = (Labels::new(), [("e".to_owned(), "f".to_owned())].into());
+        let none = Labels::new();
+        let more = [("e".to_owned(), "f".to_owned())].into();
         let removed = ["c".to_owned()];
         assert_eq!([relabel((&none, &removed)), relabel((&more, &[]))], [true, false]);
     }

@@ -430,7 +430,8 @@ mod tests {
         let listed =
             weft_proto::wire::ListTasksResponse { stopping_slots: vec![2], ..Default::default() };
         let fake = weft_client::fake::FakeCluster::default().returns("ListTasks", &listed);
-        let (client, service) = (Client::new(fake.channel()), crate::test_objects::service(2));
+        let client = Client::new(fake.channel());
+        let service = crate::test_objects::service(2);
         let remaining = remaining_tasks(&client, &service, &[NodeId::FIRST].into()).await;
         assert_eq!(remaining.unwrap().surplus, 1);
         let asked = fake.requests::<weft_proto::wire::ListTasksRequest>("ListTasks");

@@ -41,7 +41,8 @@ impl<'a> TaskList<'a> {
 
     /// Adds a task of a service in `mode`, with the fields of [`Task::show`].
     pub(super) fn add(&mut self, (mut task, spec): SharedTask, mode: &Mode) -> Result<()> {
-        let (spec, networks) = (spec.unwrap_or_default(), self.networks);
+        let spec = spec.unwrap_or_default();
+        let networks = self.networks;
         let addresses = mem::take(&mut task.addresses);
         self.own.extend((!self.specs.is_empty()).then_some(b','));
         self.own.extend(serialize(&Task::own_part(task, &spec, mode))?);
@@ -100,9 +101,11 @@ mod tests {
             addresses: vec![address("front"), address("back")],
             ..Default::default()
         };
-        let (networks, mode) = (Networks::default(), Mode::default());
+        let networks = Networks::default();
+        let mode = Mode::default();
         for count in [0, 1, 20] {
-            let (mut list, mut inspected) = (TaskList::new(&networks), Vec::new());
+            let mut list = TaskList::new(&networks);
+            let mut inspected = Vec::new();
             for slot in 1..=count {
                 list.add((task(slot), Some(spec.clone())), &mode).unwrap();
                 inspected.push(Task::show(task(slot), &spec, &mode, &networks));

@@ -50,7 +50,8 @@ impl Check<'_> {
             self.needs.task.and_then(|task| self.mesh(task)).into_iter().collect();
         found.extend(self.needs.listeners.iter().filter_map(|listener| self.listener(listener)));
         found.sort_by_key(|finding| std::cmp::Reverse(finding.grade));
-        let (mut unknown, mut closed) = (Vec::new(), Vec::new());
+        let mut unknown = Vec::new();
+        let mut closed = Vec::new();
         for (published, task) in self.needs.published.iter().zip(self.needs.task.iter().cycle()) {
             let port = published.port;
             if self.is_closed(published, *task) {

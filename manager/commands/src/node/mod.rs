@@ -195,7 +195,8 @@ pub fn remove(
 ) -> Result<Decision<NodeId>, ApiError> {
     let down = node.status.state == NodeState::Down;
     let manages = node.manager.is_some() || node.spec.role == Role::Manager;
-    let (name, loss) = (node.description.hostname.clone(), volumes::without_node(state, node.id));
+    let name = node.description.hostname.clone();
+    let loss = volumes::without_node(state, node.id);
     if manages && !down {
         return Err(ApiError::NodeIsManager { node: name });
     }

@@ -275,7 +275,8 @@ fn is_forced(release: &StackRelease, step: &ReleaseStep, old: Option<&Service>) 
     let update = old.and_then(|old| old.update.as_ref());
     let has_failed = update.is_some_and(|it| it.state != UpdateState::Completed);
     let keeps_mounts = old.is_some_and(|old| {
-        let (before, after) = (&old.spec.task, &step.spec.task);
+        let before = &old.spec.task;
+        let after = &step.spec.task;
         before.mounts == after.mounts && before.template_labels == after.template_labels
     });
     let is_for_another = keeps_mounts && !has_failed && release.steps.iter().any(remounts);

@@ -250,7 +250,8 @@ fn a_written_volume_of_an_image_is_waited_for_and_an_outdated_one_is_never_used(
 fn tasks_wait_for_the_data_of_a_removed_node_until_a_user_gives_it_up() {
     for (service, source) in [(db(), "db"), (with_bind(1), DIR)] {
         let mut rig = cluster_of(3, &[service]);
-        let (first, view) = (rig.place().unwrap(), rig.store.view());
+        let first = rig.place().unwrap();
+        let view = rig.store.view();
         let loss = crate::volumes::without_node(&view, first);
         assert!(loss.warnings()[0].contains(&format!("`weft volume use {source} NODE --empty`")));
         let gone = Change::remove(Node::clone(view.node(first).unwrap()));
@@ -266,7 +267,8 @@ fn tasks_wait_for_the_data_of_a_removed_node_until_a_user_gives_it_up() {
 fn after_a_recovery_tasks_wait_for_the_data_of_the_nodes_that_it_has_removed() {
     for (service, source) in [(db(), "db"), (with_bind(1), DIR)] {
         let mut rig = cluster_of(3, &[service]);
-        let (first, view) = (rig.place().unwrap(), rig.store.view());
+        let first = rig.place().unwrap();
+        let view = rig.store.view();
         let (lost, mut changes) = crate::volumes::lost_with(&view, &[first]);
         changes.push(Change::remove(Node::clone(view.node(first).unwrap())));
         changes.extend(crate::volumes::set_lost(&view, lost));

@@ -122,7 +122,8 @@ mod tests {
         let routes = |state: &State, service: &Service| {
             state.service_routes(service.id).unwrap().read().routes.len()
         };
-        let (old, new) = (site(3), site(4));
+        let old = site(3);
+        let new = site(4);
         let mut state = commit(&upgraded(node(1)), vec![Change::create(old.clone())]);
         while !state.is_finalized() {
             assert_eq!(routes(&state, &old), 1);

@@ -184,7 +184,8 @@ fn chosen_copy(table: &VolumeTable<'_>, node: &Node, source: &DataSource) -> Opt
         copies.all.iter().find(|it| it.node.id == node.id && it.is_chosen() && !it.had_data())?;
     let mut replicas = own.replicas.clone();
     replicas.retain(|replica, _| !copies.is_outdated_for(own, replica));
-    let (source, hostname) = (source.clone(), own.hostname().to_owned());
+    let source = source.clone();
+    let hostname = own.hostname().to_owned();
     (!replicas.is_empty()).then_some(LostCopy { source, hostname, replicas, was_empty: false })
 }
 
@@ -215,7 +216,8 @@ fn current_copy(
             own.had_data() && is_last || !replicas.is_empty() && (own.had_data() || may_be_written)
         }
     };
-    let (source, hostname) = (source.clone(), own.hostname().to_owned());
+    let source = source.clone();
+    let hostname = own.hostname().to_owned();
     is_missed.then_some(LostCopy { source, hostname, replicas, was_empty: !own.had_data() })
 }
 

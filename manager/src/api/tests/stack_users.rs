@@ -149,7 +149,9 @@ async fn the_index_and_the_pages_of_tasks_have_nothing_of_other_stacks() {
 
 #[tokio::test]
 async fn the_user_of_a_stack_learns_only_the_slots_in_which_a_removed_service_still_runs() {
-    let (node, removed, other) = (node(1), of_shop(1, "nginx"), service(2, 1));
+    let node = node(1);
+    let removed = of_shop(1, "nginx");
+    let other = service(2, 1);
     let tasks = [
         task(1, &removed).on(&node).state(TaskState::Shutdown),
         task(2, &removed).slot(2).on(&node).state(TaskState::Running),

@@ -176,7 +176,8 @@ async fn a_large_list_with_a_spec_in_each_task_is_sent_in_pieces() {
     let encoded = [&[0], &length[..], &message.encode_to_vec()].concat();
     let mut response = http::Response::new(Body::new(Full::new(Bytes::from(encoded))));
     *response.extensions_mut() = extensions;
-    let (mut body, mut received) = (whole_tasks::complete(response).into_body(), Vec::new());
+    let mut body = whole_tasks::complete(response).into_body();
+    let mut received = Vec::new();
     while let Some(frame) = body.frame().await {
         let piece = frame.unwrap().into_data().unwrap();
         assert!(piece.len() < 400_000, "{}", piece.len());

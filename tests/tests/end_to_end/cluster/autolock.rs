@@ -230,7 +230,8 @@ fn the_backup_file_of_a_locked_cluster_needs_its_unlock_key() -> anyhow::Result<
     manager.weft_ok(&["cluster", "unlock-key", "--rotate"])?;
     std::fs::write(path("later-key"), unlock_key(manager)?)?;
 
-    let (file, addr) = (path("locked"), manager.addr().to_string());
+    let file = path("locked");
+    let addr = manager.addr().to_string();
     manager.weft_ok(&["cluster", "leave", "--force"])?;
     let restore = |more: &[&str]| {
         manager.weft(&[&["cluster", "restore", &file, "--advertise-addr", &addr], more].concat())

@@ -164,7 +164,8 @@ fn a_port_in_use_on_the_host_is_named_in_the_task_status() -> anyhow::Result<()>
 #[test]
 fn a_node_leaves_a_published_port_to_its_program_until_it_is_taken_over() -> anyhow::Result<()> {
     let cluster = Cluster::start("meshtaken", 1, 1)?;
-    let (manager, worker) = (cluster.first_manager(), cluster.node("n2")?);
+    let manager = cluster.first_manager();
+    let worker = cluster.node("n2")?;
     let weft = |line: &str| manager.weft(&Vec::from_iter(line.split_whitespace()));
     let mut command = std::process::Command::new("python3");
     command.args(["-m", "http.server", "--bind", "127.0.0.1", "8081"]);

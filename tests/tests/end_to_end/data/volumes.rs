@@ -137,7 +137,8 @@ fn a_database_waits_for_the_data_of_a_removed_node_and_is_not_scaled_apart() -> 
 
     cluster.wait("the machine to leave", || (cluster.state_of(home)? == "none").then_some(()))?;
     let token = manager.weft_ok(&contract::join_token("worker"))?;
-    let (addr, own) = (manager.addr().to_string(), home.addr().to_string());
+    let addr = manager.addr().to_string();
+    let own = home.addr().to_string();
     home.weft_ok(&contract::join(token.trim(), &addr, &own))?;
     data.holds(2, "the machine has joined again")?;
     cluster.down()

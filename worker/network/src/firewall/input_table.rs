@@ -31,7 +31,8 @@ pub(super) fn table() -> nft::Table {
 
 /// Builds the table; `None` if no published port obeys any input rule.
 pub(super) fn rules(firewall: &Firewall, published: &BTreeSet<Port>) -> Option<Ruleset> {
-    let (mut named, mut limited) = (Vec::new(), Vec::new());
+    let mut named = Vec::new();
+    let mut limited = Vec::new();
     for &port in published {
         let obeyed = firewall.input_rules(port.0, port.1);
         named.extend(obeyed.obeys(true).then_some(port));

@@ -191,7 +191,8 @@ impl Ingress {
     /// Removes the ports from a mesh that other programs have, and returns whether any of them is new.
     /// A published port takes precedence over the HTTP `router`.
     fn leave_ports(&mut self, mesh: &mut Mesh, desired: &Desired, router: &BTreeSet<u16>) -> bool {
-        let (host, now) = (self.host.netns(), Instant::now());
+        let host = self.host.netns();
+        let now = Instant::now();
         if self.port_conflicts.is_new() {
             // There is no table after a reboot.
             let installed = Nft::open_in(host.as_fd())

@@ -245,7 +245,9 @@ mod tests {
 
     #[test]
     fn a_port_is_checked_again_when_it_gets_more_addresses() {
-        let (mut conflicts, mut narrow, now) = (PortConflicts::default(), mesh(), Instant::now());
+        let mut conflicts = PortConflicts::default();
+        let mut narrow = mesh();
+        let now = Instant::now();
         narrow.restricted.insert(REDIS, vec!["127.0.0.1/32".parse().unwrap()]);
         conflicts.leave(&mut narrow, |_| true, |_, _| false, now);
         assert!(!publishes(&mut conflicts, true, now));

@@ -188,7 +188,8 @@ fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 /// Reads a file, but only the start of one that is no backup, since that may have no end.
 fn read_backup(path: &Path) -> anyhow::Result<Vec<u8>> {
     const START_BYTES: u64 = 64;
-    let (mut file, mut bytes) = (File::open(path)?.take(MAX_BACKUP_BYTES as u64 + 1), Vec::new());
+    let mut file = File::open(path)?.take(MAX_BACKUP_BYTES as u64 + 1);
+    let mut bytes = Vec::new();
     Read::by_ref(&mut file).take(START_BYTES).read_to_end(&mut bytes)?;
     if !matches!(Backup::decode(&bytes), Err(BackupError::Foreign)) {
         file.read_to_end(&mut bytes)?;

@@ -157,7 +157,8 @@ impl Admin {
 
     fn update(&mut self, change: impl FnOnce(&mut ServiceSpec)) {
         let Some(old) = self.any_service() else { return };
-        let (view, mut spec) = (self.user.world.view(), old.spec.clone());
+        let view = self.user.world.view();
+        let mut spec = old.spec.clone();
         change(&mut spec);
         self.user.say(format!("update {}: {:?}", spec.name, spec.mode));
         let updated = service::update(&view, &Scope::Root, old.id.as_str(), 0, &(&spec).into())
@@ -167,7 +168,8 @@ impl Admin {
 
     fn stop_or_remove_service(&mut self) {
         let Some(old) = self.any_service() else { return };
-        let (view, name) = (self.user.world.view(), old.spec.name.as_str());
+        let view = self.user.world.view();
+        let name = old.spec.name.as_str();
         if self.user.chance(50) {
             self.user.say(format!("service stop {name}"));
             self.user.apply(service::switch(&view, &Scope::Root, name, true)).unwrap();
@@ -196,7 +198,8 @@ impl Admin {
     fn remove_node(&mut self) {
         // Nodes report within a second of a write.
         self.user.world.report_all();
-        let (view, members) = (self.user.world.view(), Default::default());
+        let view = self.user.world.view();
+        let members = Default::default();
         let workers: Vec<_> = view.nodes().filter(|node| node.manager.is_none()).collect();
         let gone = self.user.pick(&workers);
         let machine = &self.user.world.machines[&gone.id];

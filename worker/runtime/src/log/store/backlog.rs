@@ -102,7 +102,9 @@ impl Backlog {
         mut take: impl FnMut(LogLine) -> io::Result<()>,
     ) -> io::Result<Copied> {
         let mut copied = Copied { cursor: cursor.unwrap_or_default(), ..Copied::default() };
-        let (mut last, mut is_complete, mut has_gap) = (since, true, false);
+        let mut last = since;
+        let mut is_complete = true;
+        let mut has_gap = false;
         // A file and a number of records in it. If the file is gone, all that are left are newer.
         let unread_from = cursor.map(|cursor| {
             let file = self.files.iter().position(|it| it.inode == cursor.inode);
@@ -192,7 +194,9 @@ mod tests {
                 backlog.refresh();
             }
         }
-        let (mut times, mut gaps, mut cursor) = (Vec::new(), Vec::new(), None);
+        let mut times = Vec::new();
+        let mut gaps = Vec::new();
+        let mut cursor = None;
         for (since, before) in [(None, Some(at(3))), (Some(at(3)), None)] {
             let copied = backlog
                 .read(cursor, since, before, |line| {
@@ -219,7 +223,8 @@ mod tests {
             };
             fs::write(&path, pieces.iter().map(record).collect::<Vec<_>>().join("\n")).unwrap();
         };
-        let (mut text, mut cursor) = (Vec::new(), None);
+        let mut text = Vec::new();
+        let mut cursor = None;
         // Opened anew each time, as after a restart of the daemon. Returns whether the line goes on.
         let mut copy = |second: u64| {
             let backlog = Backlog::open(JsonLog { path: path.clone(), max_files: 3 }).unwrap();
