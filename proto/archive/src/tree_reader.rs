@@ -33,6 +33,8 @@ pub struct Local {
     pub owner: Owner,
     /// Links that lead outside, sockets, pipes and devices.
     pub left_out: Vec<PathBuf>,
+    /// It is a directory without files under version control, if its reader has looked at that.
+    pub is_unversioned: bool,
 }
 
 /// Reads what is at a path.

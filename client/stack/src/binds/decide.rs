@@ -264,6 +264,8 @@ impl Planner<'_> {
             source.old_volume.is_some_and(|old| old.labels.contains_key(BIND_FILES_LABEL));
         let is_mounted = source.old_tree.is_some()
             && source.old_volume.is_some_and(|old| old.name.as_ref() == Some(volume));
+        // Also after `stack rm`, when no service has the files that were deployed first.
+        let has_files_to_keep = is_mounted || self.around.volumes.get(volume) == Some(&true);
         let nothing = if is_mounted {
             Sent::Unchanged
         } else {
@@ -284,6 +286,9 @@ impl Planner<'_> {
                     && (!had_files || files.local.tree.is_file())
                 {
                     "has a database"
+                } else if files.local.is_unversioned && self.is_written(source) && has_files_to_keep
+                {
+                    "is writable and has only files that Git ignores, so it counts as data"
                 } else {
                     return Ok(Sent::Local);
                 }

@@ -145,6 +145,21 @@ fn a_data_directory_keeps_its_volume_whatever_the_deploying_machine_has() {
 }
 
 #[test]
+fn a_writable_directory_that_git_ignores_is_sent_only_once() {
+    let ignored = |name| {
+        let Found::Tree(local) = directory(&[(name, "text")]) else { panic!() };
+        Found::Tree(Local { is_unversioned: true, ..local })
+    };
+    for (mount, is_sent_again) in [("./up:/up", false), ("./up:/up:ro", true)] {
+        let mut cluster = Cluster::default();
+        let first = cluster.deploy(&db(mount, ""), On::Node, &ignored("a.pdf")).unwrap();
+        assert!(first.files[0].data.is_some());
+        let later = cluster.deploy(&db(mount, ""), On::Laptop, &ignored("test.png")).unwrap();
+        assert_eq!(later.files[0].data.is_some(), is_sent_again, "{mount}");
+    }
+}
+
+#[test]
 fn a_file_keeps_its_volume_when_it_is_missing_or_compose_has_made_a_directory_of_it() {
     let (mut cluster, services) = (Cluster::default(), db("./acme.json:/acme.json", ""));
     let stack = cluster.deploy(&services, On::Laptop, &file("")).unwrap();

@@ -62,7 +62,17 @@ impl IgnoreRules {
     }
 
     pub(super) fn excludes(&self, path: &Path) -> bool {
-        let (mut known, is_dir) = (self.git.borrow_mut(), path.is_dir());
+        self.git_excludes(path) || self.docker_excludes(path)
+    }
+
+    /// Checks whether Git ignores a path, or a directory that it is in.
+    pub(super) fn is_unversioned(&self, path: &Path) -> bool {
+        path.ancestors().any(|path| self.git_excludes(path))
+    }
+
+    fn git_excludes(&self, path: &Path) -> bool {
+        let mut known = self.git.borrow_mut();
+        let is_dir = path.is_dir();
         let mut above = path.ancestors().skip(1).take_while(|dir| dir.starts_with(&self.top));
         let by_git = above.find_map(|dir| {
             let rules = known
@@ -71,7 +81,7 @@ impl IgnoreRules {
             let found = rules.matched(path, is_dir);
             (!found.is_none()).then(|| found.is_ignore())
         });
-        by_git == Some(true) || self.docker_excludes(path)
+        by_git == Some(true)
     }
 
     pub(super) fn docker_excludes(&self, path: &Path) -> bool {

@@ -14,6 +14,8 @@ use weft_stack::{Bind, Placed, Problem, Problems, Recipe, Service, Stack};
 
 /// Maximum number of files that a hint names.
 const MAX_LISTED: usize = 10;
+/// Files that are only there so that Git keeps their directory.
+const PLACEHOLDERS: [&str; 3] = [".gitkeep", ".keep", ".gitignore"];
 
 /// The relative sources of a stack, by their paths.
 pub(super) struct LocalFiles(BTreeMap<PathBuf, Source>);
@@ -84,13 +86,22 @@ impl LocalFiles {
     pub(super) fn read(&self, root: &Path) -> Found {
         let Some(source) = self.0.get(root) else { return read_tree(root) };
         let mut ignored = source.ignored.borrow_mut();
-        read_tree_without(root, &mut |path| {
+        let mut found = read_tree_without(root, &mut |path| {
             let inner = path.strip_prefix(root).unwrap_or(path);
             let is_named = inner.ancestors().skip(1).any(|dir| ignored.contains(dir));
             let is_ignored = !is_named && source.rules.excludes(path);
             ignored.extend(is_ignored.then(|| inner.to_owned()));
             is_ignored && source.leaves_out
-        })
+        });
+        if let Found::Tree(local) = &mut found {
+            let is_versioned = |path: &Path| {
+                !PLACEHOLDERS.iter().any(|name| path.ends_with(name))
+                    && !source.rules.is_unversioned(&root.join(path))
+            };
+            local.is_unversioned =
+                !local.tree.is_file() && !local.tree.files().any(|(path, _)| is_versioned(path));
+        }
+        found
     }
 
     /// Refuses to give a service the ignored files that another one has asked for. All that mount a
