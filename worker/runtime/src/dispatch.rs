@@ -3,8 +3,8 @@
 use crate::cgroup::Usage;
 use crate::log::LogRotation;
 use crate::{
-    LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess, TaskLaunch,
-    TaskObservation, VolumeStorage,
+    ForeignWriter, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess,
+    TaskLaunch, TaskObservation, VolumeStorage,
 };
 use async_trait::async_trait;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use weft_proto::TaskId;
 use weft_proto::object::ContainerStatus;
-use weft_proto::spec::HealthCheck;
+use weft_proto::spec::{DataSource, HealthCheck};
 
 /// Runs each task with the runtime for its kind.
 #[derive(Debug)]
@@ -168,6 +168,13 @@ impl Runtime for Runtimes {
 
     async fn check_volume_unused(&self, name: &str) -> Result<(), String> {
         self.containers.check_volume_unused(name).await
+    }
+
+    async fn foreign_writer(
+        &self,
+        sources: &BTreeSet<DataSource>,
+    ) -> Result<Option<ForeignWriter>, String> {
+        self.containers.foreign_writer(sources).await
     }
 
     async fn remove_volume(&self, name: &str) -> Result<(), String> {

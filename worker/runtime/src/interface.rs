@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use weft_proto::TaskId;
 use weft_proto::object::ContainerStatus;
-use weft_proto::spec::{HealthCheck, Protocol};
+use weft_proto::spec::{DataSource, HealthCheck, Protocol};
 
 /// A port that a program listens on.
 pub type Port = (Protocol, u16);
@@ -30,6 +30,17 @@ pub enum VolumeStorage {
     Shared,
     /// On a disk that is mounted only while the volume is in use.
     Opaque,
+}
+
+/// A running container that is no task, and that can write to the data of one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ForeignWriter {
+    /// Its name.
+    pub container: String,
+    /// The project of Docker Compose that it belongs to.
+    pub compose_project: Option<String>,
+    /// What it can write to.
+    pub source: DataSource,
 }
 
 /// Runs tasks on this machine.
@@ -170,6 +181,17 @@ pub trait Runtime: fmt::Debug + Send + Sync {
     /// One does, or the runtime cannot be reached; the message is for users.
     async fn check_volume_unused(&self, _name: &str) -> Result<(), String> {
         Ok(())
+    }
+
+    /// Looks for a container that is no task, and that can write to one of these sources.
+    ///
+    /// # Errors
+    /// The runtime cannot be reached; the message is for users.
+    async fn foreign_writer(
+        &self,
+        _sources: &BTreeSet<DataSource>,
+    ) -> Result<Option<ForeignWriter>, String> {
+        Ok(None)
     }
 
     /// Deletes a volume with its data. Deleting an unknown one succeeds.

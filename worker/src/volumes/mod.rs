@@ -1,6 +1,7 @@
 //! Watches over the data on the node: reports what its volumes and bind mounts hold, keeps tasks
 //! from starting on lost data or beside another writer, and deletes removed volumes.
 
+mod foreign_writers;
 mod image_volumes;
 mod inspect;
 mod inventory;

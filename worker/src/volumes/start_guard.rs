@@ -104,6 +104,11 @@ impl NodeData {
         if !may_have_data(task) {
             return Ok(BTreeSet::new());
         }
+        // Already now, so that its predecessor is not stopped for it. The preparation reports an engine
+        // that does not answer.
+        if let Ok(Some(reason)) = self.foreign_writer(task).await {
+            return Err(reason);
+        }
         let mut inventory = self.inventory.lock().await;
         if !inventory.sources(task).is_empty() {
             inventory.load()?;
@@ -118,6 +123,9 @@ impl NodeData {
     async fn admit(&self, task: &Task) -> Result<u64, TaskMessage> {
         if !may_have_data(task) {
             return Ok(0);
+        }
+        if let Some(reason) = self.foreign_writer(task).await? {
+            return Err(reason);
         }
         let inventory = &mut *self.inventory.lock().await;
         if inventory.sources(task).is_empty() {

@@ -29,6 +29,7 @@ mod docker_socket;
 #[cfg(test)]
 mod fake_engine;
 mod file_trees;
+mod foreign_writers;
 mod health_check;
 mod image_files;
 mod image_gc;
@@ -83,8 +84,8 @@ use crate::process::{held_listeners, open_ports, own_listeners};
 use crate::shim::Clock;
 use crate::task_table::{TaskEntry, TaskTable};
 use crate::{
-    Exit, ExitReason, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess,
-    TaskLaunch, TaskObservation, VolumeStorage,
+    Exit, ExitReason, ForeignWriter, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy,
+    TaskAccess, TaskLaunch, TaskObservation, VolumeStorage,
 };
 use async_trait::async_trait;
 use bollard::errors::Error;
@@ -104,7 +105,7 @@ use weft_proto::finding::Finding;
 use weft_proto::login::Credentials;
 use weft_proto::metrics::OpenCount;
 use weft_proto::object::{ContainerId, ContainerStatus};
-use weft_proto::spec::{Digest, HealthCheck, ImageRef};
+use weft_proto::spec::{DataSource, Digest, HealthCheck, ImageRef};
 
 /// Name of the runtime in Docker's configuration.
 pub const RUNTIME: &str = "weft";
@@ -591,6 +592,14 @@ impl Runtime for EngineRuntime {
     async fn check_volume_unused(&self, name: &str) -> Result<(), String> {
         let state = self.shared.state.borrow().clone();
         volume::check_unused(&state, self.shared.record.exists(), name).await
+    }
+
+    async fn foreign_writer(
+        &self,
+        sources: &BTreeSet<DataSource>,
+    ) -> Result<Option<ForeignWriter>, String> {
+        let engine = client::ready(&self.shared.state).await.map_err(|why| why.to_string())?;
+        foreign_writers::find(&engine, sources).await.map_err(|why| why.to_string())
     }
 
     async fn remove_volume(&self, name: &str) -> Result<(), String> {

@@ -11,6 +11,7 @@ mod faults;
 mod full_disk;
 mod identity;
 mod ledger;
+mod moving_in;
 mod nested_volumes;
 mod older_state;
 mod ownership;

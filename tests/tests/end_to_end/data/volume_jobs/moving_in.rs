@@ -1,0 +1,94 @@
+//! A project that comes from Docker Compose loses nothing to its first deployments.
+
+use super::commands::{run, said, words};
+use super::containers::Machine;
+use super::ownership::import_idle_image;
+use std::fs;
+use std::path::Path;
+use weft_tests::{Cluster, Docker};
+
+fn project(dir: &Path, mount: &str) -> anyhow::Result<String> {
+    fs::create_dir_all(dir)?;
+    let file = dir.join("compose.yaml");
+    let service = format!("{{image: 'idle:1', pull_policy: never, volumes: ['{mount}']}}");
+    fs::write(&file, format!("services: {{app: {service}}}\nvolumes: {{data: }}\n"))?;
+    Ok(format!("stack deploy -c {} shop", file.display()))
+}
+
+fn waits_for_the_old_container(cluster: &Cluster, docker: Docker) -> anyhow::Result<()> {
+    let node = &cluster.workers[0];
+    let machine = Machine::with_engine(cluster, node, docker)?;
+    let docker = &machine.docker;
+    import_idle_image(docker)?;
+    let directory = node.dir().join("pgdata");
+    fs::create_dir(&directory)?;
+    let directory = directory.display().to_string();
+
+    for (theirs, ours) in [("shop_data", "data"), (directory.as_str(), directory.as_str())] {
+        let start = |name: &str, access: &str| {
+            docker.run(&words(&format!(
+                "run -d --name {name} --network none --label com.docker.compose.project=shop \
+                 -v {theirs}:/data:{access} idle:1"
+            )))
+        };
+        start("shop-db-1", "rw")?;
+        start("reader", "ro")?;
+        let deploy = project(&cluster.client.dir().join("shop"), &format!("{ours}:/data"))?;
+        run(cluster, &format!("{deploy} --detach"))?;
+        let shown = cluster.wait("the task to name the container", || {
+            let shown = run(cluster, "service ps --no-trunc shop_app").ok()?;
+            shown.contains("container shop-db-1 still writes to").then_some(shown)
+        })?;
+        assert!(shown.contains("`docker compose -p shop down` on n2"), "{shown}");
+        assert_eq!(docker.run(&["ps", "-q", "--filter", "name=shop_app"])?.trim(), "");
+
+        docker.run(&["exec", "shop-db-1", "sh", "-c", "echo paid > /data/order"])?;
+        docker.run(&["rm", "-f", "shop-db-1"])?;
+        let order =
+            cluster.wait("the task", || run(cluster, "exec shop_app cat /data/order").ok())?;
+        assert_eq!(order, "paid\n");
+        docker.run(&["rm", "-f", "reader"])?;
+        run(cluster, "stack rm shop")?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_task_waits_for_a_container_of_docker_that_writes_to_its_data() -> anyhow::Result<()> {
+    let cluster = Cluster::start("vwriter-d", 1, 1)?.with_short_releases()?;
+    waits_for_the_old_container(&cluster, Docker::start(&cluster.rig, &cluster.workers[0])?)?;
+    cluster.down()
+}
+
+#[test]
+fn a_task_waits_for_a_container_of_podman_that_writes_to_its_data() -> anyhow::Result<()> {
+    let cluster = Cluster::start("vwriter-p", 1, 1)?.with_short_releases()?;
+    waits_for_the_old_container(
+        &cluster,
+        Docker::start_podman(&cluster.rig, &cluster.workers[0])?,
+    )?;
+    cluster.down()
+}
+
+#[test]
+fn a_deployment_from_another_checkout_leaves_the_uploads_alone() -> anyhow::Result<()> {
+    let cluster = Cluster::start("vuploads", 1, 1)?.with_short_releases()?;
+    let machine = Machine::start(&cluster, &cluster.workers[0])?;
+    import_idle_image(&machine.docker)?;
+    let checkout = |name: &str, uploads: &[&str]| {
+        let dir = cluster.client.dir().join(name);
+        fs::create_dir_all(dir.join("uploads"))?;
+        fs::write(dir.join(".gitignore"), "/uploads/*\n!.gitkeep\n")?;
+        fs::write(dir.join("uploads/.gitkeep"), "")?;
+        for upload in uploads {
+            fs::write(dir.join("uploads").join(upload), upload)?;
+        }
+        project(&dir, "./uploads:/up")
+    };
+    run(&cluster, &checkout("server", &["a.pdf", "b.pdf"])?)?;
+    for deploy in [checkout("laptop", &["test.png"])?, checkout("pipeline", &[])?] {
+        said(&cluster, &deploy, "is not sent")?;
+        assert_eq!(run(&cluster, "exec shop_app ls /up")?, "a.pdf\nb.pdf\n");
+    }
+    cluster.down()
+}
