@@ -7,6 +7,7 @@ use crate::image::registry_login;
 use crate::service::{data_check, replica_volumes};
 use crate::volume::earlier_data;
 use crate::{lookup, network, secret_or_config, service};
+use std::collections::BTreeSet;
 use weft_core::allocator::{network_demand, shortage};
 use weft_core::caller::Scope;
 use weft_core::store;
@@ -23,6 +24,8 @@ use weft_proto::{CommandId, NetworkId, SecretOrConfigId, ServiceId, wire};
 pub struct DryRun {
     before: State,
     written: Vec<Service>,
+    /// The names of the services that must not get other data.
+    keep_data: BTreeSet<String>,
     state: State,
     scope: Scope,
     now: Timestamp,
@@ -31,7 +34,14 @@ pub struct DryRun {
 impl DryRun {
     /// Starts from a state.
     pub fn new(state: State, scope: Scope, now: Timestamp) -> Self {
-        DryRun { before: state.clone(), written: Vec::new(), state, scope, now }
+        DryRun {
+            before: state.clone(),
+            written: Vec::new(),
+            keep_data: BTreeSet::new(),
+            state,
+            scope,
+            now,
+        }
     }
 
     /// Returns the warnings about the data of the services that were written.
@@ -47,9 +57,16 @@ impl DryRun {
     /// Returns the refusals that only the state after all requests decides, by the name of their service.
     pub fn final_refusals(&self) -> impl Iterator<Item = (&str, ApiError)> {
         self.written.iter().filter_map(|service| {
-            let refusal = replica_volumes::check(&self.before, &self.state, service).err()?;
-            Some((service.spec.name.as_str(), refusal))
+            Some((service.spec.name.as_str(), self.check_finally(service).err()?))
         })
+    }
+
+    fn check_finally(&self, service: &Service) -> Result<(), ApiError> {
+        // First, since the client finds what `--force` does not waive with a second, forced run.
+        if self.keep_data.contains(service.spec.name.as_str()) {
+            earlier_data::check(&self.before, &self.state, &self.scope, service)?;
+        }
+        replica_volumes::check(&self.before, &self.state, service)
     }
 
     /// Applies a request, with random `bits` for the IDs. A refused one changes nothing.
@@ -59,6 +76,7 @@ impl DryRun {
         // First, since another refusal would hide it, and the `--force` of the next attempt accept it unseen.
         if keeps_data {
             self.check_data(written_spec(&request))?;
+            self.keep_data.extend(written_spec(&request).map(|spec| spec.name.clone()));
         }
         let (changes, written) = self.decide(request, bits)?;
         self.commit(changes, written, bits)

@@ -12,7 +12,7 @@ use crate::release::{advance, members, start, verdict};
 use crate::secret_or_config::SecretOrConfigError;
 use crate::service;
 use crate::service::{replica_volumes, warnings};
-use crate::volume::data_warnings;
+use crate::volume::{data_warnings, earlier_data};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_core::store::State;
@@ -159,10 +159,14 @@ pub(super) fn dry_run(
     }
     let written = taken.services.iter().filter(|it| it.has_acted() && it.goal == StepGoal::Deploy);
     let written: Vec<&Service> = written.filter_map(|it| Some(&**after.service(it.id)?)).collect();
-    // Only now, since a later step may keep the replicas of an earlier one together.
+    // Only now, since a later step may keep the replicas of an earlier one together, or take over its
+    // former volume.
     for service in written.iter().filter(|_| !release.goes_back()) {
-        replica_volumes::check(state, &after, service)
-            .map_err(|error| refused(service.spec.name.as_str(), error))?;
+        let refuse = |error| refused(service.spec.name.as_str(), error);
+        replica_volumes::check(state, &after, service).map_err(refuse)?;
+        if !release.force {
+            earlier_data::check(state, &after, writer.scope, service).map_err(refuse)?;
+        }
     }
     let mut warnings = warnings::release_warnings(state, &after, writer.scope, &written);
     warnings.extend(data_warnings::outdated_jobs(state, &after, &taken));

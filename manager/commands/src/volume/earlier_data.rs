@@ -1,20 +1,91 @@
-//! Warns when a service starts without data that it had before, or leaves data behind. Pure.
+//! Finds the data that a service had before and starts without, or leaves behind. Pure.
 //!
-//! Nodes record which replicas have used a volume, so for a service of the same name this is a fact.
-//! That a stack has been renamed is a guess, which is good enough for a warning.
+//! Nodes record which replicas have used a volume, so for a service of the same name this is a fact, and
+//! refuses a deployment. That a stack has been renamed is a guess, which is good enough for a warning.
 
+use crate::error::ApiError;
 use crate::volume::removed;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_core::volumes::{self, VolumeUser};
 use weft_deploy::ownership::describe_unused;
 use weft_proto::ServiceId;
-use weft_proto::object::{Content, Service, Task, Volume};
-use weft_proto::spec::{BIND_PATH_LABEL, Labels, RUN_LABEL, stack_of};
+use weft_proto::object::{Content, Service, Task, Volume, abbreviate_names};
+use weft_proto::spec::{BIND_PATH_LABEL, DataSource, Labels, RUN_LABEL, stack_of};
 
 /// Volumes of a service, with the labels of their mounts.
 type Mounted = BTreeMap<String, Labels>;
+
+/// Refuses a service that returns after its removal with an empty volume in place of one that has its
+/// data. `after` has the services that are written with it, which may take that volume over.
+pub(crate) fn check(
+    before: &State,
+    after: &State,
+    scope: &Scope,
+    service: &Service,
+) -> Result<(), ApiError> {
+    let name = &service.spec.name;
+    // While it exists, the comparison of its specs decides.
+    if before.services().any(|old| old.spec.name == *name) {
+        return Ok(());
+    }
+    let empty = new_empty_volumes(after, scope, service);
+    if empty.is_empty() {
+        return Ok(());
+    }
+    let mut earlier = used_volumes(after);
+    earlier.retain(|volume, users| {
+        // No new service gets the anonymous volumes of a removed one, whatever its file says.
+        let is_named = |it: &Arc<Volume>| it.slot.is_none() && scope.has(&it.spec.labels);
+        users.contains(name.as_str()) && after.volume_named(volume).is_some_and(is_named)
+    });
+    if !earlier.is_empty() {
+        let in_use = mounted_by_services(after);
+        earlier.retain(|volume, _| !in_use.contains(*volume));
+    }
+    let Some((first, _)) = earlier.first_key_value() else { return Ok(()) };
+    let changes = format!(
+        "it starts with nothing in {}, and before its removal had the data in {}; to keep that, \
+         mount it as before, or declare a volume with \"name: {first}\"",
+        abbreviate_names(empty.iter().map(String::as_str)),
+        abbreviate_names(earlier.keys().copied())
+    );
+    Err(ApiError::OtherData { service: name.clone(), changes })
+}
+
+/// Lists the named volumes without data that a service writes to, and no service of its name has had.
+fn new_empty_volumes(state: &State, scope: &Scope, service: &Service) -> BTreeSet<String> {
+    let removed = removed::latest(state, scope);
+    let has_had = |source: &DataSource| {
+        let copies = state.nodes().filter_map(|node| node.description.data.copies.get(source));
+        copies.flat_map(|copy| copy.replicas.keys()).any(|it| it.service == service.spec.name)
+    };
+    let mut found = BTreeSet::new();
+    for task in Task::all_planned(service.id, &service.spec) {
+        for mount in task.data_mounts(None) {
+            let name = mount.source.as_str();
+            if mount.writable
+                && mount.volume.is_some_and(|volume| volume.name.is_some())
+                && !found.contains(name)
+                && !removed.contains_key(name)
+                && !has_had(&mount.source)
+                && volumes::current_copies(state, name).is_empty()
+            {
+                found.insert(name.to_owned());
+            }
+        }
+    }
+    found
+}
+
+/// Lists the volumes of all services, without those that only the stopping tasks of removed ones have.
+fn mounted_by_services(state: &State) -> BTreeSet<String> {
+    let mut users = volumes::users(state, |_| true);
+    users.retain(|_, users| users.iter().any(|user| matches!(user, VolumeUser::Service(_))));
+    users.into_keys().collect()
+}
 
 /// Names the data that a new service, or a new mount, may be meant to have.
 pub(crate) fn warnings(
@@ -72,10 +143,8 @@ pub fn left_by(before: &State, after: &State, scope: &Scope, removed: ServiceId)
     if left.is_empty() {
         return Vec::new();
     }
-    // Its tasks are still stopping.
-    let mut users = volumes::users(after, |_| true);
-    users.retain(|_, users| users.iter().any(|user| matches!(user, VolumeUser::Service(_))));
-    left.into_keys().filter(|name| !users.contains_key(*name)).map(describe_unused).collect()
+    let in_use = mounted_by_services(after);
+    left.into_keys().filter(|name| !in_use.contains(*name)).map(describe_unused).collect()
 }
 
 fn mounted(service: &Service) -> Mounted {

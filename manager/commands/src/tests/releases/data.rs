@@ -1,13 +1,17 @@
 //! Releases and rollbacks that would give a service other data.
 
+use crate::dry_run::DryRun;
 use crate::tests::releases::stack::{plain, request, service};
 use crate::tests::world::World;
+use weft_core::caller::Scope;
 use weft_core::fixture;
 use weft_core::fixture::node;
+use weft_core::store::State;
 use weft_proto::command::Change;
-use weft_proto::object::{Content, Node, Volume};
+use weft_proto::object::{Content, DataEpoch, Node, Replica, Volume};
 use weft_proto::spec::{FailureAction, MountSource};
 use weft_proto::wire;
+use weft_proto::wire::deployment_request::Request;
 
 fn mounting(name: &str, command: &str, volumes: &[&str]) -> wire::SubmittedService {
     let mount = |(at, name): (usize, &&str)| fixture::volume_mount(name, &format!("/data{at}"));
@@ -27,6 +31,19 @@ impl World {
                 Content::Data;
         }
         world.write(vec![Change::update(node)]);
+        world
+    }
+
+    /// Returns one in which `db` has written to volume `old`, and was removed.
+    fn after_removal() -> World {
+        let mut world = World::with_data();
+        let mut node = Node::clone(world.view().nodes().next().unwrap());
+        let copy = node.description.data.copies.entry("old".parse().unwrap()).or_default();
+        let replica = Replica { service: fixture::name("db"), slot: 1 };
+        copy.replicas.insert(replica, DataEpoch::default().next());
+        let db = world.service_named("db");
+        world.write(vec![Change::update(node), Change::remove(db)]);
+        world.pass(3);
         world
     }
 
@@ -80,6 +97,42 @@ fn force_for_the_volume_of_one_service_does_not_accept_the_image_of_another() {
     assert!(is_forced(&world, "db") && !is_forced(&world, "web"));
     assert_eq!(world.force(vec![mounting("db", "v1", &["new"]), plain("web", "v3")]), "succeeded");
     assert!(is_forced(&world, "web"), "nothing else explains it");
+}
+
+#[test]
+fn a_volume_that_was_renamed_while_its_service_was_removed_needs_force() {
+    let mut world = World::after_removal();
+    let renamed = || vec![mounting("db", "v1", &["fresh"])];
+    let refusal = world.submit(request(renamed())).unwrap_err().message();
+    for part in ["nothing in fresh", "\"name: old\"", "--force"] {
+        assert!(refusal.contains(part), "{refusal}");
+    }
+    assert_eq!(world.force(renamed()), "succeeded");
+}
+
+#[test]
+fn a_dry_run_names_that_volume_unless_it_is_forced() {
+    let world = World::after_removal();
+    for keeps_data in [true, false] {
+        let mut dry_run = DryRun::new(State::clone(&world.view()), Scope::Root, world.now());
+        let spec = mounting("db", "v1", &["fresh"]).spec;
+        let create = wire::CreateServiceRequest { spec, ..Default::default() };
+        let request = Some(Request::CreateService(create));
+        let step = wire::DeploymentRequest { request, in_release: true, keeps_data };
+        dry_run.apply(step, u128::MAX).unwrap();
+        assert_eq!(dry_run.final_refusals().count(), usize::from(keeps_data));
+    }
+}
+
+#[test]
+fn a_removed_service_returns_without_force_if_no_data_is_left_behind() {
+    for services in [
+        vec![mounting("db", "v1", &["old", "fresh"])],
+        vec![mounting("db", "v1", &["fresh"]), mounting("archive", "v1", &["old"])],
+        vec![mounting("other", "v1", &["fresh"])],
+    ] {
+        World::after_removal().submit(request(services)).unwrap();
+    }
 }
 
 #[test]
