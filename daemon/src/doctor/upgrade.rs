@@ -4,6 +4,7 @@
 use std::path::Path;
 use weft_client::{Client, STALE};
 use weft_core::admission::reserved_for_admins;
+use weft_core::job_overlap::runs_alone;
 use weft_core::store::State;
 use weft_core::volumes::{scattered_volumes, written_alone};
 use weft_proto::command::StoreSnapshot;
@@ -22,11 +23,16 @@ struct Step {
     remedy: &'static str,
 }
 
-const STEPS: [Step; 8] = [
+const STEPS: [Step; 9] = [
     Step {
         concerns: |state, service| written_alone(state, service).is_some(),
         change: "wait for a node that is down, as the only writers of shared storage",
         remedy: "add the label weft.reschedule-delay to those that should fail over",
+    },
+    Step {
+        concerns: |_, service| runs_alone(service),
+        change: "wait for a node that is down, as jobs whose task may still run there",
+        remedy: "add the label weft.reschedule-delay to those that may run twice at once",
     },
     Step {
         concerns: |state, service| !scattered_volumes(state, service).is_empty(),
@@ -162,7 +168,7 @@ fn uses_home_directory(service: &Service) -> bool {
 mod tests {
     use super::*;
     use weft_proto::fixture::{node, service};
-    use weft_proto::spec::{Mount, MountSource, VolumeSource};
+    use weft_proto::spec::{Mode, Mount, MountSource, VolumeSource};
 
     fn volume(name: &str, driver: Option<&str>) -> Mount {
         let source = VolumeSource {
@@ -179,13 +185,19 @@ mod tests {
         services[0].spec.task.mounts = vec![volume("db", Some("nas"))];
         services[1].spec.task.mounts = vec![volume("up", None)];
         services[2].spec.task.command = vec!["/home/ann/server".to_owned()];
+        services[3].spec.mode = Mode::ReplicatedJob { completions: 1, max_concurrent: 1 };
         let mut objects = Vec::from(services.map(Object::from));
         objects.extend([1, 2].map(|number| Object::from(node(number))));
 
         let found =
             evaluate(&State::from_snapshot(StoreSnapshot { objects, ..Default::default() }));
-        let ends =
-            ["shared storage: svc1", "on each node: svc2", "that they use: svc3", "each stack"];
+        let ends = [
+            "shared storage: svc1",
+            "still run there: svc4",
+            "on each node: svc2",
+            "that they use: svc3",
+            "each stack",
+        ];
         assert_eq!(found.len(), ends.len(), "{found:?}");
         for (finding, end) in found.iter().zip(ends) {
             assert!(finding.says.ends_with(end), "{}", finding.says);

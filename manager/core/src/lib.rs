@@ -12,6 +12,7 @@ pub mod entropy;
 pub mod fixture;
 pub mod http_routing;
 pub mod images;
+pub mod job_overlap;
 pub mod membership;
 pub mod network;
 pub mod notifications;

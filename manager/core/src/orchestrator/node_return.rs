@@ -20,8 +20,8 @@ use weft_proto::spec::ServiceSpec;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
-/// How long a migration waits for its node, on which it may well be running still: as long as
-/// Kubernetes tolerates an unreachable node.
+/// How long a migration waits for its node before it gets another task, whose wait fails the release: as
+/// long as Kubernetes tolerates an unreachable node.
 const AWAITED_JOB_DELAY: Duration = Duration::from_secs(5 * 60);
 
 /// Resumes suspended tasks, or makes their end final. Returns true if one was resumed: the next

@@ -3,7 +3,7 @@
 
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::slot_index::Selection;
-use crate::volumes;
+use crate::{job_overlap, volumes};
 use weft_proto::defaults::ORPHAN_AFTER;
 use weft_proto::object::{NodeState, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -25,9 +25,12 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, selected: &Selection<'_>) {
         let reason = match state.node(node) {
             None => "its node was removed",
             Some(node) if node.status.state == NodeState::Down => {
-                // No length of silence shows that it has stopped writing.
+                // No length of silence shows that it has stopped. But a schedule, as of backups, must not
+                // end with one machine.
                 if !builder.is_due(node.status.since.after(ORPHAN_AFTER))
                     || volumes::held_storage(state, task).is_some()
+                    || job_overlap::held_job(state, task)
+                        .is_some_and(|job| job.spec.schedule.is_none())
                 {
                     continue;
                 }

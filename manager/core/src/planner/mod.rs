@@ -151,3 +151,6 @@ mod sharing_tests;
 
 #[cfg(test)]
 mod shared_storage_tests;
+
+#[cfg(test)]
+mod job_overlap_tests;

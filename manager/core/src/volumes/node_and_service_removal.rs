@@ -1,5 +1,6 @@
 //! Updates the records of volumes when nodes and services are removed.
 
+use crate::job_overlap::held_job;
 use crate::store::State;
 use crate::volumes::copies::SUPERSEDED;
 use crate::volumes::image_declared::adopt;
@@ -27,7 +28,7 @@ pub struct Loss {
     pub only_copies: Vec<String>,
     /// The commands that bring the others back.
     pub ways_back: Vec<String>,
-    /// Describes its tasks that keep others off shared storage.
+    /// Describes its tasks that keep others off shared storage, or a job from running again.
     pub writers: Vec<String>,
     /// Describes the spare copies on it, and the anonymous volumes that no service uses.
     pub spares: Vec<String>,
@@ -110,14 +111,21 @@ pub fn without_node(state: &State, id: NodeId) -> Loss {
         loss.spares.extend(removed.map(|it| format!("removed volume {}", it.volume.reference())));
     }
     loss.unused.extend(backups_on(state, id));
+    let is_silent = state.node(id).is_some_and(|node| is_silent(node));
     for task in state.tasks_of_node(id) {
         if let Some(source) = held_storage(state, task) {
             loss.writers.push(format!("{} may be writing to {}", task.name(), source.describe()));
+        } else if is_silent && held_job(state, task).is_some() {
+            loss.writers.push(format!("{} may still be running", task.name()));
         }
     }
     loss.spares.sort();
     loss.spares.dedup();
     loss
+}
+
+fn is_silent(node: &Node) -> bool {
+    node.status.state == NodeState::Down || node.is_away()
 }
 
 /// Describes the backups in the targets on the disk of a node.
@@ -163,12 +171,13 @@ fn possible_data(state: &State, node: &Node) -> Vec<LostCopy> {
     let listed = node.description.volumes.iter().filter(|name| state.volume_named(name).is_some());
     let mut sources: BTreeSet<DataSource> = listed.cloned().map(DataSource::Volume).collect();
     sources.extend(node.description.data.copies.keys().chain(node.data_choices.keys()).cloned());
-    let is_silent = node.status.state == NodeState::Down || node.is_away();
     let describe = |source: &DataSource| {
         let mut copy = chosen_copy(&table, node, source)
             .or_else(|| current_copy(&table, node, source, &[node.id]))?;
         // A task may have written to it since the last report. Deployed files wait for no node.
-        if is_silent && !state.tasks_of_node(node.id).any(|it| it.spec.deploys_files_to(source)) {
+        if is_silent(node)
+            && !state.tasks_of_node(node.id).any(|it| it.spec.deploys_files_to(source))
+        {
             copy.was_empty = false;
         }
         Some(copy)

@@ -58,6 +58,15 @@ fn a_migration_whose_node_is_down_for_a_while_is_not_started_elsewhere() {
 }
 
 #[test]
+fn a_migration_is_not_started_elsewhere_however_long_its_node_is_down() {
+    let mut world = during_a_migration();
+    world.write(vec![Change::create(node(2))]);
+    world.change_node(node_id(1), |node| node.status.state = NodeState::Down);
+    world.pass(400);
+    assert_eq!(world.migrations, ["v2 running"]);
+}
+
+#[test]
 fn a_cancelled_migration_stops_and_does_not_count_as_done() {
     let mut world = during_a_migration();
     world.command(Action::Cancel, 0).unwrap();

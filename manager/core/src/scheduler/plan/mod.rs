@@ -12,8 +12,8 @@ use crate::scheduler::node_info::NodeInfo;
 use crate::scheduler::ranking::{RankedNodes, TaskGroup};
 use crate::scheduler::{explain, message_throttle};
 use crate::store::State;
-use crate::volumes;
 use crate::volumes::{Home, VolumeTable};
+use crate::{job_overlap, volumes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
@@ -94,11 +94,11 @@ impl Scheduler {
         self.room |= changed.iter().any(|key| {
             [&self.seen, state].iter().any(|state| shared_network::is_concerned(state, *key))
         });
-        // Its labels and its replicas say whether a task waits for an earlier writer.
+        // Its labels and its replicas say whether a task waits for an earlier one.
         self.room |= changed.iter().any(|key| {
             let ObjectKey::Service(id) = *key else { return false };
             self.seen.service(id).zip(state.service(id)).is_some_and(|(old, new)| {
-                !new.spec.task.mounts.is_empty()
+                (!new.spec.task.mounts.is_empty() || new.spec.mode.is_job())
                     && (old.spec.labels != new.spec.labels || old.spec.mode != new.spec.mode)
             })
         });
@@ -236,6 +236,10 @@ impl Round<'_> {
         for &task in tasks {
             if let Some(Err(wait)) = self.volumes.as_ref().map(|volumes| volumes.check_jobs(task)) {
                 self.wait_for_data(task, &wait);
+                continue;
+            }
+            if let Some(why) = job_overlap::obstacle(self.state, task) {
+                self.wait(task, why);
                 continue;
             }
             if task.spec.options.network_owner.is_some() {
