@@ -6,10 +6,11 @@ use weft_client::{Client, STALE};
 use weft_core::admission::reserved_for_admins;
 use weft_core::job_overlap::runs_alone;
 use weft_core::store::State;
-use weft_core::volumes::{scattered_volumes, written_alone};
+use weft_core::volume_jobs::Settings;
+use weft_core::volumes::{current_copies, scattered_volumes, written_alone};
 use weft_proto::command::StoreSnapshot;
 use weft_proto::finding::Finding;
-use weft_proto::object::{Node, Object, Service, User, UserRole, Volume};
+use weft_proto::object::{Node, Object, Service, Task, User, UserRole, Volume};
 use weft_proto::protocol::ProtocolVersion;
 use weft_proto::wire;
 use weft_routes::{Route, is_route_label};
@@ -23,7 +24,7 @@ struct Step {
     remedy: &'static str,
 }
 
-const STEPS: [Step; 9] = [
+const STEPS: [Step; 10] = [
     Step {
         concerns: |state, service| written_alone(state, service).is_some(),
         change: "wait for a node that is down, as the only writers of shared storage",
@@ -38,6 +39,11 @@ const STEPS: [Step; 9] = [
         concerns: |state, service| !scattered_volumes(state, service).is_empty(),
         change: "cannot be scaled up or created anew, since their replicas get other files on each node",
         remedy: "keep the replicas on one node with a constraint, or set max_replicas_per_node",
+    },
+    Step {
+        concerns: has_copies_without_backup,
+        change: "have volumes with data on several nodes, which are a problem if there is a default backup target",
+        remedy: "give each replica its own volume, or give the volumes the label weft.backup.schedule=manual",
     },
     Step {
         concerns: |_, service| has_unread_route_labels(service),
@@ -132,6 +138,16 @@ fn evaluate(state: &State) -> Vec<Finding> {
                 run \"weft stack deploy --dry-run\" for each stack";
     found.push(Finding::ok(ABOUT, rest));
     found
+}
+
+fn has_copies_without_backup(state: &State, service: &Service) -> bool {
+    let task = Task::planned(service.id, &service.spec, 1);
+    task.data_mounts(None).iter().filter(|mount| mount.volume.is_some()).any(|mount| {
+        let name = mount.source.as_str();
+        current_copies(state, name).len() > 1
+            && Settings::of(state, name)
+                .is_ok_and(|it| it.target.is_none() && it.schedule.is_some())
+    })
 }
 
 fn has_route(state: &State, service: &Service, wanted: fn(&Route) -> bool) -> bool {

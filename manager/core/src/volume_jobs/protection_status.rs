@@ -1,14 +1,15 @@
 //! Tells how well volumes are protected, for lists, metrics and `weft doctor`.
 
+use crate::store::State;
 use crate::volume_jobs::catalog::describe_missing;
 use crate::volume_jobs::history::Subject;
 use crate::volume_jobs::start::{check_writable, standby};
 use crate::volume_jobs::volume_labels::{check_schedule, names_target};
-use crate::volume_jobs::{History, JobError, Planner, Settings, backup, group};
+use crate::volume_jobs::{History, JobError, Planner, Settings, backup};
 use crate::volumes::path_changes::bypasses_of;
 use crate::volumes::{advice, awaited, current_copies, fate};
 use std::time::Duration;
-use weft_proto::object::{BackupTarget, JobKind, JobPhase, TargetAccess, Volume, VolumeJob};
+use weft_proto::object::{BackupTarget, JobKind, JobPhase, TargetAccess, Task, Volume, VolumeJob};
 use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;
 use weft_proto::{BackupTargetId, VolumeJobId};
@@ -19,6 +20,9 @@ const BACKUP_GRACE: Duration = Duration::from_secs(60 * 60);
 const STANDBY_GRACE: Duration = Duration::from_secs(5 * 60);
 /// Interval between backups of the cluster's state.
 pub(super) const STATE_INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// Takes a volume out of the default target's schedule.
+const WITHOUT_BACKUPS: &str =
+    "; if it needs no backup, give it the label weft.backup.schedule=manual";
 
 /// The protection of a volume, or of the cluster's state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -117,10 +121,12 @@ impl<'a> History<'a> {
         protection: &mut Protection,
     ) {
         let (state, name) = (self.state, volume.spec.name.as_str());
-        // The default target is for the volumes that can be backed up.
+        let by_default = !names_target(&volume.spec.labels);
+        let has_several_copies = || current_copies(state, name).len() > 1;
+        // Nobody has asked for a backup of the caches on several nodes.
         let applies = |_: &_| {
             settings.target.is_some()
-                && (names_target(&volume.spec.labels) || group::only_copy(state, name).is_ok())
+                && !(by_default && has_several_copies() && is_no_data(state, name))
         };
         let schedule = settings.schedule.as_ref().filter(applies);
         if schedule.is_none() && settings.standby.is_none() {
@@ -150,7 +156,9 @@ impl<'a> History<'a> {
             let set_up = own.map(|own| own.meta.updated_at).max(Some(volume.meta.updated_at));
             let due = last.map_or(set_up, |last| schedule.next_after(last));
             let overdue = due.filter(|due| now.since(*due) > BACKUP_GRACE);
+            let way_out = if by_default && has_several_copies() { WITHOUT_BACKUPS } else { "" };
             protection.backup_problem = refusal("backup", backup(planner, name, None))
+                .map(|why| format!("{why}{way_out}"))
                 .or_else(|| overdue.map(|_| format!("the backup of volume {name} is overdue")));
         }
         if let Some(interval) = settings.standby {
@@ -188,4 +196,14 @@ impl<'a> History<'a> {
             ..Protection::default()
         }
     }
+}
+
+/// Checks whether services mount a volume, and all of them list it in `weft.data.ignore`.
+fn is_no_data(state: &State, name: &str) -> bool {
+    let source = DataSource::Volume(name.to_owned());
+    state.data_sources().services_with(&source).next().is_none()
+        && state.services().any(|service| {
+            let task = Task::planned(service.id, &service.spec, 1);
+            task.volumes(None).iter().any(|(mounted, _)| mounted == name)
+        })
 }

@@ -2,14 +2,16 @@
 
 use crate::tests::volume_jobs::steps::database;
 use crate::tests::world::World;
+use std::num::NonZero;
 use weft_core::fixture::{name, node_id};
 use weft_core::store::State;
 use weft_core::volume_jobs::{History, RestoreSource, backup, due, orders, restore_everything};
 use weft_proto::command::Change;
 use weft_proto::object::{
-    BackupLocation, BackupRepository, BackupTarget, JobEvent, JobKind, JobPhase, JobVolume, Volume,
-    VolumeJob,
+    BackupLocation, BackupRepository, BackupTarget, JobEvent, JobKind, JobPhase, JobVolume,
+    Service, Volume, VolumeJob,
 };
+use weft_proto::spec::{IGNORE_DATA_LABEL, Mode};
 use weft_proto::{BackupTargetId, VolumeJobId};
 
 /// A target on n2.
@@ -90,6 +92,38 @@ fn a_backup_starts_at_once_is_retried_and_then_follows_its_schedule() {
     world.wait(2);
     assert!(due_backup(&mut world).is_some());
     assert_eq!(world.hosts(), [node_id(1)]);
+}
+
+/// Two replicas with their own copies of `db`, and a default target.
+fn with_two_copies() -> World {
+    let mut db = database();
+    db.spec.mode = Mode::Replicated { replicas: 2 };
+    db.spec.task.max_per_node = NonZero::new(1);
+    let mut world = World::for_jobs(vec![db]);
+    let default = BackupTarget { is_default: true, ..target() };
+    world.apply(vec![Change::create(default)]);
+    assert_eq!(world.current().len(), 2);
+    world
+}
+
+#[test]
+fn a_volume_that_the_default_target_cannot_back_up_is_a_problem_until_it_opts_out() {
+    let mut world = with_two_copies();
+    let why = problem(&world).unwrap();
+    assert!(why.contains("has different data") && why.ends_with("schedule=manual"), "{why}");
+    let mut volume = Volume::clone(world.view().volume_named("db").unwrap());
+    volume.spec.labels.insert("weft.backup.schedule".to_owned(), "manual".to_owned());
+    world.apply(vec![Change::update(volume)]);
+    assert_eq!(problem(&world), None);
+}
+
+#[test]
+fn the_copies_of_a_volume_that_is_no_data_are_no_problem() {
+    let mut world = with_two_copies();
+    let mut db = Service::clone(world.view().service(database().id).unwrap());
+    db.spec.task.options.labels.insert(IGNORE_DATA_LABEL.to_owned(), "/data".to_owned());
+    world.write(vec![Change::update(db)]);
+    assert_eq!(problem(&world), None);
 }
 
 #[test]
