@@ -33,6 +33,10 @@ fn what_a_deployment_refuses_is_refused() {
     for (file, reason) in [
         (service(&labels("weft.http.host=a.test, weft.http.port=abc")), "weft.http.port"),
         (service(&labels("weft.http.hots=a.test")), "weft.http.hots"),
+        (
+            service(&labels("traefik.enable=true, 'traefik.http.routers.r.rul=Host(`a.test`)'")),
+            "status 503",
+        ),
         (service(&labels("weft.probe=health")), "weft.probe"),
         (service(&labels("weft.follow-tag=1s")), "weft.follow-tag"),
         (service(&labels("weft.reschedule-delay=soon")), "weft.reschedule-delay"),

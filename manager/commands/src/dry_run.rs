@@ -3,6 +3,7 @@
 
 use crate::error::ApiError;
 use crate::error_kind::{ErrorKind, Rejection};
+use crate::http_routes::proxy_labels;
 use crate::image::registry_login;
 use crate::service::{data_check, replica_volumes};
 use crate::volume::earlier_data;

@@ -6,7 +6,7 @@ use crate::consensus::propose::retry::{Consistency, Idempotent};
 use crate::request_context;
 use std::sync::Arc;
 use weft_commands::error::ApiError;
-use weft_commands::http_routes::{contexts, dependents};
+use weft_commands::http_routes::{contexts, dependents, proxy_labels};
 use weft_commands::idempotency::RequestId;
 use weft_commands::image::registry_login;
 use weft_commands::service::warnings::{effects, warnings};
@@ -58,6 +58,7 @@ async fn create_as(
             service::create(state, scope, id, &spec)?
         };
         replica_volumes::check(state, state, &created.outcome)?;
+        check_proxy_labels(state, scope, &spec, &created.outcome)?;
         let copied = registry_login::predecessor(state, scope, None, &spec);
         let (copied, login) = (copied.as_deref(), login.as_ref());
         registry_login::with_login(state, scope, created, copied, login, &|| api.bits())
@@ -108,6 +109,16 @@ pub(super) async fn list(
     })
 }
 
+/// Docker's clients write the services of a stack in any order, so the proxy may be yet to come.
+fn check_proxy_labels(
+    state: &State,
+    scope: &Scope,
+    sent: &wire::ServiceSpec,
+    written: &Service,
+) -> Result<(), ApiError> {
+    if sent.docker.is_some() { Ok(()) } else { proxy_labels::check(state, state, scope, written) }
+}
+
 /// Updates a service.
 pub(super) async fn update(
     api: &ControlService,
@@ -127,6 +138,7 @@ pub(super) async fn update(
         before = Some(state.clone());
         let mut updated = service::update(state, scope, target, version, &spec)?;
         replica_volumes::check(state, state, &updated.outcome)?;
+        check_proxy_labels(state, scope, &spec, &updated.outcome)?;
         data_check::check_update(state, &mut updated, request.force)?;
         kept_files = image_volumes::warnings(state, &updated.outcome);
 

@@ -54,7 +54,8 @@ pub use forward_auth::{AuthAddress, ForwardAuth, Forwarded, SignInPage};
 pub use host_ownership::{HostOverlap, RoutedHost, host_overlaps, host_patterns};
 pub use https::{DEFAULT_SECRET_NAME, DefaultCertificate, HttpsSettings};
 pub use labels::{
-    Problem, Reading, check_middlewares, is_route_label, is_traefik_enabled, ports, read, secrets,
+    Problem, Reading, check_middlewares, is_misspelling, is_route_label, is_traefik_enabled, ports,
+    read, secrets,
 };
 pub use route::*;
 pub use step::*;

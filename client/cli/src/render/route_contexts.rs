@@ -21,6 +21,7 @@ impl RouteContexts {
             label: label.key.clone(),
             message: label.value.clone(),
             fatal: false,
+            is_mistake: false,
         };
         let of_service = |one: &wire::RouteContext| {
             (one.service_id.clone(), (decode(one), one.problems.iter().map(problem).collect()))

@@ -111,6 +111,7 @@ fn read(spec: &wire::ServiceSpec, context: &wire::RouteContext) -> Reading {
         label: label.key.clone(),
         message: label.value.clone(),
         fatal: false,
+        is_mistake: false,
     }));
     reading
 }

@@ -6,6 +6,7 @@ pub mod certificates;
 mod container_labels;
 pub mod contexts;
 pub mod dependents;
+pub mod proxy_labels;
 pub(crate) mod route_settings;
 pub(crate) mod router_ports;
 mod settings;
@@ -31,6 +32,8 @@ const MAX_LISTED: usize = 5;
 pub(crate) enum RouteError {
     #[error("{0}")]
     Labels(String),
+    #[error("a route would answer with status 503: {0}")]
+    NotServed(String),
     #[error("{0}")]
     Taken(String),
     #[error(
@@ -62,9 +65,10 @@ pub(crate) enum RouteError {
 impl Classify for RouteError {
     fn kind(&self) -> ErrorKind {
         match self {
-            RouteError::Labels(_) | RouteError::OnContainers(_) | RouteError::NoOrders(_) => {
-                ErrorKind::InvalidArgument
-            }
+            RouteError::Labels(_)
+            | RouteError::NotServed(_)
+            | RouteError::OnContainers(_)
+            | RouteError::NoOrders(_) => ErrorKind::InvalidArgument,
             RouteError::Taken(_) => ErrorKind::AlreadyExists,
             RouteError::RouterPort { .. } => ErrorKind::FailedPrecondition,
             RouteError::NoSecret { .. } => ErrorKind::NotFound,
@@ -111,22 +115,24 @@ pub(crate) fn check(
 
 fn check_labels(reading: &Reading, stored: &[&Reading]) -> Result<(), RouteError> {
     let known = |problem: &Problem| stored.iter().any(|stored| stored.problems.contains(problem));
-    let mut texts: Vec<String> = reading
+    let texts: Vec<String> = reading
         .problems
         .iter()
         .filter(|problem| problem.fatal)
         .filter(|problem| !known(problem))
         .map(ToString::to_string)
         .collect();
-    if texts.is_empty() {
-        return Ok(());
-    }
+    if texts.is_empty() { Ok(()) } else { Err(RouteError::Labels(listed(texts))) }
+}
+
+/// Joins the first few problems.
+fn listed(mut texts: Vec<String>) -> String {
     let more = texts.len().saturating_sub(MAX_LISTED);
     texts.truncate(MAX_LISTED);
     if more > 0 {
         texts.push(format!("and {more} more"));
     }
-    Err(RouteError::Labels(texts.join("; ")))
+    texts.join("; ")
 }
 
 /// Rejects routes whose secret is missing or outside `scope`: a user limited to a stack must not

@@ -7,6 +7,7 @@ use weft_core::http_routing::{NODE_LABEL, find_secret, named_secrets, publisher}
 use weft_core::store::{ServiceRoutes, State};
 use weft_proto::object::Service;
 use weft_routes::PLACEHOLDER_PORT;
+use weft_routes::shared::{defined_guards, used_middlewares};
 
 /// Maximum number of warnings about one service.
 const MAX_LISTED: usize = 5;
@@ -86,6 +87,7 @@ fn of_routes(
                 .to_owned(),
         );
     }
+    warnings.extend(unused_guards(state, labels));
     let taken = conflict(state, scope, service.id, &reading.routes);
     warnings.extend(taken.map(|(_, text)| text));
     for route in &reading.routes {
@@ -125,4 +127,27 @@ fn of_routes(
         }
     }
     warnings
+}
+
+/// Warns of access control that a service defines beside its routes, and that no router uses.
+fn unused_guards(state: &State, own: &ServiceRoutes) -> Vec<String> {
+    if own.read().routes.is_empty() {
+        return Vec::new();
+    }
+    let used = used_middlewares(own.labels());
+    let is_borrowed = |name: &str| {
+        let prefix = format!("{name}@swarm.");
+        let mut keys = state.routed_services().flat_map(|(_, it)| it.context().middlewares.keys());
+        keys.any(|key| key.starts_with(&prefix))
+    };
+    defined_guards(own.labels())
+        .into_iter()
+        .filter(|name| !used.contains(&format!("{name}@swarm")) && !is_borrowed(name))
+        .map(|name| {
+            format!(
+                "no router uses the middleware {name}, so it protects nothing yet: name it in \
+                 traefik.http.routers.ROUTER.middlewares"
+            )
+        })
+        .collect()
 }

@@ -8,6 +8,7 @@ mod placeholders;
 
 use crate::dry_run::take_steps;
 use crate::error::ApiError;
+use crate::http_routes::proxy_labels;
 use crate::lookup;
 use crate::offline::new_cluster::NewCluster;
 use crate::service::warnings::release_warnings;
@@ -50,7 +51,7 @@ pub fn check(objects: &[Object<'_>]) -> Vec<Verdict> {
         .enumerate()
         .map(|(at, object)| match refusals.get(&at) {
             Some(error) => Verdict::Refused(error.message_for_stack_file()),
-            None => Verdict::Accepted(warnings(&before, cluster.state(), object)),
+            None => final_verdict(&before, cluster.state(), object),
         })
         .collect()
 }
@@ -77,8 +78,14 @@ fn create_services(
     refused.into_iter().map(|((at, _), error)| (at, error)).collect()
 }
 
-fn warnings(before: &State, after: &State, object: &Object<'_>) -> Vec<String> {
-    let Object::Service(spec) = object else { return Vec::new() };
-    let Ok(service) = lookup::service(after, &Scope::Root, &spec.name) else { return Vec::new() };
-    release_warnings(before, after, &Scope::Root, &[&service])
+/// Judges an object that was created, now that all others are there.
+fn final_verdict(before: &State, after: &State, object: &Object<'_>) -> Verdict {
+    let Object::Service(spec) = object else { return Verdict::Accepted(Vec::new()) };
+    let Ok(service) = lookup::service(after, &Scope::Root, &spec.name) else {
+        return Verdict::Accepted(Vec::new());
+    };
+    match proxy_labels::check(before, after, &Scope::Root, &service) {
+        Ok(()) => Verdict::Accepted(release_warnings(before, after, &Scope::Root, &[&service])),
+        Err(error) => Verdict::Refused(error.message_for_stack_file()),
+    }
 }

@@ -3,6 +3,7 @@
 use crate::dry_run::take_steps;
 use crate::error::ApiError;
 use crate::error_kind::ErrorKind;
+use crate::http_routes::proxy_labels;
 use crate::image::registry_login;
 use crate::release::error::ReleaseError;
 use crate::release::history::History;
@@ -164,6 +165,7 @@ pub(super) fn dry_run(
     for service in written.iter().filter(|_| !release.goes_back()) {
         let refuse = |error| refused(service.spec.name.as_str(), error);
         replica_volumes::check(state, &after, service).map_err(refuse)?;
+        proxy_labels::check(state, &after, writer.scope, service).map_err(refuse)?;
         if !release.force {
             earlier_data::check(state, &after, writer.scope, service).map_err(refuse)?;
         }

@@ -17,6 +17,7 @@ pub(crate) fn position(labels: &Labels, key: &str) -> Result<Option<bool>, Probl
                 "{what}; until then, the routes of these labels refuse their requests"
             ),
             fatal: true,
+            is_mistake: true,
         };
         let is_on = match value.trim() {
             // Those proxies are written in Go, which reads these too.

@@ -19,6 +19,7 @@ pub(crate) struct Report {
     warnings: RefCell<Vec<Problem>>,
     doubts: RefCell<Doubts>,
     is_discarded: Cell<bool>,
+    is_for_proxy: Cell<bool>,
 }
 
 impl Report {
@@ -29,13 +30,22 @@ impl Report {
             warnings: RefCell::default(),
             doubts: RefCell::default(),
             is_discarded: Cell::new(false),
+            is_for_proxy: Cell::new(false),
         }
     }
 
     /// Records a problem.
     pub(crate) fn reject(&self, label: impl Into<String>, message: impl Into<String>) {
-        let fatal = self.dialect.is_strict();
-        let problem = Problem { label: label.into(), message: message.into(), fatal };
+        self.record(label.into(), message.into(), true);
+    }
+
+    /// Records that a label refers to something that may be set up later.
+    pub(crate) fn reject_for_now(&self, label: impl Into<String>, message: impl Into<String>) {
+        self.record(label.into(), message.into(), false);
+    }
+
+    fn record(&self, label: String, message: String, is_mistake: bool) {
+        let problem = Problem { label, message, fatal: self.dialect.is_strict(), is_mistake };
         let mut problems = self.problems.borrow_mut();
         if !problems.contains(&problem) {
             problems.push(problem);
@@ -44,7 +54,23 @@ impl Report {
 
     /// Records a problem for which the caller has already refused the affected requests.
     pub(crate) fn warn(&self, label: String, message: String) {
-        self.warnings.borrow_mut().push(Problem { label, message, fatal: false });
+        self.warnings.borrow_mut().push(Problem {
+            label,
+            message,
+            fatal: false,
+            is_mistake: false,
+        });
+    }
+
+    /// As [`Report::warn`], for a name that seems to be misspelled.
+    pub(crate) fn warn_of_misspelling(&self, label: String, message: String) {
+        self.warnings.borrow_mut().push(Problem { label, message, fatal: false, is_mistake: true });
+    }
+
+    /// Notes that the route leads to something that only its own proxy has, so that its labels are
+    /// for that proxy to judge.
+    pub(crate) fn leave_to_proxy(&self) {
+        self.is_for_proxy.set(true);
     }
 
     /// Notes that the route is for none of the router's ports, so that it serves and refuses
@@ -81,8 +107,10 @@ impl Report {
         if !problems.is_empty() {
             routes = refusals::of(self.dialect, routes, &mut problems, &self.doubts.into_inner());
         }
+        let is_broken = routes.iter().any(Route::refuses) && !self.is_for_proxy.get();
         reading.routes.extend(routes);
-        for problem in problems.into_iter().chain(self.warnings.into_inner()) {
+        for mut problem in problems.into_iter().chain(self.warnings.into_inner()) {
+            problem.is_mistake &= is_broken;
             if !reading.problems.contains(&problem) {
                 reading.problems.push(problem);
             }
@@ -291,4 +319,13 @@ pub(crate) fn nearest<'n>(name: &str, known: &[&'n str]) -> Option<&'n str> {
         .filter(|(similarity, _)| *similarity >= MIN_SIMILARITY)
         .max_by(|(a, _), (b, _)| a.total_cmp(b))
         .map(|(_, known)| known)
+}
+
+/// Checks whether a name is a `known` one with a typo. Names that users choose often begin alike, as
+/// `app-auth` and `app-strip` do, so this is far stricter than a suggestion for a key.
+pub fn is_misspelling(name: &str, known: &str) -> bool {
+    // `auth2` is a sibling of `auth` and of `auth1`.
+    let stem =
+        |text: &str| text.trim_end_matches(|c: char| c.is_ascii_digit()).to_ascii_lowercase();
+    strsim::osa_distance(&stem(name), &stem(known)) == 1
 }

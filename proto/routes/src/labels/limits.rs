@@ -27,7 +27,8 @@ pub(crate) const MAX_PROBLEMS: usize = 50;
 pub(crate) fn check(reading: &mut Reading) {
     if let Some((message, first)) = excess(&reading.routes).zip(reading.routes.first()) {
         let label = format!("{}*", first.dialect.prefix());
-        let problem = Problem { label, message, fatal: first.dialect.is_strict() };
+        let problem =
+            Problem { label, message, fatal: first.dialect.is_strict(), is_mistake: true };
         reading.routes = refusals(std::mem::take(&mut reading.routes), &problem.to_string());
         reading.problems.insert(0, problem);
     }

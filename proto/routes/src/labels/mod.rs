@@ -17,6 +17,7 @@ mod values;
 mod weft;
 
 pub(crate) use address::Address;
+pub use keys::is_misspelling;
 pub use traefik::check_middlewares;
 
 pub use traefik::is_enabled as is_traefik_enabled;
@@ -45,6 +46,9 @@ pub struct Problem {
     /// Whether the service must be rejected. Otherwise this is a warning: the label is for a proxy
     /// that may itself run in the cluster and support it.
     pub fatal: bool,
+    /// Whether a route is refused for it, and only other labels can end that. Not so if it lacks
+    /// something that the cluster or another service may get later.
+    pub is_mistake: bool,
 }
 
 type Labels = BTreeMap<String, String>;

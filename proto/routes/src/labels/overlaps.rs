@@ -108,5 +108,6 @@ fn contradiction(first: &Route, second: &Route) -> Problem {
             name(second)
         ),
         fatal: second.dialect.is_strict(),
+        is_mistake: true,
     }
 }

@@ -79,7 +79,12 @@ fn routers(labels: &Labels, problems: &mut Vec<Problem>) -> BTreeMap<String, Rou
         };
         match read {
             Ok((index, names)) => router.domains.entry(index.to_owned()).or_default().extend(names),
-            Err(message) => problems.push(Problem { label: label.clone(), message, fatal: false }),
+            Err(message) => problems.push(Problem {
+                label: label.clone(),
+                message,
+                fatal: false,
+                is_mistake: false,
+            }),
         }
     }
     routers

@@ -64,6 +64,32 @@ pub fn defined_middlewares(labels: &Labels) -> BTreeSet<String> {
     keys.map(|(name, _)| name.to_ascii_lowercase()).collect()
 }
 
+/// Returns the middlewares that the routers in labels use, directly or through the chains in these
+/// labels, as lowercase `NAME@swarm` or `NAME@file`.
+pub fn used_middlewares(labels: &Labels) -> BTreeSet<String> {
+    let own = of_labels(labels);
+    let named = references(labels).into_iter().map(|(_, reference)| reference);
+    let mut pending: Vec<_> = named.filter(|reference| !reference.transport).collect();
+    let mut used = BTreeSet::new();
+    while let Some(reference) = pending.pop() {
+        if used.insert(reference.to_string())
+            && reference.provider == Provider::Swarm
+            && let Some(chain) = own.get(&reference.name).and_then(|options| options.get(CHAIN))
+        {
+            pending.extend(Reference::list(chain, Provider::Swarm));
+        }
+    }
+    used
+}
+
+/// Returns those of the [`defined_middlewares`] that admit only some clients.
+pub fn defined_guards(labels: &Labels) -> BTreeSet<String> {
+    const KINDS: [&str; 4] = ["basicauth.", "forwardauth.", "ipallowlist.", "ipwhitelist."];
+    let is_guard = |key: &String| KINDS.iter().any(|kind| key.starts_with(kind));
+    let guards = of_labels(labels).into_iter().filter(|(_, options)| options.keys().any(is_guard));
+    guards.map(|(name, _)| name).collect()
+}
+
 /// Returns the middlewares that labels define, by lowercase name.
 pub(super) fn of_labels(labels: &Labels) -> BTreeMap<String, Options> {
     let mut found: BTreeMap<String, Options> = BTreeMap::new();

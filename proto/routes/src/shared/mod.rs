@@ -11,7 +11,7 @@ mod resolver;
 mod tests;
 
 pub use crate::shared::hide_secrets::hide_secrets;
-pub use definitions::defined_middlewares;
+pub use definitions::{defined_guards, defined_middlewares, used_middlewares};
 pub use resolver::resolve;
 
 use crate::context::Owner;

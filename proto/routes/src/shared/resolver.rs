@@ -297,7 +297,7 @@ impl<'a> Resolver<'a, '_> {
     }
 
     fn reject(&mut self, label: &str, message: String) {
-        let problem = Problem { label: label.to_owned(), message, fatal: false };
+        let problem = Problem { label: label.to_owned(), message, fatal: false, is_mistake: false };
         let problems = &mut self.found.problems;
         if problems.len() < MAX_PROBLEMS && !problems.contains(&problem) {
             problems.push(problem);

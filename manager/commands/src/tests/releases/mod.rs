@@ -7,6 +7,7 @@ mod outcomes;
 mod pacing;
 mod queue;
 mod renames;
+mod routes;
 mod shared_network;
 mod shortages;
 mod slow_starts;

@@ -2,7 +2,7 @@
 
 use crate::condition::Condition;
 use crate::context::{Context, EntryPoint};
-use crate::labels::keys::{Keys, Report};
+use crate::labels::keys::{Keys, Report, is_misspelling};
 use crate::labels::values;
 use crate::labels::values::Parsed;
 use crate::route::Scheme;
@@ -107,6 +107,12 @@ impl EntryPoints {
     /// Describes the first unknown one.
     pub(crate) fn problem(&self) -> Option<String> {
         self.unknown.first().map(|name| unknown(name))
+    }
+
+    /// Checks whether an unknown one is a usual name with a typo.
+    pub(crate) fn has_misspelling(&self) -> bool {
+        let is_typo = |name: &String| HTTP.iter().chain(HTTPS).any(|it| is_misspelling(name, it));
+        self.unknown.iter().any(is_typo)
     }
 
     /// Returns the requests that come through the known ones, on these ports.

@@ -70,6 +70,7 @@ pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
             label: ENABLE.to_owned(),
             message: message.to_owned(),
             fatal,
+            is_mistake: fatal,
         };
         if hidden.routes.is_empty() {
             reading.problems.extend(hidden.problems);

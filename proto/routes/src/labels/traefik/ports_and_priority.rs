@@ -77,7 +77,13 @@ impl Placement<'_> {
         };
         let problem = self.entry_points.as_ref().and_then(EntryPoints::problem);
         let reason = format!("label {}: {}", self.label, problem.as_deref().unwrap_or_default());
-        problem.into_iter().for_each(|text| report.warn(self.label.clone(), text));
+        match problem {
+            Some(text) if self.entry_points.as_ref().is_some_and(EntryPoints::has_misspelling) => {
+                report.warn_of_misspelling(self.label.clone(), text);
+            }
+            Some(text) => report.warn(self.label.clone(), text),
+            None => {}
+        }
         let place = |source: &Source, matches: &Matches| {
             let mut matches = matches.clone();
             matches.conditions.extend(source.clients.clone());

@@ -44,6 +44,9 @@ pub(crate) fn find<'a>(
     let name = name.unwrap_or_default();
     let part = definitions.services.get(&name);
     if let Some(named) = named.filter(|_| part.is_none()) {
+        if named.ends_with("@internal") || named.ends_with("@file") {
+            report.leave_to_proxy();
+        }
         let text = if named.ends_with("@internal") {
             format!("{named} is internal to Traefik")
         } else {

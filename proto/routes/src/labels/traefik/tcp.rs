@@ -36,7 +36,7 @@ pub(crate) fn read(definitions: &Definitions<'_>, ports: &[u16], reading: &mut R
             Some((key, text)) => {
                 let label = keys.name(key);
                 let message = format!("{text}, {publish}");
-                reading.problems.push(Problem { label, message, fatal: false });
+                reading.problems.push(Problem { label, message, fatal: false, is_mistake: false });
             }
             None => report.finish(routes, reading),
         }

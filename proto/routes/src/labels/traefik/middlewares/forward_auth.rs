@@ -9,10 +9,14 @@ use crate::step::Step;
 
 pub(super) fn read(keys: &Keys<'_>, scope: &Scope<'_>) -> Option<Step> {
     // The address may contain a token.
-    let address = keys.read_sensitive("forwardauth.address", |text| {
-        let address = AuthAddress::parse(text)?;
-        if scope.own.is_some() { address.resolve(scope.context) } else { Ok(address) }
-    });
+    let mut address = keys.read_sensitive("forwardauth.address", AuthAddress::parse);
+    if scope.own.is_some() {
+        let reject = |why: String| {
+            let label = keys.name("forwardauth.address");
+            scope.report.reject_for_now(label, format!("invalid value: {why}"));
+        };
+        address = address.and_then(|address| address.resolve(scope.context).map_err(reject).ok());
+    }
     if keys.flag("forwardauth.forwardbody") {
         keys.reject("forwardauth.forwardbody", "not supported: the server gets only the headers");
     }

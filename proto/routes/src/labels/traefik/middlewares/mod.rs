@@ -194,7 +194,7 @@ pub fn check_middlewares(middlewares: &BTreeMap<String, String>) -> Vec<Problem>
 }
 
 fn fatal(label: &str, message: &str) -> Problem {
-    Problem { label: label.to_owned(), message: message.to_owned(), fatal: true }
+    Problem { label: label.to_owned(), message: message.to_owned(), fatal: true, is_mistake: true }
 }
 
 impl<'a> Scope<'a> {
@@ -216,8 +216,11 @@ impl<'a> Scope<'a> {
                 None => (lower.as_str(), provider),
             };
             let Some(keys) = self.find(name, provider) else {
-                if self.own.is_some() || provider != SWARM {
-                    self.report.reject(list.name, missing(written, name, provider));
+                let text = missing(written, name, provider);
+                if provider != SWARM && provider != FILE {
+                    self.report.reject(list.name, text);
+                } else if self.own.is_some() || provider == FILE {
+                    self.report.reject_for_now(list.name, text);
                 }
                 continue;
             };

@@ -1,0 +1,89 @@
+//! Refuses labels of Traefik and Docker Flow Proxy that the router would not serve as written, unless
+//! that proxy runs in the cluster and may serve them. Pure.
+
+use super::{RouteError, listed};
+use crate::error::ApiError;
+use std::collections::BTreeSet;
+use weft_core::caller::Scope;
+use weft_core::http_routing::publisher;
+use weft_core::store::{ServiceRoutes, State};
+use weft_proto::object::Service;
+use weft_routes::shared::{defined_middlewares, used_middlewares};
+use weft_routes::{Route, is_misspelling};
+
+/// The last parts of the names of those proxies' images.
+const PROXY_IMAGES: [&str; 2] = ["traefik", "docker-flow-proxy"];
+
+/// Checks a service that is written to `before`. `after` has the services that are written with it,
+/// which may define its middlewares, or be its proxy. What was wrong with it before may stay so.
+pub fn check(before: &State, after: &State, scope: &Scope, new: &Service) -> Result<(), ApiError> {
+    let Some(routes) = after.expected_routes_of(&new.spec) else { return Ok(()) };
+    let old = before.service(new.id).and_then(|old| before.expected_routes_of(&old.spec));
+    // A service that is stopped or withholds its ports is still served elsewhere, as in a migration.
+    if !new.takes_its_ports()
+        || old.as_ref().is_some_and(|old| old.labels() == routes.labels())
+        || has_proxy(after, new)
+    {
+        return Ok(());
+    }
+    // A message may quote a borrowed middleware.
+    let shown = |it: ServiceRoutes| if scope.only().is_some() { it.without_secrets() } else { it };
+    let (old, routes) = (old.map(shown), shown(routes));
+    if routes.read().routes.iter().any(Route::refuses) {
+        let mut texts = new_mistakes(old.as_ref(), &routes);
+        texts.extend(misspelled_middlewares(after, scope, old.as_ref(), &routes));
+        if !texts.is_empty() {
+            return Err(RouteError::NotServed(listed(texts)).into());
+        }
+    }
+    Ok(())
+}
+
+fn has_proxy(state: &State, new: &Service) -> bool {
+    let is_proxy = |service: &Service| {
+        let image = service.spec.task.image.as_ref();
+        let name = image.and_then(|it| it.reference.path().rsplit('/').next());
+        name.is_some_and(|name| PROXY_IMAGES.contains(&name))
+    };
+    // An image of any name may be one, if it gets the router's requests.
+    let http = state.cluster().map(|cluster| &cluster.settings.http);
+    let mut ports = http.into_iter().flat_map(|http| [http.port, http.tls_port]);
+    is_proxy(new)
+        || ports.any(|port| publisher(state, port).is_some_and(|it| it.id != new.id))
+        || state.services().any(|service| !service.stopped && is_proxy(service))
+}
+
+fn new_mistakes(old: Option<&ServiceRoutes>, new: &ServiceRoutes) -> Vec<String> {
+    let known = old.map(|old| old.read().problems.as_slice()).unwrap_or_default();
+    let mistakes = new.read().problems.iter().filter(|it| it.is_mistake && !known.contains(it));
+    mistakes.map(ToString::to_string).collect()
+}
+
+/// Finds the middlewares that do not exist, but resemble one that does. Any other may be defined by a
+/// later deployment.
+fn misspelled_middlewares(
+    state: &State,
+    scope: &Scope,
+    old: Option<&ServiceRoutes>,
+    new: &ServiceRoutes,
+) -> Vec<String> {
+    let others = state.routed_services().filter(|(other, _)| scope.has(&other.spec.labels));
+    let labels = others.map(|(_, routes)| routes.labels()).chain([new.labels()]);
+    let of_services: BTreeSet<String> = labels.flat_map(defined_middlewares).collect();
+    let options = state.cluster().into_iter().flat_map(|it| it.settings.routes.middlewares.keys());
+    let of_cluster: BTreeSet<String> =
+        options.filter_map(|key| Some(key.split_once('.')?.0.to_owned())).collect();
+    let known = old.map(|old| used_middlewares(old.labels())).unwrap_or_default();
+    let describe = |used: &String| {
+        let (name, provider) = used.split_once('@')?;
+        let defined = if provider == "file" { &of_cluster } else { &of_services };
+        let prefix = format!("{used}.");
+        let is_borrowed = new.context().middlewares.keys().any(|key| key.starts_with(&prefix));
+        if is_borrowed || defined.contains(name) {
+            return None;
+        }
+        let meant = defined.iter().find(|other| is_misspelling(name, other))?;
+        Some(format!("the middleware {name} is not defined: write {meant}, or define it first"))
+    };
+    used_middlewares(new.labels()).difference(&known).filter_map(describe).collect()
+}
