@@ -11,8 +11,8 @@ pub struct Conflict {
     pub service: String,
     /// The route, as in `app.example.com/api`.
     pub route: String,
-    /// Whether the new service must be rejected. Otherwise this is a warning: both routes are
-    /// written for a proxy that may itself run in the cluster.
+    /// Whether the new service must be rejected in any cluster. Otherwise both routes are written
+    /// for a proxy that may itself run there.
     pub fatal: bool,
     remedy: &'static str,
 }

@@ -190,12 +190,20 @@ fn conflict(
     id: ServiceId,
     routes: &[Route],
 ) -> Option<(Conflict, String)> {
-    let others =
-        state.routed_services().filter(|(other, _)| other.id != id).map(|(other, routes)| {
-            let name =
-                if scope.has(&other.spec.labels) { other.spec.name.as_str() } else { HIDDEN };
-            (name, routes.read().routes.as_slice())
-        });
+    let others = state.routed_services().filter(|(other, _)| other.id != id);
+    let others = others.map(|(other, routes)| (&**other, routes.read().routes.as_slice()));
+    conflict_among(scope, routes, others)
+}
+
+fn conflict_among<'a>(
+    scope: &Scope,
+    routes: &[Route],
+    others: impl Iterator<Item = (&'a Service, &'a [Route])>,
+) -> Option<(Conflict, String)> {
+    let others = others.map(|(other, routes)| {
+        let name = if scope.has(&other.spec.labels) { other.spec.name.as_str() } else { HIDDEN };
+        (name, routes)
+    });
     let conflict = weft_routes::conflict(routes, others)?;
     let hidden = format!("service {HIDDEN}");
     let text = conflict.to_string().replace(&hidden, "another service");

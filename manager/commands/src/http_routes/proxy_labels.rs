@@ -1,13 +1,14 @@
 //! Refuses labels of Traefik and Docker Flow Proxy that the router would not serve as written, unless
 //! that proxy runs in the cluster and may serve them. Pure.
 
-use super::{RouteError, listed};
+use super::{RouteError, conflict_among, listed};
 use crate::error::ApiError;
 use std::collections::BTreeSet;
 use weft_core::caller::Scope;
 use weft_core::http_routing::publisher;
 use weft_core::store::{ServiceRoutes, State};
 use weft_proto::object::Service;
+use weft_proto::spec::stack_of;
 use weft_routes::shared::{defined_middlewares, used_middlewares};
 use weft_routes::{Route, is_misspelling};
 
@@ -36,7 +37,47 @@ pub fn check(before: &State, after: &State, scope: &Scope, new: &Service) -> Res
             return Err(RouteError::NotServed(listed(texts)).into());
         }
     }
-    Ok(())
+    match taken_route(after, scope, new, old.as_ref(), &routes) {
+        Some(text) => Err(RouteError::Taken(text).into()),
+        None => Ok(()),
+    }
+}
+
+/// Describes a new route that a service outside of its stack has too. Within a stack, Traefik's users
+/// share a route on purpose.
+fn taken_route(
+    state: &State,
+    scope: &Scope,
+    service: &Service,
+    old: Option<&ServiceRoutes>,
+    new: &ServiceRoutes,
+) -> Option<String> {
+    let known = old.map(claims).unwrap_or_default();
+    let mut added = claims(new);
+    added.retain(|route| known.iter().all(|old| old.matches != route.matches));
+    added.first()?;
+    let stack = stack_of(&service.spec.labels);
+    let others: Vec<_> = state
+        .routed_services()
+        .filter(|(other, _)| other.id != service.id)
+        .filter(|(other, _)| stack.is_none() || stack_of(&other.spec.labels) != stack)
+        .map(|(other, routes)| (&**other, claims(routes)))
+        .collect();
+    let others = others.iter().map(|(other, routes)| (*other, routes.as_slice()));
+    conflict_among(scope, &added, others).map(|(_, text)| text)
+}
+
+/// Returns the routes in the labels of those proxies, without the priorities that come from the length
+/// of a rule: a rule that also names another host does not mean to take this one over.
+fn claims(routes: &ServiceRoutes) -> Vec<Route> {
+    let mut claims = routes.read().routes.clone();
+    claims.retain(|route| !route.dialect.is_strict());
+    for rank in claims.iter_mut().filter_map(|route| route.matches.rank.as_mut()) {
+        if !rank.explicit {
+            rank.priority = 0;
+        }
+    }
+    claims
 }
 
 fn has_proxy(state: &State, new: &Service) -> bool {

@@ -106,3 +106,22 @@ fn access_control_that_no_router_uses_gets_a_warning() {
     assert!(!warns(&[RULE, PASSWORD], &borrower));
     assert!(!warns(&[PASSWORD], &[]));
 }
+
+#[test]
+fn a_router_does_not_take_the_requests_of_another_stack() {
+    let blog = [stored(7, "blog", "blog", &[RULE])];
+    for rule in [RULE, "routers.r.rule=Host(`a.test`) || Host(`www.a.test`)"] {
+        let said = refusal(&blog, vec![routed("web", &[rule])]);
+        assert!(said.contains("belongs to service blog"), "{rule}: {said}");
+    }
+    let below = "routers.r.rule=Host(`a.test`) && PathPrefix(`/shop`)";
+    assert_eq!(refusal(&blog, vec![routed("web", &[below])]), "");
+    assert_eq!(refusal(&blog, vec![routed("web", &[RULE, "routers.r.priority=99"])]), "");
+}
+
+#[test]
+fn stacks_that_have_the_same_router_already_can_still_be_changed() {
+    let both = [stored(7, "blog", "blog", &[RULE]), stored(8, "shop", "web", &[RULE])];
+    let guarded = routed("web", &[RULE, PASSWORD, "routers.r.middlewares=auth"]);
+    assert_eq!(refusal(&both, vec![guarded]), "");
+}
