@@ -101,6 +101,8 @@ pub struct UrlRedirect {
 pub enum UrlChange {
     /// Replaces scheme and port; `None`: the scheme's default port.
     Scheme(Scheme, Option<u16>),
+    /// Replaces plain HTTP by HTTPS on its default port, and leaves HTTPS on any port.
+    Secure,
     /// Replaces the parts that a regular expression matches.
     Substitute(Substitution),
 }
@@ -231,7 +233,9 @@ impl Step {
                 format!("only from {}", networks.join(" or "))
             }
             Self::Redirect(redirect) => match &redirect.change {
-                UrlChange::Scheme(Scheme::Https, _) => "only by HTTPS".to_owned(),
+                UrlChange::Scheme(Scheme::Https, _) | UrlChange::Secure => {
+                    "only by HTTPS".to_owned()
+                }
                 UrlChange::Scheme(Scheme::Http, _) => "only by HTTP".to_owned(),
                 UrlChange::Substitute(change) => format!("redirect of {change}"),
             },

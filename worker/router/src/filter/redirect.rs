@@ -56,6 +56,9 @@ pub(crate) fn changed_url(
             let new = format!("{}{port}", without_port(host));
             Ok((*to != scheme || new != old).then(|| url(*to, &new)))
         }
+        UrlChange::Secure => {
+            Ok((scheme == Scheme::Http).then(|| url(Scheme::Https, without_port(host))))
+        }
         UrlChange::Substitute(substitution) => {
             let old = url(scheme, host);
             // Traefik matches the connection's URL, so labels may have been written for that.
@@ -101,5 +104,12 @@ mod tests {
         assert_eq!(to_https("a.io", "/x", 8443), "https://a.io:8443/x");
         assert_eq!(to_https("[::1]:80", "/", 443), "https://[::1]/");
         assert_eq!(to_https("[::1]", "/", 443), "https://[::1]/");
+    }
+
+    #[test]
+    fn a_redirect_for_security_leaves_https_on_any_port() {
+        let to = |scheme| changed_url(&UrlChange::Secure, scheme, scheme, "a.io:81", "/a").unwrap();
+        assert_eq!(to(Scheme::Http), Some(b"https://a.io/a".to_vec()));
+        assert_eq!(to(Scheme::Https), None);
     }
 }

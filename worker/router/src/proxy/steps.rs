@@ -211,7 +211,7 @@ fn redirect_url(redirect: &UrlRedirect, context: &RequestContext, passage: &Pass
     let port = if context.client.tls() { Scheme::Https } else { Scheme::Http };
     // As in Traefik, only `redirectscheme` believes an `X-Forwarded-Proto` that a step has set.
     let scheme = match redirect.change {
-        UrlChange::Scheme(..) => passage.scheme(context),
+        UrlChange::Scheme(..) | UrlChange::Secure => passage.scheme(context),
         UrlChange::Substitute(_) => context.origin.scheme,
     };
     let url = filter::changed_url(&redirect.change, scheme, port, host, &target)

@@ -46,9 +46,10 @@ const OTHERS: &[&str] = &[
     // The header is always sent, and browsers ignore it without HTTPS.
     "forcestsheader",
     "sslproxyheaders",
-    // Traefik 3 accepts and ignores these.
+    // Read with the other redirects.
     "sslredirect",
     "ssltemporaryredirect",
+    // Traefik 3 accepts and ignores these.
     "sslhost",
     "sslforcehost",
 ];

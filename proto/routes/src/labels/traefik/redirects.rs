@@ -24,6 +24,14 @@ pub(crate) fn scheme(keys: &Keys<'_>) -> Option<Step> {
     }))
 }
 
+/// Parses the redirect of `headers`. Traefik 3 ignores it, but labels that have it count on it.
+pub(crate) fn of_headers(keys: &Keys<'_>) -> Option<Step> {
+    let temporary = keys.flag("headers.ssltemporaryredirect");
+    let is_asked = keys.flag("headers.sslredirect") || temporary;
+    (is_asked && !keys.flag("headers.isdevelopment"))
+        .then(|| Step::Redirect(UrlRedirect::new(UrlChange::Secure, !temporary)))
+}
+
 /// Returns a redirect to the default port of a scheme.
 pub(crate) fn to_scheme(scheme: Scheme, permanent: bool) -> Step {
     Step::Redirect(UrlRedirect::new(UrlChange::Scheme(scheme, None), permanent))

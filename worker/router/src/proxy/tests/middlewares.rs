@@ -248,7 +248,6 @@ fn the_first_middleware_has_the_last_word_on_the_response() {
                 ("two.headers.frameDeny", "true"),
                 ("two.headers.customFrameOptionsValue", "SAMEORIGIN"),
                 ("two.headers.STSSeconds", "60"),
-                ("two.headers.SSLRedirect", "true"),
             ],
         )
         .await;

@@ -263,6 +263,7 @@ impl<'a> Scope<'a> {
         }
         let steps = &mut forward.steps;
         steps.extend(redirects::scheme(keys));
+        steps.extend(redirects::of_headers(keys));
         steps.extend(redirects::regex(keys, "redirectregex", self.patterns));
         steps.extend(access_control::allow_lists(keys));
         steps.extend(limits::rate_limit(keys));

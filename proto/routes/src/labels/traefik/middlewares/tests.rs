@@ -184,3 +184,13 @@ fn the_middlewares_of_a_cluster_are_checked_on_their_own() {
         assert!(found.len() == 1 && found[0].starts_with(start), "{found:?}");
     }
 }
+
+#[test]
+fn the_redirect_of_headers_closes_plain_http() {
+    let line = |own: &[(&str, &str)]| target("m", own, &Context::default());
+    for key in ["m.headers.SSLRedirect", "m.headers.sslTemporaryRedirect"] {
+        assert_eq!(line(&[(key, "true")]), "web:80, only by HTTPS");
+        assert_eq!(line(&[(key, "false")]), "web:80");
+        assert_eq!(line(&[(key, "true"), ("m.headers.isDevelopment", "true")]), "web:80");
+    }
+}
