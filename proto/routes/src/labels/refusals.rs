@@ -131,6 +131,7 @@ pub(super) fn of(
     }
     let mut refusals = Vec::new();
     for route in routes {
+        let may_guard = route.guard() > Guard::Open && !route.refuses();
         let mut refusal = route.refusal(&reason);
         // A rule tells which of its alternatives cannot be read.
         let matches = &mut refusal.matches;
@@ -146,6 +147,11 @@ pub(super) fn of(
         }
         if is_unreadable || doubts.roles.contains(&Role::Precedence) {
             refusal.raise();
+            // It cannot be raised, so a weaker route may get the requests that it is to guard.
+            if may_guard && !refusal.names_all_hosts() && !lacks_place(&refusal) {
+                let mistakes = problems.iter_mut().filter(|problem| problem.is_mistake);
+                mistakes.for_each(|problem| problem.fatal = true);
+            }
         }
         if refusal.takes_connections() {
             // Without hosts it is for another port, or else the last route for every connection.

@@ -87,6 +87,20 @@ fn a_rule_without_a_readable_host_refuses_only_the_hosts_of_its_service() {
 }
 
 #[test]
+fn a_guard_for_many_hosts_whose_place_is_unknown_is_rejected() {
+    let is_fatal = |labels: &str| Cluster::of(&[labels]).problems.iter().any(|it| it.fatal);
+    for labels in [
+        "R.adm.rule=Host(`*.a.test`) && PathPrefix(`/admin`",
+        "R.adm.rule=HostRegexp(`^a`)\nR.adm.priority=high",
+        "R.adm.rule=PathPrefix(`/admin`)\nR.adm.priority=high",
+    ] {
+        assert!(is_fatal(&format!("{labels}\nR.adm.middlewares=auth")), "{labels}");
+        assert!(!is_fatal(labels), "{labels}");
+    }
+    assert!(!is_fatal(&format!("{ADMIN}\nR.adm.priority=high\nR.adm.middlewares=auth")));
+}
+
+#[test]
 fn a_service_beyond_the_limits_refuses_its_hosts() {
     for (count, matcher) in [(201, "Path"), (101, "PathRegexp")] {
         let router = |n| format!("R.r{n}.rule=Host(`a.test`) && {matcher}(`/{n}`)\n");
