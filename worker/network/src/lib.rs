@@ -52,6 +52,7 @@ pub mod ping;
 pub mod router_ports;
 pub mod rules;
 pub mod service_view;
+mod stack_names;
 pub mod task;
 
 pub use error::NetworkError;

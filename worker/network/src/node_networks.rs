@@ -360,8 +360,9 @@ fn task_net(
     if task.stack.is_none() {
         net.services.vips.callers = Arc::default();
     }
+    let names = views.with_stack_names(task, &net.links, net.services.names);
     net.services.names =
-        views.with_own_names(task, &net.links, net.services.names).with_links(task.spec.links());
+        views.with_own_names(task, &net.links, names).with_links(task.spec.links());
     net
 }
 

@@ -11,6 +11,8 @@ use super::task::vip::{TaskVips, Vip, Vips};
 use crate::dns::DnsTable;
 use crate::endpoint_changes::Affected;
 use crate::node_networks::{CachedOverlay, LocalNode};
+use crate::stack_names;
+use crate::stack_names::StackNames;
 use crate::task::vip::Callers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
@@ -86,6 +88,7 @@ struct NetworkView {
     source: Source,
     vips: Arc<Vips>,
     names: Names,
+    stack_names: StackNames,
     members: MembersOfServices,
     /// The tasks of the services with one slot.
     callers: Callers,
@@ -197,6 +200,19 @@ impl<'a> ServiceViews<'a> {
         });
         view.names = Arc::new(DnsTable::in_order(layers.cloned().collect()).preferring(own));
         view
+    }
+
+    /// Lets a name that several stacks use on a network resolve to the service of the task's own.
+    pub(crate) fn with_stack_names(
+        &self,
+        task: &Task,
+        links: &[TaskLink],
+        table: Arc<DnsTable>,
+    ) -> Arc<DnsTable> {
+        let Some(stack) = &task.stack else { return table };
+        let views = links.iter().filter_map(|link| self.known.networks.get(&link.network));
+        let names = views.filter_map(|view| view.stack_names.get(stack.as_str())).flatten();
+        table.with_links(names.map(|(alias, name)| (alias.as_str(), name.as_str())))
     }
 
     /// Lets the names of a service with one replica resolve to that task's own addresses in its table,
@@ -364,7 +380,11 @@ impl<'a> ServiceViews<'a> {
             })
             .flatten()
             .collect();
-        NetworkView { source, vips, names, members, callers, overlay }
+        let stack_names = match earlier {
+            Some(earlier) if only_endpoints => earlier.stack_names,
+            Some(_) | None => stack_names::find(source.services.iter().map(|(service, _)| service)),
+        };
+        NetworkView { source, vips, names, stack_names, members, callers, overlay }
     }
 }
 

@@ -246,3 +246,30 @@ let models = ["web.3", "ask.1"].map(|name| cluster.endpoint(name).clone());
         }
     }
 }
+
+#[test]
+fn a_name_that_two_stacks_use_on_a_network_leads_to_the_tasks_own_stack() {
+    let mut cluster = Cluster::of(&[
+        ("ask.1", 1, &[(1, "10.5.1.2")]),
+        ("shop_db.1", 2, &[(1, "10.5.1.11")]),
+        ("blog_db.1", 2, &[(1, "10.5.1.12")]),
+    ]);
+    for (name, vip) in [("shop_db", "10.5.1.101"), ("blog_db", "10.5.1.102")] {
+        cluster.serve(name, 1, Some(vip));
+        cluster.alias(name, 1, "db");
+    }
+    for (stack, vips, tasks) in [
+        ("shop", &[101][..], &[11][..]),
+        ("blog", &[102], &[12]),
+        ("other", &[101, 102], &[11, 12]),
+    ] {
+        for task in cluster.desired.tasks.values_mut() {
+            task.stack = Some(Box::new(stack.parse().unwrap()));
+        }
+        for (name, expected) in [("db", vips), ("tasks.db", tasks)] {
+            let mut found = lookup(&cluster, "ask.1", name);
+            found.sort_unstable();
+            assert_eq!(found, expected, "{name} in {stack}");
+        }
+    }
+}

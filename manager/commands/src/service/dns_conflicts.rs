@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::object::{Service, Task};
+use weft_proto::spec::stack_of;
 use weft_proto::{NetworkId, ServiceId};
+use weft_routes::shared::name_in_stack;
 
 /// Maximum number of warnings about one service.
 const MAX_LISTED: usize = 5;
@@ -86,7 +88,10 @@ fn on_network(
             .copied()
             .filter(|id| *id != service.id)
             .collect();
-        if others.is_empty() {
+        // Nodes resolve such a name to the service of the asking task's stack.
+        let is_namesake =
+            |id: &ServiceId| state.service(*id).is_some_and(|it| is_called(it, &alias));
+        if others.is_empty() || is_called(service, &alias) && others.iter().all(is_namesake) {
             continue;
         }
         let whose = service_names(state, scope, &others);
@@ -100,6 +105,12 @@ fn on_network(
         });
     }
     warnings
+}
+
+/// Checks whether a service has this name in the file of its stack.
+fn is_called(service: &Service, name: &str) -> bool {
+    let short = name_in_stack(service.spec.name.as_str(), stack_of(&service.spec.labels));
+    short.is_some_and(|short| short.eq_ignore_ascii_case(name))
 }
 
 /// Warns if a service is named like a task of another one: `db-1` beside `db`.
@@ -238,5 +249,16 @@ mod tests {
     fn one_service_on_two_networks_is_no_conflict() {
         let both: &[(u8, &[&str])] = &[(1, &["db"]), (2, &["db"])];
         assert_eq!(warned(&[service(1, both), service(2, &[(1, &[]), (2, &[])])]), [""; 0]);
+    }
+
+    #[test]
+    fn stacks_may_call_their_services_alike() {
+        let of_stack = |n, stack: &str| {
+            let mut db = service(n, &[(1, &["db"])]);
+            db.spec.name = fixture::name(&format!("{stack}_db"));
+            db.spec.labels.insert(weft_proto::spec::STACK_LABEL.to_owned(), stack.to_owned());
+            db
+        };
+        assert_eq!(warned(&[of_stack(1, "shop"), of_stack(2, "blog")]), [""; 0]);
     }
 }
