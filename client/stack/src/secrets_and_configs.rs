@@ -3,7 +3,7 @@
 use crate::field::{Field, amount, nearest};
 use crate::labels;
 use crate::object_name::named;
-use crate::report::Place;
+use crate::report::{Place, Problem};
 use crate::variable_lookup::Values;
 use crate::yaml::Content;
 use std::collections::BTreeMap;
@@ -26,12 +26,27 @@ pub struct File {
     pub data: Option<Data>,
     /// Where it is declared.
     pub place: Place,
+    /// The unset variables that its `content` refers to.
+    pub unset: Vec<String>,
 }
 
 impl File {
     /// Checks whether it is managed outside the stack.
     pub fn is_external(&self) -> bool {
         self.data.is_none() && self.spec.labels.iter().all(|label| label.key != BIND_PATH_LABEL)
+    }
+
+    /// Tells if unset variables would shorten the `deployed` data. One that was never set changes
+    /// nothing, and so does not count.
+    pub fn emptied_content(&self, deployed: &Data) -> Option<Problem> {
+        let variable = self.unset.first()?;
+        let text = format!(
+            "variable {variable} is not set, so {} {} loses part of its content: set it in the \
+             environment or in an env file, to an empty value if you mean that",
+            self.kind, self.spec.name
+        );
+        let shrinks = self.data.as_ref()?.bytes().len() < deployed.bytes().len();
+        shrinks.then(|| Problem { place: self.place.clone(), text })
     }
 }
 
@@ -97,6 +112,8 @@ fn file(entry: Field<'_>, kind: SecretOrConfigKind, stack: &str, values: Values<
     if let Some(data) = &data {
         check_size(entry, kind, data);
     }
+    let content = entry.node.get("content");
+    let unset = content.and_then(|it| entry.report.unset.borrow().get(&it.place).cloned());
     File {
         kind,
         spec: wire::MaterialSpec {
@@ -106,6 +123,7 @@ fn file(entry: Field<'_>, kind: SecretOrConfigKind, stack: &str, values: Values<
         },
         data,
         place: entry.node.place.clone(),
+        unset: unset.into_iter().flatten().collect(),
     }
 }
 

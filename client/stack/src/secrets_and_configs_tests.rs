@@ -75,3 +75,17 @@ fn missing_data_is_rejected_with_a_fix() {
         stack("services: {a: {image: a, secrets: [pasword]}}\nsecrets: {password: {file: pw.txt}}");
     assert!(near.unwrap_err().contains("did you mean password?"));
 }
+
+#[test]
+fn a_variable_that_has_gone_missing_from_the_content_of_a_config_is_found() {
+    let lost = |content: &str, deployed: &str| {
+        let text =
+            format!("services: {{web: {{image: a}}}}\nconfigs: {{c: {{content: '{content}'}}}}");
+        let deployed = weft_proto::object::Data::new(deployed.as_bytes().to_vec());
+        stack(&text).unwrap().files[0].emptied_content(&deployed).map(|problem| problem.text)
+    };
+    let text = lost("password=$GONE", "password=sesame").unwrap();
+    assert!(text.starts_with("variable GONE is not set") && !text.contains("sesame"), "{text}");
+    assert_eq!(lost("password=$GONE", "password="), None);
+    assert_eq!(lost("password=$TOKEN", "password=sesame"), None);
+}

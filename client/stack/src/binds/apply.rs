@@ -180,7 +180,13 @@ fn send(
         None => {
             let labels = of_stack(vec![label(BIND_PATH_LABEL, source.name)], &stack.name);
             let spec = wire::MaterialSpec { name: name.clone(), labels, template: false };
-            stack.files.push(File { kind, spec, data, place: source.bind.place.clone() });
+            stack.files.push(File {
+                kind,
+                spec,
+                data,
+                place: source.bind.place.clone(),
+                unset: Vec::new(),
+            });
         }
     }
     Some(wire::FileReference {

@@ -2,7 +2,7 @@
 
 use crate::command::stack::deploy::args::DeployArgs;
 use crate::command::stack::deploy::deployment::{ATTEMPTS, Deployment};
-use crate::command::stack::deploy::volumes;
+use crate::command::stack::deploy::{mistakes, volumes};
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::files;
 use crate::command::stack::obstacles::Obstacles;
@@ -23,6 +23,7 @@ pub(super) async fn run<'a>(
     let mut cluster = Cluster::fetch(requests.client, stack).await?;
     files::print_hints(&cluster.keep_scaling(stack));
     volumes::await_external(requests.client, &mut cluster, stack).await?;
+    obstacles.mistakes.extend(mistakes::emptied_configs(requests.client, &cluster, stack).await?);
     let mut deployment = Deployment {
         requests,
         cluster,

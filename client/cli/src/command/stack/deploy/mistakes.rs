@@ -1,10 +1,12 @@
 //! Finds what makes a deployment valid, but hardly what its user means.
 
 use crate::command::stack::deploy::args::DeployArgs;
+use crate::command::stack::diff::Cluster;
 use crate::fetch::Deployed;
-use crate::output;
+use crate::{fetch, output};
 use std::collections::BTreeSet;
-use weft_proto::spec::{Labels, RUN_LABEL, ServiceSpec, stack_of};
+use weft_client::Client;
+use weft_proto::spec::{Labels, RUN_LABEL, SecretOrConfigKind, ServiceSpec, stack_of};
 use weft_routes::{Context, PLACEHOLDER_PORT, host_patterns};
 use weft_stack::Stack;
 
@@ -24,6 +26,24 @@ pub(super) fn find(deployed: &Deployed, stack: &Stack, args: &DeployArgs) -> Vec
         None => {}
     }
     mistakes
+}
+
+/// Describes the configs whose content unset variables would shorten. Secrets cannot be read back.
+pub(super) async fn emptied_configs(
+    client: &Client,
+    cluster: &Cluster,
+    stack: &Stack,
+) -> anyhow::Result<Vec<String>> {
+    let mut mistakes = Vec::new();
+    for file in stack.files.iter().filter(|it| it.kind == SecretOrConfigKind::Config) {
+        if file.unset.is_empty() || cluster.file(file.kind, &file.spec.name).is_none() {
+            continue;
+        }
+        let found = fetch::secrets_or_configs(client, file.kind, &file.spec.name).await?;
+        let problem = found.first().and_then(|(old, _)| file.emptied_content(old.data()?));
+        mistakes.extend(problem.map(|problem| problem.to_string()));
+    }
+    Ok(mistakes)
 }
 
 /// Describes host names that the stack would stop serving.
