@@ -3,12 +3,11 @@
 
 use crate::error::ApiError;
 use crate::error_kind::{ErrorKind, Rejection};
-use crate::http_routes::proxy_labels;
+use crate::http_routes::{open_ports, proxy_labels};
 use crate::image::registry_login;
 use crate::service::{data_check, replica_volumes};
 use crate::volume::earlier_data;
 use crate::{lookup, network, secret_or_config, service};
-use std::collections::BTreeSet;
 use weft_core::allocator::{network_demand, shortage};
 use weft_core::caller::Scope;
 use weft_core::store;
@@ -25,8 +24,8 @@ use weft_proto::{CommandId, NetworkId, SecretOrConfigId, ServiceId, wire};
 pub struct DryRun {
     before: State,
     written: Vec<Service>,
-    /// The names of the services that must not get other data.
-    keep_data: BTreeSet<String>,
+    /// The deployment is checked as one without `--force`.
+    is_unforced: bool,
     state: State,
     scope: Scope,
     now: Timestamp,
@@ -35,14 +34,7 @@ pub struct DryRun {
 impl DryRun {
     /// Starts from a state.
     pub fn new(state: State, scope: Scope, now: Timestamp) -> Self {
-        DryRun {
-            before: state.clone(),
-            written: Vec::new(),
-            keep_data: BTreeSet::new(),
-            state,
-            scope,
-            now,
-        }
+        DryRun { before: state.clone(), written: Vec::new(), is_unforced: false, state, scope, now }
     }
 
     /// Returns the warnings about the data of the services that were written.
@@ -57,27 +49,34 @@ impl DryRun {
 
     /// Returns the refusals that only the state after all requests decides, by the name of their service.
     pub fn final_refusals(&self) -> impl Iterator<Item = (&str, ApiError)> {
-        self.written.iter().filter_map(|service| {
-            Some((service.spec.name.as_str(), self.check_finally(service).err()?))
+        self.written.iter().flat_map(|service| {
+            let name = service.spec.name.as_str();
+            self.final_refusals_of(service).into_iter().map(move |refusal| (name, refusal))
         })
     }
 
-    fn check_finally(&self, service: &Service) -> Result<(), ApiError> {
-        // First, since the client finds what `--force` does not waive with a second, forced run.
-        if self.keep_data.contains(service.spec.name.as_str()) {
-            earlier_data::check(&self.before, &self.state, &self.scope, service)?;
+    /// Returns all of them, or the `--force` for one would accept another unseen.
+    fn final_refusals_of(&self, service: &Service) -> Vec<ApiError> {
+        let DryRun { before, state, scope, .. } = self;
+        let mut results = vec![
+            replica_volumes::check(before, state, service),
+            proxy_labels::check(before, state, scope, service),
+        ];
+        if self.is_unforced {
+            results.push(earlier_data::check(before, state, scope, service));
+            results.push(open_ports::check(before, state, service));
         }
-        replica_volumes::check(&self.before, &self.state, service)
+        results.into_iter().filter_map(Result::err).collect()
     }
 
     /// Applies a request, with random `bits` for the IDs. A refused one changes nothing.
     pub fn apply(&mut self, request: wire::DeploymentRequest, bits: u128) -> Result<(), ApiError> {
         let wire::DeploymentRequest { request, keeps_data, .. } = request;
         let request = request.ok_or(ApiError::Incomplete("request"))?;
+        self.is_unforced |= keeps_data;
         // First, since another refusal would hide it, and the `--force` of the next attempt accept it unseen.
         if keeps_data {
             self.check_data(written_spec(&request))?;
-            self.keep_data.extend(written_spec(&request).map(|spec| spec.name.clone()));
         }
         let (changes, written) = self.decide(request, bits)?;
         self.commit(changes, written, bits)

@@ -6,6 +6,7 @@ pub mod certificates;
 mod container_labels;
 pub mod contexts;
 pub mod dependents;
+pub(crate) mod open_ports;
 pub mod proxy_labels;
 pub(crate) mod route_settings;
 pub(crate) mod router_ports;
@@ -60,6 +61,8 @@ pub(crate) enum RouteError {
          ({0}): make these labels of the service, which is deploy.labels in a stack file"
     )]
     OnContainers(String),
+    #[error("{0}")]
+    Bypassed(String),
 }
 
 impl Classify for RouteError {
@@ -70,7 +73,9 @@ impl Classify for RouteError {
             | RouteError::OnContainers(_)
             | RouteError::NoOrders(_) => ErrorKind::InvalidArgument,
             RouteError::Taken(_) => ErrorKind::AlreadyExists,
-            RouteError::RouterPort { .. } => ErrorKind::FailedPrecondition,
+            RouteError::RouterPort { .. } | RouteError::Bypassed(_) => {
+                ErrorKind::FailedPrecondition
+            }
             RouteError::NoSecret { .. } => ErrorKind::NotFound,
         }
     }

@@ -1,6 +1,6 @@
 //! Warns about HTTP routes that are not served, or not as intended.
 
-use crate::http_routes::{conflict, waits_for_certificate};
+use crate::http_routes::{conflict, open_ports, waits_for_certificate};
 use weft_core::caller::Scope;
 use weft_core::http_routing;
 use weft_core::http_routing::{NODE_LABEL, find_secret, named_secrets, publisher};
@@ -88,6 +88,7 @@ fn of_routes(
         );
     }
     warnings.extend(unused_guards(state, labels));
+    warnings.extend(open_ports::warnings(state, &service.spec));
     let taken = conflict(state, scope, service.id, &reading.routes);
     warnings.extend(taken.map(|(_, text)| text));
     for route in &reading.routes {

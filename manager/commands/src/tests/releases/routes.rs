@@ -1,13 +1,16 @@
 //! Tests releases whose routes would not be served as their labels say.
 
 use super::stack::{publishing, request, service};
+use crate::dry_run::DryRun;
 use crate::http_routes;
 use crate::tests::world::World;
 use weft_core::caller::Scope;
 use weft_core::fixture;
 use weft_proto::object::Service;
-use weft_proto::spec::{Labels, STACK_LABEL};
+use weft_proto::spec::{Labels, Port, Protocol, STACK_LABEL};
+use weft_proto::time::Timestamp;
 use weft_proto::wire;
+use weft_proto::wire::deployment_request::Request;
 
 const RULE: &str = "routers.r.rule=Host(`a.test`)";
 const PASSWORD: &str = "middlewares.auth.basicauth.users=a:b";
@@ -124,4 +127,37 @@ fn stacks_that_have_the_same_router_already_can_still_be_changed() {
     let both = [stored(7, "blog", "blog", &[RULE]), stored(8, "shop", "web", &[RULE])];
     let guarded = routed("web", &[RULE, PASSWORD, "routers.r.middlewares=auth"]);
     assert_eq!(refusal(&both, vec![guarded]), "");
+}
+
+#[test]
+fn a_new_port_that_bypasses_a_password_needs_force() {
+    let web = |lines: &[&str], target, address: Option<&str>| {
+        let mut web = stored(7, "shop", "web", lines);
+        let address = address.map(|text| text.parse().unwrap());
+        web.spec.ports =
+            vec![Port { protocol: Protocol::Tcp, target, published: Some(8080), address }];
+        web
+    };
+    let is_refused = |old: &Service, new: &Service, force: bool| {
+        let state = fixture::state(vec![fixture::cluster().into(), old.clone().into()]);
+        let mut dry_run = DryRun::new(state, Scope::Root, Timestamp::default());
+        let update = wire::UpdateServiceRequest {
+            target: "web".to_owned(),
+            spec: Some((&new.spec).into()),
+            ..Default::default()
+        };
+        let request = Some(Request::UpdateService(update));
+        let request = wire::DeploymentRequest { request, in_release: true, keeps_data: !force };
+        dry_run.apply(request, 1).unwrap();
+        dry_run.final_refusals().any(|(_, error)| error.message().contains("bypasses"))
+    };
+    let guarded = [RULE, PASSWORD, "routers.r.middlewares=auth"];
+    let closed = stored(7, "shop", "web", &guarded);
+    let open = web(&guarded, 80, None);
+    assert!(is_refused(&closed, &open, false));
+    assert!(is_refused(&web(&[RULE], 80, None), &open, false));
+    assert!(!is_refused(&closed, &open, true));
+    assert!(!is_refused(&open, &open, false));
+    assert!(!is_refused(&closed, &web(&guarded, 22, None), false));
+    assert!(!is_refused(&closed, &web(&guarded, 80, Some("127.0.0.1/32")), false));
 }
