@@ -101,6 +101,7 @@ fn a_limit_or_restriction_that_would_not_be_in_force_is_rejected() {
     let bind = "volumes: [{type: bind, source: /a, target: /a, bind: {recursive: @}}]";
     for (key, refused, accepted) in [
         ("cpu_quota: @", "50000", "-1"),
+        ("cgroup_parent: @", "limited.slice", "''"),
         ("cpuset: @", "0-1", "''"),
         ("blkio_config: @", "{device_read_bps: [{path: /dev/sda, rate: 1mb}]}", "{}"),
         ("network_mode: host\nports: ['@']", "127.0.0.1:80:80", "80:80"),

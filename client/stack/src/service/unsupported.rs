@@ -20,7 +20,6 @@ const IGNORED: &[&str] = &[
 /// Keys that the service can run without, each with its hint.
 const HINTS: &[(&str, &str)] = &[
     ("cgroup", "each container has its own cgroup"),
-    ("cgroup_parent", "each container has its own cgroup"),
     ("cpu_count", "use deploy.resources.limits.cpus"),
     ("cpu_percent", "use deploy.resources.limits.cpus"),
     ("cpu_period", "use deploy.resources.limits.cpus"),
@@ -38,6 +37,7 @@ const HINTS: &[(&str, &str)] = &[
 /// Keys that cannot be ignored safely, each with a suggested fix.
 const REJECTED: &[(&str, &str)] = &[
     ("blkio_config", "disk bandwidth cannot be limited, so remove it"),
+    ("cgroup_parent", "the limits of that group would not apply, so use deploy.resources.limits"),
     ("cpu_quota", "use deploy.resources.limits.cpus"),
     ("cpuset", "use deploy.resources.limits.cpus"),
     ("credential_spec", "nodes run Linux: remove it"),
