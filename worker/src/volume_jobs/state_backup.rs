@@ -50,16 +50,9 @@ fn store_state(job: &Job, repository: &Open<'_>, dir: &Path) -> io::Result<Store
     }
     std::os::unix::fs::symlink(job.setting.state_dir.join(IMAGE_DIR), dir.join(IMAGE_DIR))?;
     // An image that no manager has any more must not keep the state from being backed up.
-    files.retain(|file| {
-        let exists = dir.join(file).exists();
-        if !exists {
-            tracing::warn!(
-                file,
-                "a part of a pushed image is not on this manager, and is not backed up"
-            );
-        }
-        exists
-    });
+    if let Some(warning) = leave_out_missing(dir, &mut files) {
+        job.warn(warning);
+    }
     let sizes = files.iter().map(|file| Ok(fs::metadata(dir.join(file))?.len()));
     let bytes = sizes.sum::<io::Result<u64>>()?;
     job.progress(|progress| progress.total_bytes = bytes);
@@ -78,4 +71,33 @@ fn store_state(job: &Job, repository: &Open<'_>, dir: &Path) -> io::Result<Store
         bytes,
         allocated: bytes,
     })
+}
+
+/// Drops the files that do not exist in `dir`, and says what the backup then lacks.
+fn leave_out_missing(dir: &Path, files: &mut Vec<String>) -> Option<String> {
+    let listed = files.len();
+    files.retain(|file| dir.join(file).exists());
+    let missing = listed - files.len();
+    (missing > 0).then(|| {
+        format!(
+            "it lacks {missing} of the files of pushed images, which this manager does not have: if \
+             that lasts, push those images again, or remove them with \"weft image rm\""
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_that_lacks_a_layer_says_so() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(STATE_FILE), "state").unwrap();
+        let mut files = vec![STATE_FILE.to_owned(), format!("{IMAGE_DIR}/blobs/ab")];
+        let warning = leave_out_missing(dir.path(), &mut files).unwrap();
+        assert!(warning.contains("lacks 1 of the files of pushed images"), "{warning}");
+        assert_eq!(files, [STATE_FILE]);
+        assert_eq!(leave_out_missing(dir.path(), &mut files), None);
+    }
 }

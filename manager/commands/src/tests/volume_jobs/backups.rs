@@ -5,7 +5,9 @@ use crate::tests::world::World;
 use std::num::NonZero;
 use weft_core::fixture::{name, node_id};
 use weft_core::store::State;
-use weft_core::volume_jobs::{History, RestoreSource, backup, due, orders, restore_everything};
+use weft_core::volume_jobs::{
+    History, RestoreSource, backup, cluster_backup, due, orders, restore_everything,
+};
 use weft_proto::command::Change;
 use weft_proto::object::{
     BackupLocation, BackupRepository, BackupTarget, JobEvent, JobKind, JobPhase, JobVolume,
@@ -73,6 +75,16 @@ fn receivers_hear_of_a_backup_that_has_failed_or_is_overdue() {
     assert!(!is_reported(&world));
     world.wait(180);
     assert!(is_reported(&world));
+}
+
+#[test]
+fn a_backup_of_the_state_that_is_done_with_a_warning_is_a_problem() {
+    let mut world = backed_up(&[]);
+    let id = world.start(|planner| cluster_backup(planner, &target())).unwrap();
+    let error = "it lacks 1 of the files of pushed images".to_owned();
+    world.write(vec![Change::update(VolumeJob { phase: JobPhase::Done, error, ..world.job(id) })]);
+    let why = History::of(&world.view()).target(&target(), world.now()).backup_problem.unwrap();
+    assert!(why.ends_with("pushed images"), "{why}");
 }
 
 #[test]
