@@ -56,7 +56,11 @@ pub(super) async fn check_deployment(
     }
     for (service, error) in dry_run.final_refusals() {
         if let Some(&at) = positions.get(service) {
-            refusals[at] = error.message_for_stack_file();
+            let refusal = &mut refusals[at];
+            if !refusal.is_empty() {
+                refusal.push('\n');
+            }
+            refusal.push_str(&error.message_for_stack_file());
         }
     }
     Ok(wire::CheckDeploymentResponse { refusals, warnings: dry_run.warnings() })

@@ -95,14 +95,15 @@ pub(super) async fn remove(
     let mut ended_tokens = Vec::new();
     let remove = |state: &State| {
         let node = node::find(state, &request.target, this)?;
-        loss = volumes::without_node(state, node.id);
         let members = managers(api, &broken_links);
         if request.revoke {
             request_context::set_summary(format!("revoked node {}", node.description.hostname));
             let (removed, notes) = node::revoke(state, &node, this, &members, &secrets)?;
             ended_tokens = notes;
+            loss = volumes::without_revoked_node(state, node.id);
             return Ok(removed);
         }
+        loss = volumes::without_node(state, node.id);
         node::remove(state, &node, request.force, &members)
     };
     let removed = api.commit(id, remove).await?;

@@ -165,7 +165,8 @@ pub fn revoke(
     if node.id == this {
         return Err(ApiError::RevokesItself { node: node.description.hostname.clone() });
     }
-    let mut removed = removal(state, node, volumes::without_node(state, node.id), members)?;
+    let loss = volumes::without_revoked_node(state, node.id);
+    let mut removed = removal(state, node, loss, members)?;
     let notes = revoked_tokens::end(state, node, secrets, &mut removed.changes)?;
     Ok((removed, notes))
 }

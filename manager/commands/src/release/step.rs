@@ -279,6 +279,6 @@ fn is_forced(release: &StackRelease, step: &ReleaseStep, old: Option<&Service>) 
         let after = &step.spec.task;
         before.mounts == after.mounts && before.template_labels == after.template_labels
     });
-    let is_for_another = keeps_mounts && !has_failed && release.steps.iter().any(remounts);
+    let is_for_another = keeps_mounts && !has_failed && release.steps().iter().any(remounts);
     release.force && (release.goes_back() || !is_for_another)
 }

@@ -55,6 +55,24 @@ fn it_is_replaced_once_its_node_is_removed() {
 }
 
 #[test]
+fn it_is_not_replaced_when_its_node_is_revoked() {
+    let (mut rig, node) = silenced(on_storage("nfs"));
+    let view = rig.store.view();
+    let loss = crate::volumes::without_revoked_node(&view, node);
+    let warnings = loss.warnings().join("\n");
+    assert!(warnings.contains("`weft service start svc1`") && !warnings.contains("take over"));
+    let removal = Change::remove(Node::clone(view.node(node).unwrap()));
+    rig.write([vec![removal], loss.changes].concat());
+    rig.settle();
+    assert!(rig.tasks().iter().all(|task| task.node.is_none_or(|other| other == node)));
+
+    let stopped = Service::clone(rig.store.view().service(service_id(1)).unwrap());
+    rig.write(vec![Change::update(crate::orchestrator::started(&stopped))]);
+    rig.settle();
+    assert!(runs(&rig));
+}
+
+#[test]
 fn a_reschedule_delay_that_is_added_later_ends_the_wait() {
     let (mut rig, _) = silenced(on_storage("nfs"));
     let mut db = Service::clone(rig.store.view().service(service_id(1)).unwrap());

@@ -32,7 +32,9 @@ pub use crate::volumes::job_effects::{
 pub use crate::volumes::lost_copies::{
     advice, awaited, describe_lost, end_wait, fate, possibly_lost, set_lost, ways_back,
 };
-pub use crate::volumes::node_and_service_removal::{Loss, lost_with, tidy, without_node};
+pub use crate::volumes::node_and_service_removal::{
+    Loss, lost_with, tidy, without_node, without_revoked_node,
+};
 pub use crate::volumes::placement_recheck::{may_start, misplaced};
 pub use crate::volumes::scheduling_table::{VolumeTable, derived_id};
 pub use crate::volumes::task_placement::{Home, Wait};

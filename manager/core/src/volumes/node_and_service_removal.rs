@@ -1,6 +1,7 @@
 //! Updates the records of volumes when nodes and services are removed.
 
 use crate::job_overlap::held_job;
+use crate::orchestrator;
 use crate::store::State;
 use crate::volumes::copies::SUPERSEDED;
 use crate::volumes::image_declared::adopt;
@@ -10,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
 use weft_proto::object::{
-    BackupLocation, Content, DataChoice, LostCopy, Node, NodeState, Object, Volume,
+    BackupLocation, Content, DataChoice, LostCopy, Node, NodeState, Object, Task, Volume,
 };
 use weft_proto::spec::{DataSource, is_protection_label};
 use weft_proto::{NodeId, ServiceId, VolumeId};
@@ -30,6 +31,8 @@ pub struct Loss {
     pub ways_back: Vec<String>,
     /// Describes its tasks that keep others off shared storage, or a job from running again.
     pub writers: Vec<String>,
+    /// The services that are stopped, since their only writer of shared storage is there.
+    pub stopped: BTreeSet<String>,
     /// Describes the spare copies on it, and the anonymous volumes that no service uses.
     pub spares: Vec<String>,
     /// Describes what no service needs now, and no other node has: volumes with data, and backups.
@@ -55,6 +58,12 @@ impl Loss {
             warnings.push(format!(
                 "{}, and other tasks take over now: make sure that the machine is switched off",
                 self.writers.join(", ")
+            ));
+        }
+        for service in &self.stopped {
+            warnings.push(format!(
+                "service {service} is stopped, since the machine may still write to its shared \
+                 storage: switch the machine off, and then run `weft service start {service}`"
             ));
         }
         let left = [self.unused.as_slice(), &self.spares].concat();
@@ -111,17 +120,38 @@ pub fn without_node(state: &State, id: NodeId) -> Loss {
         loss.spares.extend(removed.map(|it| format!("removed volume {}", it.volume.reference())));
     }
     loss.unused.extend(backups_on(state, id));
-    let is_silent = state.node(id).is_some_and(|node| is_silent(node));
-    for task in state.tasks_of_node(id) {
-        if let Some(source) = held_storage(state, task) {
-            loss.writers.push(format!("{} may be writing to {}", task.name(), source.describe()));
-        } else if is_silent && held_job(state, task).is_some() {
-            loss.writers.push(format!("{} may still be running", task.name()));
-        }
-    }
+    loss.writers =
+        state.tasks_of_node(id).filter_map(|task| describe_writer(state, task)).collect();
     loss.spares.sort();
     loss.spares.dedup();
     loss
+}
+
+/// Returns what goes with a node that a user revokes. That cannot wait until the machine is switched
+/// off, so the services that would start a second writer beside it are stopped instead.
+pub fn without_revoked_node(state: &State, id: NodeId) -> Loss {
+    let mut loss = Loss { writers: Vec::new(), ..without_node(state, id) };
+    for task in state.tasks_of_node(id) {
+        let service = state.service(task.service).filter(|service| !service.stopped);
+        match service {
+            Some(service) if held_storage(state, task).is_some() => {
+                if loss.stopped.insert(service.spec.name.to_string()) {
+                    loss.changes.push(Change::update(orchestrator::stopped(service)));
+                }
+            }
+            _ => loss.writers.extend(describe_writer(state, task)),
+        }
+    }
+    loss
+}
+
+fn describe_writer(state: &State, task: &Task) -> Option<String> {
+    if let Some(source) = held_storage(state, task) {
+        return Some(format!("{} may be writing to {}", task.name(), source.describe()));
+    }
+    let node = state.node(task.node?)?;
+    (is_silent(node) && held_job(state, task).is_some())
+        .then(|| format!("{} may still be running", task.name()))
 }
 
 fn is_silent(node: &Node) -> bool {

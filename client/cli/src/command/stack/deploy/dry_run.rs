@@ -43,9 +43,8 @@ impl Deployment<'_> {
         }
         let forced = self.try_out(&planned, true).await?;
         for (refusal, stays) in unforced.refusals.iter_mut().zip(&forced.refusals) {
-            if refusal == stays {
-                refusal.clear();
-            }
+            let waived = refusal.lines().filter(|line| stays.lines().all(|other| other != *line));
+            *refusal = waived.collect::<Vec<_>>().join("\n");
         }
         let leftovers = self.cluster.leftovers(self.stack).filter(|_| !self.args.prune);
         let leftovers: Vec<_> = leftovers.collect();
@@ -196,7 +195,8 @@ fn problems(
 ) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut missing = BTreeSet::new();
-    for (one, refusal) in planned.iter().zip(refusals).filter(|(_, text)| !text.is_empty()) {
+    let refused = planned.iter().zip(refusals);
+    for (one, refusal) in refused.flat_map(|(one, text)| text.lines().map(move |it| (one, it))) {
         let service = stack
             .services
             .iter()
