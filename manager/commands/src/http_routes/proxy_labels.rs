@@ -10,7 +10,7 @@ use weft_core::store::{ServiceRoutes, State};
 use weft_proto::object::Service;
 use weft_proto::spec::stack_of;
 use weft_routes::shared::{defined_middlewares, used_middlewares};
-use weft_routes::{Route, is_misspelling};
+use weft_routes::{Matches, Route, is_misspelling};
 
 /// The last parts of the names of those proxies' images.
 const PROXY_IMAGES: [&str; 2] = ["traefik", "docker-flow-proxy"];
@@ -54,7 +54,8 @@ fn taken_route(
 ) -> Option<String> {
     let known = old.map(claims).unwrap_or_default();
     let mut added = claims(new);
-    added.retain(|route| known.iter().all(|old| old.matches != route.matches));
+    let requests = |route: &Route| Matches { priority: 0, rank: None, ..route.matches.clone() };
+    added.retain(|route| known.iter().all(|old| requests(old) != requests(route)));
     added.first()?;
     let stack = stack_of(&service.spec.labels);
     let others: Vec<_> = state

@@ -1,7 +1,6 @@
 //! Updates the records of volumes when nodes and services are removed.
 
 use crate::job_overlap::held_job;
-use crate::orchestrator;
 use crate::store::State;
 use crate::volumes::copies::SUPERSEDED;
 use crate::volumes::image_declared::adopt;
@@ -11,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
 use weft_proto::object::{
-    BackupLocation, Content, DataChoice, LostCopy, Node, NodeState, Object, Task, Volume,
+    BackupLocation, Content, DataChoice, LostCopy, Node, NodeState, Object, Service, Task, Volume,
 };
 use weft_proto::spec::{DataSource, is_protection_label};
 use weft_proto::{NodeId, ServiceId, VolumeId};
@@ -136,7 +135,8 @@ pub fn without_revoked_node(state: &State, id: NodeId) -> Loss {
         match service {
             Some(service) if held_storage(state, task).is_some() => {
                 if loss.stopped.insert(service.spec.name.to_string()) {
-                    loss.changes.push(Change::update(orchestrator::stopped(service)));
+                    let stopped = Service { stopped: true, ..Service::clone(service) };
+                    loss.changes.push(Change::update(stopped));
                 }
             }
             _ => loss.writers.extend(describe_writer(state, task)),

@@ -28,7 +28,7 @@ fn waits_for_the_old_container(cluster: &Cluster, docker: Docker) -> anyhow::Res
         let start = |name: &str, access: &str| {
             docker.run(&words(&format!(
                 "run -d --name {name} --network none --label com.docker.compose.project=shop \
-                 -v {theirs}:/data:{access} idle:1"
+                 --ulimit nofile=1024 --ulimit nproc=4096 -v {theirs}:/data:{access} idle:1"
             )))
         };
         start("shop-db-1", "rw")?;
