@@ -26,6 +26,7 @@ services:
       labels:
         - traefik.enable=true
         - traefik.http.routers.shop.rule=Host(`${DOMAIN:-shop.example}`)
+        - traefik.http.services.shop.loadbalancer.server.port=80
       update_config: {order: start-first, delay: 10s}
 
   api:
