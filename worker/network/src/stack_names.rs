@@ -42,5 +42,8 @@ pub(crate) fn find<'a>(services: impl Iterator<Item = &'a ServiceRecord> + Clone
 /// Returns the stack in which the service of this name is called `alias`.
 fn stack_of<'a>(name: &'a str, alias: &str) -> Option<&'a str> {
     let (start, end) = name.split_at_checked(name.len().checked_sub(alias.len())?)?;
-    start.strip_suffix('_').filter(|_| end.eq_ignore_ascii_case(alias))
+    if !end.eq_ignore_ascii_case(alias) {
+        return None;
+    }
+    start.strip_suffix('_')
 }

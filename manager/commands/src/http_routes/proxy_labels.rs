@@ -29,7 +29,8 @@ pub fn check(before: &State, after: &State, scope: &Scope, new: &Service) -> Res
     }
     // A message may quote a borrowed middleware.
     let shown = |it: ServiceRoutes| if scope.only().is_some() { it.without_secrets() } else { it };
-    let (old, routes) = (old.map(shown), shown(routes));
+    let old = old.map(shown);
+    let routes = shown(routes);
     if routes.read().routes.iter().any(Route::refuses) {
         let mut texts = new_mistakes(old.as_ref(), &routes);
         texts.extend(misspelled_middlewares(after, scope, old.as_ref(), &routes));
