@@ -365,6 +365,8 @@ impl NodeHandle {
         info.cluster_id = running.identity.cluster.to_string();
         info.manager_addrs = running.worker.managers().iter().map(ToString::to_string).collect();
         info.containers = running.worker.container_finding().map(|found| (&found).into());
+        let socket = running.worker.docker_socket();
+        info.docker_socket = socket.map(|path| path.display().to_string()).unwrap_or_default();
         if let Some(desired) = running.worker.assignments() {
             info.data_ports = desired.peers.values().next().map(|peer| peer.data_ports.into());
             let (me, paths) = (running.identity.node, running.worker.peer_paths());

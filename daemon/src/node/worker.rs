@@ -251,6 +251,11 @@ impl Worker {
         self.engine.as_ref().map(|engine| engine.finding())
     }
 
+    /// The socket of the Docker that runs this node's tasks.
+    pub(crate) fn docker_socket(&self) -> Option<PathBuf> {
+        self.engine.as_ref()?.docker_socket()
+    }
+
     /// The paths to the peers that this node probes.
     pub(crate) fn peer_paths(&self) -> PeerPaths {
         self.paths.borrow().clone()

@@ -103,6 +103,11 @@ pub fn is_ignored_target(labels: &Labels, target: &str) -> bool {
     ignored_targets(labels).any(|ignored| Path::new(ignored) == Path::new(target))
 }
 
+/// Checks whether a volume has the kind of name that container engines give to anonymous ones.
+pub fn is_anonymous_in_engine(name: &str) -> bool {
+    name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
 /// Checks whether a `VOLUME` that the image declares at `target` holds the replica's data. If not,
 /// every task gets a new one, filled from its image.
 pub fn is_kept_image_volume(labels: &Labels, target: &str) -> bool {

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use tracing::error;
 use weft_desired::Desired;
 use weft_proto::object::{Content, DataId, DataReport, ReplacedFile, Replica, Task};
-use weft_proto::spec::DataSource;
+use weft_proto::spec::{DataSource, is_anonymous_in_engine};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId};
 use weft_runtime::TaskObservation;
@@ -351,9 +351,17 @@ impl Inventory {
     fn reported(&self) -> BTreeSet<DataSource> {
         let is_bind = |source: &&DataSource| matches!(source, DataSource::Bind(_));
         let binds = self.ledger.requested.iter().filter(is_bind).take(MAX_REPORTED).cloned();
-        let volumes = self.survey.names().map(|name| DataSource::Volume(name.clone()));
+        let volumes = self.reported_names().map(|name| DataSource::Volume(name.clone()));
         let records = self.ledger.records.keys().take(2 * MAX_REPORTED).cloned();
         records.chain(binds).chain(volumes.take(MAX_REPORTED)).collect()
+    }
+
+    /// Lists the node's volumes, without the engine's anonymous ones that no task has used.
+    fn reported_names(&self) -> impl Iterator<Item = &String> {
+        self.survey.names().filter(|name| {
+            !is_anonymous_in_engine(name)
+                || self.ledger.records.contains_key(&DataSource::Volume((*name).clone()))
+        })
     }
 
     /// Checks whether only the engine's empty volume is left of data that has gone elsewhere.
@@ -382,7 +390,7 @@ impl Inventory {
             return;
         }
         if self.survey.is_complete() {
-            let names = self.survey.names().filter(|name| !self.is_vacant(name));
+            let names = self.reported_names().filter(|name| !self.is_vacant(name));
             report.names = Some(names.take(MAX_REPORTED).cloned().collect());
         }
         let copies = self.reported().into_iter().filter_map(|source| {

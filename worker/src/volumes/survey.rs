@@ -14,10 +14,6 @@ use tracing::warn;
 use weft_proto::spec::DataSource;
 use weft_runtime::{Runtime, VolumeStorage};
 
-/// Length of the hexadecimal names that container engines give to anonymous volumes. These are not
-/// reported.
-const ANONYMOUS: usize = 64;
-
 /// Time after which a path, or the engine, counts as not responding.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -44,7 +40,7 @@ impl Survey {
         self.of_engine =
             timeout_at(Instant::now() + TIMEOUT, runtime.volumes()).await.ok().flatten();
         if let Some(volumes) = &mut self.of_engine {
-            volumes.retain(|name, _| !is_anonymous(name) && name != ENGINE_AREA);
+            volumes.retain(|name, _| name != ENGINE_AREA);
         }
         self.of_processes = process_volumes::list(&self.dir)
             .inspect_err(
@@ -150,8 +146,4 @@ impl Survey {
         };
         found.ok()
     }
-}
-
-fn is_anonymous(name: &str) -> bool {
-    name.len() == ANONYMOUS && name.bytes().all(|c| c.is_ascii_hexdigit())
 }

@@ -63,6 +63,18 @@ pub(super) async fn run(context: &CliContext, args: RmArgs) -> anyhow::Result<()
     last.map_or(Ok(()), Err)
 }
 
+/// Removes a stack if it has services, and waits for their tasks. Its volumes stay.
+pub(super) async fn remove_if_deployed(requests: Requests<'_>, stack: &Name) -> anyhow::Result<()> {
+    releases::cancel_all(requests.context, requests.client, stack).await?;
+    let services = fetch::deployed(requests.client).await?.services;
+    if !services.iter().any(|(service, _)| members::is_member(&service.spec.labels, stack)) {
+        return Ok(());
+    }
+    let args =
+        RmArgs { stacks: Vec::new(), volumes: false, purge: false, wait: WaitArgs::default() };
+    remove_stack(requests, stack, &args).await
+}
+
 async fn remove_stack(requests: Requests<'_>, stack: &Name, args: &RmArgs) -> anyhow::Result<()> {
     releases::cancel_all(requests.context, requests.client, stack).await?;
     let mut members = find(requests.client, stack, args.volumes).await?;

@@ -20,4 +20,5 @@ mod rest_server;
 mod rounds;
 mod sharing;
 mod stack;
+mod take_over;
 mod targets;

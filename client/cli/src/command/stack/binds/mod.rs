@@ -13,18 +13,20 @@ use crate::command::stack::{files, unused_binds};
 use crate::fetch;
 use crate::render::volume::{CopyRow, VolumeRow};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use weft_archive::Found;
 use weft_client::{Client, is_denied};
 use weft_proto::object::{Node, NodeState};
 use weft_proto::spec::{Constraint, DOCKER_STACK_LABEL, stack_of};
 use weft_proto::{Name, NodeId, wire};
 use weft_stack::{DataPlace, Here, NodeData, Placed, Stack, Surroundings};
 
-/// Decides what the bind mounts of a stack become in this cluster.
+/// Decides what the bind mounts of a stack become in this cluster. The sources `in_use` are not sent.
 pub(super) async fn place(
-    context: &CliContext,
-    client: &Client,
+    Requests { context, client }: Requests<'_>,
     kept: KeptLabels<'_>,
     stack: &mut Stack,
+    in_use: &BTreeSet<PathBuf>,
     dry_run: bool,
     obstacles: &mut Obstacles,
 ) -> anyhow::Result<Placed> {
@@ -46,8 +48,14 @@ pub(super) async fn place(
     let specs = deployed.services.iter().map(|(service, _)| &service.spec);
     let volumes = fetch::volumes(client, "").await?;
     let local = LocalFiles::of(stack, kept);
+    let look = |path: &Path| {
+        if in_use.contains(path) {
+            return Found::Unfit("has the data of a container".to_owned());
+        }
+        local.read(path)
+    };
     let around = Surroundings {
-        look: &|path| local.read(path),
+        look: &look,
         here: here.map(|node| Here { id: node.id, meets: &meets }),
         services: specs
             .filter(|spec| stack_of(&spec.labels) == Some(&stack.name))

@@ -14,6 +14,9 @@ Examples:
   # Add an override file, and remove services that are no longer in the files
   weft stack deploy -c compose.yaml -c production.yaml --prune shop
 
+  # On the machine that runs the Compose project shop, replace it by a stack
+  weft stack deploy --take-over shop
+
   # Preview the changes, and check that managers would accept them
   weft stack deploy -c compose.yaml --dry-run shop
 
@@ -44,6 +47,10 @@ pub(crate) struct DeployArgs {
     /// Replace only this many tasks of each service, until "weft stack promote"
     #[arg(long, value_name = "TASKS", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) canary: Option<u32>,
+    /// Replace the Compose project of the same name on this machine, and keep its data; if the
+    /// release fails, the project runs again
+    #[arg(long, conflicts_with_all = ["service", "canary", "detach"])]
+    pub(super) take_over: bool,
     /// Show which objects and keys would change without making changes
     #[arg(long)]
     pub(super) dry_run: bool,

@@ -15,6 +15,7 @@ mod prune;
 mod release;
 mod rollout;
 mod services;
+mod take_over;
 mod volumes;
 
 pub(super) use args::DeployArgs;
@@ -23,6 +24,7 @@ use crate::cli_context::CliContext;
 use crate::command::stack::deploy::deployment::{ATTEMPTS, Deployment};
 use crate::command::stack::deploy::release::{Beginning, Submitted};
 use crate::command::stack::deploy::rollout::Rollout;
+use crate::command::stack::deploy::take_over::TakeOver;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::kept_labels::KeptLabels;
 use crate::command::stack::obstacles::Obstacles;
@@ -69,9 +71,17 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     }
     obstacles.mistakes.extend(mistakes::find(&deployed, &stack, &args));
     files::print_hints(&differences::hints(&deployed, &stack));
-    let placed =
-        binds::place(context, &client, kept, &mut stack, args.dry_run, &mut obstacles).await;
+    let requests = Requests { context, client: &client };
+    obstacles.mistakes.extend(take_over::overlooked(requests, &deployed, &args).await);
+    let take_over = TakeOver::find(requests, &deployed, &args).await?;
+    let in_use = take_over.as_ref().map(|it| it.written_sources(&stack)).unwrap_or_default();
+    let placed = binds::place(requests, kept, &mut stack, &in_use, args.dry_run, &mut obstacles);
+    let placed = placed.await;
     let placed = obstacles.record(placed)?;
+    take_over::keep_anonymous_volumes(&mut stack, &deployed);
+    if let Some(take_over) = take_over.as_ref().filter(|_| placed.is_some()) {
+        take_over.adapt(&mut stack, &mut obstacles).await?;
+    }
     let images = build::plan(&client, &deployed, &args, &mut stack, &mut obstacles.mistakes).await;
     let images = obstacles.record(images)?;
     crate::gpus::place(&client, &mut stack.services).await?;
@@ -93,8 +103,25 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         logins::attach(&mut stack)?;
     }
     let requests = Requests { context, client: &client };
-    let (mut deployment, accepted) = checks::run(requests, &mut stack, &args, obstacles).await?;
+    let (deployment, accepted) = checks::run(requests, &mut stack, &args, obstacles).await?;
     crate::output::warnings(&accepted.mistakes);
+    let stack = deployment.stack;
+    let would_build = args.dry_run && images.builds();
+    let deployed = deploy(deployment, beginning, interrupt, would_build, &placed);
+    match take_over {
+        Some(take_over) => take_over.run(requests, stack, &args, deployed).await,
+        None => deployed.await,
+    }
+}
+
+/// Applies a deployment that has passed all checks, and waits for its result.
+async fn deploy(
+    mut deployment: Deployment<'_>,
+    beginning: Beginning,
+    mut interrupt: Option<Interrupt>,
+    would_build: bool,
+    placed: &Placed,
+) -> anyhow::Result<()> {
     let applied = apply_with_retries(&mut deployment, &beginning);
     let applied = match &mut interrupt {
         Some(interrupt) => interrupt.during("deploy again to finish", applied).await?,
@@ -102,11 +129,10 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     };
     match applied {
         Applied::ByLeader(submitted) => {
-            finish_release(&deployment, submitted, beginning.newest, &placed).await
+            finish_release(&deployment, submitted, beginning.newest, placed).await
         }
         Applied::ByClient(rollout) => {
-            let would_build = args.dry_run && images.builds();
-            finish_rollout(&deployment, rollout, would_build, &placed).await
+            finish_rollout(&deployment, rollout, would_build, placed).await
         }
     }
 }
