@@ -2,6 +2,8 @@
 
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::consensus::propose::retry::Consistency;
+use tokio::task::spawn_blocking;
+use weft_archive::{Outline, Tree};
 use weft_commands::error::ApiError;
 use weft_commands::idempotency::RequestId;
 use weft_commands::secret_or_config::{noun, relabel};
@@ -10,7 +12,7 @@ use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::convert::labels;
 use weft_proto::object::{Data, SecretOrConfig};
-use weft_proto::spec::{Labels, SecretOrConfigKind, SecretOrConfigSpec};
+use weft_proto::spec::{BIND_PATH_LABEL, Labels, SecretOrConfigKind, SecretOrConfigSpec};
 use weft_proto::{SecretOrConfigId, wire};
 
 pub(super) async fn create(
@@ -121,6 +123,28 @@ pub(super) async fn list(
         used_by: users.clone(),
     });
     Ok(wire::ListMaterialsResponse { materials: listed.collect(), shown: api.shown(&view) })
+}
+
+pub(super) async fn outline(
+    api: &ControlService,
+    scope: &Scope,
+    request: wire::GetTreeOutlineRequest,
+) -> RpcResult<wire::GetTreeOutlineResponse> {
+    let kind = match request.kind() {
+        wire::MaterialKind::Secret => SecretOrConfigKind::Secret,
+        wire::MaterialKind::Config => SecretOrConfigKind::Config,
+        wire::MaterialKind::Unspecified => return Err(ApiError::Incomplete("kind").into()),
+    };
+    let view = api.read(None).await?;
+    let found =
+        lookup::secret_or_config(&view, scope, kind, &request.target).map_err(ApiError::from)?;
+    let read = move || {
+        let is_tree = found.spec.labels.contains_key(BIND_PATH_LABEL);
+        let version = found.versions.get(&request.version).filter(|_| is_tree)?;
+        let (tree, data) = Tree::unpack_with_data(version.data.bytes()).ok()?;
+        Some(wire::TreeOutline::from(&Outline::of(&tree, data)))
+    };
+    Ok(wire::GetTreeOutlineResponse { outline: spawn_blocking(read).await.ok().flatten() })
 }
 
 pub(super) async fn remove(

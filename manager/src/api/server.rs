@@ -140,6 +140,7 @@ handlers! {
     update_config(UpdateMaterialRequest) -> UpdateMaterialResponse = secret_or_config::update(Config);
     list_configs(ListMaterialsRequest) -> ListMaterialsResponse = secret_or_config::list(Config);
     remove_config(RemoveMaterialRequest) -> RemoveMaterialResponse = secret_or_config::remove(Config);
+    get_tree_outline(GetTreeOutlineRequest) -> GetTreeOutlineResponse = secret_or_config::outline;
     create_service(CreateServiceRequest) -> CreateServiceResponse = service::create;
     create_stopped_service(CreateServiceRequest) -> CreateServiceResponse = service::create_stopped;
     update_service(UpdateServiceRequest) -> UpdateServiceResponse = service::update;

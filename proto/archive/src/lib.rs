@@ -2,16 +2,20 @@
 //! and on the client. Also packs the file trees that are deployed with a stack.
 #![forbid(unsafe_code)]
 
+mod data_paths;
+mod outline;
 mod pack;
 mod target_path;
 mod tree;
 mod tree_reader;
 mod unpack;
 
+pub use data_paths::DataPaths;
+pub use outline::Outline;
 pub use pack::{describe, pack};
 pub use target_path::{BadDestination, Existing, Placement, existing, place};
 pub use tree::{Item, ItemKind, MAX_TREE_BYTES, MAX_TREE_ITEMS, Owner, Tree};
-pub use tree_reader::{Found, Local, read_tree, read_tree_without};
+pub use tree_reader::{Found, Local, is_placeholder, read_tree, read_tree_without};
 pub use unpack::{Unpack, unpack};
 
 use std::io;

@@ -1,6 +1,7 @@
 //! A file or a small directory in memory, and its form as a tar archive. The same files always give
 //! the same bytes, so the archive has no times, and owners only where they decide who may read.
 
+use crate::data_paths::DataPaths;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
@@ -105,6 +106,14 @@ impl Tree {
     /// # Errors
     /// A name cannot be stored.
     pub fn pack(&self) -> io::Result<Vec<u8>> {
+        self.pack_with_data(&DataPaths::default())
+    }
+
+    /// Like [`Self::pack`], with the paths that are data.
+    ///
+    /// # Errors
+    /// A name cannot be stored.
+    pub fn pack_with_data(&self, data: &DataPaths) -> io::Result<Vec<u8>> {
         let mut archive = Builder::new(Vec::new());
         for (path, item) in &self.0 {
             let path: PathBuf = Path::new(ROOT).components().chain(path.components()).collect();
@@ -126,7 +135,8 @@ impl Tree {
                 }
             }
         }
-        let plain = archive.into_inner()?;
+        let mut plain = archive.into_inner()?;
+        data.append_to(&mut plain);
         if plain.len() <= MAX_SECRET_OR_CONFIG_BYTES {
             return Ok(plain);
         }
@@ -140,13 +150,22 @@ impl Tree {
     /// # Errors
     /// It is invalid or too large, or something in it leads outside.
     pub fn unpack(bytes: &[u8]) -> io::Result<Self> {
+        Self::unpack_with_data(bytes).map(|(tree, _)| tree)
+    }
+
+    /// Like [`Self::unpack`], with the paths that are data.
+    ///
+    /// # Errors
+    /// It is invalid or too large, or something in it leads outside.
+    pub fn unpack_with_data(bytes: &[u8]) -> io::Result<(Self, DataPaths)> {
         let plain: Box<dyn Read + '_> = if bytes.starts_with(&GZIP_MAGIC) {
             Box::new(GzDecoder::new(bytes))
         } else {
             Box::new(bytes)
         };
         let (mut tree, mut size) = (Tree::default(), 0_u64);
-        for entry in Archive::new(plain.take(MAX_ARCHIVE_BYTES)).entries()? {
+        let mut archive = Archive::new(plain.take(MAX_ARCHIVE_BYTES));
+        for entry in archive.entries()? {
             let mut entry = entry?;
             size = size.saturating_add(entry.size());
             if size > MAX_TREE_BYTES || tree.0.len() > MAX_TREE_ITEMS {
@@ -170,7 +189,12 @@ impl Tree {
             let owner = (id(header.uid()?)?, id(header.gid()?)?);
             tree.0.insert(path, Item { kind, mode: header.mode()? & 0o777, owner });
         }
-        if tree.0.is_empty() { Err(invalid("it is empty")) } else { Ok(tree) }
+        if tree.0.is_empty() {
+            return Err(invalid("it is empty"));
+        }
+        let mut rest = Vec::new();
+        archive.into_inner().read_to_end(&mut rest)?;
+        Ok((tree, DataPaths::read(&rest)?))
     }
 
     /// Returns the path of an archive's entry, if it is new and its parent is a known directory.
@@ -193,7 +217,7 @@ pub(crate) fn stays_inside(path: &Path, target: &Path) -> bool {
         && parts().skip(up).all(|part| matches!(part, Component::Normal(_)))
 }
 
-fn invalid(why: &str) -> io::Error {
+pub(crate) fn invalid(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("invalid file tree: {why}"))
 }
 

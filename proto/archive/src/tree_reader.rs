@@ -33,8 +33,11 @@ pub struct Local {
     pub owner: Owner,
     /// Links that lead outside, sockets, pipes and devices.
     pub left_out: Vec<PathBuf>,
-    /// It is a directory without files under version control, if its reader has looked at that.
-    pub is_unversioned: bool,
+}
+
+/// Checks whether a file only makes Git keep its directory.
+pub fn is_placeholder(path: &Path) -> bool {
+    PLACEHOLDERS.iter().any(|name| path.ends_with(name))
 }
 
 /// Reads what is at a path.

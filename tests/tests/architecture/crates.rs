@@ -19,7 +19,13 @@ const CRATES: &[(&str, &[&str])] = &[
     ("pki", &["proto"]),
     ("manager/core", &["proto", "deploy", "pki", "routes", "units"]),
     ("manager/commands", &["core", "proto", "pki", "routes", "units", "deploy"]),
-    ("manager", &["commands", "core", "proto", "http", "pki", "raft", "routes", "units", "deploy"]),
+    (
+        "manager",
+        &[
+            "commands", "core", "proto", "archive", "http", "pki", "raft", "routes", "units",
+            "deploy",
+        ],
+    ),
     ("manager/raft", &["proto", "pki"]),
     ("worker/desired", &["proto", "pki", "routes"]),
     ("worker/network", &["proto", "desired", "kernel", "wireguard", "runtime"]),

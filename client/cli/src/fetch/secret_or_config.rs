@@ -1,8 +1,10 @@
 //! Fetches secrets and configs.
 
-use weft_client::{Client, RequestError};
+use tonic::Code;
+use weft_archive::Outline;
+use weft_client::{Client, Control, RequestError};
 use weft_proto::object::SecretOrConfig;
-use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::spec::{FileRef, SecretOrConfigKind};
 use weft_proto::wire;
 
 /// Fetches a secret or config, or all with an empty target, with the services that use them.
@@ -26,4 +28,21 @@ pub(crate) async fn secrets_or_configs(
         found.push((secret_or_config, listing.used_by));
     }
     Ok(found)
+}
+
+/// Fetches the names in a file tree. `None` if it has just been removed, or the manager is too old.
+pub(crate) async fn tree_outline(
+    client: &Client,
+    tree: &FileRef,
+) -> anyhow::Result<Option<Outline>> {
+    let request = wire::GetTreeOutlineRequest {
+        kind: wire::MaterialKind::from(tree.kind).into(),
+        target: tree.secret_or_config.to_string(),
+        version: tree.version,
+    };
+    match client.send(&request, Control::get_tree_outline).await {
+        Ok(response) => Ok(response.outline.map(Outline::from)),
+        Err(error) if matches!(error.code(), Code::NotFound | Code::Unimplemented) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
 }

@@ -1,5 +1,6 @@
 //! Writes what was decided for a relative source into the stack.
 
+use crate::binds::content::Files;
 use crate::binds::decide::{Part, Plan, Sent};
 use crate::binds::names::Shape;
 use crate::binds::source::Source;
@@ -9,7 +10,7 @@ use crate::report::Report;
 use crate::validate::check;
 use crate::{File, Service, Stack, Volume};
 use std::collections::BTreeSet;
-use weft_archive::{Item, ItemKind, Tree};
+use weft_archive::{DataPaths, Item, ItemKind, Tree};
 use weft_proto::object::Data;
 use weft_proto::spec::{BIND_FILES_LABEL, BIND_PATH_LABEL, SecretOrConfigKind, TREE_MODE};
 use weft_proto::wire;
@@ -84,15 +85,11 @@ pub(super) fn apply(
                 ..tree
             });
             has_files = match sent {
-                Sent::Local => {
-                    let mut files =
-                        source.content.files().into_iter().flat_map(|it| it.local.tree.files());
-                    files.any(|(_, bytes)| !bytes.is_empty())
-                }
+                Sent::Local => source.content.files().is_some_and(Files::ships_content),
                 Sent::Unchanged => {
                     source.old_volume.is_some_and(|old| old.labels.contains_key(BIND_FILES_LABEL))
                 }
-                Sent::Blank(_) => false,
+                Sent::Blank(_) | Sent::AllData => false,
             };
             mount = Some(volume(stack, source, part, has_files));
         }
@@ -160,6 +157,11 @@ fn send(
             let archive = Tree::of(Item::public(root)).pack().ok().map(Data::new);
             (SecretOrConfigKind::Config, object(shape), archive)
         }
+        Sent::AllData => {
+            let tree = Tree::of(Item::public(ItemKind::Directory));
+            let archive = tree.pack_with_data(&DataPaths::all()).ok().map(Data::new);
+            (SecretOrConfigKind::Config, object(Shape::Directory), archive)
+        }
         Sent::Local => {
             let files = source.content.files()?;
             let kind = content::kind(source.name, &source.content, &files.local.tree);
@@ -171,6 +173,9 @@ fn send(
     match stack.files.iter_mut().find(|file| file.kind == kind && file.spec.name == name) {
         // Another service has the same source. Only files of this machine replace what it has.
         Some(known) if sent == Sent::Local => known.data = data,
+        Some(known) if sent == Sent::AllData && !placed.sent_paths.contains(&source.bind.path) => {
+            known.data = data
+        }
         Some(known)
             if sent == Sent::Unchanged && !placed.sent.iter().any(|line| line.contains(&name)) =>
         {
@@ -220,6 +225,15 @@ fn describe(
     };
     placed.sent_paths.insert(source.bind.path.clone());
     placed.sent.insert(format!("{name} ({size}) goes to the nodes as {kind} {object}{blind}"));
+    if files.outline.files.iter().any(|path| files.outline.data.cover(path)) {
+        report.hint(
+            &source.bind.place,
+            format!(
+                "{name} is writable, so what Git ignores in it is data, which only a volume without \
+                 data gets: to update such a file with each deployment, mount it as a config or secret"
+            ),
+        );
+    }
     if !local.left_out.is_empty() {
         let paths: Vec<String> =
             local.left_out.iter().take(MAX_LISTED).map(|path| format!("{path:?}")).collect();

@@ -1,7 +1,10 @@
 //! Judges what this machine has at the source of a bind mount.
 
+use crate::binds::ignored::Ignored;
 use std::path::Path;
-use weft_archive::{Found, Item, Local, MAX_TREE_BYTES, MAX_TREE_ITEMS, Tree};
+use weft_archive::{
+    DataPaths, Found, Item, Local, MAX_TREE_BYTES, MAX_TREE_ITEMS, Outline, Tree, is_placeholder,
+};
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use weft_proto::object::Data;
 use weft_proto::spec::SecretOrConfigKind;
@@ -52,19 +55,39 @@ pub(super) enum Content {
 /// A tree that can be sent.
 pub(super) struct Files {
     pub(super) local: Local,
+    pub(super) outline: Outline,
     pub(super) archive: Data,
 }
 
+impl Files {
+    /// Checks whether it is a directory that has only data and placeholders.
+    pub(super) fn ships_no_file(&self) -> bool {
+        !self.local.tree.is_file() && self.outline.shipped_files().all(is_placeholder)
+    }
+
+    /// Checks whether a file that is not data has content.
+    pub(super) fn ships_content(&self) -> bool {
+        let has_content =
+            |(path, bytes): (&Path, &[u8])| !bytes.is_empty() && !self.outline.data.cover(path);
+        !self.ships_no_file() && self.local.tree.files().any(has_content)
+    }
+}
+
 impl Content {
-    pub(super) fn of(found: Found) -> Self {
+    /// `ignored` is given for a source that a service can write to.
+    pub(super) fn of(found: Found, ignored: Option<&Ignored<'_>>) -> Self {
         let local = match found {
             Found::Missing => return Content::Missing,
             Found::Unfit(why) => return Content::Unfit(why),
             Found::Tree(local) => local,
         };
-        match local.tree.pack() {
+        let mut outline = Outline::of(&local.tree, DataPaths::default());
+        if let Some(ignored) = ignored.filter(|_| !local.tree.is_file() && !local.tree.is_blank()) {
+            outline.data = ignored.data_paths(&outline);
+        }
+        match local.tree.pack_with_data(&outline.data) {
             Ok(bytes) if bytes.len() <= MAX_SECRET_OR_CONFIG_BYTES => {
-                Content::Files(Files { local, archive: Data::new(bytes) })
+                Content::Files(Files { local, outline, archive: Data::new(bytes) })
             }
             Ok(bytes) => {
                 Content::Unfit(format!("has {} KiB when compressed", bytes.len().div_ceil(1024)))

@@ -1,14 +1,15 @@
 //! Decides for each relative source where the tasks find it, and which files are sent.
 
 use crate::Stack;
-use crate::binds::content::{Content, limits};
+use crate::binds::content::{Content, Files, limits};
 use crate::binds::existing_node_path::NodePath;
 use crate::binds::names::Shape;
-use crate::binds::source::Source;
+use crate::binds::source::{Source, is_written};
 use crate::binds::surroundings::Surroundings;
 use crate::binds::{existing_node_path, names};
 use crate::report::Report;
 use std::path::{Path, PathBuf};
+use weft_archive::Outline;
 use weft_proto::spec::BIND_FILES_LABEL;
 
 /// What a relative source becomes.
@@ -49,6 +50,8 @@ pub(super) enum Sent {
     Unchanged,
     /// An empty file or directory.
     Blank(Shape),
+    /// An empty directory which says that all files of earlier deployments are data.
+    AllData,
 }
 
 pub(super) struct Planner<'a> {
@@ -103,7 +106,7 @@ impl Planner<'_> {
 
     /// Checks whether a service can write to a source, or to a part of it.
     fn is_written(&self, source: &Source<'_>) -> bool {
-        self.sources.iter().any(|other| !other.mount.read_only && other.overlaps(source))
+        is_written(self.stack, source.bind)
     }
 
     /// Lists the sources that must show the same files as this one, including itself.
@@ -264,9 +267,13 @@ impl Planner<'_> {
             source.old_volume.is_some_and(|old| old.labels.contains_key(BIND_FILES_LABEL));
         let is_mounted = source.old_tree.is_some()
             && source.old_volume.is_some_and(|old| old.name.as_ref() == Some(volume));
-        // Also after `stack rm`, when no service has the files that were deployed first.
-        let has_files_to_keep = is_mounted || self.around.volumes.get(volume) == Some(&true);
-        let nothing = if is_mounted {
+        let has_data = self.around.volumes.get(volume) == Some(&true);
+        let may_have_files =
+            has_data || is_mounted && source.old_outline != Some(&Outline::default());
+        let nothing = if is_mounted && source.has_unmarked_data && !has_data {
+            // Otherwise the volume would go with the stack, as one that no task has written to.
+            Sent::AllData
+        } else if is_mounted {
             Sent::Unchanged
         } else {
             Sent::Blank(part.shape.or(shape(source)).unwrap_or(Shape::Directory))
@@ -286,9 +293,9 @@ impl Planner<'_> {
                     && (!had_files || files.local.tree.is_file())
                 {
                     "has a database"
-                } else if files.local.is_unversioned && self.is_written(source) && has_files_to_keep
+                } else if may_have_files && self.is_written(source) && ships_nothing(source, files)
                 {
-                    "is writable and has only files that Git ignores, so it counts as data"
+                    "is writable and has no files under version control, so it counts as data"
                 } else {
                     return Ok(Sent::Local);
                 }
@@ -323,6 +330,13 @@ impl Planner<'_> {
             limits()
         )
     }
+}
+
+/// Checks whether a directory has only data, and directories that its volume has got before.
+fn ships_nothing(source: &Source<'_>, files: &Files) -> bool {
+    let is_new =
+        |path: &Path| source.old_outline.is_some_and(|old| !old.directories.contains(path));
+    files.ships_no_file() && !files.outline.shipped_directories().any(is_new)
 }
 
 /// Returns what this machine has at a source.

@@ -14,6 +14,7 @@ mod content;
 mod decide;
 mod existing_node_path;
 mod host_paths;
+mod ignored;
 mod names;
 mod selinux;
 mod source;

@@ -3,18 +3,23 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
-use weft_archive::Found;
+use weft_archive::{Found, Outline};
 use weft_proto::NodeId;
-use weft_proto::spec::{Constraint, ServiceSpec};
+use weft_proto::spec::{Constraint, FileRef, ServiceSpec};
 
 /// This machine and the cluster.
 pub struct Surroundings<'a> {
     /// Reads a path of this machine.
     pub look: &'a dyn Fn(&Path) -> Found,
+    /// Checks whether Git ignores a path in a source, or a directory that it is in. It gets the source,
+    /// the path below it, which need not exist, and whether that is a directory.
+    pub git_ignores: &'a dyn Fn(&Path, &Path, bool) -> bool,
     /// This machine, if it is a node of the cluster.
     pub here: Option<Here<'a>>,
     /// The services that the stack has now.
     pub services: Vec<ServiceSpec>,
+    /// What those have of their writable sources, as far as the managers can tell.
+    pub outlines: Vec<(FileRef, Outline)>,
     /// The volumes that exist, each with whether it may have data.
     pub volumes: BTreeMap<String, bool>,
     /// The volumes that the stack owns. One that was handed to it has another stack in its name.
@@ -50,13 +55,19 @@ impl<'a> Surroundings<'a> {
     pub fn new(look: &'a dyn Fn(&Path) -> Found) -> Self {
         Surroundings {
             look,
+            git_ignores: &|_, _, _| false,
             here: None,
             services: Vec::new(),
+            outlines: Vec::new(),
             volumes: BTreeMap::new(),
             owned: Vec::new(),
             node_data: Vec::new(),
             several_nodes: true,
         }
+    }
+
+    pub(super) fn outline(&self, tree: &FileRef) -> Option<&Outline> {
+        self.outlines.iter().find(|(known, _)| known == tree).map(|(_, outline)| outline)
     }
 
     pub(super) fn service(&self, name: &str) -> Option<&ServiceSpec> {

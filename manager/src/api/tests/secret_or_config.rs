@@ -2,12 +2,13 @@ use crate::api::tests::{Harness, harness, refused, rpc, spec};
 use crate::grpc_status::status;
 use prost::Message;
 use tonic::{Code, Status};
+use weft_archive::{DataPaths, Item, ItemKind, Outline, Tree};
 use weft_commands::secret_or_config;
 use weft_core::caller::Scope;
 use weft_core::fixture::*;
 use weft_proto::command::Change;
 use weft_proto::object::{AcmeAccount, AcmeRecord, Data, Node, NodeState, Service};
-use weft_proto::spec::{STACK_LABEL, SecretOrConfigKind, SecretOrConfigSpec};
+use weft_proto::spec::{BIND_PATH_LABEL, STACK_LABEL, SecretOrConfigKind, SecretOrConfigSpec};
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
@@ -117,6 +118,31 @@ async fn secret_data_is_never_returned() {
         view.secret_or_config(id).unwrap().data().unwrap().clone()
     };
     assert_eq!(data(&harness.fake.store().view()).bytes(), b"hunter3");
+}
+
+#[tokio::test]
+async fn only_a_secret_that_stands_for_a_directory_has_an_outline() {
+    let mut tree = Tree::of(Item::public(ItemKind::Directory));
+    tree.0.insert("key".into(), Item::public(ItemKind::File(b"hunter2".to_vec())));
+    let archive = Data::new(tree.pack_with_data(&DataPaths::all()).unwrap());
+    let [mut directory, mut other] = [secret(1, 2), secret(2, 1)];
+    for secret in [&mut directory, &mut other] {
+        secret.versions.get_mut(&1).unwrap().data = archive.clone();
+    }
+    directory.spec.labels.insert(BIND_PATH_LABEL.to_owned(), "./app".to_owned());
+    let harness = harness(vec![directory.into(), other.into()]);
+    let outline = async |target: &str, version| {
+        let kind = wire::MaterialKind::Secret.into();
+        let request = wire::GetTreeOutlineRequest { kind, target: target.to_owned(), version };
+        let response = harness.control.get_tree_outline(rpc(request)).await.unwrap();
+        response.into_inner().outline.map(Outline::from)
+    };
+    let files = ["key".into()].into();
+    let expected = Outline { files, data: DataPaths::all(), ..Outline::default() };
+    assert_eq!(outline("pw1", 1).await, Some(expected));
+    for (target, version) in [("pw1", 2), ("pw1", 3), ("pw2", 1)] {
+        assert_eq!(outline(target, version).await, None, "{target} {version}");
+    }
 }
 
 #[tokio::test]

@@ -167,6 +167,7 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/UpdateConfig", OPERATORS).in_stack().does("updating configs"),
     rpc("/weft.v1.Control/ListConfigs", OPERATORS).in_stack().does("listing configs"),
     rpc("/weft.v1.Control/RemoveConfig", OPERATORS).in_stack().does("removing configs"),
+    rpc("/weft.v1.Control/GetTreeOutline", OPERATORS).in_stack().does("listing deployed files"),
     rpc("/weft.v1.Control/GetKeys", VIEWERS).does("reading the status of keys"),
     rpc("/weft.v1.Control/GetProgrammed", VIEWERS).in_stack(),
     rpc("/weft.v1.Control/ListProblems", VIEWERS).in_stack().does("listing problems"),

@@ -146,6 +146,7 @@ const CONTROL: &[(&str, For)] = &[
     ("UpdateConfig", For::Operators),
     ("ListConfigs", For::Operators),
     ("RemoveConfig", For::Operators),
+    ("GetTreeOutline", For::Operators),
 ];
 
 #[derive(Clone, Copy)]
@@ -257,6 +258,7 @@ fn stack_users_may_call_only_stack_aware_rpcs() {
             "Service",
             "Secret",
             "Config",
+            "GetTreeOutline",
             "Deployment",
             "Release",
             "RollbackStack",

@@ -60,6 +60,7 @@ const READS: &[&str] = &[
     "Control/ListJoinTokens",
     "Control/ListSecrets",
     "Control/ListConfigs",
+    "Control/GetTreeOutline",
     "Membership/GetStanding",
 ];
 

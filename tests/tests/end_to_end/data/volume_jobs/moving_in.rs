@@ -86,9 +86,43 @@ fn a_deployment_from_another_checkout_leaves_the_uploads_alone() -> anyhow::Resu
         project(&dir, "./uploads:/up")
     };
     run(&cluster, &checkout("server", &["a.pdf", "b.pdf"])?)?;
-    for deploy in [checkout("laptop", &["test.png"])?, checkout("pipeline", &[])?] {
-        said(&cluster, &deploy, "is not sent")?;
-        assert_eq!(run(&cluster, "exec shop_app ls /up")?, "a.pdf\nb.pdf\n");
-    }
+    said(&cluster, &checkout("laptop", &["test.png"])?, "is not sent")?;
+    run(&cluster, &checkout("pipeline", &[])?)?;
+    assert_eq!(run(&cluster, "exec shop_app ls /up")?, "a.pdf\nb.pdf\n");
+    cluster.down()
+}
+
+#[test]
+fn uploads_in_a_shipped_directory_outlive_other_checkouts_and_the_stack() -> anyhow::Result<()> {
+    let cluster = Cluster::start("vshipped", 1, 1)?.with_short_releases()?;
+    let machine = Machine::start(&cluster, &cluster.workers[0])?;
+    import_idle_image(&machine.docker)?;
+    let checkout = |name: &str, ignored: &str, files: &[&str]| -> anyhow::Result<String> {
+        let dir = cluster.client.dir().join(name);
+        fs::create_dir_all(dir.join("app/uploads"))?;
+        fs::write(dir.join(".gitignore"), ignored)?;
+        for file in files {
+            // That word makes the directory a secret, which no client can read back.
+            fs::write(dir.join("app").join(file), format!("{name} password\n"))?;
+        }
+        project(&dir, "./app:/app")
+    };
+    let has_code_of = |name: &str| -> anyhow::Result<()> {
+        assert_eq!(run(&cluster, "exec shop_app cat /app/index")?, format!("{name} password\n"));
+        assert_eq!(run(&cluster, "exec shop_app ls /app")?, "index\nuploads\n");
+        assert_eq!(run(&cluster, "exec shop_app ls /app/uploads")?, "a.pdf\n");
+        Ok(())
+    };
+    // Without a rule, the upload is deployed like code.
+    run(&cluster, &checkout("server", "", &["index", "old", "uploads/a.pdf"])?)?;
+
+    let laptop = checkout("laptop", "/app/uploads/*", &["index", "uploads/test.png"])?;
+    run(&cluster, &laptop)?;
+    has_code_of("laptop")?;
+    said(&cluster, &laptop, "is up to date")?;
+
+    run(&cluster, "stack rm shop")?;
+    run(&cluster, &checkout("pipeline", "/app/uploads/*", &["index"])?)?;
+    has_code_of("pipeline")?;
     cluster.down()
 }

@@ -2,7 +2,7 @@
 //! attributes that containers can neither see nor change. A change of owner or mode is not a write:
 //! entrypoints do that at every start.
 
-use rustix::fs::{XattrFlags, getxattr, lgetxattr, lsetxattr, removexattr, setxattr};
+use rustix::fs::{XattrFlags, getxattr, lgetxattr, lremovexattr, lsetxattr, removexattr, setxattr};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -23,6 +23,11 @@ pub(super) fn mark(path: &Path) {
     if let Ok(meta) = fs::symlink_metadata(path) {
         _ = lsetxattr(path, ATTRIBUTE, stamp(&meta).as_bytes(), XattrFlags::empty());
     }
+}
+
+/// Makes a file or link count as data, also in a copy of its volume.
+pub(super) fn unmark(path: &Path) {
+    _ = lremovexattr(path, ATTRIBUTE);
 }
 
 /// Checks whether a file or link is as it was deployed.

@@ -2,6 +2,7 @@ use super::*;
 use crate::fixture::task_id;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown, symlink};
+use weft_archive::DataPaths;
 
 /// A volume as an engine lays it out.
 struct Volume(tempfile::TempDir);
@@ -18,14 +19,23 @@ impl Volume {
     }
 
     fn try_deploy(&self, subpath: &str, tree: &Tree) -> io::Result<()> {
+        self.fill(subpath, &tree.pack().unwrap())
+    }
+
+    fn fill(&self, subpath: &str, archive: &[u8]) -> io::Result<()> {
         let owners = Owners { public: (1000, 1000), user: None };
         let filling =
             Filling { data: self.0.path().join("_data"), subpath: subpath.into(), owners };
-        filling.fill(task_id(1), &tree.pack().unwrap()).map(drop)
+        filling.fill(task_id(1), archive).map(drop)
     }
 
     fn deploy(&self, files: &[(&str, &str)]) {
         self.try_deploy("", &directory(files)).unwrap();
+    }
+
+    fn deploy_with_data(&self, files: &[(&str, &str)], data: &[&str]) {
+        let data = DataPaths(data.iter().map(PathBuf::from).collect());
+        self.fill("", &directory(files).pack_with_data(&data).unwrap()).unwrap();
     }
 
     fn write(&self, name: &str, text: &str) {
@@ -103,6 +113,66 @@ fn a_volume_whose_only_write_was_replaced_does_not_seem_emptied() {
     volume.write("conf", "task");
     volume.deploy(&[("conf", "2")]);
     assert!(volume.has_data());
+}
+
+#[test]
+fn ignored_files_are_the_first_content_and_no_later_deployment_touches_them() {
+    let volume = Volume::new();
+    volume.deploy_with_data(&[("code", "1"), ("up/a", "1"), (".env", "1")], &["up", ".env"]);
+    assert!(volume.has_data());
+    volume.deploy_with_data(&[("code", "2"), ("up/test", "2"), (".env", "2")], &["up", ".env"]);
+    volume.deploy(&[("code", "3")]);
+    assert_eq!(["code", "up/a", ".env"].map(|name| volume.read(name).unwrap()), ["3", "1", "1"]);
+    assert_eq!(volume.read("up/test"), None);
+    assert!(volume.has_data());
+}
+
+#[test]
+fn a_volume_takes_ignored_files_until_it_has_data() {
+    for is_written in [false, true] {
+        let volume = Volume::new();
+        volume.deploy(&[("code", "1")]);
+        if is_written {
+            volume.write("own", "task");
+        }
+        volume.deploy_with_data(&[("code", "1"), ("up/a", "1")], &["up"]);
+        assert_eq!(volume.read("up/a").is_none(), is_written);
+    }
+}
+
+#[test]
+fn deployed_files_that_become_data_stay() {
+    let laptop: &[_] = &[("code", "1"), ("up/test", "2")];
+    for (files, data) in [(laptop, "up"), (&laptop[..1], "up/a"), (&[], "")] {
+        let volume = Volume::new();
+        volume.deploy(&[("code", "1"), ("up/a", "1")]);
+        volume.deploy_with_data(files, &[data]);
+        assert!(volume.has_data(), "{data}");
+        volume.deploy(&[("code", "2")]);
+        assert_eq!(["code", "up/a"].map(|name| volume.read(name).unwrap()), ["2", "1"]);
+        assert_eq!(volume.read("up/test"), None);
+    }
+}
+
+#[test]
+fn a_file_that_is_no_longer_ignored_is_deployed() {
+    let volume = Volume::new();
+    volume.write("own", "task");
+    volume.deploy_with_data(&[("a", "1")], &["a"]);
+    assert_eq!(volume.read("a"), None);
+    volume.deploy(&[("a", "1")]);
+    assert_eq!(volume.read("a").unwrap(), "1");
+}
+
+#[test]
+fn a_volume_that_has_moved_keeps_its_data_and_gets_none_again() {
+    let volume = Volume::new();
+    volume.deploy_with_data(&[("up/a", "1"), ("up/b", "1")], &["up"]);
+    fs::remove_file(volume.path("up/b")).unwrap();
+    fs::remove_dir_all(volume.0.path().join("weft-deployed")).unwrap();
+    volume.deploy_with_data(&[("up/b", "1")], &["up"]);
+    assert!(volume.has_data());
+    assert_eq!(volume.read("up/b"), None);
 }
 
 #[test]

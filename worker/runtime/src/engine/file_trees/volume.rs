@@ -12,7 +12,7 @@ use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, chown, lchown, symlink};
 use std::path::{Path, PathBuf};
 use tracing::warn;
-use weft_archive::{Item, ItemKind, Owner, Tree};
+use weft_archive::{DataPaths, Item, ItemKind, Owner, Tree};
 use weft_kernel::durable;
 use weft_proto::TaskId;
 use weft_proto::object::ReplacedFile;
@@ -57,7 +57,7 @@ pub(super) struct Filling {
 impl Filling {
     /// Merges the tree, and returns its root in the volume.
     pub(super) fn fill(&self, task: TaskId, archive: &[u8]) -> io::Result<Handle> {
-        let new = Tree::unpack(archive)?;
+        let new = Version::unpack(archive)?;
         let state = self.data.with_file_name(DEPLOYED);
         let is_new_volume = !state.exists();
         DirBuilder::new().recursive(true).mode(0o700).create(&state)?;
@@ -68,19 +68,30 @@ impl Filling {
             marks::mark_volume(&self.data);
         }
         let record = self.record(&state)?;
-        let before = match fs::read(&record) {
-            Ok(bytes) => Tree::unpack(&bytes)?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Tree::default(),
-            Err(error) => return Err(error),
-        };
         let volume = Handle::open(&self.data)?;
-        let merge = Merge { filling: self, volume: &volume, state: &state, task };
         let is_absent = volume.below(&self.subpath)?.is_none();
-        // A blank source only says that the tasks keep data there.
-        if is_absent || before != new && (before.0.is_empty() || !new.is_blank()) {
-            merge.run(&if is_absent { Tree::default() } else { before }, &new)?;
-            durable::replace(&record, archive)?;
+        let mut before = match fs::read(&record) {
+            Ok(bytes) if !is_absent => Version::unpack(&bytes)?,
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            Ok(_) | Err(_) => Version::default(),
+        };
+        let merge = Merge { filling: self, volume: &volume, state: &state, task };
+        if before != new {
+            merge.unmark(&before.tree, &new.data)?;
+            // A blank source only says that the tasks keep data there.
+            if before.tree.0.is_empty() || !new.tree.is_blank() {
+                let takes_data = is_absent
+                    || fs::read_dir(&self.data)?.next().is_none()
+                    || marks::has_only_deployed_files(&self.data);
+                merge.run(&before, &new, takes_data)?;
+                merge.unmark(&new.tree, &new.data)?;
+                durable::replace(&record, archive)?;
+            } else if !new.data.0.is_subset(&before.data.0) {
+                before.data.0.extend(new.data.0);
+                durable::replace(&record, &before.tree.pack_with_data(&before.data)?)?;
+            }
         }
+        let new = new.tree;
         let is_like_new =
             |root: &Handle| if new.is_file() { root.meta.is_file() } else { root.meta.is_dir() };
         volume.below(&self.subpath)?.filter(is_like_new).ok_or_else(|| {
@@ -106,6 +117,20 @@ impl Filling {
     }
 }
 
+/// What one deployment has sent.
+#[derive(Default, PartialEq)]
+struct Version {
+    tree: Tree,
+    data: DataPaths,
+}
+
+impl Version {
+    fn unpack(archive: &[u8]) -> io::Result<Self> {
+        let (tree, data) = Tree::unpack_with_data(archive)?;
+        Ok(Version { tree, data })
+    }
+}
+
 struct Merge<'a> {
     filling: &'a Filling,
     volume: &'a Handle,
@@ -114,7 +139,30 @@ struct Merge<'a> {
 }
 
 impl Merge<'_> {
-    fn run(&self, before: &Tree, new: &Tree) -> io::Result<()> {
+    /// Returns where the volume has a path of the tree.
+    fn whole(&self, path: &Path) -> PathBuf {
+        self.filling.subpath.components().chain(path.components()).collect()
+    }
+
+    /// Makes those of a tree's files that are `data` count as if a task had written them.
+    fn unmark(&self, tree: &Tree, data: &DataPaths) -> io::Result<()> {
+        let files = tree.0.iter().filter(|(_, item)| item.kind != ItemKind::Directory);
+        for path in files.filter(|(path, _)| data.cover(path)).map(|(path, _)| self.whole(path)) {
+            let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else { continue };
+            if let Some(parent) = self.volume.below(parent)?
+                && parent.below(Path::new(name))?.is_some()
+            {
+                marks::unmark_volume(&self.filling.data);
+                marks::unmark(&parent.child(name));
+            }
+        }
+        Ok(())
+    }
+
+    /// `takes_data`: the volume has no data yet, so it gets that of the tree.
+    fn run(&self, before: &Version, new: &Version, takes_data: bool) -> io::Result<()> {
+        let (was_data, is_data) = (&before.data, &new.data);
+        let (before, new) = (&before.tree, &new.tree);
         let Filling { subpath, owners, .. } = self.filling;
         let is_first = before.0.is_empty();
         let directory = Item::public(ItemKind::Directory);
@@ -133,8 +181,17 @@ impl Merge<'_> {
         let gone = before.0.keys().rev().filter(|path| !new.0.contains_key(*path));
         for path in gone.chain(new.0.keys()) {
             let (before, new) = (before.0.get(path), new.0.get(path));
-            if before != new {
-                let whole: PathBuf = subpath.components().chain(path.components()).collect();
+            let whole = self.whole(path);
+            if is_data.cover(path) {
+                if takes_data && new.is_some() && self.volume.below(&whole)?.is_none() {
+                    self.apply(&whole, None, new, is_first)?;
+                }
+            } else if was_data.cover(path) {
+                // The project ships it now, or this machine merely lacks it.
+                if new.is_some() {
+                    self.apply(&whole, before, new, is_first)?;
+                }
+            } else if before != new {
                 self.apply(&whole, before, new, is_first)?;
             }
         }

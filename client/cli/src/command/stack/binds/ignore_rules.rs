@@ -55,24 +55,27 @@ impl DockerIgnore {
 }
 
 impl IgnoreRules {
-    /// Outside of a repository, the rules start at `project`.
+    /// Outside of a repository, or in one that ignores all of `project`, the rules start at `project`.
     pub(super) fn new(project: &Path, docker: Vec<DockerIgnore>) -> Self {
         let top = project.ancestors().find(|dir| dir.join(".git").exists()).unwrap_or(project);
-        IgnoreRules { top: top.to_owned(), git: RefCell::default(), docker }
+        let mut rules = IgnoreRules { top: top.to_owned(), git: RefCell::default(), docker };
+        if rules.is_unversioned(project, true) {
+            project.clone_into(&mut rules.top);
+        }
+        rules
     }
 
     pub(super) fn excludes(&self, path: &Path) -> bool {
-        self.git_excludes(path) || self.docker_excludes(path)
+        self.git_excludes(path, path.is_dir()) || self.docker_excludes(path)
     }
 
     /// Checks whether Git ignores a path, or a directory that it is in.
-    pub(super) fn is_unversioned(&self, path: &Path) -> bool {
-        path.ancestors().any(|path| self.git_excludes(path))
+    pub(super) fn is_unversioned(&self, path: &Path, is_dir: bool) -> bool {
+        path.ancestors().any(|it| self.git_excludes(it, is_dir || it != path))
     }
 
-    fn git_excludes(&self, path: &Path) -> bool {
+    fn git_excludes(&self, path: &Path, is_dir: bool) -> bool {
         let mut known = self.git.borrow_mut();
-        let is_dir = path.is_dir();
         let mut above = path.ancestors().skip(1).take_while(|dir| dir.starts_with(&self.top));
         let by_git = above.find_map(|dir| {
             let rules = known

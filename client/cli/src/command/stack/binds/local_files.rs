@@ -14,8 +14,6 @@ use weft_stack::{Bind, Placed, Problem, Problems, Recipe, Service, Stack};
 
 /// Maximum number of files that a hint names.
 const MAX_LISTED: usize = 10;
-/// Files that are only there so that Git keeps their directory.
-const PLACEHOLDERS: [&str; 3] = [".gitkeep", ".keep", ".gitignore"];
 
 /// The relative sources of a stack, by their paths.
 pub(super) struct LocalFiles(BTreeMap<PathBuf, Source>);
@@ -86,22 +84,19 @@ impl LocalFiles {
     pub(super) fn read(&self, root: &Path) -> Found {
         let Some(source) = self.0.get(root) else { return read_tree(root) };
         let mut ignored = source.ignored.borrow_mut();
-        let mut found = read_tree_without(root, &mut |path| {
+        read_tree_without(root, &mut |path| {
             let inner = path.strip_prefix(root).unwrap_or(path);
             let is_named = inner.ancestors().skip(1).any(|dir| ignored.contains(dir));
             let is_ignored = !is_named && source.rules.excludes(path);
             ignored.extend(is_ignored.then(|| inner.to_owned()));
             is_ignored && source.leaves_out
-        });
-        if let Found::Tree(local) = &mut found {
-            let is_versioned = |path: &Path| {
-                !PLACEHOLDERS.iter().any(|name| path.ends_with(name))
-                    && !source.rules.is_unversioned(&root.join(path))
-            };
-            local.is_unversioned =
-                !local.tree.is_file() && !local.tree.files().any(|(path, _)| is_versioned(path));
-        }
-        found
+        })
+    }
+
+    /// Checks whether Git ignores a path in a source, which this machine need not have.
+    pub(super) fn git_ignores(&self, root: &Path, inner: &Path, is_dir: bool) -> bool {
+        let path: PathBuf = root.components().chain(inner.components()).collect();
+        self.0.get(root).is_some_and(|source| source.rules.is_unversioned(&path, is_dir))
     }
 
     /// Refuses to give a service the ignored files that another one has asked for. All that mount a
@@ -298,6 +293,28 @@ mod tests {
         assert_eq!([check(ASKS, ASKS), check("", "")], [Ok(()), Ok(())]);
         let error = check(ASKS, "").unwrap_err();
         assert!(error.contains("worker would get the ignored files of ./app"), "{error}");
+    }
+
+    #[test]
+    fn git_ignores_paths_that_this_machine_lacks() {
+        let (dir, stack, local) = project("web: {volumes: ['./tls:/tls']}");
+        fs::write(dir.path().join(".gitignore"), "cache/\n/tls/up/*\n!.gitkeep").unwrap();
+        let ignores = |path: &str| local.git_ignores(&stack.binds[0].path, Path::new(path), false);
+        assert_eq!(["cache/a/b", "up/a.pdf"].map(ignores), [true; 2]);
+        assert_eq!(["", "cache", "up/.gitkeep", "a.pdf"].map(ignores), [false; 4]);
+    }
+
+    #[test]
+    fn a_repository_that_ignores_the_whole_project_says_nothing_about_its_files() {
+        let home = tempfile::tempdir().unwrap();
+        let project = home.path().join("shop");
+        fs::create_dir(home.path().join(".git")).unwrap();
+        fs::create_dir(&project).unwrap();
+        fs::write(home.path().join(".gitignore"), "*").unwrap();
+        fs::write(project.join(".gitignore"), "*.pdf").unwrap();
+        let rules = IgnoreRules::new(&project, Vec::new());
+        let ignores = |name: &str| rules.is_unversioned(&project.join(name), false);
+        assert_eq!(["app/index.php", "app/a.pdf"].map(ignores), [false, true]);
     }
 
     #[test]

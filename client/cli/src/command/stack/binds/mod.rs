@@ -14,10 +14,10 @@ use crate::fetch;
 use crate::render::volume::{CopyRow, VolumeRow};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use weft_archive::Found;
+use weft_archive::{Found, Outline};
 use weft_client::{Client, is_denied};
 use weft_proto::object::{Node, NodeState};
-use weft_proto::spec::{Constraint, DOCKER_STACK_LABEL, stack_of};
+use weft_proto::spec::{Constraint, DOCKER_STACK_LABEL, FileRef, ServiceSpec, stack_of};
 use weft_proto::{Name, NodeId, wire};
 use weft_stack::{DataPlace, Here, NodeData, Placed, Stack, Surroundings};
 
@@ -45,7 +45,12 @@ pub(super) async fn place(
     let here = this_node(context, &nodes).await;
     let meets = |constraint: &Constraint| here.is_some_and(|node| node.meets(constraint));
     let deployed = kept.deployed;
-    let specs = deployed.services.iter().map(|(service, _)| &service.spec);
+    let services: Vec<ServiceSpec> = (deployed.services.iter())
+        .map(|(service, _)| &service.spec)
+        .filter(|spec| stack_of(&spec.labels) == Some(&stack.name))
+        .cloned()
+        .collect();
+    let outlines = outlines(client, &services).await?;
     let volumes = fetch::volumes(client, "").await?;
     let local = LocalFiles::of(stack, kept);
     let look = |path: &Path| {
@@ -56,11 +61,10 @@ pub(super) async fn place(
     };
     let around = Surroundings {
         look: &look,
+        git_ignores: &|root, path, is_dir| local.git_ignores(root, path, is_dir),
         here: here.map(|node| Here { id: node.id, meets: &meets }),
-        services: specs
-            .filter(|spec| stack_of(&spec.labels) == Some(&stack.name))
-            .cloned()
-            .collect(),
+        services,
+        outlines,
         volumes: volumes
             .iter()
             .map(|row| (row.name.clone(), row.copies.iter().any(may_have_data)))
@@ -93,14 +97,33 @@ pub(super) async fn place(
     Ok(placed)
 }
 
+/// Fetches the names of the files that services deploy into volumes.
+async fn outlines(
+    client: &Client,
+    services: &[ServiceSpec],
+) -> anyhow::Result<Vec<(FileRef, Outline)>> {
+    let mut found = Vec::new();
+    for task in services.iter().map(|spec| &spec.task) {
+        let has_volume = |tree: &FileRef| task.mounts.iter().any(|it| it.target == tree.target);
+        for tree in task.files.iter().filter(|file| file.is_tree() && has_volume(file)) {
+            let outline = fetch::tree_outline(client, tree).await?;
+            found.extend(outline.map(|outline| (tree.clone(), outline)));
+        }
+    }
+    Ok(found)
+}
+
 /// Decides for a new cluster of several nodes, of which this machine is one if it has a daemon.
 /// Returns the hints.
 pub(super) fn check(stack: &mut Stack, kept: KeptLabels<'_>) -> anyhow::Result<Vec<String>> {
     let here = Here { id: NodeId::FIRST, meets: &|_| true };
     let here = weft_client::default_socket().exists().then_some(here);
     let (hidden, local) = (local_files::hidden_code(stack), LocalFiles::of(stack, kept));
-    let placed =
-        stack.place_binds(&Surroundings { here, ..Surroundings::new(&|path| local.read(path)) })?;
+    let placed = stack.place_binds(&Surroundings {
+        here,
+        git_ignores: &|root, path, is_dir| local.git_ignores(root, path, is_dir),
+        ..Surroundings::new(&|path| local.read(path))
+    })?;
     local.check_shared(stack, &placed)?;
     let undecided = local.undecided(&placed, |_| true);
     anyhow::ensure!(undecided.is_empty(), "{}", undecided.join("; "));

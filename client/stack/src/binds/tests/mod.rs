@@ -1,9 +1,11 @@
+mod ignored_files;
+
 use super::*;
 use crate::fixture::SOURCES;
 use crate::{Project, SourceFile};
 use std::path::Path;
-use weft_archive::{Found, Item, ItemKind, Local, Tree};
-use weft_proto::spec::{SecretOrConfigKind, ServiceSpec};
+use weft_archive::{Found, Item, ItemKind, Local, Outline, Tree};
+use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec};
 use weft_proto::{NodeId, SecretOrConfigId, wire};
 
 const DATA: &str = "shop_dir-data-4ba76338";
@@ -16,11 +18,11 @@ fn file(text: &str) -> Found {
 
 fn directory(files: &[(&str, &str)]) -> Found {
     let mut tree = Tree::of(Item::public(ItemKind::Directory));
-    tree.0.extend(
-        files
-            .iter()
-            .map(|(name, text)| (name.into(), Item::public(ItemKind::File((*text).into())))),
-    );
+    for (name, text) in files {
+        let dirs = Path::new(name).ancestors().skip(1);
+        tree.0.extend(dirs.map(|dir| (dir.to_owned(), Item::public(ItemKind::Directory))));
+        tree.0.insert(name.into(), Item::public(ItemKind::File((*text).into())));
+    }
     Found::Tree(Local { tree, owner: (1000, 1000), ..Local::default() })
 }
 
@@ -35,6 +37,11 @@ struct Cluster {
     volumes: Vec<String>,
     node_data: Vec<NodeData>,
     hints: String,
+    outlines: Vec<(FileRef, Outline)>,
+    /// What Git ignores in each source.
+    ignored: Vec<&'static str>,
+    /// No task has written to a volume.
+    is_unwritten: bool,
 }
 
 /// The machine that deploys. The two have the stack in different directories.
@@ -71,6 +78,13 @@ impl Cluster {
             spec.try_into().unwrap()
         };
         self.services = stack.services.iter().map(stored).collect();
+        for tree in self.services.iter().flat_map(|spec| &spec.task.files) {
+            let sent = stack.files.iter().find(|file| file.spec.name == tree.name.as_str());
+            let Some(archive) = sent.and_then(|file| file.data.as_ref()) else { continue };
+            let (files, data) = Tree::unpack_with_data(archive.bytes()).unwrap();
+            self.outlines.retain(|(known, _)| known.target != tree.target);
+            self.outlines.push((tree.clone(), Outline::of(&files, data)));
+        }
         self.volumes.extend(stack.volumes.iter().map(|volume| volume.spec.name.clone()));
     }
 
@@ -78,10 +92,13 @@ impl Cluster {
         let mut stack = read(services, from);
         let look = |_: &Path| found.clone();
         let here = Here { id: NodeId::FIRST, meets: &|constraint| constraint.values == ["n1"] };
+        let ignored = self.ignored.clone();
         let around = Surroundings {
+            git_ignores: &|_, path, _| ignored.iter().any(|it| path.starts_with(it)),
+            outlines: self.outlines.clone(),
             here: (from == On::Node).then_some(here),
             services: self.services.clone(),
-            volumes: self.volumes.iter().map(|name| (name.clone(), true)).collect(),
+            volumes: self.volumes.iter().map(|name| (name.clone(), !self.is_unwritten)).collect(),
             node_data: self.node_data.clone(),
             ..Surroundings::new(&look)
         };
@@ -141,21 +158,6 @@ fn a_data_directory_keeps_its_volume_whatever_the_deploying_machine_has() {
         let stack = cluster.deploy(&file, On::Node, &large()).unwrap();
         assert_eq!(task(&stack, 0).mounts[0].source, DATA);
         assert!(cluster.hints.contains("is not sent"), "{}", cluster.hints);
-    }
-}
-
-#[test]
-fn a_writable_directory_that_git_ignores_is_sent_only_once() {
-    let ignored = |name| {
-        let Found::Tree(local) = directory(&[(name, "text")]) else { panic!() };
-        Found::Tree(Local { is_unversioned: true, ..local })
-    };
-    for (mount, is_sent_again) in [("./up:/up", false), ("./up:/up:ro", true)] {
-        let mut cluster = Cluster::default();
-        let first = cluster.deploy(&db(mount, ""), On::Node, &ignored("a.pdf")).unwrap();
-        assert!(first.files[0].data.is_some());
-        let later = cluster.deploy(&db(mount, ""), On::Laptop, &ignored("test.png")).unwrap();
-        assert_eq!(later.files[0].data.is_some(), is_sent_again, "{mount}");
     }
 }
 
