@@ -1,5 +1,6 @@
 //! Decides what a deployment does to a file of a volume, which tasks may have changed. Pure.
 
+use crate::engine::file_trees::access::Access;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use weft_archive::{Item, ItemKind, Owner};
@@ -17,8 +18,10 @@ pub(super) struct Owners {
 }
 
 impl Owners {
-    pub(super) fn of(&self, item: &Item) -> Owner {
-        self.user.unwrap_or(if item.is_private() { item.owner } else { self.public })
+    /// Returns what an item gets if no task has a say.
+    pub(super) fn of(&self, item: &Item) -> Access {
+        let owner = self.user.unwrap_or(if item.is_private() { item.owner } else { self.public });
+        Access { owner, mode: item.mode }
     }
 }
 
@@ -27,6 +30,8 @@ impl Owners {
 pub(super) enum Present {
     Nothing,
     Item(ItemKind),
+    /// An empty file or directory that no deployment has sent, as an engine leaves under a mount.
+    MountPoint,
     /// A large file, or a socket.
     Other,
 }
@@ -59,7 +64,7 @@ pub(super) fn step(
     }
     match (present, new) {
         (Present::Nothing, None) => Step::Nothing,
-        (Present::Nothing, Some(_)) => Step::Write,
+        (Present::Nothing | Present::MountPoint, Some(_)) => Step::Write,
         (_, None) if is(before) => Step::Remove,
         (_, None) => Step::Nothing,
         (_, Some(_)) if is(before) => Step::Write,

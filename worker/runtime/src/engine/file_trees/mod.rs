@@ -4,6 +4,7 @@
 //! target, the tree is merged into that volume instead: at the start, when the task's predecessor
 //! has stopped, so that an update that fails earlier changes nothing.
 
+mod access;
 mod directory;
 mod marks;
 mod merge;
@@ -70,6 +71,7 @@ async fn write_trees(
                 data: directory_of(engine, volume).await.map_err(refused)?,
                 subpath: volume.subpath.clone().unwrap_or_default().into(),
                 owners,
+                mounted_files: mounted_files(launch, container, image, &file.target),
             }),
             None => None,
         };
@@ -153,6 +155,32 @@ fn mount_points(
     files
         .chain(others.filter_map(|(path, is_file)| Some((below(Path::new(path))?, is_file))))
         .collect()
+}
+
+/// Lists the secrets, configs and files of the node that are mounted below `target`.
+fn mounted_files(
+    launch: &TaskLaunch,
+    container: &ImageLaunch,
+    image: &ImageDetails,
+    target: &Path,
+) -> Vec<PathBuf> {
+    let files = launch.files.iter().filter(|file| !file.is_tree()).map(|file| &*file.target);
+    let is_file = |mount: &&Mount| match &mount.source {
+        MountSource::Bind(bind) => Path::new(&bind.path).is_file(),
+        MountSource::Volume(_) | MountSource::Tmpfs(_) => false,
+    };
+    let binds = container.mounts.iter().filter(is_file).map(|mount| Path::new(&mount.target));
+    // A further mount hides this volume, and a `VOLUME` gets its image's files only while it is empty.
+    let is_mounted = |dir: &Path| {
+        let targets = container.mounts.iter().map(|mount| &mount.target);
+        targets.chain(&image.volumes).any(|it| Path::new(it) == dir)
+    };
+    let is_direct = |path: &&Path| {
+        let mut between = path.ancestors().skip(1).take_while(|dir| *dir != target);
+        !between.any(is_mounted)
+    };
+    let direct = files.chain(binds).filter(is_direct);
+    direct.filter_map(|path| Some(path.strip_prefix(target).ok()?.to_owned())).collect()
 }
 
 /// Adds the mount points that the engine could not create in a read-only directory.

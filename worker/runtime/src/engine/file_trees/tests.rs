@@ -1,7 +1,7 @@
 use super::*;
 use crate::fixture::task_id;
 use std::fs;
-use std::os::unix::fs::{MetadataExt, chown, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use weft_archive::DataPaths;
 
 /// A volume as an engine lays it out.
@@ -23,10 +23,26 @@ impl Volume {
     }
 
     fn fill(&self, subpath: &str, archive: &[u8]) -> io::Result<()> {
-        let owners = Owners { public: (1000, 1000), user: None };
-        let filling =
-            Filling { data: self.0.path().join("_data"), subpath: subpath.into(), owners };
-        filling.fill(task_id(1), archive).map(drop)
+        self.filling(subpath).fill(task_id(1), archive).map(drop)
+    }
+
+    fn filling(&self, subpath: &str) -> Filling {
+        Filling {
+            data: self.0.path().join("_data"),
+            subpath: subpath.into(),
+            owners: Owners { public: (1000, 1000), user: None },
+            mounted_files: Vec::new(),
+        }
+    }
+
+    fn set_access(&self, name: &str, uid: u32, mode: u32) {
+        chown(self.path(name), Some(uid), Some(uid)).unwrap();
+        fs::set_permissions(self.path(name), fs::Permissions::from_mode(mode)).unwrap();
+    }
+
+    fn access(&self, name: &str) -> (u32, u32) {
+        let meta = fs::metadata(self.path(name)).unwrap();
+        (meta.uid(), meta.mode() & 0o7777)
     }
 
     fn deploy(&self, files: &[(&str, &str)]) {
@@ -173,6 +189,76 @@ fn a_volume_that_has_moved_keeps_its_data_and_gets_none_again() {
     volume.deploy_with_data(&[("up/b", "1")], &["up"]);
     assert!(volume.has_data());
     assert_eq!(volume.read("up/b"), None);
+}
+
+#[test]
+fn a_program_keeps_the_directory_that_it_has_taken_over() {
+    let volume = Volume::new();
+    volume.deploy(&[("app.ini", "1"), ("edited", "1")]);
+    volume.write("edited", "task");
+    for (name, mode) in [("", 0o750), ("app.ini", 0o640), ("edited", 0o4600)] {
+        volume.set_access(name, 33, mode);
+    }
+    volume.deploy(&[("app.ini", "2"), ("edited", "2"), ("new", "2"), ("dir/new", "2")]);
+    let access = ["", "app.ini", "edited", "new", "dir", "dir/new"].map(|it| volume.access(it));
+    assert_eq!(access, [0o750, 0o640, 0o600, 0o640, 0o750, 0o640].map(|mode| (33, mode)));
+    assert_eq!(["app.ini", "edited"].map(|name| volume.read(name).unwrap()), ["2", "2"]);
+}
+
+#[test]
+fn a_new_user_of_the_container_gets_the_files_that_are_written() {
+    let volume = Volume::new();
+    volume.deploy(&[("a", "1")]);
+    let owners = Owners { public: (1000, 1000), user: Some((7, 7)) };
+    let archive = directory(&[("a", "2"), ("b", "2")]).pack().unwrap();
+    Filling { owners, ..volume.filling("") }.fill(task_id(1), &archive).unwrap();
+    assert_eq!(["a", "b"].map(|name| volume.access(name)), [(7, 0o644); 2]);
+}
+
+#[test]
+fn a_change_of_mode_in_the_project_is_deployed_and_opens_nothing_else() {
+    let volume = Volume::new();
+    volume.deploy(&[("run", "1"), ("key", "1")]);
+    volume.set_access("run", 33, 0o640);
+    volume.set_access("key", 33, 0o644);
+    let mut tree = directory(&[]);
+    tree.0.insert("run".into(), Item { mode: 0o755, ..file("1") });
+    tree.0.insert("key".into(), Item { mode: 0o600, owner: (1000, 1000), ..file("1") });
+    tree.0.insert("new".into(), Item { mode: 0o600, owner: (7, 7), ..file("1") });
+    volume.try_deploy("", &tree).unwrap();
+    let access = ["run", "key", "new"].map(|name| volume.access(name));
+    assert_eq!(access, [(33, 0o750), (33, 0o600), (7, 0o600)]);
+}
+
+#[test]
+fn a_deployed_file_replaces_the_mount_point_that_an_engine_has_left() {
+    let volume = Volume::new();
+    volume.deploy(&[("a", "1")]);
+    for name in ["config", "was-mounted"] {
+        fs::create_dir(volume.path(name)).unwrap();
+        volume.set_access(name, 0, 0o755);
+    }
+    for (name, uid) in [("config/key", 0), ("flag", 33)] {
+        volume.write(name, "");
+        volume.set_access(name, uid, 0o755);
+    }
+    volume.deploy(&[("a", "1"), ("config/key", "2"), ("was-mounted", "2"), ("flag", "2")]);
+    let read = ["config/key", "was-mounted", "flag"].map(|name| volume.read(name).unwrap());
+    assert_eq!(read, ["2", "2", ""]);
+    assert_eq!(volume.access("config/key"), (1000, 0o644));
+}
+
+#[test]
+fn the_mount_point_of_a_secret_is_not_data() {
+    let volume = Volume::new();
+    let mounted_files = ["config/key", "a"].map(PathBuf::from).into();
+    let filling = Filling { mounted_files, ..volume.filling("") };
+    filling.fill(task_id(1), &directory(&[("a", "1")]).pack().unwrap()).unwrap();
+    assert_eq!(["config/key", "a"].map(|name| volume.read(name).unwrap()), ["", "1"]);
+    assert!(!volume.has_data());
+    volume.deploy(&[("a", "1"), ("config/key", "2")]);
+    assert_eq!(volume.read("config/key").unwrap(), "2");
+    assert!(!volume.has_data());
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Merges a tree into a volume. The tree that was deployed last, and the files that a deployment has
 //! replaced, are beside the volume's `_data`: tasks cannot see them, and they go with the volume.
 
+use crate::engine::file_trees::access::Access;
 use crate::engine::file_trees::directory::Handle;
 use crate::engine::file_trees::marks;
 use crate::engine::file_trees::merge::{Owners, Present, Step, step};
@@ -9,10 +10,13 @@ use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io;
 use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, chown, lchown, symlink};
+use std::mem::discriminant;
+use std::os::unix::fs::{
+    DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, chown, lchown, symlink,
+};
 use std::path::{Path, PathBuf};
 use tracing::warn;
-use weft_archive::{DataPaths, Item, ItemKind, Owner, Tree};
+use weft_archive::{DataPaths, Item, ItemKind, Tree};
 use weft_kernel::durable;
 use weft_proto::TaskId;
 use weft_proto::object::ReplacedFile;
@@ -52,6 +56,9 @@ pub(super) struct Filling {
     /// Path of the tree's root in it.
     pub(super) subpath: PathBuf,
     pub(super) owners: Owners,
+    /// The paths below that root at which the task gets files mounted.
+    #[serde(default)]
+    pub(super) mounted_files: Vec<PathBuf>,
 }
 
 impl Filling {
@@ -75,7 +82,7 @@ impl Filling {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(_) | Err(_) => Version::default(),
         };
-        let merge = Merge { filling: self, volume: &volume, state: &state, task };
+        let merge = Merge { filling: self, volume: &volume, state: &state, task, sent: &new.tree };
         if before != new {
             merge.unmark(&before.tree, &new.data)?;
             // A blank source only says that the tasks keep data there.
@@ -87,9 +94,12 @@ impl Filling {
                 merge.unmark(&new.tree, &new.data)?;
                 durable::replace(&record, archive)?;
             } else if !new.data.0.is_subset(&before.data.0) {
-                before.data.0.extend(new.data.0);
+                before.data.0.extend(new.data.0.iter().cloned());
                 durable::replace(&record, &before.tree.pack_with_data(&before.data)?)?;
             }
+        }
+        for path in &self.mounted_files {
+            merge.create_mount_point(path)?;
         }
         let new = new.tree;
         let is_like_new =
@@ -136,6 +146,7 @@ struct Merge<'a> {
     volume: &'a Handle,
     state: &'a Path,
     task: TaskId,
+    sent: &'a Tree,
 }
 
 impl Merge<'_> {
@@ -175,7 +186,9 @@ impl Merge<'_> {
             // The engine has created it. One with files was moved here, and has its own owner.
             let is_empty = fs::read_dir(self.volume.path())?.next().is_none();
             if !new.is_file() && old.map_or(is_empty, |old| old != root) {
-                set_access(&self.volume.path(), root, owners.of(root))?;
+                let (sent, now) = (owners.of(root), Access::of(&self.volume.meta));
+                let access = old.map_or(sent, |old| sent.updated(owners.of(old), now));
+                set_access(&self.volume.path(), access)?;
             }
         }
         let gone = before.0.keys().rev().filter(|path| !new.0.contains_key(*path));
@@ -215,6 +228,9 @@ impl Merge<'_> {
         let place = parent.child(name);
         let old = parent.below(Path::new(name))?;
         let present = match &old {
+            Some(old) if before.is_none() && !is_first && is_mount_point(old, &place)? => {
+                Present::MountPoint
+            }
             Some(old) => old.content()?.map_or(Present::Other, Present::Item),
             None => Present::Nothing,
         };
@@ -231,8 +247,13 @@ impl Merge<'_> {
         }
         match (step, new) {
             (Step::Write | Step::Replace, Some(new)) => {
-                let is_mounted = path == self.filling.subpath;
-                self.write(&place, old.as_ref(), new, is_mounted)
+                let is_mounted =
+                    path == self.filling.subpath || matches!(present, Present::MountPoint);
+                let access = self.access(path, &parent, before.zip(old.as_ref()), new)?;
+                // A container that is not root changes no owner, but may have had another user before.
+                let owner = self.filling.owners.user.unwrap_or(access.owner);
+                let access = Access { owner, ..access };
+                self.write(&place, old.as_ref(), new, access, is_mounted)
             }
             // What tasks have put into it stays.
             (Step::Remove, _) if old.is_some_and(|old| old.meta.is_dir()) => {
@@ -246,6 +267,44 @@ impl Merge<'_> {
             }
             (Step::Nothing | Step::Write | Step::Replace, _) => Ok(()),
         }
+    }
+
+    /// Returns the owner and mode for `new`. `old` is what was sent before, and what has become of it.
+    fn access(
+        &self,
+        path: &Path,
+        parent: &Handle,
+        old: Option<(&Item, &Handle)>,
+        new: &Item,
+    ) -> io::Result<Access> {
+        let owners = self.filling.owners;
+        let has_same_kind =
+            |(before, _): &(&Item, &Handle)| discriminant(&before.kind) == discriminant(&new.kind);
+        if let Some((before, now)) = old.filter(has_same_kind) {
+            return Ok(owners.of(new).updated(owners.of(before), Access::of(&now.meta)));
+        }
+        let inner = path.parent().and_then(|dir| dir.strip_prefix(&self.filling.subpath).ok());
+        let Some(directory) = inner.and_then(|dir| self.sent.0.get(dir)) else {
+            return Ok(owners.of(new));
+        };
+        // This merge may have changed it since it was opened.
+        let now = Access::of(&fs::metadata(parent.path())?);
+        Ok(owners.of(new).inherited(new, owners.of(directory), now))
+    }
+
+    /// Creates the file on which another is mounted. One that the engine created would count as data.
+    fn create_mount_point(&self, point: &Path) -> io::Result<()> {
+        let way: Vec<&Path> = point.ancestors().filter(|it| it.file_name().is_some()).collect();
+        for path in way.into_iter().rev() {
+            let kind = if path == point { ItemKind::File(Vec::new()) } else { ItemKind::Directory };
+            let whole = self.whole(path);
+            match self.volume.below(&whole)? {
+                None => self.apply(&whole, None, Some(&Item::public(kind)), true)?,
+                Some(found) if found.meta.is_dir() => {}
+                Some(_) => break,
+            }
+        }
+        Ok(())
     }
 
     fn save(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
@@ -262,15 +321,15 @@ impl Merge<'_> {
         place: &Path,
         old: Option<&Handle>,
         new: &Item,
+        access: Access,
         is_mounted: bool,
     ) -> io::Result<()> {
-        let owner = self.filling.owners.of(new);
         match (old, &new.kind) {
             (Some(old), ItemKind::Directory) if old.meta.is_dir() => {
-                return set_access(&old.path(), new, owner);
+                return set_access(&old.path(), access);
             }
             (Some(old), ItemKind::File(bytes)) if old.meta.is_file() && is_mounted => {
-                set_access(&old.path(), new, owner)?;
+                set_access(&old.path(), access)?;
                 fs::write(old.path(), bytes)?;
                 File::open(old.path())?.sync_all()?;
                 marks::mark(place);
@@ -282,7 +341,7 @@ impl Merge<'_> {
         }
         let temporary = self.state.join("new");
         _ = fs::remove_file(&temporary).or_else(|_| fs::remove_dir(&temporary));
-        create(&temporary, new, owner)?;
+        create(&temporary, new, access)?;
         if new.kind != ItemKind::Directory {
             marks::mark(&temporary);
         }
@@ -293,8 +352,19 @@ impl Merge<'_> {
     }
 }
 
+/// Checks for an empty file or directory that this node or its engine has created.
+fn is_mount_point(found: &Handle, place: &Path) -> io::Result<bool> {
+    let meta = &found.meta;
+    let is_of_root = meta.uid() == 0;
+    if meta.is_dir() {
+        let is_plain = is_of_root && meta.mode() & 0o7777 == 0o755;
+        return Ok(is_plain && fs::read_dir(found.path())?.next().is_none());
+    }
+    Ok(meta.is_file() && meta.len() == 0 && (is_of_root || marks::is_unchanged(place)))
+}
+
 /// Creates an item in a directory that no task can change.
-pub(super) fn create(path: &Path, item: &Item, owner: Owner) -> io::Result<()> {
+pub(super) fn create(path: &Path, item: &Item, access: Access) -> io::Result<()> {
     match &item.kind {
         ItemKind::Directory => DirBuilder::new().mode(0o700).create(path)?,
         ItemKind::File(bytes) => {
@@ -307,13 +377,13 @@ pub(super) fn create(path: &Path, item: &Item, owner: Owner) -> io::Result<()> {
         }
         ItemKind::Link(target) => {
             symlink(target, path)?;
-            return lchown(path, Some(owner.0), Some(owner.1));
+            return lchown(path, Some(access.owner.0), Some(access.owner.1));
         }
     }
-    set_access(path, item, owner)
+    set_access(path, access)
 }
 
-fn set_access(path: &Path, item: &Item, (uid, gid): Owner) -> io::Result<()> {
+fn set_access(path: &Path, Access { owner: (uid, gid), mode }: Access) -> io::Result<()> {
     chown(path, Some(uid), Some(gid))?;
-    fs::set_permissions(path, Permissions::from_mode(item.mode))
+    fs::set_permissions(path, Permissions::from_mode(mode))
 }
