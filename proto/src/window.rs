@@ -179,6 +179,10 @@ const NEW_FIELDS: &[(&str, Uses)] = &[
         |object| matches!(object, Object::Node(it) if !it.description.left_ports.is_empty()),
     ),
     (
+        "DataReport.skipped_files",
+        |object| matches!(object, Object::Node(it) if !it.description.data.skipped_files.is_empty()),
+    ),
+    (
         "Task.merged_volumes",
         |object| matches!(object, Object::Task(it) if it.nested_volumes != NestedVolumes::Separate),
     ),

@@ -12,10 +12,10 @@ use crate::migrate::FormerSettings;
 use crate::name::{DnsName, Name};
 use crate::object::{
     AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeRecord, Cluster, ClusterSettings, Data,
-    DataPorts, DataReport, DnsFailure, Fingerprint, HttpSettings, IssuedToken, KeyEpoch, KeyPhase,
-    KeyRing, ManagedName, ManagerStatus, Meta, Network, Node, NodeAbsence, NodeCertificate,
-    NodeDescription, NodeState, NodeStatus, PendingNode, PreviousRoot, PublicDns, RootRotation,
-    RotationStage, SecretOrConfig, SecretOrConfigVersion, VipBackend, WireguardKind,
+    DataPorts, DnsFailure, Fingerprint, HttpSettings, IssuedToken, KeyEpoch, KeyPhase, KeyRing,
+    ManagedName, ManagerStatus, Meta, Network, Node, NodeAbsence, NodeCertificate, NodeDescription,
+    NodeState, NodeStatus, PendingNode, PreviousRoot, PublicDns, RootRotation, RotationStage,
+    SecretOrConfig, SecretOrConfigVersion, VipBackend, WireguardKind,
 };
 use crate::protocol::ProtocolVersion;
 use crate::role::Role;
@@ -339,7 +339,7 @@ pub(super) fn description() -> impl Strategy<Value = NodeDescription> {
                 features,
                 volumes,
                 container_engine,
-                data: DataReport { spares, ..DataReport::default() },
+                data: super::arbitrary_volume_job::data_report(spares),
                 external: crate::object::ExternalAddrs {
                     public: encrypts.then_some([203, 0, 113, 1].into()),
                     observed: None,

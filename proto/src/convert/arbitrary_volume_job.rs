@@ -3,10 +3,11 @@
 use crate::convert::arbitrary::{
     at, labels, meta, name, node_id, service_id, text, volume_id, volume_name,
 };
+use crate::id::TaskId;
 use crate::object::{
     BackupLocation, BackupRecord, BackupRepository, BackupTarget, CopyMode, DataEpoch, DataId,
-    JobKind, JobPhase, JobProgress, JobVolume, LostCopy, Object, ObjectKey, Replica, SpareCopy,
-    SpareRole, TargetAccess, Volume, VolumeCopy, VolumeJob,
+    DataReport, JobKind, JobPhase, JobProgress, JobVolume, LostCopy, Object, ObjectKey, Replica,
+    SkippedFiles, SpareCopy, SpareRole, TargetAccess, Volume, VolumeCopy, VolumeJob,
 };
 use crate::spec::VolumeSpec;
 use crate::time::Timestamp;
@@ -224,4 +225,10 @@ pub(super) fn volume() -> impl Strategy<Value = Volume> {
         slot,
         copies,
     })
+}
+
+pub(super) fn data_report(spares: Vec<SpareCopy>) -> DataReport {
+    let paths = vec!["uploads/a.pdf".to_owned()];
+    let files = SkippedFiles { task: TaskId::from_entropy(1), is_ignored: true, paths, more: 2 };
+    DataReport { spares, skipped_files: vec![files], ..DataReport::default() }
 }

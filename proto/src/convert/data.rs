@@ -5,7 +5,7 @@ use crate::convert::{ConvertError, field};
 use crate::migrate::Hostnames;
 use crate::object::{
     Content, DataChoice, DataCopy, DataEpoch, DataId, DataReport, LostCopy, RemovedCopy,
-    RemovedVolume, ReplacedFile, Replica, SpareCopy, SpareRole, VolumeRemoval,
+    RemovedVolume, ReplacedFile, Replica, SkippedFiles, SpareCopy, SpareRole, VolumeRemoval,
 };
 use crate::spec::{DataSource, is_volume_name};
 use crate::time::Timestamp;
@@ -30,12 +30,19 @@ impl From<&DataReport> for wire::DataReport {
             path: file.path.clone(),
             saved: file.saved.clone(),
         });
+        let skipped_files = report.skipped_files.iter().map(|files| wire::SkippedFiles {
+            task_id: files.task.to_string(),
+            is_ignored: files.is_ignored,
+            paths: files.paths.clone(),
+            more: files.more,
+        });
         wire::DataReport {
             number: report.number,
             copies: copies.collect(),
             spares,
             removed: report.removed.iter().map(Into::into).collect(),
             replaced_files: replaced_files.collect(),
+            skipped_files: skipped_files.collect(),
         }
     }
 }
@@ -128,12 +135,21 @@ impl From<wire::DataReport> for DataReport {
                 saved: file.saved,
             })
         });
+        let skipped_files = wire.skipped_files.into_iter().filter_map(|files| {
+            Some(SkippedFiles {
+                task: files.task_id.parse().ok()?,
+                is_ignored: files.is_ignored,
+                paths: files.paths,
+                more: files.more,
+            })
+        });
         DataReport {
             number: wire.number,
             copies: copies.collect(),
             spares,
             removed: removed.filter(|copy| is_volume_name(&copy.volume.name)).collect(),
             replaced_files: replaced_files.collect(),
+            skipped_files: skipped_files.collect(),
         }
     }
 }

@@ -99,6 +99,31 @@ pub struct DataReport {
     /// The files that the starts of its tasks have replaced.
     #[serde(skip)]
     pub replaced_files: Vec<ReplacedFile>,
+    /// The files that those starts have not deployed.
+    #[serde(skip)]
+    pub skipped_files: Vec<SkippedFiles>,
+}
+
+/// Where the files of deployments have met the data in volumes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FileConflicts {
+    /// The deployed file has won.
+    pub replaced: Vec<ReplacedFile>,
+    /// The data has won.
+    pub skipped: Vec<SkippedFiles>,
+}
+
+/// Files that a deployment has not put into a volume, for one reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SkippedFiles {
+    /// The task whose start skipped them.
+    pub task: crate::TaskId,
+    /// Git ignores them. Otherwise tasks have put something else there.
+    pub is_ignored: bool,
+    /// Their paths in the volume.
+    pub paths: Vec<String>,
+    /// Number of those that are not listed.
+    pub more: u64,
 }
 
 /// A file that a program had changed, and that a deployment has replaced.

@@ -62,8 +62,8 @@ pub use connectivity::{
     ExternalAddrs, MAX_PEER_PATHS, PeerPath, PeerPaths, is_private, may_cross_nat,
 };
 pub use data::{
-    Content, DataChoice, DataCopy, DataEpoch, DataId, DataMount, DataReport, LostCopy,
-    ReplacedFile, Replica, SpareCopy, SpareRole,
+    Content, DataChoice, DataCopy, DataEpoch, DataId, DataMount, DataReport, FileConflicts,
+    LostCopy, ReplacedFile, Replica, SkippedFiles, SpareCopy, SpareRole,
 };
 pub use data_paths::{DataChange, DataPaths, ImageDataCheck, Location};
 pub use docker_request::DockerRequest;

@@ -12,7 +12,7 @@ use std::io;
 use std::path::PathBuf;
 use tracing::error;
 use weft_desired::Desired;
-use weft_proto::object::{Content, DataId, DataReport, ReplacedFile, Replica, Task};
+use weft_proto::object::{Content, DataId, DataReport, FileConflicts, Replica, Task};
 use weft_proto::spec::{DataSource, is_anonymous_in_engine};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId};
@@ -47,7 +47,7 @@ pub(super) struct Inventory {
     /// `None` unless it is known to be complete.
     pub(super) reserve: Option<Reserve>,
     pub(super) found: BTreeMap<DataSource, Found>,
-    pub(super) replaced_files: Vec<ReplacedFile>,
+    pub(super) file_conflicts: FileConflicts,
     users: BTreeMap<TaskId, User>,
     pub(super) new_id: fn() -> u64,
 }
@@ -68,7 +68,7 @@ impl Inventory {
             ledger,
             file,
             reserve: None,
-            replaced_files: Vec::new(),
+            file_conflicts: FileConflicts::default(),
             found,
             users,
             new_id,
@@ -430,7 +430,8 @@ impl Inventory {
                 copies,
                 spares,
                 removed,
-                replaced_files: self.replaced_files.clone(),
+                replaced_files: self.file_conflicts.replaced.clone(),
+                skipped_files: self.file_conflicts.skipped.clone(),
             };
         }
     }

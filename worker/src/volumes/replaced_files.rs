@@ -1,21 +1,18 @@
-//! Finds the files that a program had changed, and that the start of a task has replaced.
+//! Finds the files that the start of a task has replaced although a program had changed them, and
+//! those that it has skipped.
 
 use crate::volumes::NodeData;
 use crate::volumes::survey::Survey;
 use tokio::task::spawn_blocking;
 use weft_desired::Desired;
-use weft_proto::object::ReplacedFile;
+use weft_proto::object::FileConflicts;
 use weft_proto::spec::BIND_PATH_LABEL;
 use weft_runtime::VolumeStorage;
 use weft_runtime::engine::replaced_files;
 
 impl NodeData {
     /// Lists them for the tasks that the managers still know.
-    pub(super) async fn replaced_files(
-        &self,
-        survey: &Survey,
-        desired: &Desired,
-    ) -> Vec<ReplacedFile> {
+    pub(super) async fn file_conflicts(&self, survey: &Survey, desired: &Desired) -> FileConflicts {
         let mut filled = Vec::new();
         for task in desired.tasks.values() {
             for (name, mount) in task.volumes(Some((self.node, &self.hostname))) {
@@ -29,9 +26,17 @@ impl NodeData {
         filled.sort();
         filled.dedup();
         if filled.is_empty() {
-            return Vec::new();
+            return FileConflicts::default();
         }
-        let list = move || filled.iter().flat_map(|(id, data)| replaced_files(data, *id)).collect();
+        let list = move || {
+            let mut all = FileConflicts::default();
+            for (task, data) in filled {
+                let found = replaced_files(&data, task);
+                all.replaced.extend(found.replaced);
+                all.skipped.extend(found.skipped);
+            }
+            all
+        };
         spawn_blocking(list).await.unwrap_or_default()
     }
 }

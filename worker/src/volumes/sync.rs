@@ -88,7 +88,7 @@ impl NodeData {
         if full {
             self.remove_vacated(&mut inventory).await;
             self.keep_reserve(&mut inventory).await;
-            inventory.replaced_files = self.replaced_files(&inventory.survey, &desired).await;
+            inventory.file_conflicts = self.file_conflicts(&inventory.survey, &desired).await;
         }
         if let Err(error) = inventory.save().await {
             warn!(%error, "cannot record which data this node has");

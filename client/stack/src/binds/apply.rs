@@ -27,6 +27,8 @@ pub struct Placed {
     pub sent: BTreeSet<String>,
     /// Their paths on this machine.
     pub sent_paths: BTreeSet<std::path::PathBuf>,
+    /// A sentence for each directory from whose volume files are removed.
+    pub removals: BTreeSet<String>,
     /// Where tasks write.
     pub data: Vec<DataPlace>,
 }

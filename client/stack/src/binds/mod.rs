@@ -16,6 +16,7 @@ mod existing_node_path;
 mod host_paths;
 mod ignored;
 mod names;
+mod removals;
 mod selinux;
 mod source;
 mod surroundings;
@@ -50,6 +51,7 @@ impl Stack {
         }
         decide::check_separated(&plans, &report);
         for (source, plan) in plans {
+            placed.removals.extend(removals::describe(source, &plan, around));
             apply::apply(self, source, plan, &mut placed, &report);
         }
         host_paths::create_missing(self, around);

@@ -28,6 +28,8 @@ pub(super) struct Source<'a> {
     pub(super) old_tree: Option<&'a FileRef>,
     /// Their names, if they are in a volume and the managers can tell.
     pub(super) old_outline: Option<&'a Outline>,
+    /// The same for all services that mount the source.
+    pub(super) deployed: Vec<&'a Outline>,
     /// Git ignores all that was deployed for it, but the nodes do not know that as data.
     pub(super) has_unmarked_data: bool,
 }
@@ -95,6 +97,7 @@ pub(super) fn read<'a>(stack: &'a Stack, around: &'a Surroundings<'_>) -> Vec<So
             old_tree,
             old_outline: old_tree.and_then(|tree| around.outline(tree)),
             has_unmarked_data: ignored.is_some_and(Ignored::is_unmarked_data),
+            deployed,
         })
     };
     stack.binds.iter().filter_map(source).collect()

@@ -66,6 +66,7 @@ impl JoiningNode {
         description.peer_paths.clear();
         description.small_mtu_peers.clear();
         description.left_ports.clear();
+        description.data.skipped_files.clear();
         Ok(Self {
             id,
             description,

@@ -119,7 +119,7 @@ fn step(
     };
     listing.warnings.extend(Some(step.unverified.clone()).filter(|it| !it.is_empty()));
     if step.has_acted() && is_newest(state, release) {
-        listing.warnings.extend(crate::volume::data_warnings::replaced_files(state, release, step));
+        listing.warnings.extend(crate::volume::data_warnings::file_conflicts(state, release, step));
     }
     let Some(seen) = seen else { return listing };
     if step.state == StepState::Applied || step.state == StepState::Ready && step.has_acted() {

@@ -1,5 +1,5 @@
 //! Warns of what a release or a restore does to data: a migration ran on other data, a file was
-//! replaced, or something has not come back. Pure.
+//! replaced or skipped, or something has not come back. Pure.
 
 use crate::volume::removed;
 use std::collections::BTreeSet;
@@ -7,7 +7,9 @@ use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_core::volumes::{self, mounts_volume};
 use weft_proto::Name;
-use weft_proto::object::{JobKind, JobPhase, ReleaseStep, StackRelease, Task, Volume, VolumeJob};
+use weft_proto::object::{
+    JobKind, JobPhase, ReleaseStep, SkippedFiles, StackRelease, Task, Volume, VolumeJob,
+};
 use weft_proto::spec::{DUMP_LABEL, stack_of};
 
 /// Names the jobs that a release does not run again, although their data has been replaced since.
@@ -141,8 +143,9 @@ fn reached_by<'a>(release: &'a StackRelease, job: &'a ReleaseStep) -> BTreeSet<&
     reached
 }
 
-/// Names the files that a program had changed, and that the tasks of a release have replaced.
-pub(crate) fn replaced_files(
+/// Names the files that the tasks of a release have replaced although a program had changed them, and
+/// those that they have skipped.
+pub(crate) fn file_conflicts(
     state: &State,
     release: &StackRelease,
     step: &ReleaseStep,
@@ -160,6 +163,21 @@ pub(crate) fn replaced_files(
                 file.path, step.spec.name, node.description.hostname, file.saved
             ));
         }
+        let skipped = node.description.data.skipped_files.iter().filter(|it| it.task == task.id);
+        let describe = |files| describe_skipped(files, &step.spec.name, &node.description.hostname);
+        warnings.extend(skipped.map(describe));
     }
     warnings
+}
+
+fn describe_skipped(files: &SkippedFiles, service: &Name, hostname: &str) -> String {
+    let mut names: Vec<String> = files.paths.iter().map(|path| format!("{path:?}")).collect();
+    names.extend((files.more > 0).then(|| format!("and {} more", files.more)));
+    let why = if files.is_ignored {
+        "Git ignores those, and its volume has data already"
+    } else {
+        "its volume has data in their place, or lacks their directory; once that is changed, the \
+         next task gets them"
+    };
+    format!("{service} on {hostname} does not get {}: {why}", names.join(", "))
 }

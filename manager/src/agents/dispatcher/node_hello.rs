@@ -170,6 +170,7 @@ impl NodeHello {
         }
         if !view.is_finalized() {
             description.left_ports.clear();
+            description.data.skipped_files.clear();
         }
         if !self.volumes_listed {
             description.volumes.clone_from(&node.description.volumes);

@@ -37,6 +37,7 @@ struct Cluster {
     volumes: Vec<String>,
     node_data: Vec<NodeData>,
     hints: String,
+    removals: String,
     outlines: Vec<(FileRef, Outline)>,
     /// What Git ignores in each source.
     ignored: Vec<&'static str>,
@@ -102,8 +103,9 @@ impl Cluster {
             node_data: self.node_data.clone(),
             ..Surroundings::new(&look)
         };
-        self.hints =
-            stack.place_binds(&around).map_err(|error| error.to_string())?.hints.join("\n");
+        let placed = stack.place_binds(&around).map_err(|error| error.to_string())?;
+        self.hints = placed.hints.join("\n");
+        self.removals = Vec::from_iter(placed.removals).join("\n");
         self.store(&stack);
         Ok(stack)
     }
@@ -159,6 +161,27 @@ fn a_data_directory_keeps_its_volume_whatever_the_deploying_machine_has() {
         assert_eq!(task(&stack, 0).mounts[0].source, DATA);
         assert!(cluster.hints.contains("is not sent"), "{}", cluster.hints);
     }
+}
+
+#[test]
+fn a_deployment_names_the_files_that_it_removes_from_a_volume() {
+    let services = db("./data:/d", "");
+    let old = directory(&[("a", "1"), ("dir/b", "1"), ("c", "1"), ("up/d", "1")]);
+    let new = directory(&[("a", "2")]);
+    let mut cluster = Cluster::default();
+    for found in [&old, &old, &directory(&[])] {
+        cluster.deploy(&services, On::Laptop, found).unwrap();
+        assert_eq!(cluster.removals, "");
+    }
+    cluster.ignored = vec!["up"];
+    cluster.deploy(&services, On::Laptop, &new).unwrap();
+    assert!(cluster.removals.ends_with(r#"them: "c", "dir/b""#), "{}", cluster.removals);
+
+    // After `stack rm`.
+    cluster.services.clear();
+    cluster.outlines.clear();
+    cluster.deploy(&services, On::Laptop, &new).unwrap();
+    assert!(cluster.removals.contains("cannot be named"), "{}", cluster.removals);
 }
 
 #[test]

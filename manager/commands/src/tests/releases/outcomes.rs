@@ -6,6 +6,7 @@ use crate::tests::releases::stack::{migrating, plain, publishing, request, servi
 use crate::tests::world::World;
 use weft_core::fixture;
 use weft_core::fixture::tcp_port;
+use weft_proto::object::SkippedFiles;
 use weft_proto::spec::{Image, Mode, Protocol, RestartCondition, ServiceSpec, TaskSpec};
 use weft_proto::wire;
 use weft_proto::wire::update_release_request::Action;
@@ -20,6 +21,20 @@ fn a_failed_release_goes_back_as_a_whole() {
         world.pass(5);
         assert_eq!(world.history().len(), 2, "the rollback is no manual change");
     }
+}
+
+#[test]
+fn a_release_names_the_files_that_its_tasks_have_skipped() {
+    let mut world = World::with(vec![plain("web", "v1")]);
+    let task = world.view().tasks().next().unwrap().id;
+    world.change_node(fixture::node(1).id, |node| {
+        let files = SkippedFiles { task, is_ignored: true, paths: vec!["up/a".into()], more: 2 };
+        node.description.data.skipped_files = vec![files];
+    });
+    let warnings = world.release(1).steps.remove(0).warnings.join("\n");
+    assert!(warnings.contains("on n1 does not get \"up/a\", and 2 more: Git"), "{warnings}");
+    world.deploy(vec![plain("web", "v2")]);
+    assert!(!world.release(2).steps[0].warnings.join("\n").contains("up/a"));
 }
 
 #[test]

@@ -117,7 +117,9 @@ fn uploads_in_a_shipped_directory_outlive_other_checkouts_and_the_stack() -> any
     run(&cluster, &checkout("server", "", &["index", "old", "uploads/a.pdf"])?)?;
 
     let laptop = checkout("laptop", "/app/uploads/*", &["index", "uploads/test.png"])?;
-    run(&cluster, &laptop)?;
+    for deploy in [format!("{laptop} --dry-run"), laptop.clone()] {
+        said(&cluster, &deploy, "unless a task has changed them: \"old\"\n")?;
+    }
     has_code_of("laptop")?;
     said(&cluster, &laptop, "is up to date")?;
 

@@ -60,7 +60,7 @@ pub(super) fn step(
     let is = |item: Option<&Item>| matches!((present, item), (Present::Item(kind), Some(item)) if *kind == item.kind);
     let name = path.to_string_lossy();
     if !is_first && JOURNALS.iter().any(|ending| name.ends_with(ending)) {
-        return Step::Nothing;
+        return if new.is_none() || is(new) { Step::Nothing } else { Step::Keep };
     }
     match (present, new) {
         (Present::Nothing, None) => Step::Nothing,

@@ -9,6 +9,7 @@ mod directory;
 mod marks;
 mod merge;
 mod nested_volumes;
+mod skipped;
 mod task_dirs;
 #[cfg(test)]
 mod tests;

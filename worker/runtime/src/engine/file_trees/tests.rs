@@ -62,6 +62,15 @@ impl Volume {
         fs::read_to_string(self.path(name)).ok()
     }
 
+    /// Returns the files that tasks have kept out, and the ignored ones that were left out.
+    fn skipped(&self) -> [String; 2] {
+        let groups = replaced_files(&self.0.path().join("_data"), task_id(1)).skipped;
+        [false, true].map(|is_ignored| {
+            let group = groups.iter().find(|group| group.is_ignored == is_ignored);
+            group.map(|group| group.paths.join(" ")).unwrap_or_default()
+        })
+    }
+
     fn has_data(&self) -> bool {
         !has_only_deployed_files(&self.path(""))
     }
@@ -118,6 +127,7 @@ fn nothing_that_a_task_wrote_is_lost_in_a_deployment() {
     }
     assert_eq!((volume.read("db").unwrap().as_str(), volume.read("db-wal")), ("\0task", None));
     assert_eq!(volume.read("conf").unwrap(), "2");
+    assert_eq!(volume.skipped(), ["acme db db-wal own", ""]);
     let saved = volume.0.path().join(format!("weft-replaced/{}/conf", task_id(1)));
     assert_eq!(fs::read_to_string(saved).unwrap(), "task");
 }
@@ -259,6 +269,60 @@ fn the_mount_point_of_a_secret_is_not_data() {
     volume.deploy(&[("a", "1"), ("config/key", "2")]);
     assert_eq!(volume.read("config/key").unwrap(), "2");
     assert!(!volume.has_data());
+}
+
+#[test]
+fn a_skipped_file_is_named_until_it_can_be_deployed() {
+    let volume = Volume::new();
+    volume.deploy(&[("dir/a", "1")]);
+    volume.write("own", "task");
+    fs::remove_dir_all(volume.path("dir")).unwrap();
+    for text in ["2", "3"] {
+        volume.deploy(&[("dir/a", text), ("own", text)]);
+        assert_eq!(volume.skipped(), ["dir/a own", ""]);
+        assert_eq!(volume.read("own").unwrap(), "task");
+    }
+    assert_eq!(replaced_files(&volume.0.path().join("_data"), task_id(2)).skipped, []);
+    fs::remove_file(volume.path("own")).unwrap();
+    fs::create_dir(volume.path("dir")).unwrap();
+    volume.deploy(&[("dir/a", "3"), ("own", "3")]);
+    assert_eq!(["dir/a", "own"].map(|name| volume.read(name).unwrap()), ["3", "3"]);
+    assert_eq!(volume.skipped(), ["", ""]);
+}
+
+#[test]
+fn an_edited_file_is_still_replaced_after_its_volume_has_moved() {
+    let volume = Volume::new();
+    volume.write("conf", "task");
+    volume.write("log", "task");
+    volume.deploy(&[("conf", "1"), ("log", "")]);
+    assert_eq!(volume.skipped(), ["conf", ""]);
+    volume.deploy(&[("conf", "2"), ("log", "")]);
+    assert_eq!(["conf", "log"].map(|name| volume.read(name).unwrap()), ["2", "task"]);
+}
+
+#[test]
+fn a_single_file_that_is_skipped_is_named() {
+    let volume = Volume::new();
+    volume.try_deploy("acme", &Tree::of(file(""))).unwrap();
+    volume.write("acme", "task");
+    for text in ["2", "3"] {
+        volume.try_deploy("acme", &Tree::of(file(text))).unwrap();
+        assert_eq!(volume.skipped(), ["acme", ""]);
+        assert_eq!(volume.read("acme").unwrap(), "task");
+    }
+}
+
+#[test]
+fn ignored_files_are_named_when_the_volume_does_not_get_them() {
+    let volume = Volume::new();
+    volume.deploy_with_data(&[("up/a", "1"), ("up/b", "1"), ("up/same", "1")], &["up"]);
+    assert_eq!(volume.skipped(), ["", ""]);
+    volume.write("up/same", "task");
+    volume.write("up/there", "2");
+    let later = [("up/a", "2"), ("up/new", "2"), ("up/same", "1"), ("up/there", "2")];
+    volume.deploy_with_data(&later, &["up"]);
+    assert_eq!(volume.skipped(), ["", "up/a up/new"]);
 }
 
 #[test]

@@ -3,10 +3,11 @@
 
 use crate::engine::file_trees::access::Access;
 use crate::engine::file_trees::directory::Handle;
-use crate::engine::file_trees::marks;
 use crate::engine::file_trees::merge::{Owners, Present, Step, step};
+use crate::engine::file_trees::skipped::Skipped;
+use crate::engine::file_trees::{marks, skipped};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io;
 use std::io::Write;
@@ -19,7 +20,7 @@ use tracing::warn;
 use weft_archive::{DataPaths, Item, ItemKind, Tree};
 use weft_kernel::durable;
 use weft_proto::TaskId;
-use weft_proto::object::ReplacedFile;
+use weft_proto::object::{FileConflicts, ReplacedFile};
 
 /// Directory with the trees that were deployed last.
 const DEPLOYED: &str = "weft-deployed";
@@ -28,8 +29,14 @@ const REPLACED: &str = "weft-replaced";
 /// Replaced files that are reported for one start. Their directory has the others.
 const MAX_REPORTED: usize = 10;
 
-/// Lists the files that the start of a task has replaced in the volume whose directory is `data`.
-pub fn replaced_files(data: &Path, task: TaskId) -> Vec<ReplacedFile> {
+/// Lists the files that the start of a task has replaced in the volume whose directory is `data`, and
+/// those that it has not.
+pub fn replaced_files(data: &Path, task: TaskId) -> FileConflicts {
+    let skipped = skipped::read(&data.with_file_name(DEPLOYED), task);
+    FileConflicts { replaced: saved_files(data, task), skipped }
+}
+
+fn saved_files(data: &Path, task: TaskId) -> Vec<ReplacedFile> {
     let root = data.with_file_name(REPLACED).join(task.to_string());
     let mut files = Vec::new();
     let mut dirs = vec![root.clone()];
@@ -82,7 +89,14 @@ impl Filling {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(_) | Err(_) => Version::default(),
         };
-        let merge = Merge { filling: self, volume: &volume, state: &state, task, sent: &new.tree };
+        let mut merge = Merge {
+            filling: self,
+            volume: &volume,
+            state: &state,
+            task,
+            sent: &new.tree,
+            skipped: Skipped::default(),
+        };
         if before != new {
             merge.unmark(&before.tree, &new.data)?;
             // A blank source only says that the tasks keep data there.
@@ -92,7 +106,13 @@ impl Filling {
                     || marks::has_only_deployed_files(&self.data);
                 merge.run(&before, &new, takes_data)?;
                 merge.unmark(&new.tree, &new.data)?;
-                durable::replace(&record, archive)?;
+                merge.skipped.store(&record, task)?;
+                // In a volume that was moved here, what differs may be a task's edit of this very tree.
+                let is_first = before.tree.0.is_empty();
+                let deployed = if is_first { new.tree.clone() } else { merge.deployed() };
+                if !deployed.0.is_empty() {
+                    durable::replace(&record, &deployed.pack_with_data(&new.data)?)?;
+                }
             } else if !new.data.0.is_subset(&before.data.0) {
                 before.data.0.extend(new.data.0.iter().cloned());
                 durable::replace(&record, &before.tree.pack_with_data(&before.data)?)?;
@@ -147,12 +167,21 @@ struct Merge<'a> {
     state: &'a Path,
     task: TaskId,
     sent: &'a Tree,
+    skipped: Skipped,
 }
 
 impl Merge<'_> {
     /// Returns where the volume has a path of the tree.
     fn whole(&self, path: &Path) -> PathBuf {
         self.filling.subpath.components().chain(path.components()).collect()
+    }
+
+    /// Returns the tree without the files that tasks have kept out. The next start tries those again.
+    fn deployed(&self) -> Tree {
+        let kept: BTreeSet<&Path> = self.skipped.kept.iter().map(PathBuf::as_path).collect();
+        let mut tree = self.sent.clone();
+        tree.0.retain(|path, _| !self.whole(path).ancestors().any(|it| kept.contains(it)));
+        tree
     }
 
     /// Makes those of a tree's files that are `data` count as if a task had written them.
@@ -171,7 +200,7 @@ impl Merge<'_> {
     }
 
     /// `takes_data`: the volume has no data yet, so it gets that of the tree.
-    fn run(&self, before: &Version, new: &Version, takes_data: bool) -> io::Result<()> {
+    fn run(&mut self, before: &Version, new: &Version, takes_data: bool) -> io::Result<()> {
         let (was_data, is_data) = (&before.data, &new.data);
         let (before, new) = (&before.tree, &new.tree);
         let Filling { subpath, owners, .. } = self.filling;
@@ -196,8 +225,8 @@ impl Merge<'_> {
             let (before, new) = (before.0.get(path), new.0.get(path));
             let whole = self.whole(path);
             if is_data.cover(path) {
-                if takes_data && new.is_some() && self.volume.below(&whole)?.is_none() {
-                    self.apply(&whole, None, new, is_first)?;
+                if let Some(item) = new {
+                    self.offer_data(whole, item, takes_data, before != new)?;
                 }
             } else if was_data.cover(path) {
                 // The project ships it now, or this machine merely lacks it.
@@ -211,8 +240,29 @@ impl Merge<'_> {
         Ok(())
     }
 
+    /// Writes an item that is data if the volume takes it. `is_changed`: it was not offered last time.
+    fn offer_data(
+        &mut self,
+        path: PathBuf,
+        item: &Item,
+        takes_data: bool,
+        is_changed: bool,
+    ) -> io::Result<()> {
+        let present = self.volume.below(&path)?;
+        if takes_data && present.is_none() {
+            return self.apply(&path, None, Some(item), true);
+        }
+        if is_changed && item.kind != ItemKind::Directory {
+            let content = present.map(|it| it.content()).transpose()?.flatten();
+            if content.as_ref() != Some(&item.kind) {
+                self.skipped.ignored.push(path);
+            }
+        }
+        Ok(())
+    }
+
     fn apply(
-        &self,
+        &mut self,
         path: &Path,
         before: Option<&Item>,
         new: Option<&Item>,
@@ -222,6 +272,7 @@ impl Merge<'_> {
         let Some(parent) = self.volume.below(parent)?.filter(|parent| parent.meta.is_dir()) else {
             if new.is_some() {
                 warn!(task = %self.task, ?path, "a file is not deployed: a task has removed its directory");
+                self.skipped.kept.push(path.to_owned());
             }
             return Ok(());
         };
@@ -261,8 +312,11 @@ impl Merge<'_> {
                 Ok(())
             }
             (Step::Remove, _) => fs::remove_file(place),
+            // It is there for a task to fill.
+            (Step::Keep, Some(new)) if new.kind == ItemKind::File(Vec::new()) => Ok(()),
             (Step::Keep, _) => {
                 warn!(task = %self.task, ?path, "a file is not deployed: it holds data of the tasks");
+                self.skipped.kept.push(path.to_owned());
                 Ok(())
             }
             (Step::Nothing | Step::Write | Step::Replace, _) => Ok(()),
@@ -293,7 +347,7 @@ impl Merge<'_> {
     }
 
     /// Creates the file on which another is mounted. One that the engine created would count as data.
-    fn create_mount_point(&self, point: &Path) -> io::Result<()> {
+    fn create_mount_point(&mut self, point: &Path) -> io::Result<()> {
         let way: Vec<&Path> = point.ancestors().filter(|it| it.file_name().is_some()).collect();
         for path in way.into_iter().rev() {
             let kind = if path == point { ItemKind::File(Vec::new()) } else { ItemKind::Directory };

@@ -90,6 +90,7 @@ pub(super) async fn place(
     obstacles.mistakes.extend(undecided);
     files::print_hints(&local.hints(&placed));
     files::print_hints(&placed.hints);
+    placed.removals.iter().for_each(|line| eprintln!("weft: {line}"));
     if dry_run {
         placed.sent.iter().for_each(|line| eprintln!("weft: {line}"));
         describe_all(&placed.data, &volumes).iter().for_each(|line| eprintln!("weft: {line}"));
