@@ -116,13 +116,11 @@ fn a_drained_node_keeps_the_task_waiting_and_gets_it_back() {
     rig.change_node(home, |node| node.spec.availability = Availability::Drain);
     let waits = rig.wanted(1);
     assert_eq!((waits.status.state, waits.node), (TaskState::Pending, None));
-    assert_eq!(
-        waits.status.message,
-        format!(
-            "waiting for node {name}, which has volume db and is drained; there is no other copy; \
-                 `weft volume use db NODE --empty` starts without the data"
-        )
+    let expected = format!(
+        "waiting for node {name}, which has volume db and is drained; `weft node update {name} \
+         --availability active` starts it there"
     );
+    assert!(waits.status.message.starts_with(&expected), "{}", waits.status.message);
     rig.change_node(home, |node| node.spec.availability = Availability::Active);
     let back = rig.wanted(1);
     assert_eq!((back.status.state, back.node), (TaskState::Running, Some(home)));

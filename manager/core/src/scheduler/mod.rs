@@ -14,6 +14,7 @@ mod node_info;
 mod plan;
 mod ranking;
 mod rebalance;
+mod remedies;
 
 #[cfg(test)]
 mod tests;

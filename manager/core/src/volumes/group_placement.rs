@@ -92,9 +92,9 @@ impl VolumeTable<'_> {
         if nodes.len() == count {
             return Ok(home);
         }
-        let advice = "services that share a volume run on one node, unless constraints or \
+        let rule = "services that share a volume run on one node, unless constraints or \
                       max_replicas_per_node spread them";
-        let cause = Some(Cause { source: cause.clone(), advice: advice.to_owned() });
+        let cause = Some(Cause { source: cause.clone(), rule: Some(rule), recovery: None });
         Ok(Home { required: Some(nodes), cause, ..home })
     }
 

@@ -37,7 +37,7 @@ pub use crate::volumes::node_and_service_removal::{
 };
 pub use crate::volumes::placement_recheck::{may_start, misplaced};
 pub use crate::volumes::scheduling_table::{VolumeTable, derived_id};
-pub use crate::volumes::task_placement::{Home, Wait};
+pub use crate::volumes::task_placement::{Cause, Home, Wait};
 pub use copies::SUPERSEDED;
 pub use image_declared::{is_anonymous_of, record_declared, slot_in_name};
 pub use path_changes::{Bypass, bypasses, data_changes, writes_left_behind};

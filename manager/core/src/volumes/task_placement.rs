@@ -6,7 +6,8 @@ use crate::volumes::copies::Copies;
 use crate::volumes::copy_affinity::{Affinity, Kind, Question, Undecided};
 use crate::volumes::scheduling_table::VolumeTable;
 use crate::volumes::{
-    advice, describe_lost, is_kept, is_replicated, moving_job, switching_job, ways_back,
+    advice, describe_lost, driver_and_options, is_kept, is_replicated, moving_job, switching_job,
+    ways_back,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,8 +42,10 @@ pub struct Home {
 pub struct Cause {
     /// The source.
     pub source: DataSource,
-    /// Its copies, and the command that chooses one.
-    pub advice: String,
+    /// The rule behind it, if that is not the task's own data.
+    pub rule: Option<&'static str>,
+    /// How the task goes on without the nodes that have its data. Each way may lose some.
+    pub recovery: Option<String>,
 }
 
 impl Home {
@@ -118,11 +121,13 @@ impl VolumeTable<'_> {
         let mut exclusions: Vec<(DataSource, BTreeSet<NodeId>)> = Vec::new();
         for (source, kind) in self.sources(task) {
             let copies = self.copies(&source);
-            let advice = || self.advice(task, &copies, now);
             let affinity = self
                 .affinity(task, kind, &copies, tentative)
                 .map_err(|why| self.undecided(task, &copies, &why, now))?;
-            let cause = || Some(Cause { source: source.clone(), advice: advice() });
+            let cause = || {
+                let recovery = Some(self.advice(task, &copies, now));
+                Some(Cause { source: source.clone(), rule: None, recovery })
+            };
             if let Some(nodes) = affinity.required {
                 let before = home.required.take();
                 let both: BTreeSet<NodeId> =
@@ -248,11 +253,26 @@ impl VolumeTable<'_> {
         why: &Undecided,
         now: Timestamp,
     ) -> Wait {
-        Wait::for_data(&format!(
-            "{}; {}",
-            explain(copies.source, why),
-            self.advice(task, copies, now)
-        ))
+        let first = match (why, self.mounted_path(task, copies.source)) {
+            (Undecided::Lost(host, _), Some(path)) => {
+                format!(
+                    "if {path} is not mounted on {host} yet, mounting it is enough; otherwise, "
+                )
+            }
+            _ => String::new(),
+        };
+        let (problem, advice) = (explain(copies.source, why), self.advice(task, copies, now));
+        Wait::for_data(&format!("{problem}; {first}{advice}"))
+    }
+
+    /// Returns the path on the nodes that a source stands for: that of a bind mount, or the `device` of
+    /// a volume.
+    fn mounted_path(&self, task: &Task, source: &DataSource) -> Option<String> {
+        let mount = task.data_mounts(None).into_iter().find(|mount| mount.source == *source)?;
+        let Some(volume) = mount.volume else { return Some(source.to_string()) };
+        let (_, options) = driver_and_options(self.state, source.as_str(), volume);
+        let is_bind = options.get("o")?.split(',').any(|flag| matches!(flag, "bind" | "rbind"));
+        options.get("device").filter(|_| is_bind).cloned()
     }
 
     /// Lists the copies, and the command that chooses between them.

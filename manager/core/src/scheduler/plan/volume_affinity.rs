@@ -1,10 +1,10 @@
 //! Places a task on a node that has its data, or makes it wait for one.
 
 use super::{Round, assigned};
-use crate::scheduler::explain;
-use crate::scheduler::filter::{FilterFailure, filter_capacity};
+use crate::scheduler::filter::filter_capacity;
 use crate::scheduler::node_info::NodeInfo;
 use crate::scheduler::ranking::RankedNodes;
+use crate::scheduler::{explain, remedies};
 use crate::volumes::{Home, Wait};
 use std::collections::BTreeSet;
 use weft_proto::NodeId;
@@ -53,7 +53,7 @@ impl Round<'_> {
 
     fn why_not_at_home(&self, task: &Task, home: &Home, refusals: String) -> String {
         let Some(cause) = &home.cause else { return refusals };
-        let (data, advice) = (cause.source.describe(), &cause.advice);
+        let data = cause.source.describe();
         let wanted = self.group(task, None);
         let with_data: Vec<_> = home
             .required
@@ -67,22 +67,16 @@ impl Round<'_> {
                 Some((info.node.description.hostname.clone(), rejection?))
             })
             .collect();
-        if with_data.is_empty() {
+        let mut parts = vec![if with_data.is_empty() {
             format!(
-                "no suitable node: those that could run it have an outdated or lost copy of \
-                 {data}; {advice}"
+                "no suitable node: those that could run it have an outdated or lost copy of {data}"
             )
         } else {
-            // As after a machine was renamed. The data is intact then.
-            let is_excluded =
-                with_data.iter().all(|(_, why)| matches!(why, FilterFailure::Constraint(_)));
-            let first = if is_excluded {
-                "change the constraint to keep that data; otherwise, "
-            } else {
-                ""
-            };
-            format!("{}; {first}{advice}", explain::of_its_volume(&data, &with_data, &task.spec))
-        }
+            explain::of_its_volume(&data, &with_data, &task.spec)
+        }];
+        parts.extend(cause.rule.map(str::to_owned));
+        parts.extend(remedies::of(self.state, cause, &with_data, self.now));
+        parts.join("; ")
     }
 
     /// Makes a task wait for a report or a user's choice.
