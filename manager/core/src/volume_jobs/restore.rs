@@ -5,7 +5,7 @@ use crate::volume_jobs::error::refuse;
 use crate::volume_jobs::group::{Names, hostname};
 use crate::volume_jobs::start::{check_plain, check_writable, has_standby};
 use crate::volume_jobs::{History, JobError, Planner, backup_selection, group, relocate};
-use crate::volumes::awaited;
+use crate::volumes::{awaited, spare_copies, way_to_spare};
 use weft_proto::NodeId;
 use weft_proto::object::{
     BackupRepository, JobKind, JobPhase, JobVolume, SpareCopy, SpareRole, VolumeJob,
@@ -26,8 +26,8 @@ pub struct Replacement<'a> {
     pub node: Option<NodeId>,
     /// A node with the current data that is down counts as switched off.
     pub force: bool,
-    /// Each volume gets its newest backup, even if those are from different instants, or a standby is
-    /// newer.
+    /// Each volume gets its newest backup, even if those are from different instants, or another copy
+    /// is newer.
     pub newest: bool,
 }
 
@@ -64,7 +64,7 @@ pub fn restore(
         repositories.extend(history.repository((name, Some(found.id))).cloned());
     }
     if wanted.at.is_none() && wanted.new_name.is_none() && !wanted.newest {
-        repositories.iter().try_for_each(|it| check_no_newer_standby(&history, it))?;
+        repositories.iter().try_for_each(|it| check_no_newer_spare(&history, it))?;
     }
     let volumes = wanted.names.iter().map(|name| wanted.volume(name, wanted.at)).collect();
     let mut job = replacing(planner, JobKind::Restore, volumes, wanted)?;
@@ -77,9 +77,9 @@ pub fn restore(
     planner.finish(job)
 }
 
-/// Asks before a backup replaces data that is out of reach, of which a standby has more. While the data
-/// is there, whoever restores it wants to go back.
-fn check_no_newer_standby(
+/// Asks before a backup replaces data that is out of reach, of which a spare copy may have more. While the
+/// data is there, whoever restores it wants to go back.
+fn check_no_newer_spare(
     history: &History<'_>,
     repository: &BackupRepository,
 ) -> Result<(), JobError> {
@@ -87,21 +87,21 @@ fn check_no_newer_standby(
         return Ok(());
     };
     let state = history.state;
-    if group::only_copy(state, name)?.is_some_and(|copy| !group::is_down(state, copy.node)) {
+    let current = group::only_copy(state, name)?;
+    if current.is_some_and(|copy| !group::is_down(state, copy.node) && !copy.content.is_lost()) {
         return Ok(());
     }
-    let newer = history.spares(name).iter().filter(|(node, spare)| {
-        history.role(spare) == SpareRole::Standby
-            && spare.at > backup.at
-            && !group::is_down(state, *node)
+    let newer = spare_copies(state, name).into_iter().filter(|(_, spare)| spare.at > backup.at);
+    let best = newer.max_by_key(|(node, spare)| {
+        (history.role(spare) != SpareRole::Diverged, !group::is_down(state, node.id), spare.at)
     });
-    if let Some((node, spare)) = newer.max_by_key(|(_, spare)| spare.at) {
+    if let Some((node, spare)) = best {
         refuse!(
-            "the standby of volume {name} on node {}, from {}, is newer than its newest backup, from \
-             {}: `weft volume promote {name}` takes the standby, and --newest takes the backup",
-            hostname(state, *node),
-            spare.at.rfc3339(),
-            backup.at.rfc3339()
+            "node {} has a copy of volume {name} that is newer than its newest backup, from {}: {}; \
+             --newest takes the backup",
+            node.description.hostname,
+            backup.at.rfc3339(),
+            way_to_spare(state, node, spare)
         );
     }
     Ok(())

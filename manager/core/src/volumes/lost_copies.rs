@@ -1,4 +1,4 @@
-//! Keeps track of data that was lost with its node, and tells users how to get it back.
+//! Keeps track of data that was lost with its node.
 //!
 //! Nodes report their own copies, so the cluster has to remember those of a node that it removes.
 //! Such a copy counts like one on a node that stays down: its replicas wait, until a copy with as high
@@ -6,13 +6,9 @@
 
 use crate::store::{Claim, State};
 use crate::volumes::{VolumeTable, current_copies};
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use weft_proto::NodeId;
 use weft_proto::command::Change;
-use weft_proto::object::{
-    BackupLocation, Cluster, LostCopy, Node, NodeState, Replica, SpareCopy, SpareRole,
-};
+use weft_proto::object::{Cluster, LostCopy, Node, Replica, SpareCopy};
 use weft_proto::spec::DataSource;
 
 /// Returns the lost copies of a source that nothing has replaced, with the replicas that still wait.
@@ -109,62 +105,6 @@ pub(super) fn spares<'a>(
         let own = node.description.data.spares.iter().filter(move |spare| spare.volume == name);
         own.map(move |spare| (node, spare))
     })
-}
-
-/// Lists the commands that bring a source's data back without the nodes that are `gone`: one for each
-/// kind of copy, that with the newest data first.
-pub fn ways_back(state: &State, source: &DataSource, gone: &[NodeId]) -> Vec<String> {
-    let DataSource::Volume(name) = source else { return Vec::new() };
-    let newest = |is_standby: bool| {
-        spares(state, name)
-            .filter(|(node, it)| {
-                !gone.contains(&node.id) && (it.role == SpareRole::Standby) == is_standby
-            })
-            .max_by_key(|(node, spare)| (node.status.state != NodeState::Down, spare.at))
-            .map(|(node, spare)| {
-                let when =
-                    if node.status.state == NodeState::Down { " once that is up" } else { "" };
-                (spare.at, spare.role, &node.description.hostname, when)
-            })
-    };
-    let standby = newest(true).map(|(at, _, host, when)| {
-        (at, format!("`weft volume promote {name}` fails over to its standby on {host}{when}"))
-    });
-    let backups = state.backup_repositories().filter(|one| one.volume.as_ref() == Some(name));
-    let is_gone = |id| {
-        state.backup_target(id).is_some_and(
-            |it| matches!(it.location, BackupLocation::Node(node) if gone.contains(&node)),
-        )
-    };
-    let backup = backups
-        .filter(|one| !is_gone(one.target))
-        .filter_map(|one| Some(one.backups.last()?.at))
-        .max();
-    let backup = backup.map(|at| (at, format!("`weft volume restore {name}` restores its backup")));
-    let mut ways: Vec<_> = standby.into_iter().chain(backup).collect();
-    ways.sort_by_key(|(at, _)| Reverse(*at));
-    // Last, because its time is when it was put aside, and its data may have been replaced for a reason.
-    let other = newest(false).map(|(_, role, host, when)| {
-        format!("`weft volume restore {name} --from-node {host}` takes its {role} copy{when}")
-    });
-    ways.into_iter().map(|(_, way)| way).chain(other).collect()
-}
-
-/// Says how tasks go on whose data is out of reach. `replica` is empty, or the option that names theirs.
-pub fn advice(state: &State, source: &DataSource, replica: &str) -> String {
-    let mut ways = ways_back(state, source, &[]);
-    if ways.is_empty() {
-        // A cluster that was restored has yet to list what its targets have.
-        let is_sure = matches!(source, DataSource::Bind(_))
-            || state.backup_targets().all(|target| target.is_writable());
-        ways.push(
-            if is_sure { "there is no other copy" } else { "no other copy is known" }.to_owned(),
-        );
-    }
-    format!(
-        "{}; `weft volume use {source} NODE{replica} --empty` starts without the data",
-        ways.join("; ")
-    )
 }
 
 /// Describes a lost copy, as in `volume db was on node n1, which was removed`.

@@ -24,13 +24,14 @@ mod shared_storage;
 mod sharing;
 mod task_placement;
 mod usage;
+mod ways_back;
 
 pub use crate::volumes::current_copies::{CurrentCopy, chosen_epoch, current_copies};
 pub use crate::volumes::job_effects::{
     holding_job, mounts_volume, moves_with, moving_job, switching_job,
 };
 pub use crate::volumes::lost_copies::{
-    advice, awaited, describe_lost, end_wait, fate, possibly_lost, set_lost, ways_back,
+    awaited, describe_lost, end_wait, fate, possibly_lost, set_lost,
 };
 pub use crate::volumes::node_and_service_removal::{
     Loss, lost_with, tidy, without_node, without_revoked_node,
@@ -44,6 +45,7 @@ pub use path_changes::{Bypass, bypasses, data_changes, writes_left_behind};
 pub use shared_storage::{held_storage, written_alone};
 pub use sharing::{scattered_volumes, sharing_notes, split_volumes};
 pub use usage::{VolumeUser, users};
+pub use ways_back::{advice, spare_copies, way_to_spare, ways_back};
 
 use crate::store::State;
 use crate::volumes::copy_affinity::Kind;

@@ -65,8 +65,8 @@ pub(crate) struct RestoreArgs {
     /// hours ago [default: the newest]
     #[arg(long, value_name = "TIME")]
     at: Option<BackupTime>,
-    /// Take each volume's newest backup, even if those are from different instants or a standby is
-    /// newer
+    /// Take each volume's newest backup, even if those are from different instants or a spare copy or
+    /// removed data is newer
     #[arg(long, conflicts_with = "from_node")]
     newest: bool,
     /// Restore into a new volume with this name

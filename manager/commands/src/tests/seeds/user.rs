@@ -405,9 +405,11 @@ impl User {
 
     fn type_command(&mut self, words: &[&str]) {
         let view = self.world.view();
-        match *words {
-            [action @ ("promote" | "restore"), name] => {
-                let refused = self.start(action, &[name], |request| request.force = true).err();
+        match *words.strip_suffix(&["--force"]).unwrap_or(words) {
+            [action @ ("promote" | "restore"), name] | [action @ "restore", name, "--newest"] => {
+                let newest = words.contains(&"--newest");
+                let refused =
+                    self.start(action, &[name], |it| (it.force, it.newest) = (true, newest)).err();
                 if refused.is_some_and(|why| why.contains("name it too")) {
                     drop(
                         self.start(action, SERVICES[0], |it| (it.force, it.newest) = (true, true)),

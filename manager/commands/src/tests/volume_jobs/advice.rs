@@ -4,8 +4,8 @@ use crate::tests::volume_jobs::backups::backed_up;
 use crate::tests::volume_jobs::steps::database;
 use crate::tests::world::World;
 use weft_core::fixture::node_id;
-use weft_core::volume_jobs::backup;
-use weft_proto::object::{Content, JobEvent, NodeState};
+use weft_core::volume_jobs::{Replacement, backup, restore};
+use weft_proto::object::{Content, JobEvent, NodeState, SpareCopy, SpareRole};
 use weft_proto::spec::{Availability, MountSource};
 
 /// The database on n1, with one backup from a minute ago.
@@ -64,4 +64,40 @@ fn a_volume_whose_path_may_not_be_mounted_yet_names_that_path() {
     });
     let message = message(&mut world);
     assert!(message.contains("if /mnt/db is not mounted on n1 yet, mounting it is"), "{message}");
+}
+
+/// Gives n2 a spare copy of this moment, and returns its time.
+fn add_spare(world: &mut World, role: SpareRole) -> String {
+    let at = world.now();
+    let spare = SpareCopy { volume: "db".to_owned(), role, at, bytes: 1, data: None };
+    world.edit_node(2, |node| node.description.data.spares.push(spare));
+    at.rfc3339()
+}
+
+#[test]
+fn the_copy_that_a_move_has_left_is_advised_before_an_older_backup() {
+    let mut world = with_backup();
+    let at = add_spare(&mut world, SpareRole::Retired);
+    world.power(1, NodeState::Down);
+    let expected = [
+        "weft volume restore db --from-node n2 --force",
+        "weft volume restore db --newest --force",
+        "weft volume use db NODE --empty",
+    ];
+    assert_eq!(commands(&mut world), expected);
+    assert!(message(&mut world).contains(&format!("retired copy from {at}")));
+}
+
+#[test]
+fn a_restore_after_the_death_of_a_node_asks_before_it_passes_any_newer_copy_over() {
+    for role in [SpareRole::Retired, SpareRole::Diverged] {
+        let mut world = with_backup();
+        let at = add_spare(&mut world, role);
+        world.power(1, NodeState::Down);
+        let names = ["db".to_owned()];
+        let wanted = Replacement { names: &names, force: true, ..Replacement::default() };
+        let error = world.start(|it| restore(it, wanted, None)).unwrap_err().to_string();
+        assert!(error.contains("--from-node n2 --force") && error.contains(&at), "{error}");
+        world.start(|it| restore(it, Replacement { newest: true, ..wanted }, None)).unwrap();
+    }
 }

@@ -237,7 +237,7 @@ fn a_restore_of_data_that_is_out_of_reach_asks_before_it_passes_a_newer_standby_
 
     world.power(1, NodeState::Down);
     let error = world.start(|planner| restore(planner, wanted, None)).unwrap_err();
-    assert!(error.to_string().contains("`weft volume promote db`"), "{error}");
+    assert!(error.to_string().contains("`weft volume promote db --force`"), "{error}");
     world.start(|planner| restore(planner, Replacement { newest: true, ..wanted }, None)).unwrap();
 
     let loss = weft_core::volumes::without_node(&world.view(), node_id(2));
