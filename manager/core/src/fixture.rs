@@ -178,3 +178,9 @@ pub fn reported_titles(state: &State, now: Timestamp) -> Vec<String> {
     let found = find(state, &Observations::default(), &Timeline::new(now), now).into_iter();
     found.filter(|problem| !problem.inhibited).map(|problem| problem.title).collect()
 }
+
+/// Returns the commands that those problems advise.
+pub fn advised_commands(state: &State, now: Timestamp) -> Vec<String> {
+    let found = find(state, &Observations::default(), &Timeline::new(now), now).into_iter();
+    found.filter(|problem| !problem.inhibited).map(|problem| problem.to_wire(now).command).collect()
+}

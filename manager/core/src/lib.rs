@@ -20,6 +20,7 @@ pub mod orchestrator;
 pub mod planner;
 pub mod problems;
 pub mod public_dns;
+pub mod releases;
 pub mod retry_after;
 pub mod scheduler;
 pub mod secret_or_config;

@@ -203,7 +203,14 @@ pub fn remove(
     }
     let obstacles = obstacles::of_removal(node, manages, &loss);
     if !obstacles.is_empty() && !force {
-        return Err(ApiError::NodeIsNeeded { node: name, obstacles, ways_back: loss.ways_back });
+        let ways_back = if down {
+            loss.ways_back
+        } else {
+            // Its data is within reach, so no older copy is needed.
+            let moves = format!("`weft node drain {name} --move-volumes` takes its volumes away");
+            Vec::from_iter(volumes_can_move(state, node).then_some(moves))
+        };
+        return Err(ApiError::NodeIsNeeded { node: name, obstacles, ways_back });
     }
     removal(state, node, loss, members)
 }

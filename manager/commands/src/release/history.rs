@@ -7,6 +7,7 @@ use crate::release::{members, start, verdict};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use weft_core::releases::is_good;
 use weft_core::store::State;
 use weft_proto::command::Change;
 use weft_proto::object::{
@@ -240,20 +241,6 @@ pub(super) fn fail(step: &mut ReleaseStep, error: &str) {
     let fitting = error.char_indices().take_while(|(at, c)| at + c.len_utf8() <= start::MAX_ERROR);
     step.error = fitting.map(|(_, c)| c).collect();
     step.state = StepState::Failed;
-}
-
-/// Checks whether everything that a release was to change has worked. A service that was broken
-/// before and stayed as it was does not count against it.
-pub(super) fn is_good(release: &StackRelease) -> bool {
-    let worked = |step: &ReleaseStep| {
-        let is_untouched = !step.has_acted() && !step.unproven_before;
-        step.state == StepState::Ready || is_untouched && step.before.as_ref() == step.content()
-    };
-    release.state == ReleaseState::Succeeded
-        || release.state == ReleaseState::Paused
-            && release.started
-            && release.undo.is_empty()
-            && release.services.iter().all(worked)
 }
 
 /// Returns the spec that a step has left its service with.

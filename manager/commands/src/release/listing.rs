@@ -1,9 +1,10 @@
 //! Describes releases for clients: what they change and how far they are, but not their specs.
 
-use crate::release::history::{History, is_good};
+use crate::release::history::History;
 use crate::release::verdict::{Observed, Verdict};
-use crate::release::{members, rollback, start, step_tasks, verdict};
+use crate::release::{members, start, step_tasks, verdict};
 use std::collections::{BTreeMap, BTreeSet};
+use weft_core::releases::{is_good, obstacle};
 use weft_core::store::State;
 use weft_deploy::replica;
 use weft_proto::object::{
@@ -44,7 +45,7 @@ pub fn release(
         changes: changes(release),
         steps: steps(&release.services, release.undo.is_empty()),
         undo: steps(&release.undo, true),
-        cannot_return: rollback::obstacle(state, release).unwrap_or_default(),
+        cannot_return: obstacle(state, release).unwrap_or_default(),
         has_earlier: history.releases.iter().any(|it| it.number < release.number && is_good(it)),
         monitoring: !release.state.has_ended()
             && release.steps().iter().any(|step| step.requests_fail || is_monitored(step)),

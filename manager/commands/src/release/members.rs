@@ -1,7 +1,7 @@
 //! Finds the services of a stack, and compares them with those of a release.
 
 use std::collections::BTreeMap;
-use std::mem::discriminant;
+pub(super) use weft_core::releases::{restarted_like, same_content, scaled_like};
 use weft_core::store::{Claim, State};
 use weft_proto::Name;
 use weft_proto::object::{ObjectKey, ReleaseStep, Service};
@@ -41,17 +41,6 @@ pub(super) fn named<'a>(state: &'a State, stack: &Name, name: &Name) -> Option<&
     state.service(id).map(|it| &**it).filter(|it| is_member(&it.spec, stack.as_str()))
 }
 
-/// Returns `spec` as it would be stored in place of `current`: after the restarts that this has had,
-/// and with the labels that it keeps.
-pub(super) fn restarted_like(spec: &ServiceSpec, current: &ServiceSpec) -> ServiceSpec {
-    let count = current.task.force_update;
-    // Writing to the task spec copies it.
-    let mut spec =
-        if spec.task.force_update == count { spec.clone() } else { spec.with_force_update(count) };
-    spec.keep_labels_of(Some(current));
-    spec.written_like(current)
-}
-
 /// Gives `spec` those [kept labels](KeptLabel) of `other` that it lacks. Unlike admission, this leaves
 /// an empty value in place, so that the spec still asks to remove the label.
 pub(super) fn add_kept_labels(spec: &mut ServiceSpec, other: &ServiceSpec) {
@@ -67,19 +56,6 @@ pub(super) fn with_current_labels(state: &State, stack: &Name, step: &ReleaseSte
     let mut spec = step.spec.clone();
     spec.keep_labels_of(named(state, stack, &spec.name).map(|service| &service.spec));
     spec
-}
-
-/// Returns `spec` as it would be after the restarts and the scaling that `current` has had.
-pub(super) fn scaled_like(spec: &ServiceSpec, current: &ServiceSpec) -> ServiceSpec {
-    let is_same_mode = discriminant(&spec.mode) == discriminant(&current.mode);
-    let mode = if is_same_mode { current.mode } else { spec.mode };
-    ServiceSpec { mode, ..restarted_like(spec, current) }
-}
-
-/// Checks whether a spec differs from a `later` one at most by restarts, scaling and kept labels that
-/// were added, which are no releases.
-pub(super) fn same_content(earlier: &ServiceSpec, later: &ServiceSpec) -> bool {
-    earlier == later || scaled_like(earlier, later) == *later
 }
 
 /// Checks whether a step is to change its service.

@@ -1,16 +1,17 @@
 //! Decides where a stack goes back to, and whether a failed release may do so by itself.
 
 use crate::release::error::ReleaseError;
-use crate::release::history::{History, is_good};
+use crate::release::history::History;
 use crate::release::{members, pruning, start, step_tasks};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_core::orchestrator;
+use weft_core::releases::{is_good, missing, obstacle, origin, previous};
 use weft_core::store::State;
 use weft_proto::defaults;
 use weft_proto::object::{
-    ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, StackRelease, StepAction,
-    StepDependency, StepGoal, StepState,
+    ReleaseKind, ReleaseSource, ReleaseStep, StackRelease, StepAction, StepDependency, StepGoal,
+    StepState,
 };
 use weft_proto::spec::ServiceSpec;
 
@@ -18,77 +19,9 @@ use weft_proto::spec::ServiceSpec;
 pub fn target(history: &History, number: u64) -> Result<&Arc<StackRelease>, ReleaseError> {
     let stack = history.stack.clone();
     match number {
-        0 => previous(history).ok_or(ReleaseError::NoEarlier(stack)),
+        0 => previous(&history.releases).ok_or(ReleaseError::NoEarlier(stack)),
         number => history.get(number).ok_or(ReleaseError::Unknown { stack, number }),
     }
-}
-
-fn previous(history: &History) -> Option<&Arc<StackRelease>> {
-    let newest_first = || history.releases.iter().rev();
-    let current = newest_first().find(|it| it.started && it.state != ReleaseState::RolledBack)?;
-    // A deployment that changes nothing, and fails, shows that the content does not work after all.
-    let refutes = |later: &StackRelease, release: &StackRelease| {
-        later.number >= release.number
-            && later.state == ReleaseState::Paused
-            && later.kind == ReleaseKind::Deploy
-            && !later.services.iter().any(ReleaseStep::has_acted)
-            && !differs(release, later)
-    };
-    let mut good =
-        newest_first().filter(|it| is_good(it) && !newest_first().any(|later| refutes(later, it)));
-    if is_good(current) {
-        good.find(|it| {
-            origin(it) < origin(current) && it.number < origin(current) && differs(it, current)
-        })
-    } else {
-        // A rollback that has not succeeded is tried again.
-        good.find(|it| current.restores.is_none_or(|restored| origin(it) <= restored))
-    }
-}
-
-/// Returns the number of the release that first had this content.
-fn origin(release: &StackRelease) -> u64 {
-    release.restores.unwrap_or(release.number)
-}
-
-fn differs(earlier: &StackRelease, later: &StackRelease) -> bool {
-    let running = |step: &&ReleaseStep| step.content().is_some() && !step.stopped;
-    let is_changed = |step: &ReleaseStep| {
-        let same = later.step(&step.spec.name).filter(running);
-        same.is_none_or(|same| !members::same_content(&step.spec, &same.spec))
-    };
-    let is_added = |step: &ReleaseStep| earlier.step(&step.spec.name).filter(running).is_none();
-    earlier.services.iter().filter(running).any(is_changed)
-        || later.services.iter().filter(running).any(is_added)
-}
-
-/// Says why a stack cannot return to a release.
-pub(super) fn obstacle(state: &State, release: &StackRelease) -> Option<String> {
-    // What people did by hand has no steps that could be missing.
-    let may_be_partial = !is_good(release) && release.kind != ReleaseKind::Manual;
-    if may_be_partial && !(release.started && release.state.has_ended()) {
-        return Some("it has not been rolled out".to_owned());
-    }
-    release.services.iter().filter_map(ReleaseStep::content).find_map(|spec| missing(state, spec))
-}
-
-fn missing(state: &State, spec: &ServiceSpec) -> Option<String> {
-    let task = &spec.task;
-    let file = task.files.iter().find(|file| {
-        let found = state.secret_or_config(file.secret_or_config);
-        found.is_none_or(|found| !found.versions.contains_key(&file.version))
-    });
-    let what = match file {
-        Some(file) => format!("{} {}", file.kind, file.name),
-        None if task.stored_image().is_some_and(|id| state.image(id).is_none()) => {
-            "the image".to_owned()
-        }
-        None if task.networks.iter().any(|it| !orchestrator::is_there(state, it.id)) => {
-            "a network".to_owned()
-        }
-        None => return None,
-    };
-    Some(format!("{what} of service {} was removed", spec.name))
 }
 
 /// Returns a waiting release with the content of `target`.

@@ -39,6 +39,11 @@ pub struct Loss {
 }
 
 impl Loss {
+    /// Checks whether a user has to confirm it.
+    pub fn needs_force(&self) -> bool {
+        !(self.missed.is_empty() && self.unused.is_empty() && self.writers.is_empty())
+    }
+
     /// Tells a user how the tasks go on, and what else goes with the node.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();

@@ -187,9 +187,9 @@ pub(super) async fn cancel(context: &CliContext, args: OpenReleaseArgs) -> anyho
     let listed = watch(context, &client, &args.wait, stack, number).await?;
     eprintln!("weft: release {number} of stack {stack} was cancelled");
     if !listed.steps.is_empty() {
-        eprintln!(
-            "weft: its changes so far stay: deploy again, or go back with \"weft stack rollback {stack}\""
-        );
+        let back = format!(", or go back with \"weft stack rollback {stack}\"");
+        let back = if listed.has_earlier { back.as_str() } else { "" };
+        eprintln!("weft: its changes so far stay: deploy again{back}");
     }
     Ok(())
 }

@@ -46,6 +46,21 @@ fn a_new_service_that_keeps_exiting_fails_however_often_it_is_deployed() {
 }
 
 #[test]
+fn a_rollback_is_advised_only_if_there_is_a_good_release_to_return_to() {
+    let advises_rollback = |world: &World| {
+        let commands = fixture::advised_commands(&world.view(), world.now());
+        commands.iter().any(|command| command == "weft stack rollback shop")
+    };
+    let mut new = World::with_node(Vec::new());
+    assert_eq!(new.deploy(vec![plain("worker", "v1 3 1")]), "paused");
+    assert!(!advises_rollback(&new));
+
+    let mut old = World::with(migrating("v1 2 0", "v1"));
+    assert_eq!(old.deploy(migrating("v2 2 0", "v2 missing")), "paused");
+    assert!(advises_rollback(&old));
+}
+
+#[test]
 fn a_release_fails_and_names_the_node_that_leaves_its_port_to_another_program() {
     let mut world = World::with(vec![publishing("web", "v1", &[(8201, 80)])]);
     world.change_node(fixture::node(1).id, |node| {

@@ -5,9 +5,10 @@ use crate::problems::Problem;
 use crate::problems::problem::{Victim, object, stack};
 use crate::problems::rules::services::Stranded;
 use crate::store::State;
-use crate::volumes::current_copies;
+use crate::volumes::{current_copies, without_node};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use weft_proto::Role;
 use weft_proto::object::{
     Impact, Node, NodeCondition, NodeState, PeerPath, abbreviate_names, path_problems,
 };
@@ -91,10 +92,13 @@ fn absence(
         && waiting.is_empty();
     let remedy = if node.is_away() {
         "Its tasks keep running. Start its daemon, or upgrade one that is refused.".to_owned()
-    } else {
+    } else if let Some(command) = removal(state, node, names_volumes) {
         format!(
-            "Start the machine or its daemon. If it is permanently lost, run \"weft node rm {host}\"."
+            "Start the machine or its daemon. If it is permanently lost, switch it off and run \
+             \"{command}\"."
         )
+    } else {
+        "Start the machine or its daemon.".to_owned()
     };
     let problem = Problem::of_node("node-down", node, &format!("Node {host} {what}"))
         .because((!status.is_empty()).then(|| format!("Status: {status}.")))
@@ -107,6 +111,18 @@ fn absence(
         )
         .remedy(&remedy, "weft node ls");
     Some(problem.inhibited_if(is_in_maintenance))
+}
+
+/// Returns the command that removes an absent node, if any does. Unless it `checks_data`, it assumes some.
+fn removal(state: &State, node: &Node, checks_data: bool) -> Option<String> {
+    let manages = node.manager.is_some() || node.spec.role == Role::Manager;
+    if manages && !is_down(node) {
+        return None;
+    }
+    let is_plain =
+        !manages && is_down(node) && checks_data && !without_node(state, node.id).needs_force();
+    let force = if is_plain { "" } else { "--force " };
+    Some(format!("weft node rm {force}{}", node.description.hostname))
 }
 
 fn of_condition(node: &Node, condition: NodeCondition, waiting: &[Victim<'_>]) -> Option<Problem> {

@@ -4,6 +4,7 @@ use crate::problems::Problem;
 use crate::problems::problem::{object, stack};
 use crate::problems::rules::replicas::may_quote_output;
 use crate::problems::rules::services::UPDATE_ROLLED_BACK;
+use crate::releases::{obstacle, previous};
 use crate::store::State;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -56,14 +57,20 @@ fn is_about_old_task(state: &State, problem: &Problem) -> bool {
         })
 }
 
+fn can_roll_back(state: &State, release: &StackRelease) -> bool {
+    let all: Vec<_> = state.releases_of(release.stack.as_str()).into_iter().cloned().collect();
+    previous(&all).is_some_and(|target| obstacle(state, target).is_none())
+}
+
 fn of_release(state: &State, release: &StackRelease, now: Timestamp) -> Option<Problem> {
     let StackRelease { stack, number, .. } = release;
     let (what, remedy, command) = match release.state {
         // Its services speak for themselves.
         _ if release.kind == ReleaseKind::Manual => return None,
-        ReleaseState::Paused => {
+        ReleaseState::Paused if can_roll_back(state, release) => {
             ("is paused", "Fix the cause and deploy again, or roll back.", "rollback")
         }
+        ReleaseState::Paused => ("is paused", "Fix the cause, and deploy again.", "history"),
         ReleaseState::RollingBack | ReleaseState::RolledBack
             if now.since(release.meta.updated_at) < ROLLED_BACK_FOR =>
         {

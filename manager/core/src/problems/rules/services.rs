@@ -255,10 +255,15 @@ fn of_update(service: &Service, replicas: &Replicas<'_>, now: Timestamp) -> Opti
     let problem = |cause, title: String| Problem::of_service(cause, service, &title);
     let problem = match update.state {
         UpdateState::Paused => {
-            problem("update-paused", format!("The update of service {name} is paused")).remedy(
-                "Fix the cause and update it again, or roll back.",
-                &format!("weft service rollback {name}"),
-            )
+            let paused =
+                problem("update-paused", format!("The update of service {name} is paused"));
+            match orchestrator::rollback_target(service) {
+                Ok(_) => paused.remedy(
+                    "Fix the cause and update it again, or roll back.",
+                    &format!("weft service rollback {name}"),
+                ),
+                Err(_) => paused.remedy("Fix the cause, and update it again.", &logs),
+            }
         }
         UpdateState::RollbackPaused => {
             problem("update-paused", format!("The rollback of service {name} is paused"))

@@ -85,6 +85,17 @@ fn a_dead_node_and_its_services_are_one_problem() {
 }
 
 #[test]
+fn the_removal_that_is_advised_for_a_dead_node_would_be_accepted() {
+    let remedy = |node: Node| reported(vec![node.into()], None).remove(0).remedy;
+    let worker = remedy(node_in(NodeState::Down, at(0)));
+    assert!(worker.contains("\"weft node rm n1\""), "{worker}");
+    let mut manager = fixture::manager(1);
+    manager.status.state = NodeState::Down;
+    let manager = remedy(manager);
+    assert!(manager.contains("\"weft node rm --force n1\""), "{manager}");
+}
+
+#[test]
 fn services_get_time_to_start_on_a_node_that_is_back() {
     let back_for = |seconds: i64| {
         titles(with_lost_services(&node_in(NodeState::Ready, at(-seconds))), None).len()
