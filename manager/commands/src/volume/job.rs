@@ -143,6 +143,9 @@ fn plan(
         let text = "the backups under this name are not your stack's: ask an operator";
         return Err(JobError::Refused(text.to_owned()).into());
     }
+    if job.kind == JobKind::Restore && wanted.is_unspecific() {
+        removed::check_none_newer(state, scope, &job)?;
+    }
     Ok(job)
 }
 

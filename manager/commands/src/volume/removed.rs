@@ -75,6 +75,32 @@ pub(super) fn with_way_back(
     }
 }
 
+/// Asks before a restore takes backups that are older than the data which was removed under their names.
+pub(super) fn check_none_newer(
+    state: &State,
+    scope: &Scope,
+    job: &VolumeJob,
+) -> Result<(), JobError> {
+    let latest = latest(state, scope);
+    for name in job.names() {
+        let repository = job.target.and_then(|id| state.backup_repository(id, Some(name)));
+        let backup = repository.and_then(|it| it.backups.last());
+        let (Some(removed), Some(backup)) = (latest.get(name), backup) else { continue };
+        // Whoever has restored it since has chosen already.
+        let replaced_at = state.volume_named(name).and_then(|volume| volume.replaced_at);
+        if removed.at > backup.at && Some(removed.at) > replaced_at {
+            return Err(JobError::Refused(format!(
+                "volume {name} was removed at {}, after its newest backup, from {}: {}, and \
+                 --newest takes the backup",
+                removed.at.rfc3339(),
+                backup.at.rfc3339(),
+                way_back(removed)
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Finds the copies of a removal by its reference, or of the last removal by the volume's name.
 pub(super) fn find<'a>(
     state: &'a State,

@@ -32,6 +32,11 @@ pub struct Replacement<'a> {
 }
 
 impl Replacement<'_> {
+    /// Checks whether it replaces data without saying by which, and so must not pass newer data over.
+    pub fn is_unspecific(&self) -> bool {
+        self.at.is_none() && self.new_name.is_none() && !self.newest
+    }
+
     fn volume(&self, origin: &str, at: Option<Timestamp>) -> JobVolume {
         let name = self.new_name.unwrap_or(origin);
         JobVolume { origin: origin.to_owned(), at, ..JobVolume::named(name) }
@@ -63,7 +68,7 @@ pub fn restore(
         }
         repositories.extend(history.repository((name, Some(found.id))).cloned());
     }
-    if wanted.at.is_none() && wanted.new_name.is_none() && !wanted.newest {
+    if wanted.is_unspecific() {
         repositories.iter().try_for_each(|it| check_no_newer_spare(&history, it))?;
     }
     let volumes = wanted.names.iter().map(|name| wanted.volume(name, wanted.at)).collect();

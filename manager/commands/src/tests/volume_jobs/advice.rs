@@ -1,12 +1,19 @@
 //! Tests what a task that waits for its data advises.
 
+use crate::error::ApiError;
 use crate::tests::volume_jobs::backups::backed_up;
 use crate::tests::volume_jobs::steps::database;
 use crate::tests::world::World;
+use crate::volume::job;
+use weft_core::caller::Scope;
 use weft_core::fixture::node_id;
-use weft_core::volume_jobs::{Replacement, backup, restore};
-use weft_proto::object::{Content, JobEvent, NodeState, SpareCopy, SpareRole};
+use weft_core::transaction::Decision;
+use weft_core::volume_jobs::{Planner, Replacement, backup, restore};
+use weft_proto::object::{
+    Content, JobEvent, NodeState, RemovedCopy, RemovedVolume, SpareCopy, SpareRole, VolumeJob,
+};
 use weft_proto::spec::{Availability, MountSource};
+use weft_proto::{VolumeJobId, wire};
 
 /// The database on n1, with one backup from a minute ago.
 fn with_backup() -> World {
@@ -100,4 +107,30 @@ fn a_restore_after_the_death_of_a_node_asks_before_it_passes_any_newer_copy_over
         assert!(error.contains("--from-node n2 --force") && error.contains(&at), "{error}");
         world.start(|it| restore(it, Replacement { newest: true, ..wanted }, None)).unwrap();
     }
+}
+
+fn ask_to_restore(
+    world: &World,
+    options: wire::StartVolumeJobRequest,
+) -> Result<Decision<VolumeJob>, ApiError> {
+    let (action, volumes) = ("restore".to_owned(), vec!["db".to_owned()]);
+    let request = wire::StartVolumeJobRequest { action, volumes, ..options };
+    let view = world.view();
+    let planner =
+        Planner { state: &view, id: VolumeJobId::from_entropy(u128::MAX), now: world.now() };
+    job::start(planner, &Scope::Root, node_id(3), &request)
+}
+
+#[test]
+fn a_restore_asks_before_it_passes_the_newer_data_of_a_removed_volume_over() {
+    let mut world = with_backup();
+    let at = world.now();
+    let volume = RemovedVolume::of(world.view().volume_named("db").unwrap(), at);
+    let reference = volume.reference();
+    world.edit_node(1, |node| node.description.data.removed.push(RemovedCopy { volume, at }));
+
+    let error = ask_to_restore(&world, Default::default()).unwrap_err().to_string();
+    assert!(error.contains(&format!("weft volume restore {reference}")), "{error}");
+    let newest = wire::StartVolumeJobRequest { newest: true, ..Default::default() };
+    ask_to_restore(&world, newest).unwrap();
 }

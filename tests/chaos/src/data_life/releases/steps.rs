@@ -198,7 +198,7 @@ impl User<'_> {
         }
         self.require("service stop app_db")?;
         self.remove_volume(volume, "--force");
-        self.require(&format!("volume restore {volume}"))?;
+        self.require(&format!("volume restore {volume} --newest"))?;
         self.require("service rm app_db")?;
         self.deploy(self.stack)
     }

@@ -172,7 +172,7 @@ fn a_removed_volume_is_gone_on_return_and_its_restored_successor_stays() -> anyh
         assert!(!shop.has_volume());
         assert!(run(cluster, "service logs shop_db")?.contains("Ready to accept connections"));
 
-        run(cluster, "volume restore shop_data")?;
+        run(cluster, "volume restore shop_data --newest")?;
         run(cluster, "service start shop_db")?;
         run(cluster, "service rm shop_db")?;
         run(cluster, &deploy)?;
@@ -192,7 +192,7 @@ fn a_removed_volume_is_gone_on_return_and_its_restored_successor_stays() -> anyh
         ])?;
         run(cluster, "service stop shop_db")?;
         said(cluster, "volume rm --force shop_data", "n2 still has its data")?;
-        refused(cluster, "volume restore shop_data", "has yet to delete an older volume")?;
+        refused(cluster, "volume restore shop_data --newest", "has yet to delete an older volume")?;
         docker.run(&["rm", "other"])?;
         cluster.wait("the volume to be deleted", || (!shop.has_volume()).then_some(()))
     })

@@ -301,7 +301,8 @@ fn a_restore_from_a_backup_names_the_newer_data_and_the_dump_that_were_removed()
         site.weft("volume update shop_db --label-add weft.backup.dump=date")?;
         site.sh("shop", "echo late >/data/file")?;
         site.weft("stack rm --volumes shop")?;
-        let restored = site.weft("volume restore shop_db")?;
+        refused(site.cluster, "volume restore shop_db", "--newest takes the backup")?;
+        let restored = site.weft("volume restore shop_db --newest")?;
         assert_eq!(fs::read_to_string(site.file("shop_db"))?, "early\n");
         assert_eq!(advice(&restored, "volume update").len(), 1, "{restored}");
         site.follow(&restored, "volume restore shop_db@")?;
