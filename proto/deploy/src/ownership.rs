@@ -31,8 +31,8 @@ pub fn with_ownership(labels: &Labels, owned: bool) -> Labels {
 /// Tells a user of a volume that a command has left behind.
 pub fn describe_unused(volume: &str) -> String {
     format!(
-        "volume {volume} is no longer used, and keeps its data: mount it again to use it, or remove \
-         it with \"weft volume rm {volume}\""
+        "volume {volume} is no longer used, and keeps its data: to use it, mount it again, in a \
+         stack with \"name: {volume}\"; or remove it with \"weft volume rm {volume}\""
     )
 }
 

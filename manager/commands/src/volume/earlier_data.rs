@@ -1,7 +1,8 @@
 //! Finds the data that a service had before and starts without, or leaves behind. Pure.
 //!
 //! Nodes record which replicas have used a volume, so for a service of the same name this is a fact, and
-//! refuses a deployment. That a stack has been renamed is a guess, which is good enough for a warning.
+//! refuses a deployment. That a stack has been renamed is a guess, which is good enough for a warning,
+//! until a user hands the volume over to the new stack.
 
 use crate::error::ApiError;
 use crate::volume::removed;
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_core::volumes::{self, VolumeUser};
-use weft_deploy::ownership::describe_unused;
+use weft_deploy::ownership::{describe_unused, recorded_owner};
 use weft_proto::ServiceId;
 use weft_proto::object::{Content, Service, Task, Volume, abbreviate_names};
 use weft_proto::spec::{BIND_PATH_LABEL, DataSource, Labels, RUN_LABEL, stack_of};
@@ -18,8 +19,8 @@ use weft_proto::spec::{BIND_PATH_LABEL, DataSource, Labels, RUN_LABEL, stack_of}
 /// Volumes of a service, with the labels of their mounts.
 type Mounted = BTreeMap<String, Labels>;
 
-/// Refuses a service that returns after its removal with an empty volume in place of one that has its
-/// data. `after` has the services that are written with it, which may take that volume over.
+/// Refuses a service that returns after its removal, or in another stack, with an empty volume in place of
+/// one that has its data. `after` has the services that are written with it, which may take that volume over.
 pub(crate) fn check(
     before: &State,
     after: &State,
@@ -38,8 +39,11 @@ pub(crate) fn check(
     let mut earlier = used_volumes(after);
     earlier.retain(|volume, users| {
         // No new service gets the anonymous volumes of a removed one, whatever its file says.
-        let is_named = |it: &Arc<Volume>| it.slot.is_none() && scope.has(&it.spec.labels);
-        users.contains(name.as_str()) && after.volume_named(volume).is_some_and(is_named)
+        let is_named = |it: &&Arc<Volume>| it.slot.is_none() && scope.has(&it.spec.labels);
+        after.volume_named(volume).filter(is_named).is_some_and(|volume| {
+            users.contains(name.as_str())
+                || is_handed_over(volume, users, service) && has_predecessor(users, service)
+        })
     });
     if !earlier.is_empty() {
         let in_use = mounted_by_services(after);
@@ -47,12 +51,27 @@ pub(crate) fn check(
     }
     let Some((first, _)) = earlier.first_key_value() else { return Ok(()) };
     let changes = format!(
-        "it starts with nothing in {}, and before its removal had the data in {}; to keep that, \
-         mount it as before, or declare a volume with \"name: {first}\"",
+        "it starts with nothing in {}, and had the data in {} before; to keep that, mount it as \
+         before, or declare a volume with \"name: {first}\"",
         abbreviate_names(empty.iter().map(String::as_str)),
         abbreviate_names(earlier.keys().copied())
     );
     Err(ApiError::OtherData { service: name.clone(), changes })
+}
+
+/// Checks whether the stack of a service owns a volume that only services outside of it have used.
+fn is_handed_over(volume: &Volume, users: &BTreeSet<&str>, service: &Service) -> bool {
+    let labels = &service.spec.labels;
+    recorded_owner(volume).is_some_and(|owner| stack_of(labels) == Some(owner))
+        && !users.is_empty()
+        && users.iter().all(|user| name_in_file(user, labels).is_none())
+}
+
+/// Checks whether one of these services had the same name in its stack's file, as `old_db` for `new_db`.
+fn has_predecessor(users: &BTreeSet<&str>, service: &Service) -> bool {
+    name_in_file(service.spec.name.as_str(), &service.spec.labels).is_some_and(|key| {
+        users.iter().any(|user| user.strip_suffix(key).is_some_and(|rest| rest.ends_with('_')))
+    })
 }
 
 /// Lists the named volumes without data that a service writes to, and no service of its name has had.
@@ -109,6 +128,7 @@ pub(crate) fn warnings(
         .filter(|(volume, users)| {
             // What an update takes away from a service, the comparison of its specs names.
             has_same_source(volume, service, &empty)
+                || !empty.is_empty() && is_handed_over(volume, users, service)
                 || old.is_none() && was_used_by(volume, users, service, &empty)
         })
         .map(|(volume, _)| volume)

@@ -9,7 +9,7 @@ use weft_core::fixture::node;
 use weft_core::store::State;
 use weft_proto::command::Change;
 use weft_proto::object::{Content, DataEpoch, Node, Replica, Volume};
-use weft_proto::spec::{FailureAction, MountSource};
+use weft_proto::spec::{DOCKER_STACK_LABEL, FailureAction, MountSource};
 use weft_proto::wire;
 use weft_proto::wire::deployment_request::Request;
 
@@ -108,6 +108,22 @@ fn a_volume_that_was_renamed_while_its_service_was_removed_needs_force() {
         assert!(refusal.contains(part), "{refusal}");
     }
     assert_eq!(world.force(renamed()), "succeeded");
+}
+
+#[test]
+fn a_volume_that_was_handed_over_to_a_stack_is_not_left_out_without_force() {
+    let mut world = World::after_removal();
+    let mut node = Node::clone(world.view().nodes().next().unwrap());
+    let copy = node.description.data.copies.entry("old".parse().unwrap()).or_default();
+    let replica = Replica { service: fixture::name("former_db"), slot: 1 };
+    copy.replicas = [(replica, DataEpoch::default().next())].into();
+    let mut volume = Volume::clone(world.view().volume_named("old").unwrap());
+    volume.spec.labels.insert(DOCKER_STACK_LABEL.to_owned(), "shop".to_owned());
+    world.write(vec![Change::update(node), Change::update(volume)]);
+
+    let refusal = world.submit(request(vec![mounting("shop_db", "v1", &["fresh"])])).unwrap_err();
+    assert!(refusal.message().contains("\"name: old\""), "{refusal}");
+    world.submit(request(vec![mounting("shop_db", "v1", &["old", "fresh"])])).unwrap();
 }
 
 #[test]
