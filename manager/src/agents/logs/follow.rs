@@ -29,8 +29,8 @@ const PAUSE_PER_TASK: Duration = Duration::from_micros(5);
 pub enum Followed {
     /// All tasks of a service, including later ones.
     Service(ServiceId),
-    /// All tasks of a stack, including those of later services.
-    Stack(Name),
+    /// All tasks of a stack, including those of later services; with names, only of those services.
+    Stack(Name, Vec<String>),
     /// Only the tasks of the query.
     Listed,
 }
@@ -40,8 +40,11 @@ impl Followed {
     pub fn services(&self, view: &State) -> Vec<ServiceId> {
         match self {
             Followed::Service(id) => view.service(*id).map(|it| it.id).into_iter().collect(),
-            Followed::Stack(stack) => view
+            Followed::Stack(stack, names) => view
                 .services()
+                .filter(|it| {
+                    names.is_empty() || names.iter().any(|name| name == it.spec.name.as_str())
+                })
                 .filter(|it| is_only_of_stack(&it.spec.labels, stack.as_str()))
                 .map(|it| it.id)
                 .collect(),
@@ -331,6 +334,19 @@ mod tests {
         };
         let followed = Followed::Service(service_id(1));
         follow(agents.clone(), &fake.store(), followed, query, Timestamp::default())
+    }
+
+    #[test]
+    fn only_the_named_services_of_a_stack_are_read() {
+        let services = [1, 2].map(|number| {
+            let mut service = service(number, 1);
+            service.spec.labels.insert(weft_proto::spec::STACK_LABEL.to_owned(), "shop".to_owned());
+            service.into()
+        });
+        let state = weft_core::fixture::state(services.into());
+        let read = |names| Followed::Stack("shop".parse().unwrap(), names).services(&state);
+        assert_eq!(read(vec!["svc2".to_owned()]), [service_id(2)]);
+        assert_eq!(read(Vec::new()).len(), 2);
     }
 
     #[tokio::test]

@@ -76,8 +76,10 @@ fn target(
                 ConvertError::at("stack", "cannot be combined with a target".to_owned()).into()
             );
         }
-        let followed = Followed::Stack(requests::stack(&request.stack, scope)?);
-        let unknown = followed.services(state).is_empty().then(|| TargetError::NotFound {
+        let stack = requests::stack(&request.stack, scope)?;
+        let is_unknown = Followed::Stack(stack.clone(), Vec::new()).services(state).is_empty();
+        let followed = Followed::Stack(stack, request.services.clone());
+        let unknown = is_unknown.then(|| TargetError::NotFound {
             kind: "stack",
             target: request.stack.clone(),
             hint: "see \"weft stack ls\"".to_owned(),

@@ -156,6 +156,7 @@ async fn show(
     service_names::check(&client, &request.stack, services).await?;
     let selected: BTreeSet<String> =
         services.iter().flat_map(|name| service_names::spellings(&request.stack, name)).collect();
+    request.services = selected.iter().cloned().collect();
     request.read = client.read_options();
     let mut lines = LogStream::open(context, client, request).await?;
     let (mut is_incomplete, mut has_output) = (false, false);
