@@ -39,12 +39,13 @@ pub fn default_socket() -> PathBuf {
 pub struct Client {
     channel: Channel,
     stale_reads: StaleReads,
+    managers: Option<Vec<SocketAddr>>,
 }
 
 impl Client {
     /// Wraps an existing channel.
     pub fn new(channel: Channel) -> Client {
-        Client { channel, stale_reads: StaleReads::default() }
+        Client { channel, stale_reads: StaleReads::default(), managers: None }
     }
 
     /// Connects to the daemon that listens on `socket`.
@@ -84,7 +85,9 @@ impl Client {
             let client = Client::new(user_channel(addr, credentials.clone()));
             async move {
                 let probed = timeout(PROBE_TIMEOUT, client.probe()).await;
-                probed.unwrap_or_else(|_| Err(format!("{addr} does not answer"))).map(|()| client)
+                let cluster = probed.unwrap_or_else(|_| Err(format!("{addr} does not answer")))?;
+                let managers = cluster.and_then(|cluster| listed_managers(&cluster, addr));
+                Ok::<_, String>(Client { managers, ..client })
             }
         };
         let attempts = managers.iter().map(attempt).collect();
@@ -107,11 +110,16 @@ impl Client {
 
     /// Checks that the manager is reachable and accepts the user's certificate. Other errors are
     /// ignored, since many users lack permission for this call.
-    async fn probe(&self) -> Result<(), String> {
+    async fn probe(&self) -> Result<Option<wire::GetClusterResponse>, String> {
         match self.control().get_cluster(wire::GetClusterRequest { read: STALE }).await {
-            Ok(_) => Ok(()),
-            Err(status) => weft_pki::explain(&status).map_or(Ok(()), Err),
+            Ok(response) => Ok(Some(response.into_inner())),
+            Err(status) => weft_pki::explain(&status).map_or(Ok(None), Err),
         }
+    }
+
+    /// Returns the addresses of the managers, if [`Client::connect_remote`] has learnt them.
+    pub fn managers(&self) -> Option<&[SocketAddr]> {
+        self.managers.as_deref()
     }
 
     /// Sets the read consistency of list requests.
@@ -123,7 +131,7 @@ impl Client {
     /// Returns a client for follow-up reads. They are at least as recent as the previous read, and
     /// do not involve the leader.
     pub fn continued(&self) -> Client {
-        Client { channel: self.channel.clone(), stale_reads: self.stale_reads.continued() }
+        Client { stale_reads: self.stale_reads.continued(), ..Client::new(self.channel.clone()) }
     }
 
     /// Returns the read options for list requests.
@@ -154,9 +162,37 @@ impl Client {
     }
 }
 
+/// Reads the addresses of the managers from the answer of the one at `asked`, if they can replace those
+/// of a bundle. One without a leader may be out of date, and one that does not list `asked` was reached by
+/// a way that the cluster does not know, such as a tunnel.
+fn listed_managers(
+    cluster: &wire::GetClusterResponse,
+    asked: SocketAddr,
+) -> Option<Vec<SocketAddr>> {
+    let addrs = cluster.manager_addrs.iter().map(|addr| addr.parse().ok());
+    let addrs: Vec<SocketAddr> = addrs.collect::<Option<_>>()?;
+    (!cluster.leader_node_id.is_empty() && addrs.contains(&asked)).then_some(addrs)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn managers_are_learnt_only_from_one_that_has_a_leader_and_was_reached_directly() {
+        let listed = ["192.0.2.1:2377", "192.0.2.4:2377"];
+        let learnt = |leader: &str, asked: &str| {
+            let cluster = wire::GetClusterResponse {
+                leader_node_id: leader.to_owned(),
+                manager_addrs: listed.map(str::to_owned).into(),
+                ..Default::default()
+            };
+            listed_managers(&cluster, asked.parse().unwrap()).map(|addrs| addrs.len())
+        };
+        assert_eq!(learnt("n1", listed[0]), Some(2));
+        assert_eq!(learnt("", listed[0]), None);
+        assert_eq!(learnt("n1", "198.51.100.1:2377"), None);
+    }
 
     #[tokio::test]
     async fn a_missing_daemon_is_reported_with_how_to_start_it() {

@@ -160,7 +160,14 @@ impl CliContext {
                 {
                     eprintln!("{note}");
                 }
-                Ok(Client::connect_remote(&name, &bundle.managers, credentials).await?)
+                let client = Client::connect_remote(&name, &bundle.managers, credentials).await?;
+                if let Some(managers) = client.managers().filter(|_| !is_variable)
+                    && *managers != bundle.managers
+                {
+                    // The command works also if the contexts cannot be written.
+                    drop(self.contexts().and_then(|all| all.set_managers(&name, managers)));
+                }
+                Ok(client)
             }
             Remote::Ssh(ssh) => Ok(Client::connect_ssh(&name, ssh.logins(), ssh.cluster).await?),
         }

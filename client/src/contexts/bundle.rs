@@ -21,7 +21,7 @@ const FORMAT_VERSION: u32 = 1;
 /// That of a user who signs in.
 const SIGN_IN_VERSION: u32 = 2;
 /// Maximum number of managers: more than any cluster has.
-const MAX_MANAGERS: usize = 64;
+pub(super) const MAX_MANAGERS: usize = 64;
 
 /// Credentials of a user, with the addresses of the managers.
 #[derive(Clone, Debug)]

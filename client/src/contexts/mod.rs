@@ -14,7 +14,9 @@ pub use bundle::{Bundle, BundleError, write_new};
 pub use ssh_context::SshContext;
 
 use crate::text_file;
+use bundle::MAX_MANAGERS;
 use std::io::Write;
+use std::net::SocketAddr;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -214,6 +216,16 @@ impl Contexts {
         let path = self.path(name, BUNDLE);
         let text = bundle.to_text();
         replace(&path, text.as_bytes()).map_err(|source| ContextError::File { path, source })
+    }
+
+    /// Replaces the addresses of the managers in a context with a bundle, unless they would make it invalid.
+    pub fn set_managers(&self, name: &Name, managers: &[SocketAddr]) -> Result<(), ContextError> {
+        match self.load(name)? {
+            Remote::Bundle(bundle) if (1..=MAX_MANAGERS).contains(&managers.len()) => {
+                self.store(name, &Bundle { managers: managers.to_vec(), ..bundle })
+            }
+            Remote::Bundle(_) | Remote::Ssh(_) => Ok(()),
+        }
     }
 
     /// Removes a context.

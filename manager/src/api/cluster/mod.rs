@@ -13,6 +13,7 @@ use weft_commands::cluster::settings;
 use weft_commands::http_routes::{contexts, dependents};
 use weft_commands::idempotency::RequestId;
 use weft_core::caller::Scope;
+use weft_core::membership::managers::client_addrs;
 use weft_core::membership::recovery_check;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
@@ -27,6 +28,7 @@ pub(super) async fn get(
     let view = api.read(request.read).await?;
     let cluster = cluster::get(&view)?;
     Ok(wire::GetClusterResponse {
+        manager_addrs: client_addrs(&view).iter().map(ToString::to_string).collect(),
         id: cluster.id.to_string(),
         root_digest: cluster::root(&cluster)?.digest().to_string(),
         settings: Some(contexts::settings_for_caller(scope, &cluster.settings)),
