@@ -154,6 +154,20 @@ impl ListedJob {
         )
     }
 
+    /// Says what a restore would do.
+    pub(crate) fn preview(&self, now: Timestamp) -> String {
+        let source = if self.job.kind == JobKind::Restore { "backup" } else { "copy" };
+        let (volumes, to, at) = (self.volumes(), &self.to, self.data_time(now));
+        let restore = format!("Would restore {volumes} on {to} from the {source} of {at}.");
+        match self.from.as_str() {
+            "" => restore,
+            from => format!(
+                "{restore} Its tasks would restart, and the present data would stay on {from} as a \
+                 diverged copy."
+            ),
+        }
+    }
+
     /// Says what a job that has succeeded has done.
     pub(crate) fn outcome(&self, now: Timestamp) -> String {
         let (volumes, from, to) = (self.volumes(), &self.from, &self.to);
@@ -255,6 +269,15 @@ mod tests {
         assert!(!listed.plan().unwrap().contains("expected"));
         let outcome = listed.outcome(Timestamp::from_millis(0));
         assert_eq!(outcome, "Moved volume db from n1 to n2; downtime 3s.");
+    }
+
+    #[test]
+    fn the_preview_of_a_restore_says_which_data_replaces_which() {
+        let preview = listed(JobKind::Restore).preview(Timestamp::from_millis(300_000));
+        for part in ["Would restore volume db on n2 from the backup", "5 minutes ago", "stay on n1"]
+        {
+            assert!(preview.contains(part), "{preview}");
+        }
     }
 
     #[test]

@@ -66,6 +66,9 @@ pub fn start(
         admission::check_volume(state, scope, &spec)?;
     }
     job.dry_run |= request.dry_run;
+    if request.dry_run && job.kind == JobKind::Restore {
+        volume_jobs::choose_known_backups(state, &mut job)?;
+    }
     if request.max_downtime_ms != 0 && job.kind == JobKind::Move {
         job.limit = Some(Duration::from_millis(request.max_downtime_ms));
     }

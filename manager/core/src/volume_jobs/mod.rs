@@ -46,7 +46,8 @@ pub use orders::{digest, orders, participants, peer};
 pub use outcome::{Restart, restart, warnings};
 pub use report::{Answer, Report, record};
 pub use restore::{
-    Replacement, discard, promote, recover, recover_copies, remove_backup, restore, verify,
+    Replacement, choose_known_backups, discard, promote, recover, recover_copies, remove_backup,
+    restore, verify,
 };
 pub use round::round;
 pub use schedule::due;

@@ -82,6 +82,25 @@ pub fn restore(
     planner.finish(job)
 }
 
+/// Gives the volumes of a restore the times of the backups that it takes, if its target has what the
+/// cluster knows of. For a dry run, in which no node lists the target.
+///
+/// # Errors
+/// The restore would fail with the same question.
+pub fn choose_known_backups(state: &State, job: &mut VolumeJob) -> Result<(), JobError> {
+    let repositories: Vec<BackupRepository> = job
+        .volumes
+        .iter()
+        .filter_map(|volume| state.backup_repository(job.target?, Some(&volume.origin)))
+        .map(|repository| BackupRepository::clone(repository))
+        .collect();
+    let times = backup_selection::choose(&job.volumes, &repositories, job.newest)?;
+    for (volume, at) in job.volumes.iter_mut().zip(times) {
+        volume.at = Some(at);
+    }
+    Ok(())
+}
+
 /// Asks before a backup replaces data that is out of reach, of which a spare copy may have more. While the
 /// data is there, whoever restores it wants to go back.
 fn check_no_newer_spare(

@@ -3,6 +3,7 @@
 use crate::cli_context::CliContext;
 use crate::convergence::volume_job::{JobRunner, request};
 use crate::multi_target::each;
+use crate::output;
 use crate::value::backup_time::BackupTime;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
@@ -84,6 +85,9 @@ pub(crate) struct RestoreArgs {
     /// Confirm that the node with the current data, which is down, is switched off
     #[arg(short, long)]
     force: bool,
+    /// Show which data would replace which, without changing anything
+    #[arg(long, conflicts_with = "detach")]
+    dry_run: bool,
     /// Print the job's ID and exit instead of waiting for it
     #[arg(short, long)]
     detach: bool,
@@ -129,9 +133,14 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
         new_name: args.new_name.unwrap_or_default(),
         force: args.force,
         newest: args.newest,
+        dry_run: args.dry_run,
         ..request(action, args.volumes)
     };
-    JobRunner::new(context, &client)?.run(request, args.detach).await.map(drop)
+    let mut runner = JobRunner::new(context, &client)?;
+    if args.dry_run {
+        return output::text(&runner.start(request).await?.preview(context.now()));
+    }
+    runner.run(request, args.detach).await.map(drop)
 }
 
 pub(super) async fn discard(context: &CliContext, args: DiscardArgs) -> anyhow::Result<()> {

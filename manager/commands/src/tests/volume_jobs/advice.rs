@@ -134,3 +134,21 @@ fn a_restore_asks_before_it_passes_the_newer_data_of_a_removed_volume_over() {
     let newest = wire::StartVolumeJobRequest { newest: true, ..Default::default() };
     ask_to_restore(&world, newest).unwrap();
 }
+
+#[test]
+fn a_dry_run_of_a_restore_names_its_backup_and_changes_nothing() {
+    let mut world = with_backup();
+    let dry_run = || wire::StartVolumeJobRequest { dry_run: true, ..Default::default() };
+    let Decision { changes, outcome: job } = ask_to_restore(&world, dry_run()).unwrap();
+    let view = world.view();
+    let backup = &view.backup_repository(job.target.unwrap(), Some("db")).unwrap().backups[0];
+    assert!(changes.is_empty());
+    assert_eq!((job.volumes[0].at, job.to), (Some(backup.at), Some(node_id(1))));
+
+    let too_early = wire::StartVolumeJobRequest { at_ms: 1, ..dry_run() };
+    let error = ask_to_restore(&world, too_early).unwrap_err().to_string();
+    assert!(error.contains("no backup that old"), "{error}");
+    world.power(1, NodeState::Down);
+    let error = ask_to_restore(&world, dry_run()).unwrap_err().to_string();
+    assert!(error.contains("--force"), "{error}");
+}
