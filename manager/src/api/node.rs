@@ -7,7 +7,7 @@ use std::sync::Arc;
 use weft_commands::error::ApiError;
 use weft_commands::idempotency::RequestId;
 use weft_commands::node;
-use weft_commands::node::join_token;
+use weft_commands::node::{drain, join_token};
 use weft_core::caller::Scope;
 use weft_core::membership::quorum::{BrokenLinks, Managers};
 use weft_core::store::State;
@@ -63,7 +63,7 @@ pub(super) async fn update(
         .commit(id, |state| {
             let node = node::find(state, &request.target, this)?;
             node::check_version(&node, request.version)?;
-            notes = if edit.drains() { node::drain_notes(state, &node) } else { Vec::new() };
+            notes = if edit.drains() { drain::notes(state, &node) } else { Vec::new() };
             volumes_can_move = edit.drains() && node::volumes_can_move(state, &node);
             if request.role() == wire::NodeRole::Manager {
                 notes.extend(node::promotion_note(&node));
@@ -80,6 +80,16 @@ pub(super) async fn update(
         None => node::find(&view, &request.target, this)?,
     };
     Ok(wire::UpdateNodeResponse { node: Some((&*node).into()), notes, volumes_can_move })
+}
+
+pub(super) async fn preview_drain(
+    api: &ControlService,
+    _: &Scope,
+    request: wire::PreviewDrainRequest,
+) -> RpcResult<wire::PreviewDrainResponse> {
+    let (view, this) = (api.view().await?, api.members.this_node());
+    let preview = || drain::preview(&view, &request, this, api.now(), &|| api.bits());
+    Ok(block_in_place_if_large(&view, preview)?)
 }
 
 pub(super) async fn remove(

@@ -114,6 +114,7 @@ handlers! {
     remove_network(RemoveNetworkRequest) -> RemoveNetworkResponse = network::remove;
     list_nodes(ListNodesRequest) -> ListNodesResponse = node::list;
     update_node(UpdateNodeRequest) -> UpdateNodeResponse = node::update;
+    preview_drain(PreviewDrainRequest) -> PreviewDrainResponse = node::preview_drain;
     remove_node(RemoveNodeRequest) -> RemoveNodeResponse = node::remove;
     add_receiver(AddReceiverRequest) -> AddReceiverResponse = receiver::add;
     list_receivers(ListReceiversRequest) -> ListReceiversResponse = receiver::list;

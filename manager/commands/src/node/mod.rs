@@ -1,6 +1,7 @@
 //! Updates, promotes, demotes and removes nodes.
 
 pub mod departure;
+pub mod drain;
 pub mod join_token;
 mod obstacles;
 mod revoked_tokens;
@@ -19,15 +20,15 @@ use weft_core::volumes;
 use weft_proto::command::Change;
 use weft_proto::convert::{ConvertError, labels};
 use weft_proto::label::KnownLabel;
-use weft_proto::object::{Content, Node, NodeState, Task, is_private};
-use weft_proto::spec::{Availability, DataSource, Labels};
+use weft_proto::object::{Node, NodeState, Task, is_private};
+use weft_proto::spec::{Availability, Labels};
 use weft_proto::{NodeId, Role, wire};
 
 /// Refers to the manager that serves the request, unless a node has this host name.
 const SELF: &str = "self";
 
 /// Holds the requested changes to a node.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeEdit {
     availability: Option<Availability>,
     role: Option<Role>,
@@ -237,34 +238,4 @@ pub fn volumes_can_move(state: &State, node: &Node) -> bool {
         let tied = volumes::pinning_volumes(state, task);
         !tied.is_empty() && !tied.iter().any(|source| source.starts_with('/'))
     })
-}
-
-/// Describes how draining this node affects the data of its tasks.
-pub fn drain_notes(state: &State, node: &Node) -> Vec<String> {
-    let host = &node.description.hostname;
-    let notes = state.tasks_of_node(node.id).filter(|task| task.is_wanted()).filter_map(|task| {
-        let name = task.name();
-        let tied = volumes::pinning_volumes(state, task);
-        let has_data = |name: &String| {
-            let copy = node.description.data.copies.get(&DataSource::Volume(name.clone()));
-            copy.is_none_or(|copy| copy.content != Content::Empty)
-        };
-        let declared: Vec<String> = volumes::declared(state, task).into_iter().filter(has_data).collect();
-        // Tasks of global services do not move.
-        let service = state.service(task.service)?;
-        match (tied.as_slice(), declared.as_slice()) {
-            _ if service.spec.mode.slots().is_none() => None,
-            ([], []) => None,
-            ([], declared) => Some(format!(
-                "{name} moves without {}, which its image declares: mount a volume there to keep a task with \
-                 its data",
-                declared.join(", ")
-            )),
-            (tied, _) => Some(format!(
-                "{name} stops and waits until {host} is active again: its data is in {}",
-                tied.join(", ")
-            )),
-        }
-    });
-    notes.collect()
 }

@@ -75,6 +75,7 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/ListNodes", VIEWERS).does("listing nodes"),
     // The handler also rejects role changes by non-admins.
     rpc("/weft.v1.Control/UpdateNode", OPERATORS).does("updating nodes"),
+    rpc("/weft.v1.Control/PreviewDrain", OPERATORS).does("draining nodes"),
     rpc("/weft.v1.Control/RemoveNode", ADMINS).does("removing nodes"),
     rpc("/weft.v1.Control/CreateNetwork", OPERATORS).in_stack().does("creating networks"),
     rpc("/weft.v1.Control/ListNetworks", VIEWERS).in_stack().does("listing networks"),

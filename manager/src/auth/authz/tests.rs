@@ -34,6 +34,7 @@ const CONTROL: &[(&str, For)] = &[
     ("GetJoinToken", For::Admins),
     ("ListNodes", For::Viewers),
     ("UpdateNode", For::Operators),
+    ("PreviewDrain", For::Operators),
     ("RemoveNode", For::Admins),
     ("CreateNetwork", For::Operators),
     ("ListNetworks", For::Viewers),

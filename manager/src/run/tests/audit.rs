@@ -21,6 +21,7 @@ const READS: &[&str] = &[
     "Ca/RenewExpired",
     "Control/GetCluster",
     "Control/ListNodes",
+    "Control/PreviewDrain",
     "Control/ListNetworks",
     "Control/ListVolumes",
     "Control/ListVolumeJobs",

@@ -2,7 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::command::node::drain_dns::{self, InDns};
-use crate::command::node::move_volumes;
+use crate::command::node::{drain_preview, move_volumes};
 use crate::convergence::volume_job::JobRunner;
 use crate::error::is_transient;
 use crate::multi_target::{both, each};
@@ -68,6 +68,9 @@ pub(crate) struct DrainNodesArgs {
     /// node is drained
     #[arg(long)]
     move_volumes: bool,
+    /// Show what would happen to each task and volume, without changing anything
+    #[arg(long, conflicts_with = "wait")]
+    dry_run: bool,
     /// Wait until the nodes are safe to reboot: no tasks remain on them, the names of "weft dns" no
     /// longer lead to them, and enough other managers are reachable
     #[arg(long)]
@@ -88,6 +91,9 @@ pub(super) async fn run(
     client: &Client,
     args: &DrainNodesArgs,
 ) -> anyhow::Result<()> {
+    if args.dry_run {
+        return drain_preview::run(context, client, &args.targets, args.move_volumes).await;
+    }
     if !args.move_volumes {
         return drain(context, client, args).await;
     }

@@ -3,6 +3,7 @@
 mod add;
 mod drain;
 mod drain_dns;
+mod drain_preview;
 mod machines;
 mod move_volumes;
 pub(super) mod probe;

@@ -2,6 +2,7 @@
 
 mod advice;
 mod backups;
+mod drain_preview;
 mod history;
 mod moves;
 mod steps;
