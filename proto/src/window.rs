@@ -3,7 +3,7 @@
 
 use crate::label::KnownLabel;
 use crate::migrate::Generation;
-use crate::object::{Cluster, NestedVolumes, Object, Service};
+use crate::object::{Allowance, Cluster, NestedVolumes, Object, Service};
 use crate::protocol::ProtocolVersion;
 use crate::spec::{FileRef, KeptLabel, ServiceSpec};
 use crate::{Name, wire};
@@ -196,9 +196,15 @@ const NEW_FIELDS: &[(&str, Uses)] = &[
     ),
 ];
 
-/// Names a field of an object that the previous release would drop.
+/// The same for values of older fields that 0.6.0 cannot read.
+const NEW_VALUES: &[(&str, Uses)] = &[("the allowance of a network or a secret", |object| {
+    let is_new = |it: &Allowance| matches!(it, Allowance::Network(_) | Allowance::Secret(_));
+    matches!(object, Object::User(user) if user.allow.iter().any(is_new))
+})];
+
+/// Names a field of an object that the previous release would drop, or could not read.
 pub fn new_field(object: &Object) -> Option<&'static str> {
-    NEW_FIELDS.iter().find(|(_, uses)| uses(object)).map(|(name, _)| *name)
+    NEW_FIELDS.iter().chain(NEW_VALUES).find(|(_, uses)| uses(object)).map(|(name, _)| *name)
 }
 
 #[cfg(test)]

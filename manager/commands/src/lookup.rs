@@ -4,7 +4,7 @@ use crate::error::ApiError;
 use crate::error_kind::{Classify, ErrorKind};
 use std::fmt::Display;
 use std::sync::Arc;
-use weft_core::admission::Refusal;
+use weft_core::admission::{self, Refusal};
 use weft_core::caller::Scope;
 use weft_core::store::{Claim, State};
 use weft_proto::object::{Network, Node, ObjectKey, SecretOrConfig, Service, Volume};
@@ -98,6 +98,17 @@ pub(crate) fn network(
     find("network", target, all).cloned()
 }
 
+/// Finds a network for a service, which may also be one that is lent to the caller's stack.
+pub(crate) fn network_to_use(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+) -> Result<Arc<Network>, TargetError> {
+    exact_network(state, target)
+        .filter(|found| !found.is_removed() && admission::knows_network(state, scope, found))
+        .map_or_else(|| network(state, scope, target), Ok)
+}
+
 fn exact_network(state: &State, target: &str) -> Option<Arc<Network>> {
     let target = target.trim();
     if let Some(network) = target.parse().ok().and_then(|id| state.network(id)) {
@@ -122,6 +133,20 @@ pub(crate) fn volume(
     let all =
         state.volumes().filter(mine).map(|volume| (volume.id, volume.spec.name.clone(), volume));
     find("volume", target, all).cloned()
+}
+
+/// Finds a secret or config for a service, which may also be one that is lent to the caller's stack.
+pub(crate) fn file_to_use(
+    state: &State,
+    scope: &Scope,
+    kind: SecretOrConfigKind,
+    target: &str,
+) -> Result<Arc<SecretOrConfig>, TargetError> {
+    // The error must not tell whether others have one.
+    secret_or_config(state, &Scope::Root, kind, target)
+        .ok()
+        .filter(|found| admission::knows_file(state, scope, found))
+        .map_or_else(|| secret_or_config(state, scope, kind, target), Ok)
 }
 
 /// Finds a secret or config. Those outside `scope`, and those of the cluster itself, are treated as absent.

@@ -145,8 +145,9 @@ pub fn list(state: &State, scope: &Scope, target: &str) -> Result<Vec<Arc<Networ
     if !target.is_empty() {
         return Ok(vec![lookup::network(state, scope, target)?]);
     }
-    let mine = |net: &&Arc<Network>| scope.has(&net.spec.labels) && !net.is_removed();
-    let mut all: Vec<_> = state.networks().filter(mine).cloned().collect();
+    let is_known =
+        |net: &&Arc<Network>| !net.is_removed() && admission::knows_network(state, scope, net);
+    let mut all: Vec<_> = state.networks().filter(is_known).cloned().collect();
     all.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
     Ok(all)
 }

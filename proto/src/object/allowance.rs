@@ -1,8 +1,9 @@
 //! Defines the exceptions that an admin can make for the users of a stack.
 
+use crate::Name;
 use crate::login::LoginScope;
 use crate::name::DnsName;
-use crate::spec::{HOST_GATEWAY, ImageRef, NodeAccess};
+use crate::spec::{HOST_GATEWAY, ImageRef, NodeAccess, SecretOrConfigName};
 use serde::Serialize;
 use std::fmt;
 use std::str::FromStr;
@@ -23,6 +24,10 @@ pub enum Allowance {
     HostGateway,
     /// Connections to the programs on every node.
     NodeAccess,
+    /// Attaching services to the network of this name, which is not the stack's.
+    Network(Name),
+    /// Giving services the secret of this name, which is not the stack's.
+    Secret(SecretOrConfigName),
 }
 
 impl Allowance {
@@ -44,7 +49,12 @@ impl Allowance {
         match self {
             Self::HostGateway => NodeAccess::Own,
             Self::NodeAccess => NodeAccess::All,
-            Self::NoImage | Self::Ports(..) | Self::Host(_) | Self::Images(_) => NodeAccess::None,
+            Self::NoImage
+            | Self::Ports(..)
+            | Self::Host(_)
+            | Self::Images(_)
+            | Self::Network(_)
+            | Self::Secret(_) => NodeAccess::None,
         }
     }
 
@@ -65,8 +75,8 @@ impl Allowance {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "invalid allowance {0:?}: expected no-image, host-gateway, node-access, port=443, \
-     port=8000-8099, host=shop.example.com, host=*.example.com or an image with its registry, as in \
-     image=docker.io/library/nginx"
+     port=8000-8099, host=shop.example.com, host=*.example.com, network=NAME, secret=NAME or an \
+     image with its registry, as in image=docker.io/library/nginx"
 )]
 pub struct ParseAllowanceError(String);
 
@@ -84,6 +94,8 @@ impl FromStr for Allowance {
                 let valid = pattern == "*" || name.parse::<DnsName>().is_ok();
                 valid.then(|| Self::Host(pattern.to_ascii_lowercase()))
             }
+            Some(("network", name)) => name.parse().ok().map(Self::Network),
+            Some(("secret", name)) => name.parse().ok().map(Self::Secret),
             Some(("image", "*")) => Some(Self::Images(None)),
             Some(("image", path)) => {
                 let path = path.strip_suffix("/*").unwrap_or(path);
@@ -113,6 +125,8 @@ impl fmt::Display for Allowance {
             Self::Ports(first, last) if first == last => write!(f, "port={first}"),
             Self::Ports(first, last) => write!(f, "port={first}-{last}"),
             Self::Host(pattern) => write!(f, "host={pattern}"),
+            Self::Network(name) => write!(f, "network={name}"),
+            Self::Secret(name) => write!(f, "secret={name}"),
             Self::Images(None) => f.write_str("image=*"),
             Self::Images(Some(path)) => write!(f, "image={path}"),
         }
@@ -136,7 +150,8 @@ mod tests {
     #[test]
     fn an_allowance_is_stored_as_it_is_written() {
         let all = "no-image port=443 port=80-90 host=* host=*.a.test image=* image=r.test:5000/a";
-        for text in all.split(' ').chain(["host-gateway", "node-access"]) {
+        for text in all.split(' ').chain(["host-gateway", "node-access", "network=a", "secret=a.b"])
+        {
             assert_eq!(allowance(text).to_string(), text);
         }
         for text in [
@@ -149,6 +164,8 @@ mod tests {
             "port=65536",
             "host=",
             "host=*a.test",
+            "network=*",
+            "secret=",
         ] {
             assert!(text.parse::<Allowance>().is_err(), "{text}");
         }

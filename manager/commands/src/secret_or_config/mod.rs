@@ -333,7 +333,7 @@ pub fn list(
         state
             .secrets_and_configs()
             .filter(|found| found.kind == kind)
-            .filter(|found| scope.has(&found.spec.labels))
+            .filter(|found| admission::knows_file(state, scope, found))
             .map(|m| SecretOrConfig::clone(m).without_data())
             .collect()
     } else {

@@ -13,7 +13,7 @@ use weft_proto::wire;
 
 /// Replaces names by IDs, version 0 by the current version, and relative paths by absolute ones.
 /// Objects outside `scope` are treated as absent, since a task could read them, unless the service's
-/// current task spec `held` has them.
+/// current task spec `held` has them, or they are lent to its stack.
 pub(crate) fn resolve(
     state: &State,
     scope: &Scope,
@@ -41,7 +41,7 @@ fn resolve_one(
     let mut mounted = held.into_iter().flat_map(|task| &task.files);
     let is_held = mounted.any(|one| one.secret_or_config.as_str() == file.material_id);
     let scope = if is_held { &Scope::Root } else { scope };
-    let secret_or_config = lookup::secret_or_config(state, scope, kind, &file.material_id)?;
+    let secret_or_config = lookup::file_to_use(state, scope, kind, &file.material_id)?;
     file.material_id = secret_or_config.id.to_string();
     file.name = secret_or_config.spec.name.to_string();
     // Docker's clients do not know this field.

@@ -355,7 +355,7 @@ fn find_network(
     let mut attached = held.into_iter().flat_map(|task| &task.networks).map(|network| network.id);
     match attached.find(|id| id.as_str() == target && orchestrator::is_there(state, *id)) {
         Some(id) => Ok(id),
-        None => Ok(lookup::network(state, scope, target)?.id),
+        None => Ok(lookup::network_to_use(state, scope, target)?.id),
     }
 }
 

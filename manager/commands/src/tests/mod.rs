@@ -5,6 +5,7 @@ mod equivalent_specs;
 mod former_settings;
 mod kept_labels;
 mod labels;
+mod lent_objects;
 mod releases;
 mod root_rotation;
 mod seeds;

@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 use weft_proto::ServiceId;
 use weft_proto::object::Allowance;
 use weft_proto::spec::{
-    BindSource, ContainerOptions, Labels, MountSource, ServiceSpec, TaskSpec, stack_of,
+    BindSource, ContainerOptions, Labels, MountSource, SecretOrConfigKind, ServiceSpec, TaskSpec,
+    stack_of,
 };
 
 /// What a task without an image has.
@@ -42,13 +43,22 @@ fn own(team: &Team<'_>, id: ServiceId, spec: &ServiceSpec) -> BTreeSet<Reach> {
     found.extend(volumes::foreign(team, id, spec));
     for file in &spec.task.files {
         let object = team.state.secret_or_config(file.secret_or_config);
-        if object.is_some_and(|object| !team.owns(&object.spec.labels)) {
-            found.insert(Reach::of(format!("{} {}", file.kind, file.name)));
+        if object.is_some_and(|object| !team.may_use_file(object)) {
+            let what = format!("{} {}", file.kind, file.name);
+            found.insert(match file.kind {
+                SecretOrConfigKind::Secret => {
+                    Reach::unless_allowed(what, "leave it out", &format!("secret={}", file.name))
+                }
+                SecretOrConfigKind::Config => Reach::of(what),
+            });
         }
     }
     let networks = spec.task.networks.iter().filter_map(|network| team.state.network(network.id));
-    let foreign = networks.filter(|network| !team.owns(&network.spec.labels));
-    found.extend(foreign.map(|network| Reach::of(format!("network {}", network.spec.name))));
+    for network in networks.filter(|network| !team.may_use_network(network)) {
+        let name = &network.spec.name;
+        let what = format!("network {name}");
+        found.insert(Reach::unless_allowed(what, "leave it out", &format!("network={name}")));
+    }
     // These labels would put a volume, or the metrics of a container, into another stack.
     let is_foreign = |labels: &Labels| stack_of(labels).is_some() && !team.owns(labels);
     if is_foreign(&spec.task.options.labels) {

@@ -5,8 +5,8 @@ use crate::caller::Scope;
 use crate::store::State;
 use std::sync::Arc;
 use weft_proto::Name;
-use weft_proto::object::{Allowance, Service};
-use weft_proto::spec::{Labels, ServiceSpec, is_only_of_stack, stack_of};
+use weft_proto::object::{Allowance, Network, SecretOrConfig, Service};
+use weft_proto::spec::{Labels, SecretOrConfigKind, ServiceSpec, is_only_of_stack, stack_of};
 
 /// The users who are limited to one stack.
 pub(super) struct Team<'a> {
@@ -43,6 +43,24 @@ impl<'a> Team<'a> {
     pub(super) fn is_allowed(&self, fits: impl Fn(&Allowance) -> bool) -> bool {
         let users = self.state.users().filter(|user| user.operated_stack() == Some(&self.stack));
         users.flat_map(|user| &user.allow).any(fits)
+    }
+
+    /// Checks whether it may attach services to a network.
+    pub(super) fn may_use_network(&self, network: &Network) -> bool {
+        self.owns(&network.spec.labels)
+            || self.is_allowed(
+                |one| matches!(one, Allowance::Network(name) if *name == network.spec.name),
+            )
+    }
+
+    /// Checks whether it may give services a secret or config.
+    pub(super) fn may_use_file(&self, file: &SecretOrConfig) -> bool {
+        let is_this =
+            |one: &Allowance| matches!(one, Allowance::Secret(name) if *name == file.spec.name);
+        self.owns(&file.spec.labels)
+            || file.kind == SecretOrConfigKind::Secret
+                && !file.is_internal()
+                && self.is_allowed(is_this)
     }
 
     pub(super) fn check_labels(&self, kind: &'static str, labels: &Labels) -> Result<(), Refusal> {

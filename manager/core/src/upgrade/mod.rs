@@ -43,6 +43,18 @@ mod tests {
     use weft_proto::time::Timestamp;
 
     #[test]
+    fn a_network_or_a_secret_is_allowed_only_once_the_upgrade_is_finalized() {
+        let (old, new) = (state(vec![oldest_cluster().into()]), state(vec![cluster().into()]));
+        for (allowance, is_new) in
+            [("network=company", true), ("secret=pw", true), ("port=80", false)]
+        {
+            let changes = [Change::create(crate::fixture::stack_user(1, "shop", &[allowance]))];
+            assert_eq!(check_changes(&old, &changes).is_err(), is_new, "{allowance}");
+            assert_eq!(check_changes(&new, &changes), Ok(()));
+        }
+    }
+
+    #[test]
     fn a_new_field_is_stored_only_once_the_upgrade_is_finalized() {
         let (old, new) = (state(vec![oldest_cluster().into()]), state(vec![cluster().into()]));
         assert_eq!([&old, &new, &State::default()].map(State::is_finalized), [false, true, false]);

@@ -3,9 +3,12 @@
 
 use crate::command::stack::diff::{Cluster, read};
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use weft_proto::ServiceId;
 use weft_proto::object::{Service, Task};
-use weft_proto::spec::{DOCKER_STACK_LABEL, MountSource, VolumeSource, stack_of};
+use weft_proto::spec::{
+    DOCKER_STACK_LABEL, MountSource, SecretOrConfigKind, VolumeSource, stack_of,
+};
 use weft_stack::{Network, Place, Problem, Stack, Volume};
 
 impl Cluster {
@@ -211,6 +214,15 @@ impl Cluster {
         names
     }
 
+    /// Says what the user of one stack asks an admin for.
+    fn grant(&self, kind: &str, name: impl Display) -> String {
+        if self.is_limited {
+            format!(" for \"weft user update USER --allow {kind}={name}\"")
+        } else {
+            String::new()
+        }
+    }
+
     /// Finds external objects that the stack uses but that do not exist.
     fn missing(&self, stack: &Stack) -> Vec<Problem> {
         let networks = stack
@@ -221,7 +233,8 @@ impl Cluster {
                 let name = &network.spec.name;
                 let text = format!(
                     "external network {name} does not exist, or you may not use it: create it with \"weft \
-                     network create {name}\", or ask an admin"
+                     network create {name}\", or ask an admin{}",
+                    self.grant("network", name)
                 );
                 (&network.place, text)
             });
@@ -231,9 +244,13 @@ impl Cluster {
             .filter(|file| file.data.is_none() && self.file(file.kind, &file.spec.name).is_none())
             .map(|file| {
                 let (kind, name) = (file.kind, &file.spec.name);
+                let grant = match kind {
+                    SecretOrConfigKind::Secret => self.grant("secret", name),
+                    SecretOrConfigKind::Config => String::new(),
+                };
                 let text = format!(
                     "external {kind} {name} does not exist, or you may not use it: create it with \"weft \
-                     {kind} create {name} FILE\", or ask an admin"
+                     {kind} create {name} FILE\", or ask an admin{grant}"
                 );
                 (&file.place, text)
             });

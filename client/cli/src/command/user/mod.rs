@@ -62,7 +62,8 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "STACK")]
     stack: Option<Name>,
     /// Exceptions for the stack, separated by commas: no-image, host-gateway, node-access,
-    /// port=443, port=8000-8099, host=*.example.com, image=registry.example/team
+    /// port=443, port=8000-8099, host=*.example.com, image=registry.example/team, network=NAME,
+    /// secret=NAME
     #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "stack")]
     allow: Vec<Allowance>,
     /// Validity period of the user's certificates [default: 30d]
