@@ -8,7 +8,7 @@ use weft_desired::Desired;
 use weft_proto::object::FileConflicts;
 use weft_proto::spec::BIND_PATH_LABEL;
 use weft_runtime::VolumeStorage;
-use weft_runtime::engine::replaced_files;
+use weft_runtime::engine::file_conflicts;
 
 impl NodeData {
     /// Lists them for the tasks that the managers still know.
@@ -31,7 +31,7 @@ impl NodeData {
         let list = move || {
             let mut all = FileConflicts::default();
             for (task, data) in filled {
-                let found = replaced_files(&data, task);
+                let found = file_conflicts(&data, task);
                 all.replaced.extend(found.replaced);
                 all.skipped.extend(found.skipped);
             }

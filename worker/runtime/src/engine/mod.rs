@@ -63,7 +63,7 @@ pub use crate::engine::needed_images::{ImageAnswer, ImageLink, ImageQuestion};
 pub use client::{Engine, EngineChoice, EngineError, EngineKind};
 pub use cluster_images::{BlobData, ClusterImages};
 pub use disk_space::DiskSpace;
-pub use file_trees::{has_only_deployed_files, replaced_files};
+pub use file_trees::{file_conflicts, has_only_deployed_files};
 pub use image_gc::ImageLimits;
 pub use launch::ImageLaunch;
 pub use support::ImageSupport;

@@ -18,7 +18,7 @@ mod volume;
 pub use marks::has_only_deployed_files;
 pub(super) use nested_volumes::mount as mount_nested_volumes;
 pub(super) use task_dirs::TreeDirs;
-pub use volume::replaced_files;
+pub use volume::file_conflicts;
 
 use crate::engine::client::{Engine, EngineError};
 use crate::engine::container_config::LOCAL;

@@ -64,7 +64,7 @@ impl Volume {
 
     /// Returns the files that tasks have kept out, and the ignored ones that were left out.
     fn skipped(&self) -> [String; 2] {
-        let groups = replaced_files(&self.0.path().join("_data"), task_id(1)).skipped;
+        let groups = file_conflicts(&self.0.path().join("_data"), task_id(1)).skipped;
         [false, true].map(|is_ignored| {
             let group = groups.iter().find(|group| group.is_ignored == is_ignored);
             group.map(|group| group.paths.join(" ")).unwrap_or_default()
@@ -282,7 +282,7 @@ fn a_skipped_file_is_named_until_it_can_be_deployed() {
         assert_eq!(volume.skipped(), ["dir/a own", ""]);
         assert_eq!(volume.read("own").unwrap(), "task");
     }
-    assert_eq!(replaced_files(&volume.0.path().join("_data"), task_id(2)).skipped, []);
+    assert_eq!(file_conflicts(&volume.0.path().join("_data"), task_id(2)).skipped, []);
     fs::remove_file(volume.path("own")).unwrap();
     fs::create_dir(volume.path("dir")).unwrap();
     volume.deploy(&[("dir/a", "3"), ("own", "3")]);

@@ -31,7 +31,7 @@ const MAX_REPORTED: usize = 10;
 
 /// Lists the files that the start of a task has replaced in the volume whose directory is `data`, and
 /// those that it has not.
-pub fn replaced_files(data: &Path, task: TaskId) -> FileConflicts {
+pub fn file_conflicts(data: &Path, task: TaskId) -> FileConflicts {
     let skipped = skipped::read(&data.with_file_name(DEPLOYED), task);
     FileConflicts { replaced: saved_files(data, task), skipped }
 }
