@@ -162,11 +162,14 @@ fn a_project_runs_again_if_its_move_is_refused_or_fails() -> anyhow::Result<()> 
     let renamed = shop.deploy("tmpfs: [/declared]")?;
     refused(&cluster, &format!("{renamed} --take-over"), "keeps /declared in volume")?;
 
-    let unhealthy = "healthcheck: {test: 'exit 1', interval: 1s, retries: 1, start_period: 1s}";
-    let failing = format!("{} --take-over", shop.deploy(unhealthy)?);
-    shop.writing(|| refused(&cluster, &failing, "the Compose project runs again"))?;
-    assert_eq!(shop.container()?, "shop-app-1");
-    assert_eq!(shop.old_restart_policy()?, "always");
+    let crashing = "command: [sh, -c, 'exit 1']";
+    let unhealthy = "healthcheck: {test: 'exit 1', interval: 1s}";
+    for (keys, option) in [(crashing, ""), (unhealthy, "--wait-timeout 5s")] {
+        let failing = format!("{} --take-over {option}", shop.deploy(keys)?);
+        shop.writing(|| refused(&cluster, &failing, "the Compose project runs again"))?;
+        assert_eq!(shop.container()?, "shop-app-1");
+        assert_eq!(shop.old_restart_policy()?, "always");
+    }
 
     let mended = format!("{} --take-over", shop.deploy("")?);
     shop.writing(|| run(&cluster, &mended).map(drop))?;
