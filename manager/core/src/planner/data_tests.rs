@@ -407,6 +407,71 @@ fn services_with_one_bind_mount_run_on_one_node() {
     assert_eq!(rig.place().ok(), tasks[0].node);
 }
 
+fn replicas_with_bind(replicas: u32) -> Service {
+    let mut site = with_bind(1);
+    site.spec.mode = Mode::Replicated { replicas };
+    site
+}
+
+fn running_replicas(rig: &Rig) -> usize {
+    rig.tasks().iter().filter(|task| task.is_wanted() && task.is_running()).count()
+}
+
+#[test]
+fn further_replicas_do_not_start_on_empty_directories_of_other_nodes() {
+    let mut rig = cluster_of(3, &[]);
+    for node in 1..=3 {
+        rig.put(node, DIR, Content::Empty);
+    }
+    rig.add(replicas_with_bind(3));
+    assert_eq!(running_replicas(&rig), 1);
+    let message = rig.wanted(3).status.message;
+    assert!(message.contains("other files on each node in bind mount /srv/db"), "{message}");
+
+    for node in 1..=3 {
+        rig.put(node, DIR, Content::Shared);
+    }
+    assert_eq!(running_replicas(&rig), 3);
+}
+
+#[test]
+fn replicas_with_a_bind_mount_start_if_it_is_clear_what_they_get() {
+    let answers: [fn(&mut Service); 4] = [
+        |site| *site = pinned(site.clone(), 2),
+        |site| site.spec.task.max_per_node = std::num::NonZero::new(1),
+        |site| site.spec.task.mounts[0].read_only = true,
+        |site| {
+            site.spec.task.options.labels.insert(IGNORE_DATA_LABEL.to_owned(), "/d".to_owned());
+        },
+    ];
+    for (number, answer) in answers.into_iter().enumerate() {
+        let mut site = replicas_with_bind(3);
+        answer(&mut site);
+        assert_eq!(running_replicas(&cluster_of(3, &[site])), 3, "answer {number}");
+    }
+    for content in [Content::Data, Content::Shared, Content::Special] {
+        let mut rig = cluster_of(3, &[]);
+        for node in 1..=3 {
+            rig.put(node, DIR, content);
+        }
+        rig.add(replicas_with_bind(3));
+        assert_eq!(running_replicas(&rig), 3, "{content:?}");
+    }
+}
+
+#[test]
+fn replicas_that_have_run_apart_with_a_bind_mount_are_still_replaced() {
+    let mut site = replicas_with_bind(3);
+    site.spec.task.env = vec![IDLE.to_owned()];
+    site.spec.task.max_per_node = std::num::NonZero::new(1);
+    let mut rig = cluster_of(3, &[site]);
+    let mut site = Service::clone(rig.store.view().service(service_id(1)).unwrap());
+    site.spec.task.max_per_node = None;
+    rig.write(vec![Change::update(site)]);
+    rig.change_node(node_id(3), |node| node.spec.availability = Availability::Drain);
+    assert_eq!(running_replicas(&rig), 3);
+}
+
 #[derive(Clone, Copy, Debug)]
 enum Event {
     Down(u16),

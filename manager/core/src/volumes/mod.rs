@@ -19,6 +19,7 @@ mod node_and_service_removal;
 pub(crate) mod path_changes;
 mod placement_recheck;
 pub mod quorum;
+mod replica_binds;
 mod scheduling_table;
 mod shared_storage;
 mod sharing;

@@ -164,7 +164,7 @@ pub(super) fn spread_by(spec: &ServiceSpec) -> Option<&'static str> {
 
 /// Checks whether a service has asked for separate files on each node. Other settings that spread its
 /// tasks say nothing about their data.
-fn wants_own_copies(spec: &ServiceSpec) -> bool {
+pub(super) fn wants_own_copies(spec: &ServiceSpec) -> bool {
     let Some(replicas) = spec.mode.slots() else { return true };
     spec.task.max_per_node.is_some_and(|most| most.get() < replicas)
 }

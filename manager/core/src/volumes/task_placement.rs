@@ -88,6 +88,7 @@ impl VolumeTable<'_> {
             self.check_shared_storage(task)?;
         }
         self.check_reports(task, now)?;
+        self.check_replica_binds(task)?;
         self.with_group(task, self.home_by_copies(task, task.replaces.is_some(), now)?, now)
     }
 
@@ -298,7 +299,7 @@ impl VolumeTable<'_> {
 }
 
 /// Returns how many replicas of the task's service mount a source.
-fn replicas_with(state: &State, task: &Task, source: &DataSource) -> usize {
+pub(super) fn replicas_with(state: &State, task: &Task, source: &DataSource) -> usize {
     let service = state.service(task.service).filter(|_| is_replicated(state, task));
     let replicas = service.and_then(|service| service.spec.mode.slots()).unwrap_or(1);
     let next = Task { slot: task.slot.saturating_add(1), ..task.clone() };
