@@ -53,6 +53,24 @@ fn a_job_waits_for_its_silent_task_and_goes_on_with_it() {
 }
 
 #[test]
+fn a_job_does_not_run_again_until_it_is_started_when_its_node_is_revoked() {
+    for state in [NodeState::Down, NodeState::Ready] {
+        let (mut rig, node) = silenced(job(1));
+        rig.change_node(node, |node| node.status.state = state);
+        let view = rig.store.view();
+        let loss = crate::volumes::without_revoked_node(&view, node);
+        assert!(loss.warnings().join("\n").contains("`weft service start svc1`"));
+        let removal = Change::remove(Node::clone(view.node(node).unwrap()));
+        rig.write([vec![removal], loss.changes].concat());
+        rig.settle();
+        assert!(rig.tasks().iter().all(|task| task.node.is_none_or(|other| other == node)));
+
+        change_job(&mut rig, |job| *job = orchestrator::started(job));
+        assert!(runs(&rig));
+    }
+}
+
+#[test]
 fn its_next_run_waits_too() {
     let (mut rig, node) = silenced(job(1));
     change_job(&mut rig, |job| job.run = Some(JobRun::new(2)));

@@ -30,7 +30,7 @@ pub struct Loss {
     pub ways_back: Vec<String>,
     /// Describes its tasks that keep others off shared storage, or a job from running again.
     pub writers: Vec<String>,
-    /// The services that are stopped, since their only writer of shared storage is there.
+    /// The services that are stopped, since their only writer of shared storage is there, or their job.
     pub stopped: BTreeSet<String>,
     /// Describes the spare copies on it, and the anonymous volumes that no service uses.
     pub spares: Vec<String>,
@@ -66,8 +66,8 @@ impl Loss {
         }
         for service in &self.stopped {
             warnings.push(format!(
-                "service {service} is stopped, since the machine may still write to its shared \
-                 storage: switch the machine off, and then run `weft service start {service}`"
+                "service {service} is stopped, since the machine may still run its task, and no second \
+                 one may start: switch the machine off, and then run `weft service start {service}`"
             ));
         }
         let left = [self.unused.as_slice(), &self.spares].concat();
@@ -132,13 +132,15 @@ pub fn without_node(state: &State, id: NodeId) -> Loss {
 }
 
 /// Returns what goes with a node that a user revokes. That cannot wait until the machine is switched
-/// off, so the services that would start a second writer beside it are stopped instead.
+/// off, so the services that would start a second writer or run of a job beside it are stopped instead.
 pub fn without_revoked_node(state: &State, id: NodeId) -> Loss {
     let mut loss = Loss { writers: Vec::new(), ..without_node(state, id) };
     for task in state.tasks_of_node(id) {
         let service = state.service(task.service).filter(|service| !service.stopped);
         match service {
-            Some(service) if held_storage(state, task).is_some() => {
+            Some(service)
+                if held_storage(state, task).is_some() || held_job(state, task).is_some() =>
+            {
                 if loss.stopped.insert(service.spec.name.to_string()) {
                     let stopped = Service { stopped: true, ..Service::clone(service) };
                     loss.changes.push(Change::update(stopped));
