@@ -64,7 +64,7 @@ impl DryRun {
         ];
         if self.is_unforced {
             results.push(earlier_data::check(before, state, scope, service));
-            results.push(open_ports::check(before, state, service).map_err(ApiError::from));
+            results.push(open_ports::check(before, state, service));
         }
         results.into_iter().filter_map(Result::err).collect()
     }

@@ -6,7 +6,7 @@ use crate::consensus::propose::retry::{Consistency, Idempotent};
 use crate::request_context;
 use std::sync::Arc;
 use weft_commands::error::ApiError;
-use weft_commands::http_routes::{contexts, dependents, proxy_labels};
+use weft_commands::http_routes::{contexts, dependents, open_ports, proxy_labels};
 use weft_commands::idempotency::RequestId;
 use weft_commands::image::registry_login;
 use weft_commands::service::warnings::{effects, warnings};
@@ -59,6 +59,7 @@ async fn create_as(
         };
         replica_volumes::check(state, state, &created.outcome)?;
         check_proxy_labels(state, scope, &spec, &created.outcome)?;
+        open_ports::check_request(state, &created.outcome, request.force)?;
         let copied = registry_login::predecessor(state, scope, None, &spec);
         let (copied, login) = (copied.as_deref(), login.as_ref());
         registry_login::with_login(state, scope, created, copied, login, &|| api.bits())
@@ -139,6 +140,7 @@ pub(super) async fn update(
         let mut updated = service::update(state, scope, target, version, &spec)?;
         replica_volumes::check(state, state, &updated.outcome)?;
         check_proxy_labels(state, scope, &spec, &updated.outcome)?;
+        open_ports::check_request(state, &updated.outcome, request.force)?;
         data_check::check_update(state, &mut updated, request.force)?;
         kept_files = image_volumes::warnings(state, &updated.outcome);
 

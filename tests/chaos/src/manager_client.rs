@@ -89,7 +89,7 @@ impl ManagerClient {
             Action::Create(value) => {
                 let spec = Some(spec_of(key, value));
                 let request_id = request.to_owned();
-                let request = wire::CreateServiceRequest { spec, request_id };
+                let request = wire::CreateServiceRequest { spec, request_id, force: false };
                 control.create_service(request).await.map(|_| CallResult::of(Outcome::Done))
             }
             Action::Write(value) | Action::Swap { value, .. } => {

@@ -157,7 +157,11 @@ async fn create(
     client: &Client,
     spec: wire::ServiceSpec,
 ) -> anyhow::Result<Service> {
-    let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
+    let request = wire::CreateServiceRequest {
+        spec: Some(spec),
+        request_id: context.request_id(),
+        force: false,
+    };
     let response = client.send(&request, Control::create_service).await?;
     output::warnings(&response.warnings);
     Ok(Service::try_from(response.service.unwrap_or_default())?)

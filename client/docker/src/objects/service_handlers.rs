@@ -126,7 +126,7 @@ async fn create(
     let json = read_back::of_request(&body, &spec, &networks_of(&cluster, &sent).await?);
     spec.docker = Some(to_store(Some(json), None, &mut warnings));
     warnings.extend(registry_auth::attach(&headers, &mut spec)?);
-    let request = wire::CreateServiceRequest { spec: Some(spec), request_id: String::new() };
+    let request = wire::CreateServiceRequest { spec: Some(spec), ..Default::default() };
     let id = match cluster.control().create_service(request).await {
         Ok(response) => {
             let response = response.into_inner();

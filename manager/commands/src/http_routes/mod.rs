@@ -6,7 +6,7 @@ pub mod certificates;
 mod container_labels;
 pub mod contexts;
 pub mod dependents;
-pub(crate) mod open_ports;
+pub mod open_ports;
 pub mod proxy_labels;
 pub(crate) mod route_settings;
 pub(crate) mod router_ports;
@@ -61,7 +61,7 @@ pub(crate) enum RouteError {
          ({0}): make these labels of the service, which is deploy.labels in a stack file"
     )]
     OnContainers(String),
-    #[error("{0}")]
+    #[error("{0}; --force publishes it anyway")]
     Bypassed(String),
 }
 

@@ -1,6 +1,7 @@
 //! Finds published ports that lead past the access control of a route. Pure.
 
 use super::RouteError;
+use crate::error::ApiError;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use weft_core::store::State;
@@ -9,12 +10,20 @@ use weft_proto::spec::{Protocol, ServiceSpec};
 use weft_routes::{Action, Route, Step};
 
 /// Refuses such a port, unless the service has had it in `before`.
-pub(crate) fn check(before: &State, after: &State, new: &Service) -> Result<(), RouteError> {
+pub(crate) fn check(before: &State, after: &State, new: &Service) -> Result<(), ApiError> {
     let known = before.service(new.id).map(|old| targets(before, &old.spec)).unwrap_or_default();
     match targets(after, &new.spec).difference(&known).next() {
-        Some(target) => Err(RouteError::Bypassed(describe(*target))),
+        Some(target) => Err(RouteError::Bypassed(describe(*target)).into()),
         None => Ok(()),
     }
+}
+
+/// As [`check`], for a request that writes one service. Docker's clients express `--force` only by the
+/// counter in the spec.
+pub fn check_request(state: &State, new: &Service, force: bool) -> Result<(), ApiError> {
+    let count = new.spec.task.force_update;
+    let by_counter = state.service(new.id).is_some_and(|old| count > old.spec.task.force_update);
+    if force || by_counter { Ok(()) } else { check(state, state, new) }
 }
 
 /// Describes each such port.

@@ -3,7 +3,7 @@
 use crate::dry_run::take_steps;
 use crate::error::ApiError;
 use crate::error_kind::ErrorKind;
-use crate::http_routes::proxy_labels;
+use crate::http_routes::{open_ports, proxy_labels};
 use crate::image::registry_login;
 use crate::release::error::ReleaseError;
 use crate::release::history::History;
@@ -168,6 +168,7 @@ pub(super) fn dry_run(
         proxy_labels::check(state, &after, writer.scope, service).map_err(refuse)?;
         if !release.force {
             earlier_data::check(state, &after, writer.scope, service).map_err(refuse)?;
+            open_ports::check(state, &after, service).map_err(refuse)?;
         }
     }
     let mut warnings = warnings::release_warnings(state, &after, writer.scope, &written);

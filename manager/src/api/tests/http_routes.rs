@@ -65,6 +65,28 @@ async fn no_client_publishes_a_route_whose_password_is_on_its_containers() {
 }
 
 #[tokio::test]
+async fn no_client_publishes_a_port_past_an_address_list_without_force() {
+    let harness = edge();
+    let closed = labelled(1, &[HOST, PORT, ("weft.http.from", "10.0.0.0/8")]);
+    let target = PORT.1.parse().unwrap();
+    let port = wire::Port { target, published: 9000, ..wire::Port::default() };
+    let mut open = wire::ServiceSpec { ports: vec![port], ..closed.clone() };
+    let parts = ["bypasses", "--force"];
+    refused(harness.create(open.clone()).await, Code::FailedPrecondition, &parts);
+
+    let spec = Some(open.clone());
+    let forced = wire::CreateServiceRequest { spec, force: true, ..Default::default() };
+    harness.control.create_service(rpc(forced)).await.unwrap();
+    harness.update("svc1", 0, open.clone()).await.unwrap();
+
+    harness.update("svc1", 0, closed).await.unwrap();
+    refused(harness.update("svc1", 0, open.clone()).await, Code::FailedPrecondition, &parts);
+    // As `docker service update --force` does.
+    open.task.get_or_insert_default().force_update += 1;
+    harness.update("svc1", 0, open).await.unwrap();
+}
+
+#[tokio::test]
 async fn unsupported_labels_are_rejected_by_name() {
     let harness = edge();
     let slip = labelled(1, &[("weft.http.hots", "shop.example.com"), PORT]);

@@ -2,7 +2,11 @@ use super::*;
 use weft_proto::command::Change;
 
 fn create_service(n: u8, id: &str) -> Request<wire::CreateServiceRequest> {
-    rpc(wire::CreateServiceRequest { spec: Some(spec(n, &[], &[])), request_id: id.to_owned() })
+    rpc(wire::CreateServiceRequest {
+        spec: Some(spec(n, &[], &[])),
+        request_id: id.to_owned(),
+        force: false,
+    })
 }
 
 fn create_network(id: &str) -> Request<wire::CreateNetworkRequest> {

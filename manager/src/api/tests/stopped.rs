@@ -14,7 +14,7 @@ impl Harness {
 
     async fn create_stopped(&self) -> Result<wire::Service, Status> {
         let request =
-            wire::CreateServiceRequest { spec: Some(spec(7, &[], &[])), request_id: String::new() };
+            wire::CreateServiceRequest { spec: Some(spec(7, &[], &[])), ..Default::default() };
         let response = Control::create_stopped_service(&self.control, rpc(request)).await?;
         Ok(response.into_inner().service.unwrap())
     }

@@ -139,7 +139,8 @@ pub(crate) async fn create_service(
     control: &ControlClient<Channel>,
     spec: wire::ServiceSpec,
 ) -> anyhow::Result<()> {
-    let request = wire::CreateServiceRequest { spec: Some(spec), request_id: request_id() };
+    let request =
+        wire::CreateServiceRequest { spec: Some(spec), request_id: request_id(), force: false };
     retried(async || control.clone().create_service(request.clone()).await).await?;
     Ok(())
 }

@@ -131,7 +131,7 @@ pub(super) async fn enable(context: &CliContext, args: &EnableArgs) -> anyhow::R
         let response = sent.await?;
         (response.service, response.warnings)
     } else {
-        let request = wire::CreateServiceRequest { spec, request_id };
+        let request = wire::CreateServiceRequest { spec, request_id, force: false };
         let sent = client.send(&request, Control::create_service);
         let response = sent.await?;
         (response.service, response.warnings)

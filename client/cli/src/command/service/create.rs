@@ -72,6 +72,9 @@ pub(crate) struct CreateArgs {
     /// in a PROXY protocol header (repeatable)
     #[arg(short, long, value_name = "PORT", value_parser = port::parse)]
     publish: Vec<PublishedPort>,
+    /// Publish a port even if that bypasses the password or the address list of a route
+    #[arg(long)]
+    force: bool,
     /// Attach to a network: NETWORK, or name=NETWORK,alias=ALIAS,ip=ADDRESS to set a DNS alias and
     /// the service's virtual IP (repeatable)
     #[arg(long, value_name = "NETWORK", value_parser = network::parse)]
@@ -202,6 +205,7 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
     image::complete_digest(context, args.flags.container.image.as_mut()).await?;
     let wait = std::mem::take(&mut args.wait);
     let with_login = args.with_registry_auth;
+    let force = args.force;
     let mut spec = spec(args, &environment::variable, generated_name)?;
     let env = spec.task.as_ref().map(|task| task.env.as_slice());
     if let Some(warning) = env::warning(env.unwrap_or_default()) {
@@ -209,7 +213,8 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
     }
     let client = context.connect().await?;
     image::attach_login(&mut spec, with_login)?;
-    let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
+    let request =
+        wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id(), force };
     let response = client.send(&request, Control::create_service).await?;
     let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;

@@ -57,7 +57,8 @@ pub(crate) struct UpdateArgs {
     flags: ServiceFlags,
     #[command(flatten)]
     lists: ListChanges,
-    /// Force an update even if no changes require it, or if a path gets other data
+    /// Force an update even if no changes require it, if a path gets other data, or if a published
+    /// port bypasses the password or the address list of a route
     #[arg(long)]
     force: bool,
     /// Rebalance running tasks across the current nodes, starting replacements first

@@ -115,10 +115,12 @@ impl Requests<'_> {
         &self,
         spec: &wire::ServiceSpec,
         stopped: bool,
+        force: bool,
     ) -> anyhow::Result<Service> {
         let request = wire::CreateServiceRequest {
             spec: Some(spec.clone()),
             request_id: self.context.request_id(),
+            force,
         };
         let create = |mut control: Control| {
             let request = request.clone();

@@ -85,8 +85,9 @@ impl Import<'_> {
             self.options.stopped || Mode::from(&spec).is_job() || !data.cautions.is_empty();
         let mut control = self.cluster.control();
         if !self.options.dry_run {
+            // Its ports are as open as they have been in Swarm.
             let request =
-                wire::CreateServiceRequest { spec: Some(spec), request_id: String::new() };
+                wire::CreateServiceRequest { spec: Some(spec), force: true, ..Default::default() };
             let created = if stopped || data.has_copies() {
                 control.create_stopped_service(request).await?
             } else {

@@ -161,3 +161,24 @@ fn a_new_port_that_bypasses_a_password_needs_force() {
     assert!(!is_refused(&closed, &web(&guarded, 22, None), false));
     assert!(!is_refused(&closed, &web(&guarded, 80, Some("127.0.0.1/32")), false));
 }
+
+#[test]
+fn a_dry_run_names_every_refusal_of_one_service() {
+    let mut web = stored(7, "shop", "web", &[RULE, PASSWORD, "routers.r.middlewares=auth"]);
+    web.spec.mode = weft_proto::spec::Mode::Replicated { replicas: 2 };
+    web.spec.task.mounts = vec![fixture::volume_mount("up", "/up")];
+    web.spec.ports =
+        vec![Port { protocol: Protocol::Tcp, target: 80, published: Some(8080), address: None }];
+    let objects = vec![fixture::cluster().into(), fixture::node(1).into(), fixture::node(2).into()];
+    let mut dry_run = DryRun::new(fixture::state(objects), Scope::Root, Timestamp::default());
+    let spec = Some((&web.spec).into());
+    let create = Request::CreateService(wire::CreateServiceRequest { spec, ..Default::default() });
+    let request =
+        wire::DeploymentRequest { request: Some(create), in_release: true, keeps_data: true };
+    dry_run.apply(request, 1).unwrap();
+
+    let refusals = Vec::from_iter(dry_run.final_refusals().map(|(_, error)| error.message()));
+    for part in ["other files on each node", "bypasses"] {
+        assert!(refusals.iter().any(|it| it.contains(part)), "{refusals:?}");
+    }
+}

@@ -87,7 +87,7 @@ impl<'a> Deployment<'a> {
                 self.remove_and_wait(old).await.with_context(cannot_update)?;
                 let created = self
                     .requests
-                    .create_service(&cluster.created_spec(&service.spec), old.stopped)
+                    .create_service(&cluster.created_spec(&service.spec), old.stopped, self.force)
                     .await;
                 created.map(Some).with_context(cannot_create)
             }
@@ -95,8 +95,10 @@ impl<'a> Deployment<'a> {
                 if !self.announce("create", "service", name)? {
                     return Ok(None);
                 }
-                let created =
-                    self.requests.create_service(&cluster.created_spec(&service.spec), false).await;
+                let created = self
+                    .requests
+                    .create_service(&cluster.created_spec(&service.spec), false, self.force)
+                    .await;
                 created.map(Some).with_context(cannot_create)
             }
         }
