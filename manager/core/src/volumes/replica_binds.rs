@@ -34,10 +34,10 @@ impl VolumeTable<'_> {
             return false;
         }
         let copies = self.copies(source);
-        let is_directory =
-            copies.all.iter().all(|it| !matches!(it.content, Content::Special | Content::Shared));
-        let affinity = self.affinity(task, Kind::Bind, &copies, false);
-        is_directory && affinity.is_ok_and(|affinity| affinity.required.is_none())
+        let has = |wanted: [Content; 2]| copies.all.iter().any(|it| wanted.contains(&it.content));
+        has([Content::Empty, Content::Absent])
+            && !has([Content::Special, Content::Shared])
+            && self.affinity(task, Kind::Bind, &copies, false).is_ok_and(|it| it.required.is_none())
     }
 
     /// Checks whether the task begins a replica beside others, on a node that need not be theirs.
