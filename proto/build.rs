@@ -52,6 +52,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             ".weft.v1.AddBackupTargetResponse",
             ".weft.v1.UpdateBackupTargetRequest",
             ".weft.v1.GetRecoveryKeyResponse",
+            ".weft.v1.GetPackSaltResponse",
             ".weft.v1.RestoreSource",
             ".weft.v1.AddReceiverRequest",
             ".weft.v1.Password",

@@ -35,6 +35,7 @@ pub mod name;
 mod named_enum;
 pub mod object;
 pub mod oci;
+pub mod packs;
 pub mod plain_text;
 pub mod problem;
 pub mod protocol;

@@ -37,6 +37,8 @@ opaque! {
     BackupTarget JobOrder RepositoryOrder StatePart AddBackupTargetRequest
     AddBackupTargetResponse UpdateBackupTargetRequest GetRecoveryKeyResponse RestoreSource
 }
+// The keys of packs are derived from it.
+opaque! { GetPackSaltResponse }
 // It has the URL of a receiver.
 opaque! { AddReceiverRequest }
 // They have what signs a user in.

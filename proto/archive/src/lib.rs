@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 mod data_paths;
+mod large_tree;
 mod outline;
 mod pack;
 mod target_path;
@@ -11,10 +12,11 @@ mod tree_reader;
 mod unpack;
 
 pub use data_paths::DataPaths;
+pub use large_tree::{LargeTree, Packs, join};
 pub use outline::Outline;
 pub use pack::{describe, pack};
 pub use target_path::{BadDestination, Existing, Placement, existing, place};
-pub use tree::{Item, ItemKind, MAX_TREE_BYTES, MAX_TREE_ITEMS, Owner, Tree};
+pub use tree::{Item, ItemKind, MAX_TREE_BYTES, Owner, Tree, read_items};
 pub use tree_reader::{Found, Local, is_placeholder, read_tree, read_tree_without};
 pub use unpack::{Unpack, unpack};
 

@@ -2,12 +2,16 @@
 //! deployment would remove.
 
 use crate::data_paths::DataPaths;
-use crate::tree::{ItemKind, Tree};
+use crate::tree::{ItemKind, Tree, invalid};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::io::{self, BufRead, Read};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use weft_proto::wire;
+
+/// Maximum size of an encoded outline in bytes: managers hold it in memory, and send it in one message.
+pub(crate) const MAX_OUTLINE_BYTES: u64 = 16 << 20;
 
 /// What is below the root of a tree.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,6 +36,46 @@ impl Outline {
             }
         }
         outline
+    }
+
+    /// Writes each path behind a letter for its list, and ends it with a zero.
+    pub(crate) fn encode(&self) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        for (list, paths) in [(b'f', &self.files), (b'd', &self.directories), (b'k', &self.data.0)]
+        {
+            for path in paths {
+                bytes.push(list);
+                bytes.extend(path.as_os_str().as_bytes());
+                bytes.push(0);
+            }
+        }
+        if bytes.len() as u64 > MAX_OUTLINE_BYTES {
+            let limit = MAX_OUTLINE_BYTES >> 20;
+            return Err(io::Error::other(format!("its paths have more than {limit} MiB")));
+        }
+        Ok(bytes)
+    }
+
+    /// Reads the outline of a large tree from its packs, which any user may have written.
+    ///
+    /// # Errors
+    /// They cannot be read, or have no outline within the limits.
+    pub fn decode(content: impl BufRead) -> io::Result<Self> {
+        let (mut outline, mut size) = (Outline::default(), 0_u64);
+        for entry in Read::take(content, MAX_OUTLINE_BYTES + 1).split(0) {
+            let mut path = entry?;
+            size += path.len() as u64 + 1;
+            let list = match path.first() {
+                _ if size > MAX_OUTLINE_BYTES => return Err(invalid("its outline is too large")),
+                Some(b'f') => &mut outline.files,
+                Some(b'd') => &mut outline.directories,
+                Some(b'k') => &mut outline.data.0,
+                _ => return Err(invalid("its outline is damaged")),
+            };
+            path.remove(0);
+            list.insert(OsString::from_vec(path).into());
+        }
+        Ok(outline)
     }
 
     /// Lists the files and links that are not data.

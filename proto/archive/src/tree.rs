@@ -1,4 +1,4 @@
-//! A file or a small directory in memory, and its form as a tar archive. The same files always give
+//! A file or a directory in memory, and its form as a tar archive. The same files always give
 //! the same bytes, so the archive has no times, and owners only where they decide who may read.
 
 use crate::data_paths::DataPaths;
@@ -7,18 +7,37 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use std::collections::BTreeMap;
 use std::io;
-use std::io::{Read, Write};
+use std::io::{BufRead, Read, Write};
 use std::path::{Component, Path, PathBuf};
 use tar::{Archive, Builder, EntryType, Header};
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 
-/// Maximum size of all files of a tree, in bytes. Nodes keep it in memory for each task.
-pub const MAX_TREE_BYTES: u64 = 8 << 20;
-/// Maximum number of files, directories and links. Nodes check each for changes every second.
-pub const MAX_TREE_ITEMS: usize = 2_000;
+/// Maximum size of all files of a tree, in bytes. Clients and nodes keep it in memory.
+pub const MAX_TREE_BYTES: u64 = 512 << 20;
 
-/// Upper bound of an archive's size: an item has a header, padding, and up to two long names.
-const MAX_ARCHIVE_BYTES: u64 = MAX_TREE_BYTES + MAX_TREE_ITEMS as u64 * (12 << 10);
+/// How large a tree may be.
+#[derive(Clone, Copy)]
+pub(crate) struct Limits {
+    /// Size of all files.
+    pub(crate) bytes: u64,
+    /// Number of files, directories and links below the root.
+    pub(crate) items: usize,
+    /// Size of the archive, in which an item has a header, padding, and up to two long names.
+    pub(crate) archive_bytes: u64,
+}
+
+/// Those of any tree.
+pub(crate) const LARGEST: Limits = Limits {
+    bytes: MAX_TREE_BYTES,
+    items: 100_000,
+    archive_bytes: MAX_TREE_BYTES + 100_000 * (2 << 10),
+};
+/// Those of a compressed archive, so that a small secret cannot take much of a manager's memory.
+const COMPRESSED: Limits =
+    Limits { bytes: 8 << 20, items: 2_000, archive_bytes: (8 << 20) + 2_000 * (12 << 10) };
+
+/// Bytes that are allocated for a file before they have arrived.
+const MAX_RESERVED_BYTES: u64 = 1 << 20;
 /// Name of the root in the archive, where it may be a file.
 const ROOT: &str = "root";
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -100,6 +119,11 @@ impl Tree {
         })
     }
 
+    /// Returns the size of all files in bytes.
+    pub fn size(&self) -> u64 {
+        self.files().map(|(_, bytes)| bytes.len() as u64).sum()
+    }
+
     /// Packs it. It is compressed only if it would not fit into a config otherwise, since another
     /// release may compress to other bytes.
     ///
@@ -114,8 +138,39 @@ impl Tree {
     /// # Errors
     /// A name cannot be stored.
     pub fn pack_with_data(&self, data: &DataPaths) -> io::Result<Vec<u8>> {
-        let mut archive = Builder::new(Vec::new());
-        for (path, item) in &self.0 {
+        let plain = Self::append_archive(&self.0, data, Vec::new())?;
+        if plain.len() <= MAX_SECRET_OR_CONFIG_BYTES {
+            return Ok(plain);
+        }
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+        encoder.write_all(&plain)?;
+        encoder.finish()
+    }
+
+    /// Like [`Self::pack_with_data`]; `None` if it does not fit into a secret or config.
+    ///
+    /// # Errors
+    /// A name cannot be stored.
+    pub fn pack_if_small(&self, data: &DataPaths) -> io::Result<Option<Vec<u8>>> {
+        let items = self.0.len().saturating_sub(1);
+        if items > COMPRESSED.items || self.size() > COMPRESSED.bytes {
+            return Ok(None);
+        }
+        let archive = self.pack_with_data(data)?;
+        Ok((archive.len() <= MAX_SECRET_OR_CONFIG_BYTES).then_some(archive))
+    }
+
+    /// Appends the uncompressed archive of some items of a tree to `output`.
+    ///
+    /// # Errors
+    /// A name cannot be stored.
+    pub fn append_archive<'a>(
+        items: impl IntoIterator<Item = (&'a PathBuf, &'a Item)>,
+        data: &DataPaths,
+        output: Vec<u8>,
+    ) -> io::Result<Vec<u8>> {
+        let mut archive = Builder::new(output);
+        for (path, item) in items {
             let path: PathBuf = Path::new(ROOT).components().chain(path.components()).collect();
             let (kind, bytes) = match &item.kind {
                 ItemKind::Directory => (EntryType::Directory, &[][..]),
@@ -137,12 +192,7 @@ impl Tree {
         }
         let mut plain = archive.into_inner()?;
         data.append_to(&mut plain);
-        if plain.len() <= MAX_SECRET_OR_CONFIG_BYTES {
-            return Ok(plain);
-        }
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-        encoder.write_all(&plain)?;
-        encoder.finish()
+        Ok(plain)
     }
 
     /// Reads an archive, which any user may have written.
@@ -158,54 +208,80 @@ impl Tree {
     /// # Errors
     /// It is invalid or too large, or something in it leads outside.
     pub fn unpack_with_data(bytes: &[u8]) -> io::Result<(Self, DataPaths)> {
-        let plain: Box<dyn Read + '_> = if bytes.starts_with(&GZIP_MAGIC) {
-            Box::new(GzDecoder::new(bytes))
-        } else {
-            Box::new(bytes)
-        };
-        let (mut tree, mut size) = (Tree::default(), 0_u64);
-        let mut archive = Archive::new(plain.take(MAX_ARCHIVE_BYTES));
-        for entry in archive.entries()? {
-            let mut entry = entry?;
-            size = size.saturating_add(entry.size());
-            if size > MAX_TREE_BYTES || tree.0.len() > MAX_TREE_ITEMS {
-                return Err(invalid("it is too large"));
-            }
-            let path = tree.new_path(&entry.path()?).ok_or_else(|| invalid("a path is invalid"))?;
-            let kind = entry.header().entry_type();
-            let kind = if kind.is_dir() {
-                ItemKind::Directory
-            } else if kind.is_file() {
-                let mut bytes = Vec::new();
-                entry.read_to_end(&mut bytes)?;
-                ItemKind::File(bytes)
-            } else {
-                let target =
-                    entry.link_name()?.filter(|to| kind.is_symlink() && stays_inside(&path, to));
-                ItemKind::Link(target.ok_or_else(|| invalid("a link is invalid"))?.into_owned())
-            };
-            let header = entry.header();
-            let id = |id: u64| u32::try_from(id).map_err(|_| invalid("an owner is invalid"));
-            let owner = (id(header.uid()?)?, id(header.gid()?)?);
-            tree.0.insert(path, Item { kind, mode: header.mode()? & 0o777, owner });
-        }
-        if tree.0.is_empty() {
-            return Err(invalid("it is empty"));
-        }
-        let mut rest = Vec::new();
-        archive.into_inner().read_to_end(&mut rest)?;
-        Ok((tree, DataPaths::read(&rest)?))
+        Self::read(bytes)
     }
 
-    /// Returns the path of an archive's entry, if it is new and its parent is a known directory.
-    fn new_path(&self, name: &Path) -> Option<PathBuf> {
-        let path = name.strip_prefix(ROOT).ok()?;
-        let is_directory = |path| self.0.get(path).is_some_and(|it| it.kind == ItemKind::Directory);
-        let valid = path.components().all(|part| matches!(part, Component::Normal(_)))
-            && !self.0.contains_key(path)
-            && path.parent().is_none_or(is_directory);
-        valid.then(|| path.components().collect())
+    /// Like [`Self::unpack_with_data`], from a stream.
+    ///
+    /// # Errors
+    /// It cannot be read, is invalid or too large, or something in it leads outside.
+    pub fn read(archive: impl BufRead) -> io::Result<(Self, DataPaths)> {
+        let mut tree = Tree::default();
+        let data = read_items(archive, |path, item| {
+            tree.0.insert(path, item);
+            Ok(())
+        })?;
+        Ok((tree, data))
     }
+}
+
+/// Reads an archive, which any user may have written, with one file in memory at a time. `visit` gets each
+/// path once, and only after the directory that it is in.
+///
+/// # Errors
+/// It cannot be read, is invalid or too large, something in it leads outside, or `visit` has failed.
+pub fn read_items(
+    mut archive: impl BufRead,
+    mut visit: impl FnMut(PathBuf, Item) -> io::Result<()>,
+) -> io::Result<DataPaths> {
+    let is_compressed = archive.fill_buf()?.starts_with(&GZIP_MAGIC);
+    let limits = if is_compressed { COMPRESSED } else { LARGEST };
+    let plain: Box<dyn Read + '_> =
+        if is_compressed { Box::new(GzDecoder::new(archive)) } else { Box::new(archive) };
+    let (mut known, mut size) = (BTreeMap::new(), 0_u64);
+    let mut archive = Archive::new(plain.take(limits.archive_bytes));
+    for entry in archive.entries()? {
+        let mut entry = entry?;
+        size = size.saturating_add(entry.size());
+        if size > limits.bytes || known.len() > limits.items {
+            return Err(invalid("it is too large"));
+        }
+        let path = new_path(&known, &entry.path()?).ok_or_else(|| invalid("a path is invalid"))?;
+        let kind = entry.header().entry_type();
+        let kind = if kind.is_dir() {
+            ItemKind::Directory
+        } else if kind.is_file() {
+            let reserved = usize::try_from(entry.size().min(MAX_RESERVED_BYTES));
+            let mut bytes = Vec::with_capacity(reserved.unwrap_or_default());
+            entry.read_to_end(&mut bytes)?;
+            ItemKind::File(bytes)
+        } else {
+            let target =
+                entry.link_name()?.filter(|to| kind.is_symlink() && stays_inside(&path, to));
+            ItemKind::Link(target.ok_or_else(|| invalid("a link is invalid"))?.into_owned())
+        };
+        let header = entry.header();
+        let id = |id: u64| u32::try_from(id).map_err(|_| invalid("an owner is invalid"));
+        let owner = (id(header.uid()?)?, id(header.gid()?)?);
+        known.insert(path.clone(), kind == ItemKind::Directory);
+        visit(path, Item { kind, mode: header.mode()? & 0o777, owner })?;
+    }
+    if known.is_empty() {
+        return Err(invalid("it is empty"));
+    }
+    let mut rest = Vec::new();
+    archive.into_inner().read_to_end(&mut rest)?;
+    DataPaths::read(&rest)
+}
+
+/// Returns the path of an archive's entry, if it is new and its parent is a directory. `known` tells for
+/// each earlier entry whether it is one.
+fn new_path(known: &BTreeMap<PathBuf, bool>, name: &Path) -> Option<PathBuf> {
+    let path = name.strip_prefix(ROOT).ok()?;
+    let valid = path.components().all(|part| matches!(part, Component::Normal(_)))
+        && !known.contains_key(path)
+        && path.parent().is_none_or(|parent| known.get(parent) == Some(&true));
+    valid.then(|| path.components().collect())
 }
 
 /// Checks whether the link at `path` leads to something in its tree. A `..` after a name is refused,
@@ -246,6 +322,20 @@ mod tests {
         }
         let key = Tree::of(Item { kind: ItemKind::File(vec![1]), mode: 0o600, owner: (999, 7) });
         assert_eq!(Tree::unpack(&key.pack().unwrap()).unwrap(), key);
+    }
+
+    #[test]
+    fn a_tree_is_small_only_if_its_compressed_archive_can_be_read() {
+        let file = |size| directory(vec![("a", ItemKind::File(vec![0; size]))]);
+        let packed = |tree: &Tree| tree.pack_if_small(&DataPaths::default()).unwrap();
+        assert_eq!(packed(&file(3)), Some(file(3).pack().unwrap()));
+        assert_eq!(packed(&file((8 << 20) + 1)), None);
+        let mut many = directory(Vec::new());
+        let directories = (0..COMPRESSED.items).map(|number| PathBuf::from(number.to_string()));
+        many.0.extend(directories.map(|path| (path, Item::public(ItemKind::Directory))));
+        assert_eq!(Tree::unpack(&packed(&many).unwrap()).unwrap(), many);
+        many.0.insert("one more".into(), Item::public(ItemKind::Directory));
+        assert_eq!(packed(&many), None);
     }
 
     #[test]

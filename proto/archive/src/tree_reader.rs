@@ -1,7 +1,7 @@
-//! Reads a file or a directory of this machine as a tree. It stops at the limits, however much there
-//! is, and follows no link below the root.
+//! Reads a file or a directory of this machine as a tree. It stops at the limits before it has read
+//! any file, however much there is, and follows no link below the root.
 
-use crate::tree::{Item, ItemKind, MAX_TREE_BYTES, MAX_TREE_ITEMS, Owner, Tree, stays_inside};
+use crate::tree::{Item, ItemKind, LARGEST, Limits, Owner, Tree, stays_inside};
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::io::Read;
@@ -20,7 +20,7 @@ pub enum Found {
     Missing,
     /// A file or a directory within the limits.
     Tree(Local),
-    /// Something that cannot be read as a tree, and why, as in `has more than 8 MiB`.
+    /// Something that cannot be read as a tree, and why, as in `has more than 512 MiB`.
     Unfit(String),
 }
 
@@ -53,41 +53,43 @@ pub fn read_tree_without(root: &Path, skips: &mut dyn FnMut(&Path) -> bool) -> F
         Ok(meta) if !meta.is_dir() && !meta.is_file() => {
             Found::Unfit("is a socket, a pipe or a device".to_owned())
         }
-        Ok(meta) => walk(root, meta, skips).map_or_else(Found::Unfit, Found::Tree),
+        Ok(meta) => walk(root, meta, LARGEST, skips).map_or_else(Found::Unfit, Found::Tree),
     }
 }
 
 fn walk(
     root: &Path,
     meta: Metadata,
+    limits: Limits,
     skips: &mut dyn FnMut(&Path) -> bool,
 ) -> Result<Local, String> {
     let mut local = Local { owner: (meta.uid(), meta.gid()), ..Local::default() };
-    let (mut bytes_left, mut count) = (MAX_TREE_BYTES, 0);
+    let too_large = || format!("has more than {} MiB", limits.bytes >> 20);
+    let (mut files, mut size, mut count) = (Vec::new(), 0_u64, 0);
     let mut pending = vec![(PathBuf::new(), root.to_owned(), meta)];
     while let Some((path, whole, meta)) = pending.pop() {
-        let unreadable = |error| format!("cannot be read ({}: {error})", whole.display());
         let kind = if meta.is_dir() {
+            let unreadable = |error: io::Error| unreadable(&whole, &error);
             for entry in fs::read_dir(&whole).map_err(unreadable)? {
                 let entry = entry.map_err(unreadable)?;
                 if IGNORED.iter().any(|name| entry.file_name() == *name) || skips(&entry.path()) {
                     continue;
                 }
                 count += 1;
-                if count > MAX_TREE_ITEMS {
-                    return Err(format!("has more than {MAX_TREE_ITEMS} files"));
+                if count > limits.items {
+                    return Err(format!("has more than {} files", limits.items));
                 }
                 let meta = entry.metadata().map_err(unreadable)?;
                 pending.push((path.join(entry.file_name()), entry.path(), meta));
             }
             Some(ItemKind::Directory)
         } else if meta.is_file() {
-            let mut bytes = Vec::new();
-            let file = File::open(&whole).map_err(unreadable)?;
-            file.take(bytes_left + 1).read_to_end(&mut bytes).map_err(unreadable)?;
-            bytes_left = (bytes_left.checked_sub(bytes.len() as u64))
-                .ok_or_else(|| format!("has more than {} MiB", MAX_TREE_BYTES >> 20))?;
-            Some(ItemKind::File(bytes))
+            size = size.saturating_add(meta.len());
+            if size > limits.bytes {
+                return Err(too_large());
+            }
+            files.push((path, whole, meta));
+            continue;
         } else {
             fs::read_link(&whole).ok().filter(|to| stays_inside(&path, to)).map(ItemKind::Link)
         };
@@ -95,6 +97,16 @@ fn walk(
             Some(kind) => drop(local.tree.0.insert(path, item(kind, &meta))),
             None => local.left_out.push(path),
         }
+    }
+    // A file may have grown since it was measured.
+    let mut bytes_left = limits.bytes;
+    for (path, whole, meta) in files {
+        let mut bytes = Vec::with_capacity(usize::try_from(meta.len()).unwrap_or_default());
+        File::open(&whole)
+            .and_then(|file| file.take(bytes_left + 1).read_to_end(&mut bytes))
+            .map_err(|error| unreadable(&whole, &error))?;
+        bytes_left = bytes_left.checked_sub(bytes.len() as u64).ok_or_else(too_large)?;
+        local.tree.0.insert(path, item(ItemKind::File(bytes), &meta));
     }
     let is_blank = |path: &PathBuf| {
         path.as_os_str().is_empty() || PLACEHOLDERS.iter().any(|name| path == Path::new(name))
@@ -104,6 +116,10 @@ fn walk(
     }
     local.left_out.sort();
     Ok(local)
+}
+
+fn unreadable(path: &Path, error: &io::Error) -> String {
+    format!("cannot be read ({}: {error})", path.display())
 }
 
 /// Leaves out what differs between two checkouts of the same files: the owner, and whether the group
@@ -164,8 +180,10 @@ mod tests {
         fs::write(dir.path().join(".gitignore"), "*").unwrap();
         assert!(read(dir.path()).tree.is_blank());
         File::create(dir.path().join("table")).unwrap().set_len(2 << 30).unwrap();
-        assert_eq!(read_tree(dir.path()), Found::Unfit("has more than 8 MiB".to_owned()));
-        (0..MAX_TREE_ITEMS).for_each(|n| fs::write(dir.path().join(n.to_string()), "").unwrap());
-        assert_eq!(read_tree(dir.path()), Found::Unfit("has more than 2000 files".to_owned()));
+        assert_eq!(read_tree(dir.path()), Found::Unfit("has more than 512 MiB".to_owned()));
+        (0..3).for_each(|n| fs::write(dir.path().join(n.to_string()), "").unwrap());
+        let (meta, limits) = (fs::metadata(dir.path()).unwrap(), Limits { items: 3, ..LARGEST });
+        let found = walk(dir.path(), meta, limits, &mut |_| false);
+        assert_eq!(found, Err("has more than 3 files".to_owned()));
     }
 }

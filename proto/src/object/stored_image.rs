@@ -36,6 +36,14 @@ impl Blob {
     }
 }
 
+impl ImageId {
+    /// Derives an ID from the first half of a hash.
+    pub fn of_digest(hash: &Digest) -> Self {
+        let digits = hash.hex().chars().filter_map(|digit| digit.to_digit(16)).take(32);
+        ImageId::from_entropy(digits.fold(0, |bits, digit| bits << 4 | u128::from(digit)))
+    }
+}
+
 /// An image that the managers store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredImage {
@@ -65,9 +73,7 @@ impl StoredImage {
     /// Derives the ID of an image, so that pushing it again finds the same record.
     pub fn id_of(stack: Option<&Name>, name: &ImageRef, digest: &Digest) -> ImageId {
         let stack = stack.map_or("", Name::as_str);
-        let hash = Digest::of(format!("{stack} {name} {digest}").as_bytes());
-        let digits = hash.hex().chars().filter_map(|digit| digit.to_digit(16)).take(32);
-        ImageId::from_entropy(digits.fold(0, |bits, digit| bits << 4 | u128::from(digit)))
+        ImageId::of_digest(&Digest::of(format!("{stack} {name} {digest}").as_bytes()))
     }
 
     /// Size of all blobs in bytes.

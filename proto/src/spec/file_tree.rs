@@ -1,7 +1,8 @@
 //! Defines how a spec refers to the files and directories that are deployed with a stack.
 //!
-//! Such a *file tree* is an archive in a secret or config. A task gets it unpacked and read-only,
-//! unless it mounts a volume at the same target: then the files are put into that volume.
+//! Such a *file tree* is an archive in a secret or config, or in the [packs](crate::packs) that a secret
+//! lists. A task gets it unpacked and read-only, unless it mounts a volume at the same target: then the
+//! files are put into that volume.
 
 use crate::label::KnownLabel;
 use crate::spec::{DataSource, FileRef, MountSource, TaskSpec, VolumeSource};

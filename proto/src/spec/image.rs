@@ -315,6 +315,15 @@ impl Digest {
         Digest(format!("sha256:{}", Hex(digest(&SHA256, manifest).as_ref())))
     }
 
+    pub(crate) fn from_bytes(hash: &[u8; 32]) -> Self {
+        Digest(format!("sha256:{}", Hex(hash)))
+    }
+
+    pub(crate) fn to_bytes(&self) -> [u8; 32] {
+        let byte = |at: usize| u8::from_str_radix(self.hex().get(2 * at..2 * at + 2)?, 16).ok();
+        std::array::from_fn(|at| byte(at).unwrap_or_default())
+    }
+
     /// The digest as text.
     pub fn as_str(&self) -> &str {
         &self.0
