@@ -1,6 +1,7 @@
 //! Handles the RPCs for secrets and configs, which differ only in their kind.
 
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
+use crate::api::image::packs;
 use crate::consensus::propose::retry::Consistency;
 use tokio::task::spawn_blocking;
 use weft_archive::{Outline, Tree};
@@ -12,6 +13,7 @@ use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::convert::labels;
 use weft_proto::object::{Data, SecretOrConfig};
+use weft_proto::packs::PackList;
 use weft_proto::spec::{BIND_PATH_LABEL, Labels, SecretOrConfigKind, SecretOrConfigSpec};
 use weft_proto::{SecretOrConfigId, wire};
 
@@ -138,13 +140,21 @@ pub(super) async fn outline(
     let view = api.read(None).await?;
     let found =
         lookup::secret_or_config(&view, scope, kind, &request.target).map_err(ApiError::from)?;
-    let read = move || {
-        let is_tree = found.spec.labels.contains_key(BIND_PATH_LABEL);
-        let version = found.versions.get(&request.version).filter(|_| is_tree)?;
-        let (tree, data) = Tree::unpack_with_data(version.data.bytes()).ok()?;
-        Some(wire::TreeOutline::from(&Outline::of(&tree, data)))
+    let is_tree = found.spec.labels.contains_key(BIND_PATH_LABEL);
+    let Some(version) = found.versions.get(&request.version).filter(|_| is_tree) else {
+        return Ok(wire::GetTreeOutlineResponse::default());
     };
-    Ok(wire::GetTreeOutlineResponse { outline: spawn_blocking(read).await.ok().flatten() })
+    let outline = if let Some(list) = PackList::decode(version.data.bytes()) {
+        packs::outline(api, list).await
+    } else {
+        let archive = version.data.clone();
+        let read = move || {
+            let (tree, data) = Tree::unpack_with_data(archive.bytes()).ok()?;
+            Some(Outline::of(&tree, data))
+        };
+        spawn_blocking(read).await.ok().flatten()
+    };
+    Ok(wire::GetTreeOutlineResponse { outline: outline.as_ref().map(wire::TreeOutline::from) })
 }
 
 pub(super) async fn remove(

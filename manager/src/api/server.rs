@@ -96,6 +96,8 @@ handlers! {
     explain_port(ExplainPortRequest) -> ExplainResponse = explain::published_port;
     put_image(PutImageRequest) -> PutImageResponse = image::put;
     remove_image(RemoveImageRequest) -> RemoveImageResponse = image::remove;
+    get_pack_salt(GetPackSaltRequest) -> GetPackSaltResponse = image::packs::salt;
+    put_packs(PutPacksRequest) -> PutPacksResponse = image::packs::put;
     put_layer(Streaming<PutLayerRequest>) -> Self::PutLayerStream = image::put_layer;
     list_images(ListImagesRequest) -> ListImagesResponse = image::list;
     start_volume_job(StartVolumeJobRequest) -> StartVolumeJobResponse = volume_job::start;

@@ -5,7 +5,7 @@
 //! uploads/UPLOADER/DIFF-HEX     the start of a layer that a client sends
 //! uploads/UPLOADER/DIFF-HEX.ok  a receipt: it has sent all of it, and so may use it in an image
 //! incoming/HEX                  the start of a blob from another manager or a registry
-//! pins/IMAGE                    the blobs of an image whose record is not written yet
+//! pins/IMAGE                    the blobs of an image or a tree whose record is not written yet
 //! ```
 
 use parking_lot::Mutex;
@@ -174,6 +174,16 @@ impl BlobStore {
         fs::metadata(self.path(&blob.digest)).is_ok_and(|file| file.len() == blob.size)
     }
 
+    /// Reads a small blob, without verifying it.
+    ///
+    /// # Errors
+    /// It lacks the blob, or the disk failed.
+    pub fn read(&self, blob: &Blob) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        File::open(self.path(&blob.digest))?.take(blob.size).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
     /// Returns the compression of a layer; `None` if it lacks the layer.
     pub fn compression(&self, layer: &Blob) -> Option<Compression> {
         let mut start = Vec::new();
@@ -228,7 +238,7 @@ impl BlobStore {
         }
     }
 
-    /// Protects blobs from garbage collection until the image has a record, or for a day.
+    /// Protects blobs from garbage collection until an image has a record with this ID, or for a day.
     ///
     /// # Errors
     /// The disk failed.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 use tonic::Status;
+use weft_core::images::packs;
 use weft_core::store::State;
 
 /// How long the remains of an unfinished push are kept, for a second attempt.
@@ -34,7 +35,8 @@ pub(super) fn sweep(
     old_pins: &[PathBuf],
     now: SystemTime,
 ) -> io::Result<()> {
-    let listed = state.images().flat_map(|image| &image.blobs);
+    let packs = packs::blobs(state);
+    let listed = state.images().flat_map(|image| &image.blobs).chain(&packs);
     let mut keep: BTreeSet<String> = listed.map(|blob| blob.digest.hex().to_owned()).collect();
     let is_expired = |path: &Path| {
         let modified = fs::metadata(path).and_then(|file| file.modified());

@@ -1,8 +1,8 @@
-//! Stores the data of images on every manager, outside the Raft log.
+//! Stores the data of images and large file trees on every manager, outside the Raft log.
 //!
-//! The state has a small record for each image, which lists its blobs. A record is written only once
-//! a majority of the managers has them. Each manager then copies from the others what records list
-//! and it lacks, which also fills a new manager and replaces a damaged file.
+//! The state has a small record for each, which lists its blobs: for a tree, a version of its secret. A
+//! record is written only once a majority of the managers has them. Each manager then copies from the
+//! others what records list and it lacks, which also fills a new manager and replaces a damaged file.
 //!
 //! ```text
 //! client ──layers──► manager ◄──copy── other managers

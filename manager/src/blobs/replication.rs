@@ -10,8 +10,10 @@ use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tracing::{debug, warn};
-use weft_core::images::lookup_and_expiry::fingerprint;
+use weft_core::images::{lookup_and_expiry, packs};
+use weft_core::store::State;
 use weft_proto::object::{Blob, ImageOrigin};
+use weft_proto::packs::MAX_PACK_BYTES;
 use weft_proto::time::next_poll;
 use weft_proto::wire::blobs_client::BlobsClient;
 use weft_proto::{ImageId, NodeId, wire};
@@ -25,6 +27,40 @@ const SYNC_INTERVAL: Duration = Duration::from_secs(60);
 const FAILED_SYNC_INTERVAL: Duration = Duration::from_secs(10);
 /// Timeout for asking a manager which images it has.
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Number of small blobs that are fetched at a time. Each mostly waits for a response and for the disk.
+const SMALL_FETCHES: usize = 8;
+
+/// An image or a file tree.
+struct Record {
+    /// What managers call it when they list what they have.
+    key: String,
+    /// What users call it.
+    name: String,
+    blobs: Vec<Blob>,
+    /// No registry has it.
+    is_original: bool,
+}
+
+fn records(state: &State) -> Vec<Record> {
+    let images = state.images().map(|image| Record {
+        key: image.id.to_string(),
+        name: format!("image {}", image.name),
+        blobs: image.blobs.clone(),
+        is_original: image.origin != ImageOrigin::Cached,
+    });
+    let trees = packs::trees(state).into_iter().map(|tree| Record {
+        name: format!("the files of secret {}", tree.secret),
+        blobs: tree.blobs(),
+        key: tree.key,
+        is_original: true,
+    });
+    images.chain(trees).collect()
+}
+
+/// Changes whenever the [`records`] do.
+fn fingerprint(state: &State) -> [(usize, Option<u64>); 2] {
+    [lookup_and_expiry::fingerprint(state), packs::fingerprint(state)]
+}
 
 impl Blobs {
     /// Keeps the disk in step with the records, until the manager stops.
@@ -51,7 +87,7 @@ impl Blobs {
     }
 
     /// Removes garbage, and fetches what is missing. Returns whether all of that succeeded.
-    /// `lacking` is the number of images that the last time left incomplete.
+    /// `lacking` is the number of records that the last time left incomplete.
     async fn sync(self: &Arc<Self>, lacking: &mut usize) -> bool {
         let collected = self.collect_garbage().await;
         if let Err(status) = &collected {
@@ -59,20 +95,20 @@ impl Blobs {
         }
         let view = self.config.proposer.local_view();
         let mut failed = Vec::new();
-        for image in view.images() {
-            if let Err(status) = self.fetch_all(image.blobs.clone()).await {
-                failed.push((image.name.clone(), status));
+        for record in records(&view) {
+            if let Err(status) = self.fetch_all(record.blobs).await {
+                failed.push((record.name, status));
             }
         }
         let is_news = std::mem::replace(lacking, failed.len()) != failed.len();
-        if let Some((image, status)) = failed.first().filter(|_| is_news) {
-            let (images, why) = (failed.len(), status.message());
-            warn!(images, first = %image, why, "this manager lacks the data of stored images");
+        if let Some((name, status)) = failed.first().filter(|_| is_news) {
+            let (count, why) = (failed.len(), status.message());
+            warn!(count, first = %name, why, "this manager lacks the data of stored images or files");
         }
         collected.is_ok() && failed.is_empty()
     }
 
-    /// Has the other managers copy the blobs of an image, which this one has and has pinned. Returns
+    /// Has the other managers copy the blobs of an image or a tree, which this one has and has pinned. Returns
     /// whether a majority has them; if not, they are still copying.
     ///
     /// # Errors
@@ -114,7 +150,7 @@ impl Blobs {
             .collect();
         Err(Status::new(
             if is_full { Code::ResourceExhausted } else { Code::Unavailable },
-            format!("{majority} of {total} managers must store the image. {}", reasons.join("; ")),
+            format!("{majority} of {total} managers must store it. {}", reasons.join("; ")),
         ))
     }
 
@@ -140,11 +176,18 @@ impl Blobs {
         Ok(missing.await?)
     }
 
-    async fn fetch_all(self: &Arc<Self>, blobs: Vec<Blob>) -> Result<(), Status> {
+    /// Copies those of the blobs that this manager lacks from the others.
+    pub(crate) async fn fetch_all(self: &Arc<Self>, blobs: Vec<Blob>) -> Result<(), Status> {
+        let mut running = FuturesUnordered::new();
         for blob in self.missing(blobs).await? {
-            let this = self.clone();
-            self.fetches.run(blob.digest.clone(), async move { this.fetch(blob).await }).await?;
+            let limit = if blob.size <= MAX_PACK_BYTES { SMALL_FETCHES } else { 1 };
+            let (this, digest) = (self.clone(), blob.digest.clone());
+            running.push(self.fetches.run(digest, async move { this.fetch(blob).await }));
+            while running.len() >= limit {
+                running.next().await.transpose()?;
+            }
         }
+        while running.next().await.transpose()?.is_some() {}
         Ok(())
     }
 
@@ -170,12 +213,13 @@ impl Blobs {
         writer.fill(chunks.map_ok(|chunk| chunk.data)).await
     }
 
-    /// Lists the images of which this manager has every blob.
+    /// Lists the images and trees of which this manager has every blob.
     pub(super) async fn complete(&self) -> Result<Vec<String>, Status> {
         let view = self.config.proposer.fresh_view().await?;
         let complete = self.on_disk(move |store| {
-            let images = view.images().filter(|image| image.blobs.iter().all(|it| store.has(it)));
-            Ok(images.map(|image| image.id.to_string()).collect())
+            let mut records = records(&view);
+            records.retain(|record| record.blobs.iter().all(|it| store.has(it)));
+            Ok(records.into_iter().map(|record| record.key).collect())
         });
         Ok(complete.await?)
     }
@@ -199,25 +243,26 @@ impl Blobs {
         (copies, managers)
     }
 
-    /// Checks that no pushed image is lost if a node stops being a manager. A new manager votes
+    /// Checks that no pushed image or tree is lost if a node stops being a manager. A new manager votes
     /// before it has copied them.
     ///
     /// # Errors
     /// It has the only copy of one.
     pub async fn check_departure(&self, node: NodeId) -> Result<(), Status> {
         let view = self.config.proposer.local_view();
-        let pushed: Vec<_> = view.images().filter(|it| it.origin != ImageOrigin::Cached).collect();
+        let mut pushed = records(&view);
+        pushed.retain(|record| record.is_original);
         if pushed.is_empty() || view.node(node).is_none_or(|node| node.manager.is_none()) {
             return Ok(());
         }
         let (copies, managers) = self.copies().await;
-        let is_only_there = |id: ImageId| copies.get(id.as_str()).is_some_and(|all| *all == [node]);
-        match pushed.into_iter().find(|image| managers > 1 && is_only_there(image.id)) {
-            Some(image) => Err(Status::failed_precondition(format!(
-                "manager {} has the only copy of image {}: wait until \"weft image ls\" shows another, \
-                 or remove the image",
+        let is_only_there = |key: &str| copies.get(key).is_some_and(|all| *all == [node]);
+        match pushed.into_iter().find(|record| managers > 1 && is_only_there(&record.key)) {
+            Some(record) => Err(Status::failed_precondition(format!(
+                "manager {} has the only copy of {}: try again when another manager has copied it, \
+                 or remove it",
                 self.hostname(node),
-                image.name
+                record.name
             ))),
             None => Ok(()),
         }

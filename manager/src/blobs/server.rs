@@ -4,7 +4,7 @@ use crate::blobs::Blobs;
 use futures::stream::BoxStream;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
-use weft_core::images::lookup_and_expiry;
+use weft_core::images::{lookup_and_expiry, packs};
 use weft_core::store::{State, View};
 use weft_proto::convert::ConvertError;
 use weft_proto::object::Blob;
@@ -50,7 +50,9 @@ impl wire::blobs_server::Blobs for BlobService {
         let node = caller(&request)?;
         let digest: Digest = request.get_ref().digest.parse().map_err(invalid)?;
         let may_read = |state: &State| {
-            is_manager(state, node) || lookup_and_expiry::node_may_read(state, node, &digest)
+            is_manager(state, node)
+                || lookup_and_expiry::node_may_read(state, node, &digest)
+                || packs::node_may_read(state, node, &digest)
         };
         if self.view_where(may_read).await?.is_none() {
             return Err(Status::permission_denied("no task of this node needs the blob"));

@@ -6,8 +6,9 @@ use std::path::Path;
 use std::{fs, io};
 use tonic::Code;
 use weft_commands::image::push::Uploader;
-use weft_core::fixture::{cluster, node_id, state, stored_image};
-use weft_proto::object::Blob;
+use weft_core::fixture::{cluster, node_id, secret, state, stored_image};
+use weft_proto::object::{Blob, Data, SecretOrConfig};
+use weft_proto::packs::{Pack, PackList, Salt};
 use weft_proto::time::SystemClock;
 
 const GIB: u64 = 1 << 30;
@@ -114,6 +115,27 @@ async fn a_damaged_blob_is_not_sent_whole_and_is_removed() {
     fs::write(blobs.config.store.path(&layer.digest), "wrong").unwrap();
     assert_eq!(read(&blobs, &layer, 0).await.unwrap_err().code(), Code::DataLoss);
     assert_eq!(read(&blobs, &layer, 0).await.unwrap_err().code(), Code::NotFound);
+}
+
+#[test]
+fn a_pack_stays_while_a_version_of_a_secret_lists_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = BlobStore::new(dir.path().join("images"), roomy);
+    let mut site = secret(1, 2);
+    let packs = [1_u64, 2].map(|number| {
+        let pack = Pack::of(&Salt([1; 32]), &number.to_be_bytes()).unwrap();
+        store.put_document(&pack.seal(&number.to_be_bytes()).unwrap()).unwrap();
+        let list = PackList { archive: vec![pack], ..PackList::default() };
+        site.versions.get_mut(&number).unwrap().data = Data::new(list.encode());
+        pack.blob()
+    });
+    let left = |site: &SecretOrConfig| {
+        garbage::sweep(&store, &state(vec![site.clone().into()]), &[], SystemClock.now()).unwrap();
+        packs.each_ref().map(|pack| store.has(pack))
+    };
+    assert_eq!(left(&site), [true, true]);
+    site.versions.remove(&1);
+    assert_eq!(left(&site), [false, true]);
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
 use weft_core::entropy::Entropy;
+use weft_core::images::packs;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_core::volume_jobs;
@@ -142,8 +143,10 @@ impl wire::volume_jobs_server::VolumeJobs for VolumeJobService {
             return Err(not_its_job());
         }
         let pushed = view.images().filter(|image| image.origin != ImageOrigin::Cached);
+        let packs = packs::blobs(&view);
         let blobs: BTreeSet<String> = pushed
             .flat_map(|image| &image.blobs)
+            .chain(&packs)
             .map(|blob| blob.digest.hex().to_owned())
             .collect();
         let now = self.clock.timestamp();

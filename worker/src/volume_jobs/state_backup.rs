@@ -80,8 +80,9 @@ fn leave_out_missing(dir: &Path, files: &mut Vec<String>) -> Option<String> {
     let missing = listed - files.len();
     (missing > 0).then(|| {
         format!(
-            "it lacks {missing} of the files of pushed images, which this manager does not have: if \
-             that lasts, push those images again, or remove them with \"weft image rm\""
+            "it lacks {missing} of the files of pushed images and deployed directories, which this \
+             manager does not have: if that lasts, push or deploy them again, or remove the images \
+             with \"weft image rm\""
         )
     })
 }

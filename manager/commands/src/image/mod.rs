@@ -1,6 +1,7 @@
 //! Lists and removes stored images. Pure.
 
 pub mod digest;
+pub mod packs;
 pub mod push;
 pub mod registry_login;
 
@@ -35,7 +36,7 @@ pub enum ImageError {
         "the cluster stores {MAX_IMAGES} images already: remove some with \"weft image prune\""
     )]
     TooMany,
-    #[error("you are limited to stack {0}, and cannot use the images of another")]
+    #[error("you are limited to stack {0}, and cannot use the images or files of another")]
     OtherStack(Name),
     #[error("the cluster has no image {0:?}: list them with \"weft image ls\"")]
     NotFound(String),

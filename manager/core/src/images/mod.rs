@@ -1,4 +1,5 @@
-//! Stores the images that users push, and the logins for registries.
+//! Stores the images that users push, the packs of large file trees, and the logins for registries.
 
 pub mod lookup_and_expiry;
+pub mod packs;
 pub mod registry_logins;

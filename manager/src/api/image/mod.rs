@@ -1,6 +1,7 @@
 //! Handles the RPCs that push, list and remove stored images.
 
 pub(super) mod digest;
+pub(super) mod packs;
 pub(super) mod registry_timeout;
 
 use crate::api::control_service::{ControlService, RpcResult};

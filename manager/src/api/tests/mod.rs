@@ -15,6 +15,7 @@ mod logs;
 mod mode;
 mod network;
 mod node;
+mod packs;
 mod reads;
 mod registry_login;
 mod releases;

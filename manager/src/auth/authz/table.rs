@@ -107,6 +107,8 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/RemoveDnsName", ROOT).does("removing DNS names"),
     rpc("/weft.v1.Control/ResumeDnsName", ROOT).does("resuming DNS names"),
     rpc("/weft.v1.Control/PutImage", OPERATORS).in_stack().does("pushing images"),
+    rpc("/weft.v1.Control/GetPackSalt", OPERATORS).in_stack().does("deploying large files"),
+    rpc("/weft.v1.Control/PutPacks", OPERATORS).in_stack().does("deploying large files"),
     rpc("/weft.v1.Control/PutLayer", OPERATORS).in_stack().does("pushing images"),
     rpc("/weft.v1.Control/ListImages", VIEWERS).in_stack().does("listing images"),
     rpc("/weft.v1.Control/RemoveImage", OPERATORS).in_stack().does("removing images"),

@@ -37,6 +37,9 @@ const READS: &[&str] = &[
     "Control/ListImages",
     // Nothing can use a layer before `PutImage`.
     "Control/PutLayer",
+    // Nor a pack before a secret lists it.
+    "Control/PutPacks",
+    "Control/GetPackSalt",
     "Control/ListServices",
     "Control/ResolveServiceImage",
     "Control/CheckDeployment",
