@@ -1,14 +1,17 @@
-//! Reads the images that the managers store, from whichever manager has them.
+//! Reads the images and packs that the managers store, from whichever manager has them.
 
 use crate::agent::{Dial, status_message};
 use futures::{StreamExt, stream};
+use parking_lot::Mutex;
 use rand::seq::SliceRandom;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
+use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 use weft_desired::Desired;
 use weft_proto::spec::Digest;
@@ -70,7 +73,7 @@ impl ManagerImages {
                 }
             }
             if failures.iter().all(|(_, status)| status.code() == Code::NotFound) {
-                return Err(format!("none of them has {digest}: push the image again"));
+                return Err(format!("none of them has {digest}: push or deploy it again"));
             }
         }
         let reasons = failures.iter().map(|(addr, it)| format!("{addr}: {}", status_message(it)));
@@ -146,6 +149,14 @@ impl ClusterImages for ManagerImages {
             }
         }
         Ok(false)
+    }
+
+    fn with_shared_connections(self: Arc<Self>) -> Arc<dyn ClusterImages> {
+        let (dial, channels) = (Arc::clone(&self.dial), Mutex::new(BTreeMap::new()));
+        let dial: Dial = Arc::new(move |addr: SocketAddr| {
+            Channel::clone(channels.lock().entry(addr).or_insert_with(|| dial(addr)))
+        });
+        Arc::new(ManagerImages { dial, desired: self.desired.clone(), own: self.own })
     }
 }
 

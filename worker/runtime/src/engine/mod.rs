@@ -221,6 +221,7 @@ impl EngineRuntime {
         watcher.spawn(watchdog::follow(Arc::clone(&shared)));
         watcher.spawn(cdi::follow(Arc::clone(&shared)));
         watcher.spawn(image_gc::collect_periodically(Arc::clone(&shared)));
+        watcher.spawn(file_trees::collect_packs(Arc::clone(&shared)));
         Ok(Self { shared, _watcher: watcher })
     }
 

@@ -42,7 +42,7 @@ impl fmt::Debug for BlobData {
     }
 }
 
-/// The images of the managers. Errors are messages for users.
+/// The images and packs of the managers. Errors are messages for users.
 #[async_trait]
 pub trait ClusterImages: fmt::Debug + Send + Sync {
     /// Reads a blob from an offset on. If a manager fails, another one continues.
@@ -51,6 +51,9 @@ pub trait ClusterImages: fmt::Debug + Send + Sync {
     /// Waits until the managers have copied the image of a task from its registry. Returns false at
     /// once if they do not cache it. `waiting` is called while they copy.
     async fn cache(&self, task: TaskId, waiting: &(dyn Fn() + Sync)) -> Result<bool, String>;
+
+    /// Returns a source whose reads share one connection to each manager, for many small blobs.
+    fn with_shared_connections(self: Arc<Self>) -> Arc<dyn ClusterImages>;
 }
 
 /// Lets one task at a time pull each image. The others then find it on the node.

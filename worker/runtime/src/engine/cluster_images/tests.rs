@@ -20,6 +20,10 @@ impl ClusterImages for Managers {
     async fn cache(&self, _: TaskId, _: &(dyn Fn() + Sync)) -> Result<bool, String> {
         Ok(false)
     }
+
+    fn with_shared_connections(self: Arc<Self>) -> Arc<dyn ClusterImages> {
+        self
+    }
 }
 
 async fn registry(content: &'static [u8]) -> LoopbackRegistry {

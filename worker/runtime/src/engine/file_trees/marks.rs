@@ -13,6 +13,9 @@ const ATTRIBUTE: &str = "trusted.weft.deployed";
 
 /// Maximum number of entries that one check reads: those of several trees.
 const MAX_ENTRIES: usize = 20_000;
+/// A volume that gets a tree with more items below its root counts as data. Nodes would otherwise check
+/// each of them every second.
+pub(super) const MAX_WATCHED_ITEMS: usize = 2_000;
 
 fn stamp(meta: &Metadata) -> String {
     format!("{} {} {}", meta.len(), meta.mtime(), meta.mtime_nsec())

@@ -2,14 +2,20 @@
 //!
 //! A tree is unpacked into memory and mounted read-only. If the task mounts a volume at the same
 //! target, the tree is merged into that volume instead: at the start, when the task's predecessor
-//! has stopped, so that an update that fails earlier changes nothing.
+//! has stopped, so that an update that fails earlier changes nothing. The packs of a large tree are
+//! downloaded before either.
 
 mod access;
 mod directory;
+#[cfg(test)]
+mod large_tests;
 mod marks;
 mod merge;
 mod nested_volumes;
+mod pack_cache;
+mod read_only;
 mod skipped;
+mod staged;
 mod task_dirs;
 #[cfg(test)]
 mod tests;
@@ -17,12 +23,15 @@ mod volume;
 
 pub use marks::has_only_deployed_files;
 pub(super) use nested_volumes::mount as mount_nested_volumes;
+pub(super) use pack_cache::collect_packs;
 pub(super) use task_dirs::TreeDirs;
 pub use volume::file_conflicts;
 
 use crate::engine::client::{Engine, EngineError};
 use crate::engine::container_config::LOCAL;
 use crate::engine::file_trees::merge::Owners;
+use crate::engine::file_trees::pack_cache::PackCache;
+use crate::engine::file_trees::read_only::ReadOnly;
 use crate::engine::file_trees::volume::Filling;
 use crate::engine::image_files::ImageFiles;
 use crate::engine::image_pull::ImageDetails;
@@ -32,8 +41,12 @@ use crate::shim::resolve_account;
 use crate::{RuntimeError, TaskFile, TaskLaunch};
 use std::io;
 use std::path::{Path, PathBuf};
+use tokio::sync::OwnedMutexGuard;
 use tokio::task::spawn_blocking;
-use weft_archive::{Item, ItemKind, Owner, Tree};
+use tokio_util::sync::CancellationToken;
+use weft_archive::{Owner, Tree, read_items};
+use weft_proto::TaskId;
+use weft_proto::packs::PackList;
 use weft_proto::spec::{Mount, MountSource, VolumeSource};
 
 /// Returns the container of a task with the mounts that the engine gets.
@@ -66,6 +79,20 @@ async fn write_trees(
     let user = user(shared, engine, launch, container, image).await;
     new_volumes::create_configured(engine, container).await.map_err(refused)?;
     for (number, file) in launch.files.iter().enumerate().filter(|(_, file)| file.is_tree()) {
+        let unwritable = |error: io::Error| RuntimeError::CannotStart {
+            task,
+            why: format!("the files for {} cannot be written: {error}", file.target.display()),
+        };
+        let service = container.service.map_or_else(|| task.to_string(), |id| id.to_string());
+        let origin = format!("{service} {}", file.target.display());
+        let _turn = match PackList::decode(file.data.bytes()) {
+            Some(list) => {
+                dirs.keep_packs(number, file.data.bytes()).map_err(unwritable)?;
+                Some(download(shared, task, &origin, &list).await.map_err(refused)?)
+            }
+            None => None,
+        };
+        let packs = PackCache::of(&shared.config);
         let owners = Owners { public: (file.uid, file.gid), user };
         let filling = match volume_at(container, &file.target) {
             Some(volume) => Some(Filling {
@@ -73,26 +100,57 @@ async fn write_trees(
                 subpath: volume.subpath.clone().unwrap_or_default().into(),
                 owners,
                 mounted_files: mounted_files(launch, container, image, &file.target),
+                packs: packs.clone(),
             }),
             None => None,
         };
-        let points = mount_points(launch, container, image, &file.target);
-        let (dirs, data, selinux) = (dirs.clone(), file.data.clone(), engine.info.selinux);
+        let mount_points = mount_points(launch, container, image, &file.target);
+        let (files, dirs) = (shared.files.clone(), dirs.clone());
+        let (data, selinux) = (file.data.clone(), engine.info.selinux);
         let write = move || {
-            let tree = Tree::unpack(data.bytes())?;
-            match filling {
-                Some(filling) => dirs.plan(number, &filling, data.bytes(), tree.is_file()),
-                None => dirs.unpack(number, &with_mount_points(tree, points), owners, selinux),
+            let archive = packs.archive(data.bytes());
+            if let Some(filling) = filling {
+                // An invalid one must fail while the task's predecessor still runs.
+                read_items(archive, |_, _| Ok(()))?;
+                return dirs.plan(number, &filling, data.bytes(), root_is_file(data.bytes()));
             }
+            let tasks = files.tasks().into_iter();
+            let siblings = tasks.flat_map(|other| files.trees(other).roots_of(&origin)).collect();
+            let writer = ReadOnly { owners, selinux, mount_points, siblings };
+            dirs.unpack(number, &origin, &writer, archive)
         };
         let written =
             spawn_blocking(write).await.unwrap_or_else(|error| Err(io::Error::other(error)));
-        written.map_err(|error| RuntimeError::CannotStart {
-            task,
-            why: format!("the files for {} cannot be written: {error}", file.target.display()),
-        })?;
+        written.map_err(unwritable)?;
     }
     Ok(dirs.mounted(launch, container))
+}
+
+/// Waits for the tasks of the same `origin`, whose packs and files this one then finds, and downloads what
+/// is missing. The next one waits until the guard is dropped.
+async fn download(
+    shared: &Shared,
+    task: TaskId,
+    origin: &str,
+    list: &PackList,
+) -> Result<OwnedMutexGuard<()>, EngineError> {
+    let cancel = CancellationToken::new();
+    shared.report_progress(task, &cancel, "downloading its files from the managers".to_owned());
+    let work = async {
+        let turn = shared.pull_turns.take(origin).await;
+        let managers = shared.images.cluster.borrow().clone();
+        let cache = PackCache::of(&shared.config);
+        cache.download(managers, task, list).await.map(|()| turn)
+    };
+    shared.unless_stopped(task, &cancel, work).await
+}
+
+/// Checks whether the data of a secret or config stands for a single file.
+fn root_is_file(data: &[u8]) -> bool {
+    match PackList::decode(data) {
+        Some(list) => list.is_file,
+        None => Tree::unpack(data).is_ok_and(|tree| tree.is_file()),
+    }
 }
 
 fn volume_at<'a>(container: &'a ImageLaunch, target: &Path) -> Option<&'a VolumeSource> {
@@ -145,10 +203,7 @@ fn mount_points(
     let below = |path: &Path| Some(path.strip_prefix(target).ok()?.to_owned());
     let files = launch.files.iter().filter(|file| file.target != target).filter_map(|file| {
         let path = below(&file.target)?;
-        Some((
-            path,
-            !file.is_tree() || Tree::unpack(file.data.bytes()).is_ok_and(|it| it.is_file()),
-        ))
+        Some((path, !file.is_tree() || root_is_file(file.data.bytes())))
     });
     let is_file = |mount: &Mount| matches!(&mount.source, MountSource::Bind(bind) if !Path::new(&bind.path).is_dir());
     let mounts = container.mounts.iter().map(|mount| (&mount.target, is_file(mount)));
@@ -182,23 +237,4 @@ fn mounted_files(
     };
     let direct = files.chain(binds).filter(is_direct);
     direct.filter_map(|path| Some(path.strip_prefix(target).ok()?.to_owned())).collect()
-}
-
-/// Adds the mount points that the engine could not create in a read-only directory.
-fn with_mount_points(mut tree: Tree, points: Vec<(PathBuf, bool)>) -> Tree {
-    for (point, is_file) in points {
-        let is_blocked = point.ancestors().any(|path| {
-            path.file_name().is_none() && !path.as_os_str().is_empty()
-                || tree.0.get(path).is_some_and(|item| item.kind != ItemKind::Directory)
-        });
-        for path in point.ancestors().filter(|_| !is_blocked) {
-            let kind = if is_file && path == point {
-                ItemKind::File(Vec::new())
-            } else {
-                ItemKind::Directory
-            };
-            tree.0.entry(path.to_owned()).or_insert(Item::public(kind));
-        }
-    }
-    tree
 }

@@ -2,25 +2,29 @@
 
 use crate::TaskLaunch;
 use crate::engine::ImageLaunch;
-use crate::engine::container_files::CONTAINER_FILE;
 use crate::engine::file_trees::directory::Handle;
-use crate::engine::file_trees::merge::Owners;
 use crate::engine::file_trees::nested_volumes::Plan;
-use crate::engine::file_trees::volume::{Filling, create};
+use crate::engine::file_trees::read_only::ReadOnly;
+use crate::engine::file_trees::volume::Filling;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use parking_lot::Mutex;
-use rustix::fs::{XattrFlags, lsetxattr};
 use std::ffi::OsStr;
+use std::io::BufRead;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use tokio::task::spawn_blocking;
-use weft_archive::Tree;
 use weft_proto::TaskId;
+use weft_proto::packs::PackList;
 use weft_proto::spec::{BIND_PATH_LABEL, BindSource, Mount, MountSource, VolumeSource};
 
-/// Options of the file system for all trees, whose size keeps them from exhausting the memory.
-const OPTIONS: &str = "mode=0700,size=1g";
+/// Options of the file system for all trees, whose size keeps them from exhausting the memory. Each
+/// hard link counts as an inode, so their default number would be too few on a small machine.
+const OPTIONS: &str = "mode=0700,size=50%,nr_inodes=2m";
+/// Extension of the file that names the service and target of a read-only tree, once that is complete.
+const ORIGIN: &str = "origin";
+/// Extension of the file with the packs of a large tree, which the node keeps meanwhile.
+const PACKS: &str = "packs";
 /// Where a container has the volume of a single file, so that the engine knows that it is in use.
 const HELD: &str = "/.weft-volume";
 /// The file in a task's trees with its [`Plan`].
@@ -102,29 +106,42 @@ impl TreeDirs {
         fs::create_dir_all(&self.trees)
     }
 
-    /// Writes a read-only tree.
+    fn files_with(&self, extension: &str) -> Vec<PathBuf> {
+        let has_it = |path: &PathBuf| path.extension().is_some_and(|it| it == extension);
+        entries(&self.trees).filter(has_it).collect()
+    }
+
+    /// Keeps the packs of a list on this node for as long as the task has its trees.
+    pub(super) fn keep_packs(&self, number: usize, list: &[u8]) -> io::Result<()> {
+        self.create()?;
+        fs::write(self.trees.join(format!("{number}.{PACKS}")), list)
+    }
+
+    /// Returns what [`Self::keep_packs`] has got.
+    pub(super) fn pack_lists(&self) -> Vec<PackList> {
+        let files = self.files_with(PACKS).into_iter();
+        files.filter_map(|file| PackList::decode(&fs::read(file).ok()?)).collect()
+    }
+
+    /// Writes a read-only tree. `origin` names its service and target.
     pub(super) fn unpack(
         &self,
         number: usize,
-        tree: &Tree,
-        owners: Owners,
-        selinux: bool,
+        origin: &str,
+        writer: &ReadOnly,
+        archive: impl BufRead,
     ) -> io::Result<()> {
         self.create()?;
         let root = self.trees.join(number.to_string());
-        for (path, item) in &tree.0 {
-            let path: PathBuf = root.components().chain(path.components()).collect();
-            create(&path, item, owners.of(item))?;
-            if selinux {
-                lsetxattr(
-                    &path,
-                    "security.selinux",
-                    CONTAINER_FILE.as_bytes(),
-                    XattrFlags::empty(),
-                )?;
-            }
-        }
-        Ok(())
+        writer.unpack(&root, archive)?;
+        fs::write(root.with_extension(ORIGIN), origin)
+    }
+
+    /// Lists the complete read-only trees that have this origin.
+    pub(super) fn roots_of(&self, origin: &str) -> Vec<PathBuf> {
+        let mut files = self.files_with(ORIGIN);
+        files.retain(|file| fs::read_to_string(file).is_ok_and(|text| text == origin));
+        files.iter().map(|file| file.with_extension("")).collect()
     }
 
     /// Stores a tree for [`Self::fill_volumes`].
@@ -161,9 +178,7 @@ impl TreeDirs {
     fn fill(&self) -> io::Result<()> {
         self.started();
         let mut plans = Vec::new();
-        for path in
-            entries(&self.trees).filter(|path| path.extension().is_some_and(|it| it == "json"))
-        {
+        for path in self.files_with("json") {
             plans.push((serde_json::from_slice::<Filling>(&fs::read(&path)?)?, path));
         }
         // A directory comes before what is in it.

@@ -1,8 +1,9 @@
 use super::*;
+use crate::engine::file_trees::read_only::with_mount_points;
 use crate::fixture::task_id;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
-use weft_archive::DataPaths;
+use weft_archive::{DataPaths, Item, ItemKind};
 
 /// A volume as an engine lays it out.
 struct Volume(tempfile::TempDir);
@@ -32,6 +33,7 @@ impl Volume {
             subpath: subpath.into(),
             owners: Owners { public: (1000, 1000), user: None },
             mounted_files: Vec::new(),
+            packs: PackCache::default(),
         }
     }
 

@@ -4,13 +4,15 @@
 use crate::engine::file_trees::access::Access;
 use crate::engine::file_trees::directory::Handle;
 use crate::engine::file_trees::merge::{Owners, Present, Step, step};
+use crate::engine::file_trees::pack_cache::PackCache;
 use crate::engine::file_trees::skipped::Skipped;
+use crate::engine::file_trees::staged::Staged;
 use crate::engine::file_trees::{marks, skipped};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::mem::discriminant;
 use std::os::unix::fs::{
     DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, chown, lchown, symlink,
@@ -66,12 +68,15 @@ pub(super) struct Filling {
     /// The paths below that root at which the task gets files mounted.
     #[serde(default)]
     pub(super) mounted_files: Vec<PathBuf>,
+    /// Where the packs are, if the tree is large.
+    #[serde(default)]
+    pub(super) packs: PackCache,
 }
 
 impl Filling {
-    /// Merges the tree, and returns its root in the volume.
-    pub(super) fn fill(&self, task: TaskId, archive: &[u8]) -> io::Result<Handle> {
-        let new = Version::unpack(archive)?;
+    /// Merges the tree in the data of a secret or config, and returns its root in the volume.
+    pub(super) fn fill(&self, task: TaskId, sent: &[u8]) -> io::Result<Handle> {
+        let new = Version::read(self.packs.archive(sent))?;
         let state = self.data.with_file_name(DEPLOYED);
         let is_new_volume = !state.exists();
         DirBuilder::new().recursive(true).mode(0o700).create(&state)?;
@@ -84,8 +89,8 @@ impl Filling {
         let record = self.record(&state)?;
         let volume = Handle::open(&self.data)?;
         let is_absent = volume.below(&self.subpath)?.is_none();
-        let mut before = match fs::read(&record) {
-            Ok(bytes) if !is_absent => Version::unpack(&bytes)?,
+        let mut before = match File::open(&record) {
+            Ok(file) if !is_absent => Version::read(BufReader::new(file))?,
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(_) | Err(_) => Version::default(),
         };
@@ -96,6 +101,7 @@ impl Filling {
             task,
             sent: &new.tree,
             skipped: Skipped::default(),
+            staged: Staged::default(),
         };
         if before != new {
             merge.unmark(&before.tree, &new.data)?;
@@ -106,16 +112,22 @@ impl Filling {
                     || marks::has_only_deployed_files(&self.data);
                 merge.run(&before, &new, takes_data)?;
                 merge.unmark(&new.tree, &new.data)?;
+                if new.tree.0.len() > marks::MAX_WATCHED_ITEMS + 1 {
+                    marks::unmark_volume(&self.data);
+                }
                 merge.skipped.store(&record, task)?;
                 // In a volume that was moved here, what differs may be a task's edit of this very tree.
                 let is_first = before.tree.0.is_empty();
-                let deployed = if is_first { new.tree.clone() } else { merge.deployed() };
-                if !deployed.0.is_empty() {
-                    durable::replace(&record, &deployed.pack_with_data(&new.data)?)?;
+                // The record takes as much memory again.
+                drop(before);
+                let deployed =
+                    if is_first { Vec::from_iter(&new.tree.0) } else { merge.deployed() };
+                if !deployed.is_empty() {
+                    store(&record, deployed, &new.data)?;
                 }
             } else if !new.data.0.is_subset(&before.data.0) {
                 before.data.0.extend(new.data.0.iter().cloned());
-                durable::replace(&record, &before.tree.pack_with_data(&before.data)?)?;
+                store(&record, Vec::from_iter(&before.tree.0), &before.data)?;
             }
         }
         for path in &self.mounted_files {
@@ -147,6 +159,11 @@ impl Filling {
     }
 }
 
+/// Writes the record of the tree that was deployed last.
+fn store(record: &Path, items: Vec<(&PathBuf, &Item)>, data: &DataPaths) -> io::Result<()> {
+    durable::replace(record, &Tree::append_archive(items, data, Vec::new())?)
+}
+
 /// What one deployment has sent.
 #[derive(Default, PartialEq)]
 struct Version {
@@ -155,8 +172,8 @@ struct Version {
 }
 
 impl Version {
-    fn unpack(archive: &[u8]) -> io::Result<Self> {
-        let (tree, data) = Tree::unpack_with_data(archive)?;
+    fn read(archive: impl BufRead) -> io::Result<Self> {
+        let (tree, data) = Tree::read(archive)?;
         Ok(Version { tree, data })
     }
 }
@@ -168,6 +185,7 @@ struct Merge<'a> {
     task: TaskId,
     sent: &'a Tree,
     skipped: Skipped,
+    staged: Staged,
 }
 
 impl Merge<'_> {
@@ -177,11 +195,21 @@ impl Merge<'_> {
     }
 
     /// Returns the tree without the files that tasks have kept out. The next start tries those again.
-    fn deployed(&self) -> Tree {
+    fn deployed(&self) -> Vec<(&PathBuf, &Item)> {
         let kept: BTreeSet<&Path> = self.skipped.kept.iter().map(PathBuf::as_path).collect();
-        let mut tree = self.sent.clone();
-        tree.0.retain(|path, _| !self.whole(path).ancestors().any(|it| kept.contains(it)));
-        tree
+        let mut items = Vec::from_iter(&self.sent.0);
+        items.retain(|(path, _)| !self.whole(path).ancestors().any(|it| kept.contains(it)));
+        items
+    }
+
+    /// Writes the files ahead that the merge will probably need.
+    fn stage(&self, before: &Version, new: &Version, takes_data: bool) -> io::Result<Staged> {
+        let is_needed = |path: &Path| {
+            before.tree.0.get(path) != new.tree.0.get(path) && (takes_data || !new.data.cover(path))
+        };
+        let files = new.tree.files().filter(|(path, _)| is_needed(path));
+        let files = files.map(|(path, bytes)| (self.whole(path), bytes));
+        Staged::write(&self.state.join("staged"), files.collect())
     }
 
     /// Makes those of a tree's files that are `data` count as if a task had written them.
@@ -201,6 +229,7 @@ impl Merge<'_> {
 
     /// `takes_data`: the volume has no data yet, so it gets that of the tree.
     fn run(&mut self, before: &Version, new: &Version, takes_data: bool) -> io::Result<()> {
+        self.staged = self.stage(before, new, takes_data)?;
         let (was_data, is_data) = (&before.data, &new.data);
         let (before, new) = (&before.tree, &new.tree);
         let Filling { subpath, owners, .. } = self.filling;
@@ -237,6 +266,7 @@ impl Merge<'_> {
                 self.apply(&whole, before, new, is_first)?;
             }
         }
+        self.staged = Staged::default();
         Ok(())
     }
 
@@ -304,7 +334,7 @@ impl Merge<'_> {
                 // A container that is not root changes no owner, but may have had another user before.
                 let owner = self.filling.owners.user.unwrap_or(access.owner);
                 let access = Access { owner, ..access };
-                self.write(&place, old.as_ref(), new, access, is_mounted)
+                self.write(path, &place, old.as_ref(), new, access, is_mounted)
             }
             // What tasks have put into it stays.
             (Step::Remove, _) if old.is_some_and(|old| old.meta.is_dir()) => {
@@ -372,6 +402,7 @@ impl Merge<'_> {
     /// `is_mounted`: other tasks may have this very file, and would not see a new one of its name.
     fn write(
         &self,
+        path: &Path,
         place: &Path,
         old: Option<&Handle>,
         new: &Item,
@@ -392,6 +423,11 @@ impl Merge<'_> {
             (Some(old), _) if old.meta.is_dir() => fs::remove_dir(place)?,
             (Some(_), ItemKind::Directory) => fs::remove_file(place)?,
             _ => {}
+        }
+        if let Some(staged) = self.staged.get(path) {
+            set_access(staged, access)?;
+            marks::mark(staged);
+            return fs::rename(staged, place);
         }
         let temporary = self.state.join("new");
         _ = fs::remove_file(&temporary).or_else(|_| fs::remove_dir(&temporary));
