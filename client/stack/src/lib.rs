@@ -46,7 +46,7 @@ mod yaml;
 
 pub use crate::service::build::{Build, Recipe};
 pub use crate::service::depends_on::{Condition, Dependency};
-pub use binds::{DataPlace, Here, NodeData, Placed, Surroundings};
+pub use binds::{DataPlace, Here, LargeSource, NodeData, Placed, Surroundings};
 pub use load::{LoadError, Selection};
 pub use networks::Network;
 pub use paths::Bind;

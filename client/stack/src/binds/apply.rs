@@ -9,8 +9,8 @@ use crate::labels::{label, of_stack};
 use crate::report::Report;
 use crate::validate::check;
 use crate::{File, Service, Stack, Volume};
-use std::collections::BTreeSet;
-use weft_archive::{DataPaths, Item, ItemKind, Tree};
+use std::collections::{BTreeMap, BTreeSet};
+use weft_archive::{DataPaths, Item, ItemKind, LargeTree, Tree};
 use weft_proto::object::Data;
 use weft_proto::spec::{BIND_FILES_LABEL, BIND_PATH_LABEL, SecretOrConfigKind, TREE_MODE};
 use weft_proto::wire;
@@ -27,10 +27,22 @@ pub struct Placed {
     pub sent: BTreeSet<String>,
     /// Their paths on this machine.
     pub sent_paths: BTreeSet<std::path::PathBuf>,
+    /// Those that go into packs, by the names of their secrets. Such a secret has an empty list until the
+    /// packs are sent, since those depend on the cluster.
+    pub large: BTreeMap<String, LargeSource>,
     /// A sentence for each directory from whose volume files are removed.
     pub removals: BTreeSet<String>,
     /// Where tasks write.
     pub data: Vec<DataPlace>,
+}
+
+/// A source that is too large for a secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LargeSource {
+    /// The source as in `./site`.
+    pub written: String,
+    /// Its files.
+    pub tree: LargeTree,
 }
 
 /// Where the data of a writable relative bind mount is.
@@ -166,9 +178,13 @@ fn send(
         }
         Sent::Local => {
             let files = source.content.files()?;
-            let kind = content::kind(source.name, &source.content, &files.local.tree);
+            let kind = content::kind(source.name, files);
             let name = object(decide::shape(source)?);
             describe(source, kind, &name, placed, report);
+            if let Some(tree) = files.large.clone() {
+                let large = LargeSource { written: source.name.to_owned(), tree };
+                placed.large.insert(name.clone(), large);
+            }
             (kind, name, Some(files.archive.clone()))
         }
     };
@@ -215,7 +231,7 @@ fn describe(
 ) {
     let Some(files) = source.content.files() else { return };
     let (name, local) = (source.name, &files.local);
-    let bytes: usize = local.tree.files().map(|(_, bytes)| bytes.len()).sum();
+    let bytes = local.tree.size();
     let size = match local.tree.files().count() {
         _ if local.tree.is_file() => format!("{bytes} bytes"),
         1 => format!("1 file, {bytes} bytes"),

@@ -1,12 +1,12 @@
 //! Judges what this machine has at the source of a bind mount.
 
 use crate::binds::ignored::Ignored;
-use std::path::Path;
-use weft_archive::{
-    DataPaths, Found, Item, Local, MAX_TREE_BYTES, MAX_TREE_ITEMS, Outline, Tree, is_placeholder,
-};
+use std::io;
+use std::path::{Path, PathBuf};
+use weft_archive::{DataPaths, Found, Item, LargeTree, Local, Outline, is_placeholder};
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use weft_proto::object::Data;
+use weft_proto::packs::PackList;
 use weft_proto::spec::SecretOrConfigKind;
 
 /// Parts of names, and of contents, that suggest credentials; in lower case.
@@ -56,10 +56,46 @@ pub(super) enum Content {
 pub(super) struct Files {
     pub(super) local: Local,
     pub(super) outline: Outline,
+    /// The data of its secret or config.
     pub(super) archive: Data,
+    /// Present if that cannot hold the files.
+    pub(super) large: Option<LargeTree>,
 }
 
 impl Files {
+    fn pack(local: Local, outline: Outline) -> io::Result<Self> {
+        let (archive, large) = match local.tree.pack_if_small(&outline.data)? {
+            Some(archive) => (archive, None),
+            None => (PackList::default().encode(), Some(LargeTree::new(&local.tree, &outline)?)),
+        };
+        Ok(Files { local, outline, archive: Data::new(archive), large })
+    }
+
+    /// Returns a file that shows it to be a database, whose files only make sense together.
+    fn database(&self) -> Option<&Path> {
+        let tree = &self.local.tree;
+        let named = tree.0.keys().find(|path| DATABASE_FILES.iter().any(|it| path.ends_with(it)));
+        let sqlite = || tree.files().find(|(_, bytes)| bytes.starts_with(SQLITE));
+        named.map(PathBuf::as_path).or_else(|| sqlite().map(|(path, _)| path))
+    }
+
+    /// Tells why it must not go into a volume, if it is large and has a database. That is what a local run of
+    /// the stack leaves, unlike a small one that a project ships.
+    pub(super) fn unfit_for_volume(&self) -> Option<String> {
+        let file = self.large.as_ref().and_then(|_| self.database())?;
+        Some(match &*file.to_string_lossy() {
+            "" => "is a large database".to_owned(),
+            file => format!("is large and has a database ({file})"),
+        })
+    }
+
+    /// Checks whether its files would not fit into a secret even without those that are data.
+    pub(super) fn ships_much(&self) -> bool {
+        let shipped = self.local.tree.files().filter(|(path, _)| !self.outline.data.cover(path));
+        self.large.is_some()
+            && shipped.map(|(_, bytes)| bytes.len()).sum::<usize>() > MAX_SECRET_OR_CONFIG_BYTES
+    }
+
     /// Checks whether it is a directory that has only data and placeholders.
     pub(super) fn ships_no_file(&self) -> bool {
         !self.local.tree.is_file() && self.outline.shipped_files().all(is_placeholder)
@@ -85,13 +121,8 @@ impl Content {
         if let Some(ignored) = ignored.filter(|_| !local.tree.is_file() && !local.tree.is_blank()) {
             outline.data = ignored.data_paths(&outline);
         }
-        match local.tree.pack_with_data(&outline.data) {
-            Ok(bytes) if bytes.len() <= MAX_SECRET_OR_CONFIG_BYTES => {
-                Content::Files(Files { local, outline, archive: Data::new(bytes) })
-            }
-            Ok(bytes) => {
-                Content::Unfit(format!("has {} KiB when compressed", bytes.len().div_ceil(1024)))
-            }
+        match Files::pack(local, outline) {
+            Ok(files) => Content::Files(files),
             Err(error) => Content::Unfit(format!("cannot be packed ({error})")),
         }
     }
@@ -103,28 +134,15 @@ impl Content {
         }
     }
 
-    /// Checks whether it is a database, whose files only make sense together.
     pub(super) fn is_database(&self) -> bool {
-        self.files().is_some_and(|files| {
-            let tree = &files.local.tree;
-            tree.0.keys().any(|path| DATABASE_FILES.iter().any(|name| path.ends_with(name)))
-                || tree.files().any(|(_, bytes)| bytes.starts_with(SQLITE))
-        })
+        self.files().and_then(Files::database).is_some()
     }
 }
 
-/// Describes the limits for users.
-pub(super) fn limits() -> String {
-    format!(
-        "{MAX_TREE_ITEMS} files of {} MiB in all, and {} KiB when compressed",
-        MAX_TREE_BYTES >> 20,
-        MAX_SECRET_OR_CONFIG_BYTES >> 10
-    )
-}
-
 /// Chooses a secret for whatever may be one, since every user of the cluster can read a config. A
-/// mistake in that direction only keeps a dry run from comparing it.
-pub(super) fn kind(name: &str, content: &Content, tree: &Tree) -> SecretOrConfigKind {
+/// mistake in that direction only keeps a dry run from comparing it, so a large tree is not searched.
+pub(super) fn kind(name: &str, files: &Files) -> SecretOrConfigKind {
+    let tree = &files.local.tree;
     let has = |text: &str, words: &[&str]| words.iter().any(|word| text.contains(word));
     let is_secret = |(path, bytes): (&Path, &[u8])| {
         let mut text = String::from_utf8_lossy(bytes).to_lowercase();
@@ -135,7 +153,10 @@ pub(super) fn kind(name: &str, content: &Content, tree: &Tree) -> SecretOrConfig
             || has(&text, &SECRET_WORDS)
             || text.split_whitespace().any(has_login)
     };
-    if tree.0.values().any(Item::is_private) || content.is_database() || tree.files().any(is_secret)
+    if files.large.is_some()
+        || tree.0.values().any(Item::is_private)
+        || files.database().is_some()
+        || tree.files().any(is_secret)
     {
         SecretOrConfigKind::Secret
     } else {

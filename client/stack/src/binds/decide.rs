@@ -1,7 +1,7 @@
 //! Decides for each relative source where the tasks find it, and which files are sent.
 
 use crate::Stack;
-use crate::binds::content::{Content, Files, limits};
+use crate::binds::content::{Content, Files};
 use crate::binds::existing_node_path::NodePath;
 use crate::binds::names::Shape;
 use crate::binds::source::{Source, is_written};
@@ -233,7 +233,10 @@ impl Planner<'_> {
     fn for_new(&self, source: &Source<'_>, report: &Report) -> Result<Sent, String> {
         let name = source.name;
         match &*source.content {
-            Content::Files(_) => Ok(Sent::Local),
+            Content::Files(files) => {
+                let why = files.unfit_for_volume().filter(|_| self.is_written(source));
+                why.map_or(Ok(Sent::Local), |why| Err(self.refusal(source, &why)))
+            }
             Content::Unfit(why) => Err(self.refusal(source, why)),
             Content::Missing if source.old_tree.is_some() => {
                 report.hint(
@@ -278,10 +281,15 @@ impl Planner<'_> {
         } else {
             Sent::Blank(part.shape.or(shape(source)).unwrap_or(Shape::Directory))
         };
-        let why = match &*source.content {
-            Content::Unfit(why) if had_files => return Err(self.refusal(source, why)),
-            Content::Unfit(why) => why.as_str(),
-            Content::Files(files) if !files.local.tree.is_blank() => {
+        let database = source.content.files().and_then(Files::unfit_for_volume);
+        let why = match (&*source.content, &database) {
+            (Content::Unfit(why), _) | (_, Some(why)) => {
+                if had_files {
+                    return Err(self.refusal(source, why));
+                }
+                why.as_str()
+            }
+            (Content::Files(files), None) if !files.local.tree.is_blank() => {
                 if part.shape.is_some_and(|known| Some(known) != shape(source)) {
                     return Err(format!(
                         "{name} has changed between file and directory, but volume {volume} has what it \
@@ -296,17 +304,20 @@ impl Planner<'_> {
                 } else if may_have_files && self.is_written(source) && ships_nothing(source, files)
                 {
                     "is writable and has no files under version control, so it counts as data"
+                } else if is_mounted && has_data && !had_files && files.ships_much() {
+                    // Probably the files of a database that is not recognized, which must not be mixed.
+                    "is large and has only been data so far"
                 } else {
                     return Ok(Sent::Local);
                 }
             }
-            Content::Files(_)
+            (Content::Files(_), None)
                 if !is_mounted && part.shape.is_none_or(|known| Some(known) == shape(source)) =>
             {
                 return Ok(Sent::Local);
             }
-            Content::Files(_) | Content::Missing if had_files => "is empty or missing",
-            Content::Files(_) | Content::Missing => return Ok(nothing),
+            (Content::Files(_) | Content::Missing, None) if had_files => "is empty or missing",
+            (Content::Files(_) | Content::Missing, None) => return Ok(nothing),
         };
         report.hint(
             &source.bind.place,
@@ -324,11 +335,7 @@ impl Planner<'_> {
         } else {
             "put it into the image, or copy it to the nodes and write its absolute path"
         };
-        format!(
-            "{} {why}, and cannot be sent to the nodes (limit {}): {remedy}",
-            source.name,
-            limits()
-        )
+        format!("{} {why}, and cannot be sent to the nodes: {remedy}", source.name)
     }
 }
 

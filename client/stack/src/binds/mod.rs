@@ -23,7 +23,7 @@ mod surroundings;
 #[cfg(test)]
 mod tests;
 
-pub use apply::{DataPlace, Placed};
+pub use apply::{DataPlace, LargeSource, Placed};
 pub use surroundings::{Here, NodeData, Surroundings};
 
 use crate::Stack;

@@ -4,6 +4,7 @@ pub(crate) mod archive;
 pub(crate) mod dockerfile;
 pub(crate) mod engine;
 pub(crate) mod push;
+pub(crate) mod upload;
 
 use crate::cli_context::CliContext;
 use crate::command::image::archive::SavedImage;

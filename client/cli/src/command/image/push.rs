@@ -3,33 +3,21 @@
 
 use crate::cli_context::CliContext;
 use crate::command::image::archive::{self, PackedLayer, SavedImage, Section};
+use crate::command::image::upload::{Failures, put_blob, unless_silent};
 use crate::convergence::progress_reporter::TransferReporter;
-use crate::error::is_transient;
 use crate::output;
-use anyhow::{Context, bail};
+use anyhow::Context;
 use futures::{StreamExt, stream};
 use std::collections::BTreeMap;
-use std::io::Read;
-use std::time::Duration;
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
-use tonic::{Code, Status};
-use weft_client::{Client, RequestError, Unreachable};
+use weft_client::{Client, RequestError};
 use weft_proto::object::StoredImage;
 use weft_proto::spec::{Digest, ImageRef};
 use weft_proto::{Name, wire};
 use weft_units::format;
 
-/// Size of the chunks of an upload. Each is acknowledged, which keeps a slow connection alive.
-const CHUNK_BYTES: u64 = 32 << 10;
 /// Number of layers that are compressed while another one is sent.
 const PACKED_AHEAD: usize = 2;
-/// Longest silence of a manager during a push.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(90);
-/// Failures in a row without progress, and the delay after each: longer than an election, and than
-/// a manager holds on to an upload that broke off.
-const MAX_FAILURES: u32 = 30;
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// An image on its way to the managers.
 pub(crate) struct Push<'a> {
@@ -40,7 +28,7 @@ pub(crate) struct Push<'a> {
     packed: BTreeMap<Digest, PackedLayer>,
     /// What the manager lacked in the last round.
     missing: Vec<wire::MissingLayer>,
-    failures: u32,
+    failures: Failures,
     sent_bytes: u64,
     reporter: TransferReporter,
 }
@@ -68,7 +56,7 @@ impl<'a> Push<'a> {
             layers: layers.into_iter().flatten().collect(),
             packed: BTreeMap::new(),
             missing: Vec::new(),
-            failures: 0,
+            failures: Failures::default(),
             sent_bytes: 0,
             reporter: TransferReporter::new(name.as_str(), context.terminal.as_ref()),
         }
@@ -88,27 +76,14 @@ impl<'a> Push<'a> {
 
     /// Pushes the image. If the connection breaks, `client` is replaced.
     pub(crate) async fn run(mut self, client: &mut Client) -> anyhow::Result<StoredImage> {
-        let name = self.name;
+        let action = format!("push {}", self.name);
         let response = loop {
             let error = match self.round(client).await {
                 Ok(Some(response)) => break response,
                 Ok(None) => continue,
                 Err(error) => error,
             };
-            self.failures += 1;
-            if !is_transient(&error) {
-                return Err(error.context(format!("cannot push {name}")));
-            } else if self.failures > MAX_FAILURES {
-                let note = format!("cannot push {name} (another attempt continues from here)");
-                return Err(error.context(note));
-            }
-            self.reporter.say(&format!("{error:#}; retrying"));
-            sleep(RETRY_DELAY).await;
-            match self.context.connect().await {
-                Ok(connected) => *client = connected,
-                Err(error) if error.is::<Unreachable>() => {}
-                Err(error) => return Err(error),
-            }
+            self.failures.recover(error, &action, self.context, client, &mut self.reporter).await?;
         };
         let image = StoredImage::try_from(response.image.unwrap_or_default())?;
         self.reporter.finish(&match (
@@ -133,7 +108,7 @@ impl<'a> Push<'a> {
             return Ok(Some(response));
         }
         if response.missing != self.missing {
-            (self.missing, self.failures) = (response.missing, 0);
+            (self.missing, self.failures) = (response.missing, Failures::default());
         }
         if self.missing.is_empty() {
             self.reporter.say("copying it to the other managers");
@@ -169,49 +144,12 @@ impl<'a> Push<'a> {
         layer: &PackedLayer,
         offset: u64,
     ) -> anyhow::Result<()> {
-        let head = wire::PutLayerRequest {
-            layer: Some((&layer.blob).into()),
-            offset,
-            ..Default::default()
+        let (sent_bytes, reporter, mut before) = (&mut self.sent_bytes, &mut self.reporter, offset);
+        let progress = move |received: u64| {
+            *sent_bytes += received.saturating_sub(before);
+            before = received;
+            reporter.advance(received);
         };
-        let mut data = layer.data.after(offset);
-        // After an error of this disk, the manager reports that the upload broke off.
-        let chunks = std::iter::from_fn(move || {
-            let mut chunk = Vec::new();
-            let count = data.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk).ok()?;
-            (count > 0).then(|| wire::PutLayerRequest { data: chunk.into(), ..Default::default() })
-        });
-        let requests = stream::iter([head].into_iter().chain(chunks));
-        let failed = |status: Status| {
-            // What a manager kept through a power failure may be damaged. It has dropped that now.
-            let starts_over = status.code() == Code::DataLoss && offset > 0;
-            RequestError::from(if starts_over {
-                Status::unavailable(status.message())
-            } else {
-                status
-            })
-        };
-        let response = unless_silent(client.control().put_layer(requests)).await;
-        let (mut acknowledgments, mut received) = (response.map_err(failed)?.into_inner(), offset);
-        while let Some(response) = unless_silent(acknowledgments.message()).await.map_err(failed)? {
-            self.sent_bytes += response.received.saturating_sub(received);
-            received = response.received;
-            self.reporter.advance(received);
-            if response.stored {
-                return Ok(());
-            }
-        }
-        bail!(RequestError::from(Status::unavailable("the upload broke off")))
+        put_blob(client, &layer.blob, offset, layer.data.after(offset), progress).await
     }
-}
-
-/// A connection that breaks within a stream has no status of the manager's.
-async fn unless_silent<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    let silent = || Err(Status::unavailable("the manager is not responding"));
-    timeout(SILENCE_TIMEOUT, call).await.unwrap_or_else(|_| silent()).map_err(|status| {
-        match std::error::Error::source(&status) {
-            Some(_) => Status::unavailable("the connection to the manager broke"),
-            None => status,
-        }
-    })
 }

@@ -161,9 +161,9 @@ mod tests {
         let error = run(&FileArgs::default(), &[dir.path().to_owned()], Format::Json, NO_RULES)
             .unwrap_err();
         assert!(error.to_string().starts_with("1 of 2 files"), "{error}");
-        std::fs::File::create(dir.path().join("x")).unwrap().set_len(9 << 20).unwrap();
+        std::fs::File::create(dir.path().join("x")).unwrap().set_len(513 << 20).unwrap();
         let large = row(&dir.path().join("b.yml"));
-        assert!(large.problems[0].contains("./x has more than 8 MiB"), "{large:?}");
+        assert!(large.problems[0].contains("./x has more than 512 MiB"), "{large:?}");
         let gone = row(&dir.path().join("gone.yml"));
         assert!(gone.problems[0].contains("cannot read stack file"), "{gone:?}");
         std::fs::create_dir(dir.path().join("empty")).unwrap();

@@ -1,10 +1,12 @@
 mod ignored_files;
+mod large_sources;
 
 use super::*;
 use crate::fixture::SOURCES;
 use crate::{Project, SourceFile};
 use std::path::Path;
 use weft_archive::{Found, Item, ItemKind, Local, Outline, Tree};
+use weft_proto::packs::PackList;
 use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec};
 use weft_proto::{NodeId, SecretOrConfigId, wire};
 
@@ -27,7 +29,7 @@ fn directory(files: &[(&str, &str)]) -> Found {
 }
 
 fn large() -> Found {
-    Found::Unfit("has more than 8 MiB".to_owned())
+    Found::Unfit("has more than 512 MiB".to_owned())
 }
 
 /// A cluster of several nodes, which remembers its deployments.
@@ -38,6 +40,8 @@ struct Cluster {
     node_data: Vec<NodeData>,
     hints: String,
     removals: String,
+    /// The secrets whose files the last deployment has put into packs.
+    large: Vec<String>,
     outlines: Vec<(FileRef, Outline)>,
     /// What Git ignores in each source.
     ignored: Vec<&'static str>,
@@ -82,6 +86,9 @@ impl Cluster {
         for tree in self.services.iter().flat_map(|spec| &spec.task.files) {
             let sent = stack.files.iter().find(|file| file.spec.name == tree.name.as_str());
             let Some(archive) = sent.and_then(|file| file.data.as_ref()) else { continue };
+            if PackList::is_in(archive.bytes()) {
+                continue;
+            }
             let (files, data) = Tree::unpack_with_data(archive.bytes()).unwrap();
             self.outlines.retain(|(known, _)| known.target != tree.target);
             self.outlines.push((tree.clone(), Outline::of(&files, data)));
@@ -106,6 +113,7 @@ impl Cluster {
         let placed = stack.place_binds(&around).map_err(|error| error.to_string())?;
         self.hints = placed.hints.join("\n");
         self.removals = Vec::from_iter(placed.removals).join("\n");
+        self.large = placed.large.into_keys().collect();
         self.store(&stack);
         Ok(stack)
     }
@@ -207,11 +215,11 @@ fn files_that_are_missing_on_this_machine_are_not_replaced_by_nothing() {
 }
 
 #[test]
-fn large_data_stays_on_the_node_that_deploys_and_is_refused_from_elsewhere() {
+fn data_beyond_the_limit_stays_on_the_node_that_deploys_and_is_refused_from_elsewhere() {
     let services = db("./data:/d", "");
     let error = first(&services, On::Laptop, &large()).unwrap_err();
     assert!(
-        error.contains("./data has more than 8 MiB") && error.contains("named volume"),
+        error.contains("./data has more than 512 MiB") && error.contains("named volume"),
         "{error}"
     );
     let elsewhere = db("./data:/d", &PINNED.replace("n1", "n2"));

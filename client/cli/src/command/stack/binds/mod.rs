@@ -2,7 +2,10 @@
 //! where the data is.
 
 mod ignore_rules;
+mod large;
 mod local_files;
+
+pub(super) use large::send as send_large;
 
 use crate::cli_context::CliContext;
 use crate::command::stack::binds::local_files::LocalFiles;

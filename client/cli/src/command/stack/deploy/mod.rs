@@ -89,13 +89,16 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         return Err(checks::incomplete(&client, &stack, obstacles).await);
     };
     let mut interrupt = None;
-    if images.stores_images() && !args.dry_run {
-        // Nothing is built for a deployment that will be refused.
+    if (images.stores_images() || !placed.large.is_empty()) && !args.dry_run {
+        // Nothing is built or sent for a deployment that will be refused.
         let requests = Requests { context, client: &client };
         checks::run(requests, &mut stack, &args, obstacles.clone()).await?;
         let note = "no service has changed; deploy again to continue where this stopped";
         let built = images.run(context, &mut client, &deployed, &args, &mut stack);
-        interrupt.insert(Interrupt::listen()?).during(note, built).await?;
+        let listening = interrupt.insert(Interrupt::listen()?);
+        listening.during(note, built).await?;
+        let sent = binds::send_large(context, &mut client, &placed, &mut stack);
+        listening.during(note, sent).await?;
     } else {
         images.run(context, &mut client, &deployed, &args, &mut stack).await?;
     }
