@@ -224,13 +224,14 @@ figures: ## measure what docs/reference/performance.md lacks for this build, the
 	@commit=$$(git describe --always --dirty) && $(WITH_ETCD) $(WITH_NOMAD) WEFT_UML_KERNEL=$$(tests/scripts/build-uml-kernel.sh) \
 		$(RELEASE)/weft-bench $(ONLY) --figures "$$commit$(if $(PGO), with PGO)" --out $(TARGET_DIR)/figures
 
+bench.directories = p34
 bench.http-soak = p26 --requests $(or $(REQUESTS),1000000) --rate $(or $(RATE),1500)
 bench.overload = p31 $(call option,fleet,NODES)
 bench.scale = p28 --fleet $(or $(NODES),200$(comma)2000) $(call option,tasks-per-node,TASKS) $(call option,ingress-nodes,INGRESS)
 # weft-bench checks the numbers of metrics itself.
 benchmarks = $(or $(bench.$(ONLY)),$(if $(filter-out p%,$(metrics)), \
 	$(error make bench needs ONLY= with metrics such as p1$(comma)p6 or with one of: $(names)),$(ONLY)))
-bench: ## benchmark against etcd, Nomad, Swarm mode and hand-built networks: ONLY=p1,p6|http-soak|overload|scale ROUNDS=3 ARGS=--quick [PGO=1] [FROM=COMMIT: beside its binary]
+bench: ## benchmark against etcd, Nomad, Swarm mode and hand-built networks: ONLY=p1,p6|directories|http-soak|overload|scale ROUNDS=3 ARGS=--quick [PGO=1] [FROM=COMMIT: beside its binary]
 	@deploy/install-deps.sh bench
 	$(BUILD_BENCH)
 	@old=$(if $(FROM),$$(CARGO="$(CARGO)" tests/scripts/build-commit.sh "$(FROM)" release)) && \

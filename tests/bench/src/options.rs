@@ -69,6 +69,8 @@ pub(crate) enum Metric {
     P32,
     /// P9, P10 and P27 with IPVS beside nftables, in a virtual machine with WireGuard.
     P33,
+    /// Time from a directory on a workstation to a running task, beside rsync.
+    P34,
 }
 
 /// Benchmarks Weft against etcd, Nomad and Swarm mode, and its networks against manually configured ones.

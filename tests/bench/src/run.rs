@@ -8,7 +8,7 @@ use crate::metrics::{
     p10_vip_updates, p11_vxlan, p12_wireguard_userspace, p13_wireguard_kernel, p14_dns,
     p17_rolling_update, p18_p19_state_size, p20_join, p21_service_create, p22_http_requests,
     p23_http_routes, p24_scrape, p25_container_start, p26_route_soak, p27_many_tasks, p28_scale,
-    p29_image_push, p30_volumes, p31_overload, p32_orchestrators, p33_ipvs,
+    p29_image_push, p30_volumes, p31_overload, p32_orchestrators, p33_ipvs, p34_directories,
 };
 use crate::options::{Metric, Options};
 use crate::report::{Environment, Report};
@@ -161,6 +161,10 @@ async fn whole_clusters(options: &Options, report: &mut Report) -> anyhow::Resul
     }
     if options.wants(Metric::P30) {
         p30_volumes::run(options, report).context("P30")?;
+        report.surroundings.load.push(load());
+    }
+    if options.wants(Metric::P34) {
+        p34_directories::run(options, report).context("P34")?;
         report.surroundings.load.push(load());
     }
     if options.wants(Metric::P32) {

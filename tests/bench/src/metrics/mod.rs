@@ -23,6 +23,7 @@ pub(crate) mod p30_volumes;
 pub(crate) mod p31_overload;
 pub(crate) mod p32_orchestrators;
 pub(crate) mod p33_ipvs;
+pub(crate) mod p34_directories;
 pub(crate) mod p3_tail_latency;
 pub(crate) mod p4_linearizable_reads;
 pub(crate) mod p5_scheduling;

@@ -26,12 +26,12 @@ const CHANGE: &str = "for file in 1/0??; do echo changed >>$file; done
     done";
 
 /// Starts an sshd on `$ADDR`, which ends with its host.
-const SSHD: &str = r#"ssh-keygen -q -t ed25519 -N '' -f key
+pub(super) const SSHD: &str = r#"ssh-keygen -q -t ed25519 -N '' -f key
     echo "$ADDR $(cat key.pub)" >known_hosts
     mkdir -p /run/sshd
     /usr/sbin/sshd -f /dev/null -h "$PWD/key" -o "ListenAddress $ADDR" -o 'PidFile none' \
         -o 'StrictModes no' -o 'PermitUserRC no' -o "AuthorizedKeysFile \"$PWD/key.pub\"""#;
-const SSH: &str = "ssh -F none -i key -o BatchMode=yes -o UserKnownHostsFile=known_hosts \
+pub(super) const SSH: &str = "ssh -F none -i key -o BatchMode=yes -o UserKnownHostsFile=known_hosts \
     -o ConnectionAttempts=5";
 
 /// What is measured, its unit, the peer, and the goal as a ratio to the peer.
