@@ -27,7 +27,7 @@ const ENTRY_BYTES: usize = 32 + 32 + 4;
 
 /// The secret from which the keys of a stack's packs are derived, together with their content. Equal
 /// content thus gives an equal pack, but nobody without the salt can test a guess against one.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Salt(pub [u8; 32]);
 
 impl Salt {
@@ -120,6 +120,8 @@ impl fmt::Debug for Pack {
 pub struct PackList {
     /// The root of the tree is a file.
     pub is_file: bool,
+    /// What its packs were cut with. The next deployment needs the same to get the same packs.
+    pub salt: Salt,
     /// The packs with the names of its files, which a manager lists without reading the others.
     pub outline: Vec<Pack>,
     /// The packs with its tar archive.
@@ -136,6 +138,7 @@ impl PackList {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
         bytes.push(self.is_file.into());
+        bytes.extend(self.salt.0);
         bytes.extend((self.outline.len() as u64).to_be_bytes());
         for pack in self.packs() {
             bytes.extend(pack.digest);
@@ -148,12 +151,14 @@ impl PackList {
     /// Reads the data of a secret, which any user may have written. `None` if it is something else.
     pub fn decode(data: &[u8]) -> Option<Self> {
         let (is_file, rest) = data.strip_prefix(MAGIC)?.split_first()?;
+        let (salt, rest) = rest.split_first_chunk::<32>()?;
         let (count, entries) = rest.split_first_chunk::<8>()?;
         let packs = entries.chunks(ENTRY_BYTES).map(Pack::decode).collect::<Option<Vec<_>>>()?;
         let count = usize::try_from(u64::from_be_bytes(*count)).ok()?;
         let (outline, archive) = packs.split_at_checked(count)?;
         Some(PackList {
             is_file: *is_file != 0,
+            salt: Salt(*salt),
             outline: outline.to_vec(),
             archive: archive.to_vec(),
         })
@@ -208,11 +213,12 @@ mod tests {
     #[test]
     fn a_list_survives_encoding_and_one_that_is_cut_off_is_none() {
         let archive = vec![pack("b"), pack("c")];
-        let list = PackList { is_file: true, outline: vec![pack("a")], archive };
+        let list =
+            PackList { is_file: true, salt: Salt([1; 32]), outline: vec![pack("a")], archive };
         let bytes = list.encode();
         assert_eq!(PackList::decode(&bytes).as_ref(), Some(&list));
         assert!(list.has(&pack("c").blob().digest) && !list.has(&pack("d").blob().digest));
-        for length in [0, MAGIC.len() + 9, bytes.len() - 1] {
+        for length in [0, MAGIC.len() + 41, bytes.len() - 1] {
             assert_eq!(PackList::decode(&bytes[..length]), None, "{length}");
         }
     }

@@ -75,7 +75,7 @@ impl LargeTree {
             Ok(packs)
         };
         let (outline, archive) = (cut(0..self.middle)?, cut(self.middle..self.bytes.len())?);
-        let list = PackList { is_file: self.is_file, outline, archive };
+        let list = PackList { is_file: self.is_file, salt: *salt, outline, archive };
         Ok(Packs { list, tree: self, places })
     }
 }

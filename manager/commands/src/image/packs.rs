@@ -9,16 +9,22 @@ use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{Blob, Cluster};
-use weft_proto::packs::{MAX_PACK_BYTES, MAX_PACKS, Salt};
+use weft_proto::packs::{MAX_PACK_BYTES, MAX_PACKS, PackList, Salt};
 use weft_proto::protocol::NotFinalized;
-use weft_proto::spec::Digest;
+use weft_proto::spec::{Digest, is_only_of_stack};
 use weft_proto::{ImageId, wire};
 
-/// Returns the salt of a stack. It needs no record, and is the same before the first deployment has
-/// succeeded and in a restored cluster, so what was sent once is not sent again.
+/// Returns the salt of a stack: the one that its trees have, since a rotation of the CA must not change them.
+/// The first one is derived, so that what an interrupted deployment has sent is not sent again.
 pub fn salt(state: &State, scope: &Scope, stack: &str) -> Result<Salt, ApiError> {
     let stack = super::stack(scope, stack)?.ok_or(ApiError::Incomplete("stack"))?;
-    Ok(Salt::of_stack(&upgraded(state)?.root_key, &stack))
+    let cluster = upgraded(state)?;
+    let in_use = state
+        .secret_records()
+        .filter(|secret| is_only_of_stack(&secret.spec.labels, stack.as_str()))
+        .flat_map(|secret| secret.versions.values())
+        .find_map(|version| PackList::decode(version.data.bytes()));
+    Ok(in_use.map_or_else(|| Salt::of_stack(&cluster.root_key, &stack), |list| list.salt))
 }
 
 /// The packs of one tree.
@@ -58,7 +64,23 @@ fn upgraded(state: &State) -> Result<&Cluster, ApiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_core::fixture::{oldest_cluster, state};
+    use weft_core::fixture::{cluster, oldest_cluster, secret, state};
+    use weft_proto::object::Data;
+    use weft_proto::spec::STACK_LABEL;
+
+    #[test]
+    fn a_new_root_key_does_not_change_the_salt_of_a_stack_that_has_trees() {
+        let salt_of = |state: &State, stack: &str| salt(state, &Scope::Root, stack).unwrap();
+        let first = salt_of(&state(vec![cluster().into()]), "shop");
+        let mut site = secret(1, 1);
+        site.spec.labels.insert(STACK_LABEL.to_owned(), "shop".to_owned());
+        let list = PackList { salt: first, ..PackList::default() };
+        site.versions.get_mut(&1).unwrap().data = Data::new(list.encode());
+        let rotated = Cluster { root_key: "another key".into(), ..cluster() };
+        let after = state(vec![rotated.into(), site.into()]);
+        assert_eq!(salt_of(&after, "shop"), first);
+        assert_ne!(salt_of(&after, "blog"), first);
+    }
 
     #[test]
     fn no_packs_are_taken_while_a_node_may_run_the_previous_release() {
