@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 /// Begins the list. That follows the end of the tar archive, where releases up to 0.6.0 stop reading.
 const MAGIC: &[u8] = b"weft-data-paths\0";
 /// Maximum length of the list, which also has paths of earlier trees.
-const MAX_PATHS: usize = 2 * LARGEST.items;
+pub(crate) const MAX_PATHS: usize = 2 * LARGEST.items;
 
 /// Paths below the root of a tree, each with all that is in it. The tree need not have them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! The names in a tree, without its content. Clients cannot read a secret back, but must know what a
 //! deployment would remove.
 
-use crate::data_paths::DataPaths;
-use crate::tree::{ItemKind, Tree, invalid};
+use crate::data_paths::{DataPaths, MAX_PATHS};
+use crate::tree::{ItemKind, LARGEST, Tree, invalid};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::{self, BufRead, Read};
@@ -12,6 +12,8 @@ use weft_proto::wire;
 
 /// Maximum size of an encoded outline in bytes: managers hold it in memory, and send it in one message.
 pub(crate) const MAX_OUTLINE_BYTES: u64 = 16 << 20;
+/// Maximum number of its paths. A short one takes many times its size in memory.
+const MAX_ENTRIES: usize = LARGEST.items + MAX_PATHS;
 
 /// What is below the root of a tree.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,11 +64,13 @@ impl Outline {
     /// They cannot be read, or have no outline within the limits.
     pub fn decode(content: impl BufRead) -> io::Result<Self> {
         let (mut outline, mut size) = (Outline::default(), 0_u64);
-        for entry in Read::take(content, MAX_OUTLINE_BYTES + 1).split(0) {
+        for (index, entry) in Read::take(content, MAX_OUTLINE_BYTES + 1).split(0).enumerate() {
             let mut path = entry?;
             size += path.len() as u64 + 1;
+            if size > MAX_OUTLINE_BYTES || index >= MAX_ENTRIES {
+                return Err(invalid("its outline is too large"));
+            }
             let list = match path.first() {
-                _ if size > MAX_OUTLINE_BYTES => return Err(invalid("its outline is too large")),
                 Some(b'f') => &mut outline.files,
                 Some(b'd') => &mut outline.directories,
                 Some(b'k') => &mut outline.data.0,
@@ -112,5 +116,17 @@ impl From<wire::TreeOutline> for Outline {
             directories: read(wire.directories),
             data: DataPaths(read(wire.data_paths)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outline_with_more_paths_than_any_tree_is_refused() {
+        let decode = |count: usize| Outline::decode(b"fa\0".repeat(count).as_slice());
+        assert!(decode(MAX_ENTRIES).is_ok());
+        assert!(decode(MAX_ENTRIES + 1).is_err());
     }
 }
