@@ -33,6 +33,9 @@ pub(crate) struct ManagerImages {
     pub(crate) desired: watch::Receiver<Arc<Desired>>,
     /// The address of this node's own manager.
     pub(crate) own: Option<SocketAddr>,
+    /// With shared connections: the manager that has answered last. Otherwise each of a tree's hundreds of
+    /// packs could wait for one that is down.
+    pub(crate) last_source: Option<Arc<Mutex<Option<SocketAddr>>>>,
 }
 
 impl fmt::Debug for ManagerImages {
@@ -51,11 +54,13 @@ struct Transfer {
 }
 
 impl ManagerImages {
-    /// Returns the own manager first, and the others in random order, which spreads the load.
+    /// Returns the last source and the own manager first, and the others in random order, which spreads the
+    /// load.
     fn managers(&self) -> Vec<SocketAddr> {
         let mut managers = self.desired.borrow().managers.clone();
         managers.shuffle(&mut rand::rng());
-        managers.sort_by_key(|addr| Some(*addr) != self.own);
+        let last_source = self.last_source.as_ref().and_then(|last| *last.lock());
+        managers.sort_by_key(|addr| (Some(*addr) != last_source, Some(*addr) != self.own));
         managers
     }
 
@@ -89,6 +94,9 @@ impl ManagerImages {
         let request = wire::GetBlobRequest { digest: digest.to_string(), offset };
         let mut chunks = BlobsClient::new((self.dial)(addr)).get_blob(request).await?.into_inner();
         let size = next(&mut chunks).await?.size;
+        if let Some(last) = &self.last_source {
+            *last.lock() = Some(addr);
+        }
         Ok(Transfer { images: self.clone(), digest: digest.clone(), offset, size, chunks })
     }
 }
@@ -156,7 +164,8 @@ impl ClusterImages for ManagerImages {
         let dial: Dial = Arc::new(move |addr: SocketAddr| {
             Channel::clone(channels.lock().entry(addr).or_insert_with(|| dial(addr)))
         });
-        Arc::new(ManagerImages { dial, desired: self.desired.clone(), own: self.own })
+        let (desired, last_source) = (self.desired.clone(), Some(Arc::new(Mutex::new(None))));
+        Arc::new(ManagerImages { dial, desired, own: self.own, last_source })
     }
 }
 

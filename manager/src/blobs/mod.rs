@@ -25,6 +25,7 @@ pub use server::BlobService;
 pub use transfer::BlobWriter;
 
 use crate::consensus::propose::Proposer;
+use parking_lot::Mutex;
 use single_flight::SingleFlight;
 use std::fmt;
 use std::sync::Arc;
@@ -92,6 +93,8 @@ pub struct Blobs {
     caching: SingleFlight<ImageId>,
     /// Notified when a damaged file was removed.
     damaged: Notify,
+    /// The manager that the last blob came from.
+    last_source: Mutex<Option<NodeId>>,
 }
 
 impl Blobs {
@@ -101,6 +104,7 @@ impl Blobs {
             fetches: SingleFlight::new(replication::RETRY_DELAY, config.stop.clone()),
             caching: SingleFlight::new(cache::RETRY_DELAY, config.stop.clone()),
             damaged: Notify::new(),
+            last_source: Mutex::new(None),
             config,
         })
     }

@@ -194,9 +194,17 @@ impl Blobs {
     /// Asks the other managers in turn. Each continues where the last one broke off.
     async fn fetch(&self, blob: Blob) -> Result<(), Status> {
         let mut failure = Status::not_found(format!("no other manager has {}", blob.digest));
-        for channel in self.config.peers.managers().into_iter().filter_map(|peer| peer.channel) {
+        // Otherwise each of a tree's hundreds of packs could wait for a manager that is down.
+        let last_source = *self.last_source.lock();
+        let mut peers = self.config.peers.managers();
+        peers.sort_by_key(|peer| Some(peer.node) != last_source);
+        for peer in peers {
+            let Some(channel) = peer.channel else { continue };
             match self.fetch_from(channel, &blob).await {
-                Ok(()) => return Ok(()),
+                Ok(()) => {
+                    *self.last_source.lock() = Some(peer.node);
+                    return Ok(());
+                }
                 Err(status) if status.code() == Code::ResourceExhausted => return Err(status),
                 Err(status) if status.code() == Code::NotFound => {}
                 Err(status) => failure = Status::unavailable(reason(&status)),

@@ -201,6 +201,7 @@ fn connect(
         dial: Arc::clone(&dial),
         desired: desired.clone(),
         own: config.own_manager,
+        last_source: None,
     };
     config.images.cluster.send_replace(Some(Arc::new(images) as Arc<dyn ClusterImages>));
 
