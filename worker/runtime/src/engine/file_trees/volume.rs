@@ -76,7 +76,6 @@ pub(super) struct Filling {
 impl Filling {
     /// Merges the tree in the data of a secret or config, and returns its root in the volume.
     pub(super) fn fill(&self, task: TaskId, sent: &[u8]) -> io::Result<Handle> {
-        let new = Version::read(self.packs.archive(sent))?;
         let state = self.data.with_file_name(DEPLOYED);
         let is_new_volume = !state.exists();
         DirBuilder::new().recursive(true).mode(0o700).create(&state)?;
@@ -86,6 +85,8 @@ impl Filling {
         if is_new_volume {
             marks::mark_volume(&self.data);
         }
+        // Not before the lock, or each waiting task would have the tree in memory.
+        let new = Version::read(self.packs.archive(sent))?;
         let record = self.record(&state)?;
         let volume = Handle::open(&self.data)?;
         let is_absent = volume.below(&self.subpath)?.is_none();
