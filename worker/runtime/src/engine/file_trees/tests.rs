@@ -135,6 +135,21 @@ fn nothing_that_a_task_wrote_is_lost_in_a_deployment() {
 }
 
 #[test]
+fn a_rollback_undoes_a_merge_that_has_failed_halfway() {
+    let volume = Volume::new();
+    let old = [("a", "1"), ("gone", "1"), ("z/b", "1")];
+    volume.deploy(&old);
+    volume.write("z/own", "task");
+    let new = directory(&[("a", "2"), ("added", "2"), ("z", "a file in place of the directory")]);
+    assert!(volume.try_deploy("", &new).is_err());
+    assert_eq!(volume.read("a").unwrap(), "2");
+    volume.deploy(&old);
+    let read = ["a", "added", "gone", "z/b", "z/own"].map(|it| volume.read(it).unwrap_or_default());
+    assert_eq!(read, ["1", "", "1", "1", "task"]);
+    assert_eq!(volume.skipped(), ["", ""]);
+}
+
+#[test]
 fn a_volume_whose_only_write_was_replaced_does_not_seem_emptied() {
     let volume = Volume::new();
     volume.deploy(&[("conf", "1")]);

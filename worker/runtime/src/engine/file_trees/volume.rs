@@ -28,6 +28,8 @@ use weft_proto::object::{FileConflicts, ReplacedFile};
 const DEPLOYED: &str = "weft-deployed";
 /// Directory with the tasks' versions of files, by the task whose start replaced them.
 const REPLACED: &str = "weft-replaced";
+/// Extension of the file beside a record with what was sent for a merge that has not ended.
+const UNFINISHED: &str = "unfinished";
 /// Replaced files that are reported for one start. Their directory has the others.
 const MAX_REPORTED: usize = 10;
 
@@ -104,6 +106,11 @@ impl Filling {
             skipped: Skipped::default(),
             staged: Staged::default(),
         };
+        let (unfinished, is_recorded) = (record.with_extension(UNFINISHED), before == new);
+        let is_update = !before.tree.0.is_empty() && !new.tree.is_blank();
+        if is_update && let Some(begun) = self.other_version(&unfinished, sent) {
+            merge.add_progress(&mut before, &begun)?;
+        }
         if before != new {
             merge.unmark(&before.tree, &new.data)?;
             // A blank source only says that the tasks keep data there.
@@ -111,6 +118,9 @@ impl Filling {
                 let takes_data = is_absent
                     || fs::read_dir(&self.data)?.next().is_none()
                     || marks::has_only_deployed_files(&self.data);
+                if is_update {
+                    durable::replace(&unfinished, sent)?;
+                }
                 merge.run(&before, &new, takes_data)?;
                 merge.unmark(&new.tree, &new.data)?;
                 if new.tree.0.len() > marks::MAX_WATCHED_ITEMS + 1 {
@@ -123,13 +133,19 @@ impl Filling {
                 drop(before);
                 let deployed =
                     if is_first { Vec::from_iter(&new.tree.0) } else { merge.deployed() };
-                if !deployed.is_empty() {
+                // A rollback must not fail for lack of space, as the update may have.
+                let is_stored = is_recorded && merge.skipped.kept.is_empty();
+                if !deployed.is_empty() && !is_stored {
                     store(&record, deployed, &new.data)?;
                 }
             } else if !new.data.0.is_subset(&before.data.0) {
                 before.data.0.extend(new.data.0.iter().cloned());
                 store(&record, Vec::from_iter(&before.tree.0), &before.data)?;
             }
+        }
+        if !new.tree.is_blank() {
+            // It is missing if nothing has changed.
+            _ = fs::remove_file(&unfinished);
         }
         for path in &self.mounted_files {
             merge.create_mount_point(path)?;
@@ -142,6 +158,12 @@ impl Filling {
             let path = self.data.join(&self.subpath);
             io::Error::other(format!("{} is not {kind}: move it away", path.display()))
         })
+    }
+
+    /// Reads the tree of an unfinished merge, unless that is `sent` again, or its packs are gone.
+    fn other_version(&self, unfinished: &Path, sent: &[u8]) -> Option<Version> {
+        let other = fs::read(unfinished).ok().filter(|other| other.as_slice() != sent)?;
+        Version::read(self.packs.archive(&other)).ok()
     }
 
     /// Returns the file with the tree that was deployed last at this subpath.
@@ -201,6 +223,30 @@ impl Merge<'_> {
         let mut items = Vec::from_iter(&self.sent.0);
         items.retain(|(path, _)| !self.whole(path).ancestors().any(|it| kept.contains(it)));
         items
+    }
+
+    /// Adds to `before` what the merge of `begun` has done until it failed. A rollback would otherwise find
+    /// nothing to do, and another tree would take those files for the tasks' own.
+    fn add_progress(&self, before: &mut Version, begun: &Version) -> io::Result<()> {
+        let paths: BTreeSet<PathBuf> =
+            before.tree.0.keys().chain(begun.tree.0.keys()).cloned().collect();
+        for path in paths {
+            let item = begun.tree.0.get(&path);
+            let is_data = before.data.cover(&path) || begun.data.cover(&path);
+            if is_data || item == before.tree.0.get(&path) || item == self.sent.0.get(&path) {
+                continue;
+            }
+            let Some(present) = self.volume.below(&self.whole(&path))? else {
+                before.tree.0.remove(&path);
+                continue;
+            };
+            if let Some(item) = item
+                && present.content()?.as_ref() == Some(&item.kind)
+            {
+                before.tree.0.insert(path, item.clone());
+            }
+        }
+        Ok(())
     }
 
     /// Writes the files ahead that the merge will probably need.
