@@ -47,7 +47,11 @@ fn write_new(path: &Path, bytes: &[u8]) -> io::Result<(File, PathBuf)> {
     fresh.push(".new");
     let mut file =
         OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(&fresh)?;
-    file.write_all(bytes)?;
+    if let Err(error) = file.write_all(bytes) {
+        // The part that was written may be what has filled the disk.
+        _ = fs::remove_file(&fresh);
+        return Err(error);
+    }
     Ok((file, fresh.into()))
 }
 
