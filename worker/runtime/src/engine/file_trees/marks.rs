@@ -53,6 +53,15 @@ pub(super) fn unmark_volume(data: &Path) {
 
 /// Checks whether the directory of a volume has only files that were deployed into it, unchanged.
 pub fn has_only_deployed_files(data: &Path) -> bool {
+    has_only_deployed_among(data, MAX_ENTRIES)
+}
+
+/// The same without a limit, for a large first merge that was interrupted and must still get its data.
+pub(super) fn has_no_data(data: &Path) -> bool {
+    has_only_deployed_among(data, usize::MAX)
+}
+
+fn has_only_deployed_among(data: &Path, max_entries: usize) -> bool {
     if getxattr(data, ATTRIBUTE, &mut [0_u8; 1]).is_err() {
         return false;
     }
@@ -62,7 +71,7 @@ pub fn has_only_deployed_files(data: &Path) -> bool {
         for entry in entries {
             count += 1;
             let found = entry.and_then(|entry| Ok((entry.file_type()?, entry.path())));
-            let Some((kind, path)) = found.ok().filter(|_| count <= MAX_ENTRIES) else {
+            let Some((kind, path)) = found.ok().filter(|_| count <= max_entries) else {
                 return false;
             };
             if kind.is_dir() {

@@ -117,7 +117,7 @@ impl Filling {
             if before.tree.0.is_empty() || !new.tree.is_blank() {
                 let takes_data = is_absent
                     || fs::read_dir(&self.data)?.next().is_none()
-                    || marks::has_only_deployed_files(&self.data);
+                    || marks::has_no_data(&self.data);
                 if is_update {
                     durable::replace(&unfinished, sent)?;
                 }
