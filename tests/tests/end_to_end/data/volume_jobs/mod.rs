@@ -10,6 +10,7 @@ mod failover;
 mod faults;
 mod full_disk;
 mod identity;
+mod large_sources;
 mod ledger;
 mod moving_in;
 mod nested_volumes;
