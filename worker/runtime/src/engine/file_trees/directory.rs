@@ -3,7 +3,7 @@
 
 use rustix::fs::{Mode, OFlags, open};
 use std::ffi::{OsStr, OsString};
-use std::fs::{File, Metadata};
+use std::fs::{self, File, Metadata};
 use std::io;
 use std::io::Read;
 use std::os::fd::AsRawFd;
@@ -51,6 +51,14 @@ impl Handle {
             };
         }
         Ok(Some(at))
+    }
+
+    /// Checks for a directory without entries, or a file without content.
+    pub(super) fn is_empty(&self) -> io::Result<bool> {
+        if self.meta.is_dir() {
+            return Ok(fs::read_dir(self.path())?.next().is_none());
+        }
+        Ok(self.meta.len() == 0)
     }
 
     /// Reads it for a comparison with the items of trees; `None` if none can be like it.

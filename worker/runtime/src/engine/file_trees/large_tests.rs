@@ -1,10 +1,10 @@
 //! Tests trees that come in packs.
 
-use crate::engine::file_trees::has_only_deployed_files;
 use crate::engine::file_trees::merge::Owners;
 use crate::engine::file_trees::pack_cache::PackCache;
 use crate::engine::file_trees::read_only::ReadOnly;
 use crate::engine::file_trees::volume::Filling;
+use crate::engine::file_trees::{file_conflicts, has_only_deployed_files};
 use crate::engine::{BlobData, ClusterImages};
 use crate::fixture::task_id;
 use async_trait::async_trait;
@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -51,6 +52,31 @@ fn site(index: &str) -> Tree {
     }
     tree.0.insert("index".into(), Item::public(ItemKind::File(index.into())));
     tree
+}
+
+fn directory(files: &[(&str, &str)]) -> Tree {
+    let mut tree = Tree::of(Item::public(ItemKind::Directory));
+    for &(name, text) in files {
+        tree.0.insert(name.into(), Item::public(ItemKind::File(text.into())));
+    }
+    tree
+}
+
+/// Creates an empty volume in `dir`.
+fn new_volume(dir: &Path) -> Filling {
+    fs::create_dir(dir.join("_data")).unwrap();
+    Filling {
+        data: dir.join("_data"),
+        subpath: "".into(),
+        owners: Owners { public: (1000, 1000), user: None },
+        mounted_files: Vec::new(),
+        packs: PackCache(dir.join("packs")),
+    }
+}
+
+/// Returns the paths that the start of a task has not deployed.
+fn skipped(filling: &Filling, task: TaskId) -> Vec<String> {
+    file_conflicts(&filling.data, task).skipped.into_iter().flat_map(|files| files.paths).collect()
 }
 
 /// Returns the list of a tree, and how many of its packs had to be downloaded.
@@ -101,15 +127,8 @@ async fn tasks_of_a_service_share_the_files_that_are_the_same() {
 #[tokio::test]
 async fn a_large_tree_is_merged_into_a_volume_like_a_small_one() {
     let dir = tempfile::tempdir().unwrap();
-    let (data, packs) = (dir.path().join("_data"), PackCache(dir.path().join("packs")));
-    fs::create_dir(&data).unwrap();
-    let filling = Filling {
-        data: data.clone(),
-        subpath: "".into(),
-        owners: Owners { public: (1000, 1000), user: None },
-        mounted_files: Vec::new(),
-        packs: packs.clone(),
-    };
+    let filling = new_volume(dir.path());
+    let (data, packs) = (filling.data.clone(), filling.packs.clone());
     filling.fill(task_id(1), &download(&packs, &site("one")).await.0.encode()).unwrap();
     let file = fs::metadata(data.join("7")).unwrap();
     assert_eq!((file.uid(), file.mode() & 0o777), (1000, 0o644));
@@ -122,4 +141,34 @@ async fn a_large_tree_is_merged_into_a_volume_like_a_small_one() {
     let read = |name: &str| fs::read_to_string(data.join(name)).unwrap_or_default();
     assert_eq!(["index", "upload", "7", "8"].map(read), ["two", "kept", "", "8"]);
     assert!(!dir.path().join("weft-deployed/staged").exists());
+}
+
+#[tokio::test]
+async fn a_large_tree_is_not_mixed_into_data_that_no_deployment_has_shipped_files_to() {
+    let large = directory(&[("index", "x".repeat(501 << 10).as_str()), ("segment", "laptop")]);
+    for (first, is_site) in [
+        (directory(&[]), false),
+        (directory(&[(".gitignore", "*.log"), ("index", "")]), false),
+        (directory(&[("index", "shipped")]), true),
+    ] {
+        for has_moved in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let filling = new_volume(dir.path());
+            filling.fill(task_id(1), &first.pack().unwrap()).unwrap();
+            fs::write(filling.data.join("own"), "task").unwrap();
+            if has_moved {
+                fs::remove_dir_all(dir.path().join("weft-deployed")).unwrap();
+            }
+            let sent = download(&filling.packs, &large).await.0.encode();
+            for task in [task_id(2), task_id(3)] {
+                filling.fill(task, &sent).unwrap();
+                assert_eq!(filling.data.join("segment").exists(), is_site, "{first:?} {has_moved}");
+                assert!(is_site || skipped(&filling, task) == ["index", "segment"]);
+            }
+            fs::remove_dir_all(&filling.data).unwrap();
+            fs::create_dir(&filling.data).unwrap();
+            filling.fill(task_id(4), &sent).unwrap();
+            assert!(is_site || filling.data.join("segment").exists(), "an empty volume gets it");
+        }
+    }
 }

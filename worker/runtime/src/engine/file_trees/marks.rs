@@ -40,6 +40,12 @@ pub(super) fn is_unchanged(path: &Path) -> bool {
     fs::symlink_metadata(path).is_ok_and(|meta| text.get(..length) == Some(stamp(&meta).as_bytes()))
 }
 
+/// Checks whether a file was deployed with content, whatever tasks have written to it since.
+pub(super) fn was_shipped(path: &Path) -> bool {
+    let mut text = [0_u8; 64];
+    lgetxattr(path, ATTRIBUTE, &mut text).is_ok() && !text.starts_with(b"0 ")
+}
+
 /// Notes that files are deployed into a new volume.
 pub(super) fn mark_volume(data: &Path) {
     _ = setxattr(data, ATTRIBUTE, b"", XattrFlags::empty());

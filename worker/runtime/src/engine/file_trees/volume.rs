@@ -19,10 +19,12 @@ use std::os::unix::fs::{
 };
 use std::path::{Path, PathBuf};
 use tracing::warn;
-use weft_archive::{DataPaths, Item, ItemKind, Tree};
+use weft_archive::{DataPaths, Item, ItemKind, Tree, is_placeholder};
 use weft_kernel::durable;
 use weft_proto::TaskId;
+use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use weft_proto::object::{FileConflicts, ReplacedFile};
+use weft_proto::packs::PackList;
 
 /// Directory with the trees that were deployed last.
 const DEPLOYED: &str = "weft-deployed";
@@ -111,7 +113,13 @@ impl Filling {
         if is_update && let Some(begun) = self.other_version(&unfinished, sent) {
             merge.add_progress(&mut before, &begun)?;
         }
-        if before != new {
+        let is_withheld = PackList::is_in(sent) && merge.would_mix(&before, &new)?;
+        if is_withheld {
+            // The record stays as it is, or the next tree would find that this one was shipped.
+            warn!(%task, "a large source is not deployed: its volume has only had data");
+            merge.skipped.kept = new.shipped_files().map(|(path, _)| merge.whole(path)).collect();
+            merge.skipped.store(&record, task)?;
+        } else if before != new {
             merge.unmark(&before.tree, &new.data)?;
             // A blank source only says that the tasks keep data there.
             if before.tree.0.is_empty() || !new.tree.is_blank() {
@@ -199,6 +207,13 @@ impl Version {
         let (tree, data) = Tree::read(archive)?;
         Ok(Version { tree, data })
     }
+
+    /// Lists the files with content that are neither data nor placeholders.
+    fn shipped_files(&self) -> impl Iterator<Item = (&Path, &[u8])> {
+        self.tree.files().filter(move |(path, bytes)| {
+            !bytes.is_empty() && !is_placeholder(path) && !self.data.cover(path)
+        })
+    }
 }
 
 struct Merge<'a> {
@@ -223,6 +238,28 @@ impl Merge<'_> {
         let mut items = Vec::from_iter(&self.sent.0);
         items.retain(|(path, _)| !self.whole(path).ancestors().any(|it| kept.contains(it)));
         items
+    }
+
+    /// Checks whether `new` would put more than a secret holds among data that no deployment has shipped files
+    /// to. It is then probably another copy of that data, as of a database that the client does not recognize.
+    /// The client cannot tell once the service has been removed.
+    fn would_mix(&self, before: &Version, new: &Version) -> io::Result<bool> {
+        let size: usize = new.shipped_files().map(|(_, bytes)| bytes.len()).sum();
+        if size <= MAX_SECRET_OR_CONFIG_BYTES || before.shipped_files().next().is_some() {
+            return Ok(false);
+        }
+        let Some(root) = self.volume.below(&self.filling.subpath)? else { return Ok(false) };
+        if root.is_empty()? || marks::has_no_data(&self.filling.data) {
+            return Ok(false);
+        }
+        // A volume that was moved or restored has come without its record, but with the marks of its files.
+        for path in new.shipped_files().map(|(path, _)| self.whole(path)) {
+            let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else { continue };
+            if self.volume.below(parent)?.is_some_and(|dir| marks::was_shipped(&dir.child(name))) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Adds to `before` what the merge of `begun` has done until it failed. A rollback would otherwise find
