@@ -172,3 +172,34 @@ async fn a_large_tree_is_not_mixed_into_data_that_no_deployment_has_shipped_file
         }
     }
 }
+
+#[tokio::test]
+async fn an_unchanged_tree_is_not_read_until_a_skipped_file_can_be_deployed() {
+    let dir = tempfile::tempdir().unwrap();
+    let filling = new_volume(dir.path());
+    let (old, new) = (directory(&[("index", "1")]), directory(&[("index", "2"), ("own", "2")]));
+    let first = download(&filling.packs, &old).await.0.encode();
+    filling.fill(task_id(1), &first).unwrap();
+    fs::write(filling.data.join("own"), "task").unwrap();
+    let second = download(&filling.packs, &new).await.0.encode();
+    filling.fill(task_id(2), &second).unwrap();
+
+    let record = dir.path().join("weft-deployed/0.tar");
+    let recorded = fs::read(&record).unwrap();
+    fs::write(&record, "unreadable").unwrap();
+    fs::remove_dir_all(&filling.packs.0).unwrap();
+    filling.fill(task_id(3), &second).unwrap();
+    assert_eq!(skipped(&filling, task_id(3)), ["own"]);
+
+    fs::write(&record, recorded).unwrap();
+    fs::remove_file(filling.data.join("own")).unwrap();
+    download(&filling.packs, &new).await;
+    filling.fill(task_id(4), &second).unwrap();
+    let read = |name: &str| fs::read_to_string(filling.data.join(name)).unwrap();
+    assert_eq!(["index", "own"].map(read), ["2", "2"]);
+
+    // A rollback from a small tree, which leaves no note of its own.
+    filling.fill(task_id(5), &old.pack().unwrap()).unwrap();
+    filling.fill(task_id(6), &second).unwrap();
+    assert_eq!(["index", "own"].map(read), ["2", "2"]);
+}

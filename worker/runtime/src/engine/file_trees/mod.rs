@@ -11,6 +11,7 @@ mod directory;
 mod large_tests;
 mod marks;
 mod merge;
+mod merged;
 mod nested_volumes;
 mod pack_cache;
 mod read_only;
@@ -85,13 +86,6 @@ async fn write_trees(
         };
         let service = container.service.map_or_else(|| task.to_string(), |id| id.to_string());
         let origin = format!("{service} {}", file.target.display());
-        let _turn = match PackList::decode(file.data.bytes()) {
-            Some(list) => {
-                dirs.keep_packs(number, file.data.bytes()).map_err(unwritable)?;
-                Some(download(shared, task, &origin, &list).await.map_err(refused)?)
-            }
-            None => None,
-        };
         let packs = PackCache::of(&shared.config);
         let owners = Owners { public: (file.uid, file.gid), user };
         let filling = match volume_at(container, &file.target) {
@@ -104,14 +98,26 @@ async fn write_trees(
             }),
             None => None,
         };
+        let list = PackList::decode(file.data.bytes());
+        if list.is_some() {
+            dirs.keep_packs(number, file.data.bytes()).map_err(unwritable)?;
+        }
+        // After a crash or a reboot, the service is down during the checks of the packs too.
+        let is_merged = list.is_some() && is_in_volume(filling.clone(), file).await;
+        let _turn = match list.filter(|_| !is_merged) {
+            Some(list) => Some(download(shared, task, &origin, &list).await.map_err(refused)?),
+            None => None,
+        };
         let mount_points = mount_points(launch, container, image, &file.target);
         let (files, dirs) = (shared.files.clone(), dirs.clone());
         let (data, selinux) = (file.data.clone(), engine.info.selinux);
         let write = move || {
             let archive = packs.archive(data.bytes());
             if let Some(filling) = filling {
-                // An invalid one must fail while the task's predecessor still runs.
-                read_items(archive, |_, _| Ok(()))?;
+                if !is_merged {
+                    // An invalid one must fail while the task's predecessor still runs.
+                    read_items(archive, |_, _| Ok(()))?;
+                }
                 return dirs.plan(number, &filling, data.bytes(), root_is_file(data.bytes()));
             }
             let tasks = files.tasks().into_iter();
@@ -124,6 +130,13 @@ async fn write_trees(
         written.map_err(unwritable)?;
     }
     Ok(dirs.mounted(launch, container))
+}
+
+/// Checks whether a large tree goes into a volume that has it already.
+async fn is_in_volume(filling: Option<Filling>, file: &TaskFile) -> bool {
+    let Some(filling) = filling else { return false };
+    let data = file.data.clone();
+    spawn_blocking(move || filling.merged(data.bytes()).is_some()).await.unwrap_or(false)
 }
 
 /// Waits for the tasks of the same `origin`, whose packs and files this one then finds, and downloads what

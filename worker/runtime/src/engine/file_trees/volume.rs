@@ -4,6 +4,7 @@
 use crate::engine::file_trees::access::Access;
 use crate::engine::file_trees::directory::Handle;
 use crate::engine::file_trees::merge::{Owners, Present, Step, step};
+use crate::engine::file_trees::merged::Merged;
 use crate::engine::file_trees::pack_cache::PackCache;
 use crate::engine::file_trees::skipped::Skipped;
 use crate::engine::file_trees::staged::Staged;
@@ -25,6 +26,7 @@ use weft_proto::TaskId;
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use weft_proto::object::{FileConflicts, ReplacedFile};
 use weft_proto::packs::PackList;
+use weft_proto::spec::Digest;
 
 /// Directory with the trees that were deployed last.
 const DEPLOYED: &str = "weft-deployed";
@@ -89,10 +91,17 @@ impl Filling {
         if is_new_volume {
             marks::mark_volume(&self.data);
         }
-        // Not before the lock, or each waiting task would have the tree in memory.
-        let new = Version::read(self.packs.archive(sent))?;
         let record = self.record(&state)?;
         let volume = Handle::open(&self.data)?;
+        if let Some(Merged { is_file, kept, .. }) = self.merged(sent) {
+            if !kept.is_empty() {
+                Skipped { kept, ignored: Vec::new() }.store(&record, task)?;
+            }
+            return self.root(&volume, is_file);
+        }
+        // Not before the lock, or each waiting task would have the tree in memory.
+        let new = Version::read(self.packs.archive(sent))?;
+        Merged::forget(&self.note())?;
         let is_absent = volume.below(&self.subpath)?.is_none();
         let mut before = match File::open(&record) {
             Ok(file) if !is_absent => Version::read(BufReader::new(file))?,
@@ -146,6 +155,10 @@ impl Filling {
                 if !deployed.is_empty() && !is_stored {
                     store(&record, deployed, &new.data)?;
                 }
+                if is_first {
+                    // The record has them, so no later start tries them again.
+                    merge.skipped.kept.clear();
+                }
             } else if !new.data.0.is_subset(&before.data.0) {
                 before.data.0.extend(new.data.0.iter().cloned());
                 store(&record, Vec::from_iter(&before.tree.0), &before.data)?;
@@ -155,14 +168,39 @@ impl Filling {
             // It is missing if nothing has changed.
             _ = fs::remove_file(&unfinished);
         }
+        let is_file = new.tree.is_file();
+        if PackList::is_in(sent) && !is_withheld {
+            let kept = merge.skipped.kept.clone();
+            Merged { digest: Digest::of(sent), is_file, kept }.store(&self.note());
+        }
         for path in &self.mounted_files {
             merge.create_mount_point(path)?;
         }
-        let new = new.tree;
-        let is_like_new =
-            |root: &Handle| if new.is_file() { root.meta.is_file() } else { root.meta.is_dir() };
-        volume.below(&self.subpath)?.filter(is_like_new).ok_or_else(|| {
-            let kind = if new.is_file() { "a file" } else { "a directory" };
+        self.root(&volume, is_file)
+    }
+
+    /// Returns the last merge if it was that of the large tree that is `sent`, and another would change nothing.
+    pub(super) fn merged(&self, sent: &[u8]) -> Option<Merged> {
+        let merged = Merged::read(&self.note(), sent)?;
+        let volume = Handle::open(&self.data).ok()?;
+        let root = volume.below(&self.subpath).ok().flatten()?;
+        let exists = |path: &PathBuf| root.below(path).is_ok_and(|found| found.is_some());
+        (self.mounted_files.iter().all(exists) && merged.is_complete(&volume)).then_some(merged)
+    }
+
+    /// Returns the file with the [`Merged`] of this subpath. Unlike the record, it is found without the lock.
+    fn note(&self) -> PathBuf {
+        let subpath: PathBuf = self.subpath.components().collect();
+        let name = Digest::of(subpath.as_os_str().as_encoded_bytes());
+        self.data.with_file_name(DEPLOYED).join(format!("{}.merged", name.hex()))
+    }
+
+    /// Opens the root of the tree in the volume.
+    fn root(&self, volume: &Handle, is_file: bool) -> io::Result<Handle> {
+        let is_like_tree =
+            |root: &Handle| if is_file { root.meta.is_file() } else { root.meta.is_dir() };
+        volume.below(&self.subpath)?.filter(is_like_tree).ok_or_else(|| {
+            let kind = if is_file { "a file" } else { "a directory" };
             let path = self.data.join(&self.subpath);
             io::Error::other(format!("{} is not {kind}: move it away", path.display()))
         })
