@@ -15,8 +15,10 @@ use std::{fmt, io};
 
 /// Maximum bytes of content in a pack.
 pub const MAX_PACK_CONTENT: usize = 1 << 20;
+/// Begins a pack, and no layer, config or manifest of an image, whose digests can be guessed.
+pub const PACK_MAGIC: &[u8] = b"weft-pack\0";
 /// Maximum size of a pack in bytes: AES-GCM adds a tag of 16.
-pub const MAX_PACK_BYTES: u64 = MAX_PACK_CONTENT as u64 + 16;
+pub const MAX_PACK_BYTES: u64 = (PACK_MAGIC.len() + MAX_PACK_CONTENT) as u64 + 16;
 /// Maximum number of packs of a tree: more do not fit into a secret.
 pub const MAX_PACKS: usize = MAX_SECRET_OR_CONFIG_BYTES / ENTRY_BYTES;
 
@@ -79,7 +81,7 @@ impl Pack {
         let mut bytes = content.to_vec();
         key.seal_in_place_append_tag(nonce, Aad::empty(), &mut bytes)
             .map_err(|_| io::Error::other("a pack cannot be encrypted"))?;
-        Ok(bytes)
+        Ok([PACK_MAGIC, bytes.as_slice()].concat())
     }
 
     /// Decrypts it.
@@ -87,6 +89,8 @@ impl Pack {
     /// # Errors
     /// These are other bytes.
     pub fn open(&self, mut bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+        let magic = PACK_MAGIC.len().min(bytes.len());
+        bytes.drain(..magic);
         let (key, nonce) = self.cipher()?;
         let damaged = |_| io::Error::other(format!("pack {} is damaged", self.blob().digest));
         let length = key.open_in_place(nonce, Aad::empty(), &mut bytes).map_err(damaged)?.len();
@@ -194,7 +198,7 @@ mod tests {
     fn a_pack_hides_its_content_and_opens_only_with_its_key() {
         let sealed = pack("hunter2").seal(b"hunter2").unwrap();
         assert_eq!(Blob::of(&sealed), pack("hunter2").blob());
-        assert!(!sealed.starts_with(b"hunter2"));
+        assert!(!sealed.strip_prefix(PACK_MAGIC).unwrap().starts_with(b"hunter2"));
         assert_eq!(pack("hunter2").open(sealed.clone()).unwrap(), b"hunter2");
         assert!(pack("hunter3").open(sealed).is_err());
     }

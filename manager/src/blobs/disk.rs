@@ -21,6 +21,7 @@ use weft_commands::image::push::Uploader;
 use weft_proto::ImageId;
 use weft_proto::object::Blob;
 use weft_proto::oci::Compression;
+use weft_proto::packs::PACK_MAGIC;
 use weft_proto::spec::Digest;
 
 /// Blobs leave a tenth of the disk free for the Raft log, but no more than this. A small server
@@ -172,6 +173,14 @@ impl BlobStore {
     /// Checks whether it has a blob.
     pub fn has(&self, blob: &Blob) -> bool {
         fs::metadata(self.path(&blob.digest)).is_ok_and(|file| file.len() == blob.size)
+    }
+
+    /// Checks whether it has a blob, and that is a pack.
+    pub fn has_pack(&self, blob: &Blob) -> bool {
+        let mut start = [0_u8; PACK_MAGIC.len()];
+        let file = File::open(self.path(&blob.digest));
+        let read = file.and_then(|mut file| file.read_exact(&mut start));
+        read.is_ok() && start.as_slice() == PACK_MAGIC && self.has(blob)
     }
 
     /// Reads a small blob, without verifying it.

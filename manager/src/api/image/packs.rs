@@ -26,15 +26,16 @@ pub(in crate::api) async fn put(
 ) -> RpcResult<wire::PutPacksResponse> {
     let (blobs, view) = (api.blobs()?, api.view().await?);
     let offer = Offer::read(&view, request)?;
-    let (pinned, uploader) = (offer.clone(), Uploader(scope.only().cloned()));
+    let (mut pinned, uploader) = (offer.clone(), Uploader(scope.only().cloned()));
     let protect = blobs.on_disk(move |store| {
         store.pin(pinned.id, &pinned.packs)?;
         // A tree may have more packs than an uploader may have receipts.
         store.remove_receipts(&uploader, &pinned.packs);
-        Ok(())
+        // Any other blob counts as missing, or a user could test guesses about the images of another stack.
+        pinned.packs.retain(|pack| !store.has_pack(pack));
+        Ok(pinned.packs)
     });
-    protect.await.map_err(api.disk_error())?;
-    let missing = blobs.missing(offer.packs.clone()).await?;
+    let missing = protect.await.map_err(api.disk_error())?;
     let stored = missing.is_empty() && blobs.replicate(offer.id, &offer.packs).await?;
     Ok(wire::PutPacksResponse { missing: missing.iter().map(Into::into).collect(), stored })
 }

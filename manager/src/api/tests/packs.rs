@@ -80,3 +80,17 @@ async fn the_user_of_a_stack_gets_only_its_salt() {
     let other = as_user(&harness, SHOP, salt(&harness, "blog")).await;
     refused(other, Code::PermissionDenied, &["limited to stack shop"]);
 }
+
+#[tokio::test]
+async fn the_user_of_a_stack_is_not_told_whether_a_blob_of_an_image_exists() {
+    const CONFIG: &[u8] = br#"{"config":{"Env":["PASSWORD=hunter2"]}}"#;
+    let mut harness = harness(vec![stack_user(SHOP, "shop", &[]).into()]);
+    let dir = tempfile::tempdir().unwrap();
+    let blobs = blobs_in(dir.path(), harness.fake.clone());
+    harness.control.blobs = Some(blobs.clone());
+    let guess = [Blob::of(CONFIG)];
+    let without = as_user(&harness, SHOP, offer(&harness, &guess)).await.unwrap();
+    assert_eq!((without.missing.len(), without.stored), (1, false));
+    blobs.on_disk(|store| store.put_document(CONFIG)).await.unwrap();
+    assert_eq!(as_user(&harness, SHOP, offer(&harness, &guess)).await.unwrap(), without);
+}
