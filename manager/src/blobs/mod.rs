@@ -1,8 +1,8 @@
-//! Stores the data of images on every manager, outside the Raft log.
+//! Stores the data of images and large file trees on every manager, outside the Raft log.
 //!
-//! The state has a small record for each image, which lists its blobs. A record is written only once
-//! a majority of the managers has them. Each manager then copies from the others what records list
-//! and it lacks, which also fills a new manager and replaces a damaged file.
+//! The state has a small record for each, which lists its blobs: for a tree, a version of its secret. A
+//! record is written only once a majority of the managers has them. Each manager then copies from the
+//! others what records list and it lacks, which also fills a new manager and replaces a damaged file.
 //!
 //! ```text
 //! client ──layers──► manager ◄──copy── other managers
@@ -25,6 +25,7 @@ pub use server::BlobService;
 pub use transfer::BlobWriter;
 
 use crate::consensus::propose::Proposer;
+use parking_lot::Mutex;
 use single_flight::SingleFlight;
 use std::fmt;
 use std::sync::Arc;
@@ -92,6 +93,8 @@ pub struct Blobs {
     caching: SingleFlight<ImageId>,
     /// Notified when a damaged file was removed.
     damaged: Notify,
+    /// The manager that the last blob came from.
+    last_source: Mutex<Option<NodeId>>,
 }
 
 impl Blobs {
@@ -101,6 +104,7 @@ impl Blobs {
             fetches: SingleFlight::new(replication::RETRY_DELAY, config.stop.clone()),
             caching: SingleFlight::new(cache::RETRY_DELAY, config.stop.clone()),
             damaged: Notify::new(),
+            last_source: Mutex::new(None),
             config,
         })
     }

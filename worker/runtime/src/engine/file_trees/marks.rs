@@ -13,6 +13,9 @@ const ATTRIBUTE: &str = "trusted.weft.deployed";
 
 /// Maximum number of entries that one check reads: those of several trees.
 const MAX_ENTRIES: usize = 20_000;
+/// A volume that gets a tree with more items below its root counts as data. Nodes would otherwise check
+/// each of them every second.
+pub(super) const MAX_WATCHED_ITEMS: usize = 2_000;
 
 fn stamp(meta: &Metadata) -> String {
     format!("{} {} {}", meta.len(), meta.mtime(), meta.mtime_nsec())
@@ -37,6 +40,12 @@ pub(super) fn is_unchanged(path: &Path) -> bool {
     fs::symlink_metadata(path).is_ok_and(|meta| text.get(..length) == Some(stamp(&meta).as_bytes()))
 }
 
+/// Checks whether a file was deployed with content, whatever tasks have written to it since.
+pub(super) fn was_shipped(path: &Path) -> bool {
+    let mut text = [0_u8; 64];
+    lgetxattr(path, ATTRIBUTE, &mut text).is_ok() && !text.starts_with(b"0 ")
+}
+
 /// Notes that files are deployed into a new volume.
 pub(super) fn mark_volume(data: &Path) {
     _ = setxattr(data, ATTRIBUTE, b"", XattrFlags::empty());
@@ -50,6 +59,15 @@ pub(super) fn unmark_volume(data: &Path) {
 
 /// Checks whether the directory of a volume has only files that were deployed into it, unchanged.
 pub fn has_only_deployed_files(data: &Path) -> bool {
+    has_only_deployed_among(data, MAX_ENTRIES)
+}
+
+/// The same without a limit, for a large first merge that was interrupted and must still get its data.
+pub(super) fn has_no_data(data: &Path) -> bool {
+    has_only_deployed_among(data, usize::MAX)
+}
+
+fn has_only_deployed_among(data: &Path, max_entries: usize) -> bool {
     if getxattr(data, ATTRIBUTE, &mut [0_u8; 1]).is_err() {
         return false;
     }
@@ -59,7 +77,7 @@ pub fn has_only_deployed_files(data: &Path) -> bool {
         for entry in entries {
             count += 1;
             let found = entry.and_then(|entry| Ok((entry.file_type()?, entry.path())));
-            let Some((kind, path)) = found.ok().filter(|_| count <= MAX_ENTRIES) else {
+            let Some((kind, path)) = found.ok().filter(|_| count <= max_entries) else {
                 return false;
             };
             if kind.is_dir() {

@@ -1,8 +1,9 @@
 use super::*;
+use crate::engine::file_trees::read_only::with_mount_points;
 use crate::fixture::task_id;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
-use weft_archive::DataPaths;
+use weft_archive::{DataPaths, Item, ItemKind};
 
 /// A volume as an engine lays it out.
 struct Volume(tempfile::TempDir);
@@ -32,6 +33,7 @@ impl Volume {
             subpath: subpath.into(),
             owners: Owners { public: (1000, 1000), user: None },
             mounted_files: Vec::new(),
+            packs: PackCache::default(),
         }
     }
 
@@ -130,6 +132,21 @@ fn nothing_that_a_task_wrote_is_lost_in_a_deployment() {
     assert_eq!(volume.skipped(), ["acme db db-wal own", ""]);
     let saved = volume.0.path().join(format!("weft-replaced/{}/conf", task_id(1)));
     assert_eq!(fs::read_to_string(saved).unwrap(), "task");
+}
+
+#[test]
+fn a_rollback_undoes_a_merge_that_has_failed_halfway() {
+    let volume = Volume::new();
+    let old = [("a", "1"), ("gone", "1"), ("z/b", "1")];
+    volume.deploy(&old);
+    volume.write("z/own", "task");
+    let new = directory(&[("a", "2"), ("added", "2"), ("z", "a file in place of the directory")]);
+    assert!(volume.try_deploy("", &new).is_err());
+    assert_eq!(volume.read("a").unwrap(), "2");
+    volume.deploy(&old);
+    let read = ["a", "added", "gone", "z/b", "z/own"].map(|it| volume.read(it).unwrap_or_default());
+    assert_eq!(read, ["1", "", "1", "1", "task"]);
+    assert_eq!(volume.skipped(), ["", ""]);
 }
 
 #[test]

@@ -4,28 +4,36 @@
 use crate::engine::file_trees::access::Access;
 use crate::engine::file_trees::directory::Handle;
 use crate::engine::file_trees::merge::{Owners, Present, Step, step};
+use crate::engine::file_trees::merged::Merged;
+use crate::engine::file_trees::pack_cache::PackCache;
 use crate::engine::file_trees::skipped::Skipped;
+use crate::engine::file_trees::staged::Staged;
 use crate::engine::file_trees::{marks, skipped};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::mem::discriminant;
 use std::os::unix::fs::{
     DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, chown, lchown, symlink,
 };
 use std::path::{Path, PathBuf};
 use tracing::warn;
-use weft_archive::{DataPaths, Item, ItemKind, Tree};
+use weft_archive::{DataPaths, Item, ItemKind, Tree, is_placeholder};
 use weft_kernel::durable;
 use weft_proto::TaskId;
+use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use weft_proto::object::{FileConflicts, ReplacedFile};
+use weft_proto::packs::PackList;
+use weft_proto::spec::Digest;
 
 /// Directory with the trees that were deployed last.
 const DEPLOYED: &str = "weft-deployed";
 /// Directory with the tasks' versions of files, by the task whose start replaced them.
 const REPLACED: &str = "weft-replaced";
+/// Extension of the file beside a record with what was sent for a merge that has not ended.
+const UNFINISHED: &str = "unfinished";
 /// Replaced files that are reported for one start. Their directory has the others.
 const MAX_REPORTED: usize = 10;
 
@@ -66,12 +74,14 @@ pub(super) struct Filling {
     /// The paths below that root at which the task gets files mounted.
     #[serde(default)]
     pub(super) mounted_files: Vec<PathBuf>,
+    /// Where the packs are, if the tree is large.
+    #[serde(default)]
+    pub(super) packs: PackCache,
 }
 
 impl Filling {
-    /// Merges the tree, and returns its root in the volume.
-    pub(super) fn fill(&self, task: TaskId, archive: &[u8]) -> io::Result<Handle> {
-        let new = Version::unpack(archive)?;
+    /// Merges the tree in the data of a secret or config, and returns its root in the volume.
+    pub(super) fn fill(&self, task: TaskId, sent: &[u8]) -> io::Result<Handle> {
         let state = self.data.with_file_name(DEPLOYED);
         let is_new_volume = !state.exists();
         DirBuilder::new().recursive(true).mode(0o700).create(&state)?;
@@ -83,9 +93,18 @@ impl Filling {
         }
         let record = self.record(&state)?;
         let volume = Handle::open(&self.data)?;
+        if let Some(Merged { is_file, kept, .. }) = self.merged(sent) {
+            if !kept.is_empty() {
+                Skipped { kept, ignored: Vec::new() }.store(&record, task)?;
+            }
+            return self.root(&volume, is_file);
+        }
+        // Not before the lock, or each waiting task would have the tree in memory.
+        let new = Version::read(self.packs.archive(sent))?;
+        Merged::forget(&self.note())?;
         let is_absent = volume.below(&self.subpath)?.is_none();
-        let mut before = match fs::read(&record) {
-            Ok(bytes) if !is_absent => Version::unpack(&bytes)?,
+        let mut before = match File::open(&record) {
+            Ok(file) if !is_absent => Version::read(BufReader::new(file))?,
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(_) | Err(_) => Version::default(),
         };
@@ -96,39 +115,101 @@ impl Filling {
             task,
             sent: &new.tree,
             skipped: Skipped::default(),
+            staged: Staged::default(),
         };
-        if before != new {
+        let (unfinished, is_recorded) = (record.with_extension(UNFINISHED), before == new);
+        let is_update = !before.tree.0.is_empty() && !new.tree.is_blank();
+        if is_update && let Some(begun) = self.other_version(&unfinished, sent) {
+            merge.add_progress(&mut before, &begun)?;
+        }
+        let is_withheld = PackList::is_in(sent) && merge.would_mix(&before, &new)?;
+        if is_withheld {
+            // The record stays as it is, or the next tree would find that this one was shipped.
+            warn!(%task, "a large source is not deployed: its volume has only had data");
+            merge.skipped.kept = new.shipped_files().map(|(path, _)| merge.whole(path)).collect();
+            merge.skipped.store(&record, task)?;
+        } else if before != new {
             merge.unmark(&before.tree, &new.data)?;
             // A blank source only says that the tasks keep data there.
             if before.tree.0.is_empty() || !new.tree.is_blank() {
                 let takes_data = is_absent
                     || fs::read_dir(&self.data)?.next().is_none()
-                    || marks::has_only_deployed_files(&self.data);
+                    || marks::has_no_data(&self.data);
+                if is_update {
+                    durable::replace(&unfinished, sent)?;
+                }
                 merge.run(&before, &new, takes_data)?;
                 merge.unmark(&new.tree, &new.data)?;
+                if new.tree.0.len() > marks::MAX_WATCHED_ITEMS + 1 {
+                    marks::unmark_volume(&self.data);
+                }
                 merge.skipped.store(&record, task)?;
                 // In a volume that was moved here, what differs may be a task's edit of this very tree.
                 let is_first = before.tree.0.is_empty();
-                let deployed = if is_first { new.tree.clone() } else { merge.deployed() };
-                if !deployed.0.is_empty() {
-                    durable::replace(&record, &deployed.pack_with_data(&new.data)?)?;
+                // The record takes as much memory again.
+                drop(before);
+                let deployed =
+                    if is_first { Vec::from_iter(&new.tree.0) } else { merge.deployed() };
+                // A rollback must not fail for lack of space, as the update may have.
+                let is_stored = is_recorded && merge.skipped.kept.is_empty();
+                if !deployed.is_empty() && !is_stored {
+                    store(&record, deployed, &new.data)?;
+                }
+                if is_first {
+                    // The record has them, so no later start tries them again.
+                    merge.skipped.kept.clear();
                 }
             } else if !new.data.0.is_subset(&before.data.0) {
                 before.data.0.extend(new.data.0.iter().cloned());
-                durable::replace(&record, &before.tree.pack_with_data(&before.data)?)?;
+                store(&record, Vec::from_iter(&before.tree.0), &before.data)?;
             }
+        }
+        if !new.tree.is_blank() {
+            // It is missing if nothing has changed.
+            _ = fs::remove_file(&unfinished);
+        }
+        let is_file = new.tree.is_file();
+        if PackList::is_in(sent) && !is_withheld {
+            let kept = merge.skipped.kept.clone();
+            Merged { digest: Digest::of(sent), is_file, kept }.store(&self.note());
         }
         for path in &self.mounted_files {
             merge.create_mount_point(path)?;
         }
-        let new = new.tree;
-        let is_like_new =
-            |root: &Handle| if new.is_file() { root.meta.is_file() } else { root.meta.is_dir() };
-        volume.below(&self.subpath)?.filter(is_like_new).ok_or_else(|| {
-            let kind = if new.is_file() { "a file" } else { "a directory" };
+        self.root(&volume, is_file)
+    }
+
+    /// Returns the last merge if it was that of the large tree that is `sent`, and another would change nothing.
+    pub(super) fn merged(&self, sent: &[u8]) -> Option<Merged> {
+        let merged = Merged::read(&self.note(), sent)?;
+        let volume = Handle::open(&self.data).ok()?;
+        let root = volume.below(&self.subpath).ok().flatten()?;
+        let exists = |path: &PathBuf| root.below(path).is_ok_and(|found| found.is_some());
+        (self.mounted_files.iter().all(exists) && merged.is_complete(&volume)).then_some(merged)
+    }
+
+    /// Returns the file with the [`Merged`] of this subpath. Unlike the record, it is found without the lock.
+    fn note(&self) -> PathBuf {
+        let subpath: PathBuf = self.subpath.components().collect();
+        let name = Digest::of(subpath.as_os_str().as_encoded_bytes());
+        self.data.with_file_name(DEPLOYED).join(format!("{}.merged", name.hex()))
+    }
+
+    /// Opens the root of the tree in the volume.
+    fn root(&self, volume: &Handle, is_file: bool) -> io::Result<Handle> {
+        let is_like_tree =
+            |root: &Handle| if is_file { root.meta.is_file() } else { root.meta.is_dir() };
+        volume.below(&self.subpath)?.filter(is_like_tree).ok_or_else(|| {
+            let kind = if is_file { "a file" } else { "a directory" };
             let path = self.data.join(&self.subpath);
             io::Error::other(format!("{} is not {kind}: move it away", path.display()))
         })
+    }
+
+    /// Reads the tree of an unfinished merge, unless that is `sent` again, or its packs are gone.
+    fn other_version(&self, unfinished: &Path, sent: &[u8]) -> Option<Version> {
+        let other = fs::read(unfinished).ok().filter(|other| other.as_slice() != sent)?;
+        Version::read(self.packs.archive(&other)).ok()
     }
 
     /// Returns the file with the tree that was deployed last at this subpath.
@@ -147,6 +228,11 @@ impl Filling {
     }
 }
 
+/// Writes the record of the tree that was deployed last.
+fn store(record: &Path, items: Vec<(&PathBuf, &Item)>, data: &DataPaths) -> io::Result<()> {
+    durable::replace(record, &Tree::append_archive(items, data, Vec::new())?)
+}
+
 /// What one deployment has sent.
 #[derive(Default, PartialEq)]
 struct Version {
@@ -155,9 +241,16 @@ struct Version {
 }
 
 impl Version {
-    fn unpack(archive: &[u8]) -> io::Result<Self> {
-        let (tree, data) = Tree::unpack_with_data(archive)?;
+    fn read(archive: impl BufRead) -> io::Result<Self> {
+        let (tree, data) = Tree::read(archive)?;
         Ok(Version { tree, data })
+    }
+
+    /// Lists the files with content that are neither data nor placeholders.
+    fn shipped_files(&self) -> impl Iterator<Item = (&Path, &[u8])> {
+        self.tree.files().filter(move |(path, bytes)| {
+            !bytes.is_empty() && !is_placeholder(path) && !self.data.cover(path)
+        })
     }
 }
 
@@ -168,6 +261,7 @@ struct Merge<'a> {
     task: TaskId,
     sent: &'a Tree,
     skipped: Skipped,
+    staged: Staged,
 }
 
 impl Merge<'_> {
@@ -177,11 +271,67 @@ impl Merge<'_> {
     }
 
     /// Returns the tree without the files that tasks have kept out. The next start tries those again.
-    fn deployed(&self) -> Tree {
+    fn deployed(&self) -> Vec<(&PathBuf, &Item)> {
         let kept: BTreeSet<&Path> = self.skipped.kept.iter().map(PathBuf::as_path).collect();
-        let mut tree = self.sent.clone();
-        tree.0.retain(|path, _| !self.whole(path).ancestors().any(|it| kept.contains(it)));
-        tree
+        let mut items = Vec::from_iter(&self.sent.0);
+        items.retain(|(path, _)| !self.whole(path).ancestors().any(|it| kept.contains(it)));
+        items
+    }
+
+    /// Checks whether `new` would put more than a secret holds among data that no deployment has shipped files
+    /// to. It is then probably another copy of that data, as of a database that the client does not recognize.
+    /// The client cannot tell once the service has been removed.
+    fn would_mix(&self, before: &Version, new: &Version) -> io::Result<bool> {
+        let size: usize = new.shipped_files().map(|(_, bytes)| bytes.len()).sum();
+        if size <= MAX_SECRET_OR_CONFIG_BYTES || before.shipped_files().next().is_some() {
+            return Ok(false);
+        }
+        let Some(root) = self.volume.below(&self.filling.subpath)? else { return Ok(false) };
+        if root.is_empty()? || marks::has_no_data(&self.filling.data) {
+            return Ok(false);
+        }
+        // A volume that was moved or restored has come without its record, but with the marks of its files.
+        for path in new.shipped_files().map(|(path, _)| self.whole(path)) {
+            let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else { continue };
+            if self.volume.below(parent)?.is_some_and(|dir| marks::was_shipped(&dir.child(name))) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Adds to `before` what the merge of `begun` has done until it failed. A rollback would otherwise find
+    /// nothing to do, and another tree would take those files for the tasks' own.
+    fn add_progress(&self, before: &mut Version, begun: &Version) -> io::Result<()> {
+        let paths: BTreeSet<PathBuf> =
+            before.tree.0.keys().chain(begun.tree.0.keys()).cloned().collect();
+        for path in paths {
+            let item = begun.tree.0.get(&path);
+            let is_data = before.data.cover(&path) || begun.data.cover(&path);
+            if is_data || item == before.tree.0.get(&path) || item == self.sent.0.get(&path) {
+                continue;
+            }
+            let Some(present) = self.volume.below(&self.whole(&path))? else {
+                before.tree.0.remove(&path);
+                continue;
+            };
+            if let Some(item) = item
+                && present.content()?.as_ref() == Some(&item.kind)
+            {
+                before.tree.0.insert(path, item.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the files ahead that the merge will probably need.
+    fn stage(&self, before: &Version, new: &Version, takes_data: bool) -> io::Result<Staged> {
+        let is_needed = |path: &Path| {
+            before.tree.0.get(path) != new.tree.0.get(path) && (takes_data || !new.data.cover(path))
+        };
+        let files = new.tree.files().filter(|(path, _)| is_needed(path));
+        let files = files.map(|(path, bytes)| (self.whole(path), bytes));
+        Staged::write(&self.state.join("staged"), files.collect())
     }
 
     /// Makes those of a tree's files that are `data` count as if a task had written them.
@@ -201,6 +351,7 @@ impl Merge<'_> {
 
     /// `takes_data`: the volume has no data yet, so it gets that of the tree.
     fn run(&mut self, before: &Version, new: &Version, takes_data: bool) -> io::Result<()> {
+        self.staged = self.stage(before, new, takes_data)?;
         let (was_data, is_data) = (&before.data, &new.data);
         let (before, new) = (&before.tree, &new.tree);
         let Filling { subpath, owners, .. } = self.filling;
@@ -237,6 +388,7 @@ impl Merge<'_> {
                 self.apply(&whole, before, new, is_first)?;
             }
         }
+        self.staged = Staged::default();
         Ok(())
     }
 
@@ -304,7 +456,7 @@ impl Merge<'_> {
                 // A container that is not root changes no owner, but may have had another user before.
                 let owner = self.filling.owners.user.unwrap_or(access.owner);
                 let access = Access { owner, ..access };
-                self.write(&place, old.as_ref(), new, access, is_mounted)
+                self.write(path, &place, old.as_ref(), new, access, is_mounted)
             }
             // What tasks have put into it stays.
             (Step::Remove, _) if old.is_some_and(|old| old.meta.is_dir()) => {
@@ -372,6 +524,7 @@ impl Merge<'_> {
     /// `is_mounted`: other tasks may have this very file, and would not see a new one of its name.
     fn write(
         &self,
+        path: &Path,
         place: &Path,
         old: Option<&Handle>,
         new: &Item,
@@ -392,6 +545,11 @@ impl Merge<'_> {
             (Some(old), _) if old.meta.is_dir() => fs::remove_dir(place)?,
             (Some(_), ItemKind::Directory) => fs::remove_file(place)?,
             _ => {}
+        }
+        if let Some(staged) = self.staged.get(path) {
+            set_access(staged, access)?;
+            marks::mark(staged);
+            return fs::rename(staged, place);
         }
         let temporary = self.state.join("new");
         _ = fs::remove_file(&temporary).or_else(|_| fs::remove_dir(&temporary));
