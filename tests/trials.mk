@@ -22,7 +22,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 	- test(requests_stay_encrypted)
 
 .PHONY: release-check test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
-	applications verdicts stacks compose-judge traefik-judge swarm-judge swarm-tools docker-py discovery from-swarm log-shipping \
+	applications move-in verdicts stacks compose-judge traefik-judge swarm-judge swarm-tools docker-py discovery from-swarm log-shipping \
 	sim chaos soak releases nat outages fuzz data figures bench cost large
 
 ## Before a release
@@ -81,6 +81,12 @@ applications: ## run real applications under Docker Compose and on Weft [ONLY=na
 	$(BUILD_WEFT) --example applications
 	ENGINE=$(ENGINE) $(BINARY) tests/scripts/test-applications.sh $(EXAMPLES)/applications \
 		--logs $(TARGET_DIR)/applications $(call option,only,ONLY) $(call option,side,SIDE) $(call option,cpus,CPUS) $(ARGS)
+
+move-in: ## move running applications from Docker Compose to Weft while a client writes [ONLY=names] [SCENARIO=reboot|kills|failure] [ENGINE=docker-sid] [WEFT_BINARY=..]
+	@deploy/install-deps.sh applications
+	$(BUILD_WEFT) --example move_in
+	ENGINE=$(ENGINE) $(BINARY) tests/scripts/test-applications.sh $(EXAMPLES)/move_in \
+		--logs $(TARGET_DIR)/move-in $(call option,only,ONLY) $(call option,scenario,SCENARIO)
 
 verdicts: ## deploy good and bad releases of real applications, and check their verdicts [ONLY=names] [WEFT_BINARY=..]
 	@deploy/install-deps.sh applications

@@ -19,6 +19,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The fewest reads that must succeed in a row: one through each of Weft's machines.
 const READS: usize = 3;
 
+/// Records that one start of the client's image reads, well within [`REQUEST_TIMEOUT`].
+const BATCH: usize = 40;
+const PRINT_UNREADABLE: &str =
+    r#"for key; do KEY=$key sh -eu check.sh read >/dev/null 2>&1 || echo "$key"; done"#;
+
 pub(super) struct Client<'a> {
     pub(super) site: &'a Site,
     pub(super) images: &'a Images,
@@ -50,6 +55,25 @@ impl Client<'_> {
             self.request("read", key, self.site.address(turn))?;
         }
         Ok(())
+    }
+
+    /// Tries once to write a record, and returns whether the application has acknowledged it.
+    pub(super) fn write(&self, key: &str) -> bool {
+        self.request("write", key, self.site.address(0)).is_ok()
+    }
+
+    /// Tries once to read each record, and returns those for which that fails.
+    pub(super) fn unreadable(&self, keys: &[String]) -> anyhow::Result<Vec<String>> {
+        let mut failed = Vec::new();
+        for batch in keys.chunks(BATCH) {
+            let mut command = self.site.in_client_image(self.images, self.application)?;
+            command.arg(format!("HOST={}", self.site.address(0)));
+            command.args(["sh", "-c", PRINT_UNREADABLE, "sh"]).args(batch);
+            let output = self.site.client()?.run_within(REQUEST_TIMEOUT, command)?;
+            ensure!(output.success(), "cannot read the records: {}", output.combined());
+            failed.extend(output.stdout.lines().map(str::to_owned));
+        }
+        Ok(failed)
     }
 
     /// Returns what another verb of the check prints.

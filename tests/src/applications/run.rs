@@ -234,6 +234,6 @@ pub(super) fn in_parallel<I: Send, T: Send>(
     })
 }
 
-fn join<T>(thread: ScopedJoinHandle<anyhow::Result<T>>) -> anyhow::Result<T> {
+pub(super) fn join<T>(thread: ScopedJoinHandle<anyhow::Result<T>>) -> anyhow::Result<T> {
     thread.join().unwrap_or_else(|_| Err(anyhow!("a thread panicked")))
 }

@@ -8,13 +8,13 @@ use anyhow::{Context, bail, ensure};
 use serde_json::Value;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use weft_rig::contract::CONTROL_PORT;
-use weft_rig::{ContainerTasks, Host, Rig, poll};
+use weft_rig::{ContainerTasks, Host, Output, Rig, poll};
 
 /// Directory of the projects. Only the first machine has their files.
 const PROJECTS: &str = "srv";
@@ -77,10 +77,21 @@ impl Site {
         applications: &[Application],
         cpus: Option<f64>,
     ) -> anyhow::Result<Self> {
-        let (program, count) = match orchestrator {
-            Orchestrator::Compose(program) => (program, 1),
-            Orchestrator::Weft(program) => (program, 3),
+        let count = match orchestrator {
+            Orchestrator::Compose(_) => 1,
+            Orchestrator::Weft(_) => 3,
         };
+        Self::start_machines(count, orchestrator, images, applications, cpus)
+    }
+
+    pub(super) fn start_machines(
+        count: usize,
+        orchestrator: &Orchestrator,
+        images: &Images,
+        applications: &[Application],
+        cpus: Option<f64>,
+    ) -> anyhow::Result<Self> {
+        let (Orchestrator::Compose(program) | Orchestrator::Weft(program)) = orchestrator;
         let mut rig = Rig::new("apps", program)?;
         rig.client()?;
         let hosts: Vec<Host> =
@@ -268,11 +279,33 @@ impl Site {
 
     /// Runs a subcommand of `docker-compose` or of `weft stack` in the application's directory.
     pub(super) fn command(&self, name: &str, compose: &str, weft: &str) -> anyhow::Result<String> {
-        let host = &self.hosts[0];
         let (program, line) = match &self.orchestrator {
             Orchestrator::Compose(program) => (program, compose.to_owned()),
             Orchestrator::Weft(program) => (program, format!("stack {weft} {name}")),
         };
+        self.run_in_project(name, program, &line)
+    }
+
+    /// Runs a program in the application's directory, and returns what it printed.
+    pub(super) fn run_in_project(
+        &self,
+        name: &str,
+        program: &Path,
+        line: &str,
+    ) -> anyhow::Result<String> {
+        let output = self.run(self.in_project(name, program, line)?)?;
+        ensure!(output.success(), "{line}: {}\n{}", output.status, output.combined());
+        Ok(output.combined())
+    }
+
+    /// Returns a command as the operator types it in the application's directory.
+    pub(super) fn in_project(
+        &self,
+        name: &str,
+        program: &Path,
+        line: &str,
+    ) -> anyhow::Result<Command> {
+        let host = &self.hosts[0];
         let mut command = Command::new(program);
         command
             .args(line.split(' '))
@@ -284,9 +317,12 @@ impl Site {
             .envs(self.addresses()?.map(|(name, address)| (name, address.to_string())))
             .env("DOCKER_SOCKET", self.engines[0].socket())
             .env("DOCKER_HOST", format!("unix://{}", self.engines[0].socket().display()));
-        let output = host.run_within(self.command_timeout, command)?;
-        ensure!(output.success(), "{line}: {}\n{}", output.status, output.combined());
-        Ok(output.combined())
+        Ok(command)
+    }
+
+    /// Runs a command on the first machine.
+    pub(super) fn run(&self, command: Command) -> anyhow::Result<Output> {
+        Ok(self.hosts[0].run_within(self.command_timeout, command)?)
     }
 
     /// The machines with a daemon of Weft. Compose has no daemon.
