@@ -148,6 +148,7 @@ fn a_project_moves_in_with_all_its_data_and_the_image_that_it_runs() -> anyhow::
         assert_eq!(shop.container()?, task);
     }
     shop.docker.run(&["rm", "shop-app-1"])?;
+    fs::remove_dir_all(shop.dir.join("uploads"))?;
     let update = shop.deploy("environment: [A=b]")?;
     shop.writing(|| run(&cluster, &update).map(drop))?;
     assert_ne!(shop.container()?, task);

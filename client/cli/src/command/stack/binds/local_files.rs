@@ -30,7 +30,7 @@ struct Source {
     ignored: RefCell<BTreeSet<PathBuf>>,
 }
 
-fn recipe(service: &Service) -> Option<&Recipe> {
+pub(super) fn recipe(service: &Service) -> Option<&Recipe> {
     service.build.as_ref()?.recipe.as_ref().ok()
 }
 
@@ -38,7 +38,7 @@ fn docker_ignore(recipe: &Recipe) -> DockerIgnore {
     DockerIgnore::read(Path::new(&recipe.context), &recipe.dockerfile_path())
 }
 
-fn has_context(bind: &Bind, recipe: &Recipe) -> bool {
+pub(super) fn has_context(bind: &Bind, recipe: &Recipe) -> bool {
     Path::new(&recipe.context).starts_with(&bind.path)
 }
 

@@ -3,6 +3,9 @@
 
 mod ignore_rules;
 mod local_files;
+mod taken_over;
+
+pub(super) use taken_over::TakenOver;
 
 use crate::cli_context::CliContext;
 use crate::command::stack::binds::local_files::LocalFiles;
@@ -13,20 +16,20 @@ use crate::command::stack::{files, unused_binds};
 use crate::fetch;
 use crate::render::volume::{CopyRow, VolumeRow};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
-use weft_archive::{Found, Outline};
+use std::path::Path;
+use weft_archive::Outline;
 use weft_client::{Client, is_denied};
 use weft_proto::object::{Node, NodeState};
 use weft_proto::spec::{Constraint, DOCKER_STACK_LABEL, FileRef, ServiceSpec, stack_of};
 use weft_proto::{Name, NodeId, wire};
 use weft_stack::{DataPlace, Here, NodeData, Placed, Stack, Surroundings};
 
-/// Decides what the bind mounts of a stack become in this cluster. The sources `in_use` are not sent.
+/// Decides what the bind mounts of a stack become in this cluster.
 pub(super) async fn place(
     Requests { context, client }: Requests<'_>,
     kept: KeptLabels<'_>,
     stack: &mut Stack,
-    in_use: &BTreeSet<PathBuf>,
+    taken_over: &TakenOver,
     dry_run: bool,
     obstacles: &mut Obstacles,
 ) -> anyhow::Result<Placed> {
@@ -53,11 +56,10 @@ pub(super) async fn place(
     let outlines = outlines(client, &services).await?;
     let volumes = fetch::volumes(client, "").await?;
     let local = LocalFiles::of(stack, kept);
+    let earlier = TakenOver::earlier(stack, &volumes);
+    files::print_hints(&earlier.hints());
     let look = |path: &Path| {
-        if in_use.contains(path) {
-            return Found::Unfit("has the data of a container".to_owned());
-        }
-        local.read(path)
+        taken_over.read(path).or_else(|| earlier.read(path)).unwrap_or_else(|| local.read(path))
     };
     let around = Surroundings {
         look: &look,

@@ -73,14 +73,14 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     files::print_hints(&differences::hints(&deployed, &stack));
     let requests = Requests { context, client: &client };
     obstacles.mistakes.extend(take_over::overlooked(requests, &deployed, &args).await);
-    let take_over = TakeOver::find(requests, &deployed, &args).await?;
-    let in_use = take_over.as_ref().map(|it| it.written_sources(&stack)).unwrap_or_default();
+    let mut take_over = TakeOver::find(requests, &deployed, &args).await?;
+    let in_use = take_over.as_ref().map(|it| it.sources(&stack)).unwrap_or_default();
     let placed = binds::place(requests, kept, &mut stack, &in_use, args.dry_run, &mut obstacles);
     let placed = placed.await;
     let placed = obstacles.record(placed)?;
     take_over::keep_anonymous_volumes(&mut stack, &deployed);
-    if let Some(take_over) = take_over.as_ref().filter(|_| placed.is_some()) {
-        take_over.adapt(&mut stack, &mut obstacles).await?;
+    if let Some(take_over) = take_over.as_mut().filter(|_| placed.is_some()) {
+        take_over.adapt(&mut stack, &in_use, &mut obstacles).await?;
     }
     let images = build::plan(&client, &deployed, &args, &mut stack, &mut obstacles.mistakes).await;
     let images = obstacles.record(images)?;

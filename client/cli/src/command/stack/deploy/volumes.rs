@@ -119,7 +119,8 @@ fn relabel(spec: &wire::VolumeSpec, own: &Labels) -> Option<wire::UpdateVolumeRe
     })
 }
 
-async fn apply(
+/// Changes the labels of a volume, after creating its record unless that `exists`.
+pub(super) async fn apply(
     Requests { context, client }: Requests<'_>,
     volume: &Volume,
     exists: bool,

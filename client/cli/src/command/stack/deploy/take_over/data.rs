@@ -1,12 +1,12 @@
-//! Gives the services of a stack the data of their former containers, where it is. Pure.
+//! Gives the services of a stack the data of their former containers. Pure.
 //!
-//! Nothing is copied. So the pause does not grow with the data, and if the containers have to run
-//! again, they find all that the tasks have written.
+//! Volumes are not copied. So the pause does not grow with their data, and if the containers have to
+//! run again, they find all that the tasks have written.
 
 use crate::command::stack::deploy::take_over::project::{Container, Mount};
 use crate::command::stack::obstacles::Obstacles;
 use crate::fetch::Deployed;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use weft_proto::spec::{
     DOCKER_STACK_LABEL, DataSource, Labels, is_anonymous_in_engine, is_ignored_target,
@@ -22,13 +22,18 @@ const ANONYMOUS_LABEL: &str = "com.docker.volume.anonymous";
 /// Resolves the links in a path of this machine.
 pub(super) type Resolve<'a> = &'a dyn Fn(&Path) -> PathBuf;
 
+/// The names of the volumes into which directories are copied, by the resolved paths of those.
+pub(super) type Copies = BTreeMap<PathBuf, String>;
+
 /// Returns the relative sources that the containers can write to, and that the tasks will too.
 pub(super) fn written_sources(
     stack: &Stack,
     containers: &[Container],
     resolve: Resolve<'_>,
 ) -> BTreeSet<PathBuf> {
-    let mounts = containers.iter().flat_map(|container| &container.mounts);
+    // `docker compose run` may have got any mounts, long ago.
+    let of_services = containers.iter().filter(|container| container.service().is_some());
+    let mounts = of_services.flat_map(|container| &container.mounts);
     let binds = mounts.filter(|mount| mount.is_writable && mount.name.is_empty());
     let written: BTreeSet<PathBuf> = binds.map(|mount| resolve(&mount.source)).collect();
     let mut found = BTreeSet::new();
@@ -46,6 +51,7 @@ pub(super) fn written_sources(
 pub(super) fn adopt(
     stack: &mut Stack,
     containers: &[Container],
+    copies: &Copies,
     resolve: Resolve<'_>,
     obstacles: &mut Obstacles,
 ) {
@@ -56,7 +62,7 @@ pub(super) fn adopt(
             || service.spec.replicated_job.is_some();
         for container in &own {
             for old in &container.mounts {
-                let is_left = match fate(service, old, resolve) {
+                let is_left = match fate(service, old, copies, resolve) {
                     Fate::NoData | Fate::Mounted => false,
                     Fate::Anonymous if own.len() == 1 && has_one_task => {
                         mount_anonymous(service, anonymous_mount(old, &stack.name));
@@ -100,7 +106,7 @@ enum Fate {
     Left,
 }
 
-fn fate(service: &Service, old: &Mount, resolve: Resolve<'_>) -> Fate {
+fn fate(service: &Service, old: &Mount, copies: &Copies, resolve: Resolve<'_>) -> Fate {
     let labels = container_labels(service);
     let new = mount_at(service, &old.destination);
     let is_volume = !old.name.is_empty();
@@ -110,14 +116,18 @@ fn fate(service: &Service, old: &Mount, resolve: Resolve<'_>) -> Fate {
         !is_ignored_target(&labels, &old.destination)
     } else {
         // The deployment sends what the file has made read-only since.
-        let is_sent = service.trees().any(|tree| tree.target == old.destination) && new.is_none();
+        let mut targets = service.trees().map(|tree| Path::new(&tree.target));
+        let is_sent = new.is_none() && targets.any(|it| it == Path::new(&old.destination));
         old.is_writable
             && !is_sent
             && old.source.to_str().and_then(DataSource::of_bind).is_some()
             && !is_ignored_target(&labels, &old.destination)
     };
     let is_same = |new: &wire::Mount| match new.kind() {
-        Kind::Volume => is_volume && new.source == old.name,
+        Kind::Volume if is_volume => new.source == old.name,
+        Kind::Volume => copies.iter().any(|(original, volume)| {
+            *volume == new.source && original.join(&new.subpath) == resolve(&old.source)
+        }),
         Kind::Bind => !is_volume && resolve(Path::new(&new.source)) == resolve(&old.source),
         Kind::Tmpfs | Kind::Unspecified => false,
     };
@@ -179,3 +189,6 @@ fn container_labels(service: &Service) -> Labels {
     let labels = service.options().into_iter().flat_map(|options| &options.labels);
     labels.map(|label| (label.key.clone(), label.value.clone())).collect()
 }
+
+#[cfg(test)]
+mod tests;

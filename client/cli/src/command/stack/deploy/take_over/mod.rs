@@ -1,12 +1,19 @@
 //! Replaces the running containers of a Compose project by the stack of the same name.
 
 mod data;
+mod directory;
+mod mirror;
 mod project;
+mod system;
 
 pub(super) use data::keep_anonymous_volumes;
 
+use crate::command::stack::binds::TakenOver;
 use crate::command::stack::deploy::args::DeployArgs;
+use crate::command::stack::deploy::take_over::directory::{Attempt, Directory, Returned};
+use crate::command::stack::deploy::take_over::mirror::ChangeTime;
 use crate::command::stack::deploy::take_over::project::{Container, Project, Record};
+use crate::command::stack::deploy::volumes;
 use crate::command::stack::obstacles::Obstacles;
 use crate::command::stack::requests::Requests;
 use crate::command::stack::{members, rm};
@@ -17,6 +24,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use weft_client::release;
 use weft_proto::object::{Node, NodeState, ReleaseState, abbreviate_names};
@@ -36,13 +44,18 @@ pub(super) struct TakeOver {
     project: Project,
     containers: Vec<Container>,
     record: Record,
+    attempt: Attempt,
+    /// What containers outside the project mount.
+    paths_of_others: Vec<PathBuf>,
+    /// Those that are copied into volumes.
+    directories: Vec<Directory>,
     /// The node that this machine is.
     here: Node,
     has_other_nodes: bool,
 }
 
 /// Describes the Compose project of this node that a first deployment would run beside, or without
-/// some of its data.
+/// some of its data. One of another name gets only a hint, since the stack may be meant as its copy.
 pub(super) async fn overlooked(
     requests: Requests<'_>,
     deployed: &Deployed,
@@ -55,9 +68,19 @@ pub(super) async fn overlooked(
     let project = Project::here(requests.context, &args.stack).await?;
     // A user who cannot ask Docker cannot move the project either. Tasks wait for its writers.
     let containers = project.containers().await.ok()?;
-    containers.first()?;
     let nodes = fetch::nodes(requests.client).await.ok()?.all;
     nodes.iter().find(|node| node.id.as_str() == project.node_id)?;
+    if containers.is_empty() {
+        let dir = std::env::current_dir().ok()?;
+        for name in project.names(Some(dir.as_path())).await.ok()? {
+            eprintln!(
+                "weft: this directory has the Compose project {name}, whose data stack {} does not \
+                 get: to move that project in, run \"weft stack deploy --take-over {name}\"",
+                args.stack
+            );
+        }
+        return None;
+    }
     Some(format!(
         "this node has a Compose project {}, with {}: to replace it and keep its data, use --take-over",
         args.stack,
@@ -71,6 +94,15 @@ fn has_services(deployed: &Deployed, stack: &Name) -> bool {
 
 fn resolve(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| path.to_owned())
+}
+
+/// Runs work on files beside the runtime, which has to keep the connection to the managers alive.
+async fn on_files<T: Send + 'static>(
+    directory: &Directory,
+    work: impl FnOnce(&Directory) -> anyhow::Result<T> + Send + 'static,
+) -> anyhow::Result<T> {
+    let directory = directory.clone();
+    spawn_blocking(move || work(&directory)).await?
 }
 
 impl TakeOver {
@@ -112,42 +144,78 @@ impl TakeOver {
                 return Ok(None);
             }
         }
-        ensure!(
-            !containers.is_empty(),
-            "this machine has no Compose project {name}: give the stack the name that \"docker \
-             compose ls\" shows, or deploy without --take-over"
-        );
+        if containers.is_empty() {
+            let others = Vec::from_iter(project.names(None).await?).join(", ");
+            let rename = match others.as_str() {
+                "" => String::new(),
+                others => format!("give the stack the name of its project ({others}), or "),
+            };
+            bail!("this machine has no Compose project {name}: {rename}deploy without --take-over");
+        }
+        let attempt = match (&record, has_services(deployed, name)) {
+            (None, _) => Attempt::First,
+            (Some(_), false) => Attempt::Repeated,
+            (Some(_), true) => Attempt::RepeatedWithStack,
+        };
+        let paths_of_others = project.paths_of_others().await?;
         let mut record = record.unwrap_or_default();
         record.add(&containers);
         let is_other = |node: &Node| node.id != here.id && node.status.state != NodeState::Down;
         let has_other_nodes = nodes.iter().any(is_other);
-        Ok(Some(TakeOver { project, containers, record, here: here.clone(), has_other_nodes }))
+        Ok(Some(TakeOver {
+            project,
+            containers,
+            record,
+            attempt,
+            paths_of_others,
+            directories: Vec::new(),
+            here: here.clone(),
+            has_other_nodes,
+        }))
     }
 
-    /// Returns the relative sources that stay on this node.
-    pub(super) fn written_sources(&self, stack: &Stack) -> BTreeSet<PathBuf> {
-        data::written_sources(stack, &self.containers, &resolve)
+    /// Decides about the relative sources that the containers write to.
+    pub(super) fn sources(&self, stack: &Stack) -> TakenOver {
+        let is_shared = |dir: &Path| {
+            self.paths_of_others.iter().any(|path| resolve(path).starts_with(resolve(dir)))
+        };
+        TakenOver::of(stack, data::written_sources(stack, &self.containers, &resolve), &is_shared)
     }
 
     /// Gives the services the data and the images of the containers.
     pub(super) async fn adapt(
-        &self,
+        &mut self,
         stack: &mut Stack,
+        sources: &TakenOver,
         obstacles: &mut Obstacles,
     ) -> anyhow::Result<()> {
-        data::adopt(stack, &self.containers, &resolve, obstacles);
+        let attempt = self.attempt;
+        for (path, name, volume) in sources.volumes(stack) {
+            let volumes_dir = self.project.volumes_dir().await?;
+            let directory = Directory::new(name, resolve(path), volume.clone(), &volumes_dir);
+            obstacles.record(on_files(&directory, move |it| it.check(attempt)).await)?;
+            self.directories.push(directory);
+        }
+        let copies: data::Copies = (self.directories.iter())
+            .map(|it| (it.original.clone(), it.volume.spec.name.clone()))
+            .collect();
+        data::adopt(stack, &self.containers, &copies, &resolve, obstacles);
         for container in self.containers.iter().filter(|it| self.record.was_running(it)) {
             if !stack.services.iter().any(|it| container.service() == Some(it.name.as_str())) {
+                let remedy = match container.service() {
+                    Some(_) => "deploy with its files and profiles",
+                    None => "wait until its \"docker compose run\" has ended",
+                };
                 obstacles.mistakes.push(format!(
                     "container {} would be stopped, and no service replaces it: stop it first, or \
-                     deploy with its files and profiles",
+                     {remedy}",
                     container.name()
                 ));
             }
         }
         for service in &mut stack.services {
             self.keep_here(service, obstacles);
-            self.keep_image(service).await?;
+            self.keep_image(service).await;
         }
         Ok(())
     }
@@ -173,14 +241,21 @@ impl TakeOver {
     }
 
     /// A tag may have moved since, and the old container could not read data that was upgraded.
-    async fn keep_image(&self, service: &mut Service) -> anyhow::Result<()> {
-        let Some(reference) = pulled_image(service) else { return Ok(()) };
+    async fn keep_image(&self, service: &mut Service) {
+        let Some(reference) = pulled_image(service) else { return };
         let Some(container) = self.container_of(service).filter(|it| it.has_image(&reference))
         else {
-            return Ok(());
+            return;
         };
         let repository = |name: &ImageRef| name.short_name().repository().to_owned();
-        let digests = self.project.digests(container).await?;
+        // With containerd's store, an image that has lost its tag is gone while its container runs.
+        let digests = self.project.digests(container).await.unwrap_or_else(|error| {
+            eprintln!(
+                "weft: {} gets the image that {reference} names now: {error:#}",
+                service.name
+            );
+            Vec::new()
+        });
         let digest = digests.iter().find(|name| repository(name) == repository(&reference));
         if let Some(digest) = digest.and_then(ImageRef::digest)
             && reference.digest().is_none()
@@ -188,7 +263,6 @@ impl TakeOver {
         {
             image.digest = digest.to_string();
         }
-        Ok(())
     }
 
     fn container_of(&self, service: &Service) -> Option<&Container> {
@@ -208,12 +282,17 @@ impl TakeOver {
             for container in self.containers.iter().filter(|it| it.is_running()) {
                 output::text(&format!("would stop container {}", container.name()))?;
             }
+            for directory in &self.directories {
+                output::text(&format!("would copy {directory}"))?;
+            }
             return deployment.await;
         }
         self.pull(stack).await;
+        let began = self.copy_ahead().await?;
         self.project.begin_record(&self.record).await?;
         let moved = async {
             self.stop(stack).await?;
+            self.copy_rest(requests, began).await?;
             deployment.await
         };
         let Err(error) = moved.await else {
@@ -222,6 +301,9 @@ impl TakeOver {
                 "weft: the containers of the Compose project stay stopped: remove them with \
                  \"docker compose -p {name} down\", without --volumes"
             );
+            for Directory { name, .. } in &self.directories {
+                eprintln!("weft: {name} is no longer used: remove it once the stack works");
+            }
             return Ok(());
         };
         if error.is::<Interrupted>() {
@@ -229,11 +311,60 @@ impl TakeOver {
             return Err(Interrupted(format!("{error}\n{note}")).into());
         }
         eprintln!("{}", crate::error::message(&error));
-        self.go_back(requests, stack, name).await.context(
+        let has_all = self.go_back(requests, stack, name).await.context(
             "the move has failed, and the Compose project cannot be started again (repeat the \
              command to try both anew)",
         )?;
-        Err(anyhow!("the move has failed, and the Compose project runs again, with all its data"))
+        let data = if has_all { "with all its data" } else { "without some of the stack's files" };
+        Err(anyhow!("the move has failed, and the Compose project runs again, {data}"))
+    }
+
+    /// Copies the directories while the containers serve, so that the pause has only their changes.
+    /// Returns when each copy began.
+    async fn copy_ahead(&self) -> anyhow::Result<Vec<Option<ChangeTime>>> {
+        let (attempt, mut began) = (self.attempt, Vec::new());
+        for directory in &self.directories {
+            output::text(&format!("copy {directory}"))?;
+            self.project.create_volume(&directory.volume.spec).await?;
+            began.push(on_files(directory, move |it| it.copy_ahead(attempt)).await?);
+        }
+        Ok(began)
+    }
+
+    async fn copy_rest(
+        &self,
+        requests: Requests<'_>,
+        began: Vec<Option<ChangeTime>>,
+    ) -> anyhow::Result<()> {
+        let attempt = self.attempt;
+        for (directory, began) in self.directories.iter().zip(began) {
+            on_files(directory, move |it| it.copy_rest(attempt, began)).await?;
+            let volume = &directory.volume;
+            volumes::apply(requests, volume, false, TakenOver::mark(volume))
+                .await
+                .with_context(|| format!("cannot label volume {}", volume.spec.name))?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the directories have got all that the tasks have written.
+    async fn copy_back(&self) -> anyhow::Result<bool> {
+        let mut has_all = true;
+        for directory in &self.directories {
+            let (name, volume) = (&directory.name, &directory.volume.spec.name);
+            match on_files(directory, Directory::copy_back).await? {
+                Returned::Nothing => {}
+                Returned::All => eprintln!(
+                    "weft: volume {volume} keeps a copy of {name}, which the next move brings up to \
+                     date: before any other deployment, run \"weft volume rm {volume}\""
+                ),
+                Returned::Conflict => {
+                    has_all = false;
+                    eprintln!("weft: {}", directory.describe_conflict());
+                }
+            }
+        }
+        Ok(has_all)
     }
 
     /// Pulls the images that no container has, so that they do not lengthen the pause.
@@ -252,7 +383,7 @@ impl TakeOver {
     }
 
     async fn stop(&self, stack: &Stack) -> anyhow::Result<()> {
-        for container in &self.containers {
+        for container in self.containers.iter().filter(|it| it.service().is_some()) {
             // Otherwise the engine starts it at the next boot.
             self.project.set_restart_policy(container, "no").await?;
         }
@@ -263,15 +394,21 @@ impl TakeOver {
             }
             self.project.switch("stop", &group).await?;
         }
+        // A timer may have started one during the builds. No task would wait for one that writes to
+        // the original of a directory.
+        if let Some(late) = self.project.containers().await?.iter().find(|it| it.is_running()) {
+            bail!("container {} has started during the move: let it end first", late.name());
+        }
         Ok(())
     }
 
+    /// Returns whether the containers have all that the tasks have written.
     async fn go_back(
         &self,
         requests: Requests<'_>,
         stack: &Stack,
         name: &Name,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<bool> {
         rm::remove_if_deployed(requests, name).await?;
         // The removal does not wait for a node whose daemon is down.
         for service in &stack.services {
@@ -279,7 +416,10 @@ impl TakeOver {
                 bail!("a task of {} still runs on this machine", service.spec.name);
             }
         }
+        let has_all = self.copy_back().await?;
         for mut group in self.in_start_order(stack) {
+            // The command of `docker compose run` must not run twice, and with --rm it is gone.
+            group.retain(|container| container.service().is_some());
             for container in &group {
                 let Some(before) = self.record.0.get(&container.id) else { continue };
                 self.project.set_restart_policy(container, &before.restart_policy).await?;
@@ -287,7 +427,8 @@ impl TakeOver {
             group.retain(|container| self.record.was_running(container));
             self.start(&group).await?;
         }
-        self.project.end_record().await
+        self.project.end_record().await?;
+        Ok(has_all)
     }
 
     async fn start(&self, containers: &[&Container]) -> anyhow::Result<()> {

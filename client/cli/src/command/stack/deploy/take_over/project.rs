@@ -3,9 +3,9 @@
 use crate::cli_context::CliContext;
 use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use tokio::process::Command;
 use weft_client::Client;
@@ -13,6 +13,7 @@ use weft_proto::spec::{ImageRef, Labels};
 use weft_proto::{Name, wire};
 
 const PROJECT_LABEL: &str = "com.docker.compose.project";
+const DIRECTORY_LABEL: &str = "com.docker.compose.project.working_dir";
 const SERVICE_LABEL: &str = "com.docker.compose.service";
 const ONE_OFF_LABEL: &str = "com.docker.compose.oneoff";
 /// Only containers have it. They inherit the others from an image that Compose has built.
@@ -183,6 +184,42 @@ impl Project {
         let args = ["inspect"].into_iter().chain(ids.split_whitespace());
         let json = self.docker("container", args).await?;
         serde_json::from_str(&json).context("cannot read the engine's description of a container")
+    }
+
+    /// Lists the names of the machine's Compose projects: all, or those of one directory.
+    pub(super) async fn names(&self, dir: Option<&Path>) -> anyhow::Result<BTreeSet<String>> {
+        let mut args = vec![
+            "--all".to_owned(),
+            format!("--format={{{{.Label \"{PROJECT_LABEL}\"}}}}"),
+            format!("--filter=label={CONFIG_LABEL}"),
+        ];
+        args.extend(dir.map(|dir| format!("--filter=label={DIRECTORY_LABEL}={}", dir.display())));
+        Ok(self.docker("ps", args).await?.split_whitespace().map(str::to_owned).collect())
+    }
+
+    /// Lists the paths of this machine that running containers outside the project mount.
+    pub(super) async fn paths_of_others(&self) -> anyhow::Result<Vec<PathBuf>> {
+        let format = format!("--format={{{{.Label \"{PROJECT_LABEL}\"}}}},{{{{.Mounts}}}}");
+        let listed = self.docker("ps", ["--no-trunc", &format]).await?;
+        let containers = listed.lines().filter_map(|line| line.split_once(','));
+        let others = containers.filter(|(project, _)| *project != self.name.as_str());
+        let sources = others.flat_map(|(_, mounts)| mounts.split(',')).map(PathBuf::from);
+        Ok(sources.filter(|source| source.is_absolute()).collect())
+    }
+
+    /// Returns the directory in which each volume has one of its own.
+    pub(super) async fn volumes_dir(&self) -> anyhow::Result<PathBuf> {
+        let root = self.docker("info", ["--format={{.DockerRootDir}}"]).await?;
+        Ok(Path::new(root.trim()).join("volumes"))
+    }
+
+    /// Creates a volume, unless it exists.
+    pub(super) async fn create_volume(&self, spec: &wire::VolumeSpec) -> anyhow::Result<()> {
+        let mut args = vec!["create".to_owned()];
+        args.extend(spec.labels.iter().map(|it| format!("--label={}={}", it.key, it.value)));
+        args.push(spec.name.clone());
+        self.docker("volume", args).await?;
+        Ok(())
     }
 
     /// Lists the names with a digest that registries know the image of a container by.

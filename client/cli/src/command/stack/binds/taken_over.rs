@@ -1,0 +1,222 @@
+//! Decides what becomes of the relative sources that the containers of a Compose project write to, in
+//! its move and in all later deployments.
+//!
+//! A directory of data is copied into its volume and never sent. Its files would otherwise count as
+//! the project's, and its outdated original could replace or remove what tasks have written since.
+
+use crate::command::stack::binds::ignore_rules::IgnoreRules;
+use crate::command::stack::binds::local_files::{has_context, recipe};
+use crate::render::volume::VolumeRow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use weft_archive::{Found, is_placeholder, read_tree_without};
+use weft_proto::label::KnownLabel;
+use weft_proto::spec::{BIND_PATH_LABEL, DOCKER_STACK_LABEL};
+use weft_proto::wire;
+use weft_stack::{Stack, Volume};
+
+const TAKEN_OVER_LABEL: &str = KnownLabel::BindTakenOver.key();
+
+/// Sources whose files a deployment does not send.
+#[derive(Debug, Default)]
+pub(in crate::command::stack) struct TakenOver {
+    /// Those that tasks mount where they are.
+    staying: BTreeSet<PathBuf>,
+    /// The outermost directories whose data is in volumes, with their names as in `./data`.
+    moved: BTreeMap<PathBuf, String>,
+}
+
+impl TakenOver {
+    /// Decides for the `written` sources of a move. `is_shared`: something else mounts a directory too.
+    pub(in crate::command::stack) fn of(
+        stack: &Stack,
+        mut written: BTreeSet<PathBuf>,
+        is_shared: &dyn Fn(&Path) -> bool,
+    ) -> Self {
+        // Sources inside each other have one volume, so the outermost one decides for all.
+        let is_whole = |dir: &Path| {
+            stack.binds.iter().all(|other| {
+                if other.path.starts_with(dir) {
+                    other.relative.is_some() && other.path.is_dir()
+                } else {
+                    other.relative.is_none() || !dir.starts_with(&other.path)
+                }
+            })
+        };
+        let mut moved = BTreeMap::new();
+        for bind in stack.binds.iter().filter(|bind| written.contains(&bind.path)) {
+            if let Some(name) = &bind.relative
+                && !has_project(name)
+                && !stack.services.iter().filter_map(recipe).any(|it| has_context(bind, it))
+                && is_whole(&bind.path)
+                && !is_on_own_disk(&bind.path)
+                && !is_shared(&bind.path)
+                && !has_versioned_files(&bind.path)
+            {
+                moved.insert(bind.path.clone(), name.clone());
+            }
+        }
+        written.retain(|path| !moved.keys().any(|dir| path.starts_with(dir)));
+        TakenOver { staying: written, moved }
+    }
+
+    /// Finds the directories that an earlier move has copied. A checkout that has files of one under
+    /// version control ships those as usual.
+    pub(super) fn earlier(stack: &Stack, volumes: &[VolumeRow]) -> Self {
+        let has_moved = |name: &String| {
+            volumes.iter().map(|row| &row.labels).any(|labels| {
+                labels.contains_key(TAKEN_OVER_LABEL)
+                    && labels.get(DOCKER_STACK_LABEL) == Some(&stack.name)
+                    && labels.get(BIND_PATH_LABEL) == Some(name)
+            })
+        };
+        let mut moved = BTreeMap::new();
+        for bind in &stack.binds {
+            if let Some(name) = &bind.relative
+                && has_moved(name)
+                && bind.path.is_dir()
+                && !has_versioned_files(&bind.path)
+            {
+                moved.insert(bind.path.clone(), name.clone());
+            }
+        }
+        TakenOver { staying: BTreeSet::new(), moved }
+    }
+
+    /// Returns the request by which later deployments know the volume of such a directory.
+    pub(in crate::command::stack) fn mark(volume: &Volume) -> wire::UpdateVolumeRequest {
+        let label = wire::Label { key: TAKEN_OVER_LABEL.to_owned(), value: "true".to_owned() };
+        wire::UpdateVolumeRequest {
+            target: volume.spec.name.clone(),
+            add_labels: vec![label],
+            ..wire::UpdateVolumeRequest::default()
+        }
+    }
+
+    pub(super) fn hints(&self) -> Vec<String> {
+        let hint = |name: &String| {
+            format!("{name} was taken over as data, and is not sent: its volume has the files")
+        };
+        self.moved.values().map(hint).collect()
+    }
+
+    /// Returns what the deployment is to see at a source; `None` if that is what is there.
+    pub(super) fn read(&self, path: &Path) -> Option<Found> {
+        if self.staying.contains(path) {
+            return Some(Found::Unfit("has the data of a container".to_owned()));
+        }
+        let has_moved = self.moved.keys().any(|dir| path.starts_with(dir)) && path.is_dir();
+        // The directory itself, since an empty volume gets its owner and mode.
+        has_moved.then(|| read_tree_without(path, &mut |_| true))
+    }
+
+    /// Lists path, name and volume of each directory to copy, once the stack's mounts are placed.
+    pub(in crate::command::stack) fn volumes<'a>(
+        &'a self,
+        stack: &'a Stack,
+    ) -> Vec<(&'a Path, &'a str, &'a Volume)> {
+        let mut found = Vec::new();
+        for (path, name) in &self.moved {
+            let is_name =
+                |label: &wire::Label| label.key == BIND_PATH_LABEL && label.value == *name;
+            let volume = stack.volumes.iter().find(|it| it.spec.labels.iter().any(is_name));
+            found.extend(volume.map(|volume| (path.as_path(), name.as_str(), volume)));
+        }
+        found
+    }
+}
+
+/// Checks for a source like `.`, `..` or `~`, which is more than the data of a service.
+fn has_project(name: &str) -> bool {
+    name.split('/').all(|part| ["", ".", "..", "~"].contains(&part))
+}
+
+/// Checks for a mount or a link to one, as for a large disk or one that other machines share.
+fn is_on_own_disk(dir: &Path) -> bool {
+    let device = |path: &Path| fs::metadata(path).ok().map(|meta| meta.dev());
+    device(dir) != dir.parent().and_then(device)
+}
+
+/// Checks whether a directory is in a Git repository, and has a file that is not ignored there.
+fn has_versioned_files(dir: &Path) -> bool {
+    let Some(repository) = dir.ancestors().find(|it| it.join(".git").exists()) else {
+        return false;
+    };
+    let rules = IgnoreRules::new(repository, Vec::new());
+    let mut pending = vec![dir.to_owned()];
+    while let Some(dir) = pending.pop() {
+        for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+            let (path, is_dir) = (entry.path(), entry.file_type().is_ok_and(|it| it.is_dir()));
+            if rules.is_unversioned(&path, is_dir) {
+                continue;
+            }
+            if is_dir {
+                pending.push(path);
+            } else if !is_placeholder(&path) {
+                return true;
+            }
+        }
+    }
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::stack::files::SOURCES;
+    use weft_stack::{Project, SourceFile};
+
+    /// Returns the directories that move, if a container writes to all mounts without `:ro`.
+    fn moved(files: &[(&str, &str)], mounts: &[&str]) -> Vec<String> {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, text) in files {
+            fs::create_dir_all(dir.path().join(name).parent().unwrap()).unwrap();
+            fs::write(dir.path().join(name), text).unwrap();
+        }
+        let text = format!("services: {{app: {{image: a, volumes: {mounts:?}}}}}");
+        let file = SourceFile { name: "compose.yaml".to_owned(), bytes: text.into_bytes() };
+        let project = Project::read(&[file], dir.path(), SOURCES, false).unwrap();
+        let stack = project.stack("shop", &[], SOURCES).unwrap();
+        let is_written = |target: &str| mounts.iter().any(|it| it.ends_with(&format!(":{target}")));
+        let binds = stack.binds.iter().filter(|bind| is_written(&bind.target));
+        let written: BTreeSet<PathBuf> = binds.map(|bind| bind.path.clone()).collect();
+        let taken = TakenOver::of(&stack, written.clone(), &|dir| dir.ends_with("shared"));
+        assert!(written.iter().all(|path| taken.read(path).is_some()), "a source would be sent");
+        taken.moved.into_values().collect()
+    }
+
+    #[test]
+    fn a_directory_moves_with_those_inside_it() {
+        let files = [("up/a/1", "x"), ("up/b/1", "x")];
+        assert_eq!(moved(&files, &["./up:/up", "./up/a:/a", "./up/b:/b:ro"]), ["./up"]);
+    }
+
+    #[test]
+    fn what_cannot_become_one_volume_of_data_stays() {
+        let files = [("up/a/1", "x"), ("shared/1", "x"), ("Caddyfile", "x")];
+        let cases: [&[&str]; 5] = [
+            &["./Caddyfile:/Caddyfile"],
+            &[".:/app", "./up:/up"],
+            &["./up:/up:ro", "./up/a:/a"],
+            &["./up:/up", "./up/a/1:/one"],
+            &["./shared:/shared"],
+        ];
+        for mounts in cases {
+            assert!(moved(&files, mounts).is_empty(), "{mounts:?}");
+        }
+    }
+
+    #[test]
+    fn in_a_repository_only_a_directory_of_ignored_files_moves() {
+        let files = [
+            (".git/HEAD", ""),
+            (".gitignore", "*.pdf"),
+            ("up/.gitkeep", ""),
+            ("up/2026/a.pdf", "x"),
+            ("conf/deep/site.conf", "x"),
+        ];
+        assert_eq!(moved(&files, &["./up:/up", "./conf:/conf"]), ["./up"]);
+    }
+}
