@@ -1,14 +1,14 @@
 #!/bin/sh
 # Stands in for `docker` in the first directory of PATH, and kills its caller at each step of a move from Compose: once
-# before each call that changes something, and KILL_AFTER seconds after a container was changed, unless a call follows.
-# The directory KILLS holds its state. The file `reason` there says why it has killed.
+# before each call that changes something, and KILL_AFTER seconds after a container was changed, unless another such call
+# follows. The directory KILLS holds its state. The file `reason` there says why it has killed.
 set -eu
 PATH=${PATH#*:}
 caller=$PPID
-echo $$ >"$KILLS/last-call"
 
 case " $* " in
 *" volume create "* | *" volume rm "* | *" update "* | *" stop "*)
+    echo $$ >"$KILLS/last-call"
     if ! grep -qsxF -- "$*" "$KILLS/seen"; then
         printf '%s\n' "$*" >>"$KILLS/seen"
         printf 'before docker %s\n' "$*" >"$KILLS/reason"
