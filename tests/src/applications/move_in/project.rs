@@ -136,6 +136,9 @@ impl<'a> Project<'a> {
         if let Some(changes) = self.variant.changes {
             fs::write(site.project(self.name()).join(OVERRIDE), changes)?;
         }
+        if let Some(directory) = self.variant.directory {
+            fs::write(site.project(self.name()).join(".gitignore"), directory)?;
+        }
         self.compose(site, "up --detach")?;
         self.check(site)
     }

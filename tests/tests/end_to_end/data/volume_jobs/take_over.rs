@@ -40,6 +40,7 @@ impl<'a> Shop<'a> {
         ImageRegistry::log_in(node)?;
         let dir = node.dir().join("shop");
         fs::create_dir_all(dir.join("uploads"))?;
+        fs::write(dir.join(".gitignore"), "uploads")?;
         let shop = Shop { cluster, docker, dir, _others: (worker, registry) };
         shop.publish("1")?;
         shop.docker.run(&words(&format!(

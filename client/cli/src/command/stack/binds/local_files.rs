@@ -42,6 +42,13 @@ pub(super) fn has_context(bind: &Bind, recipe: &Recipe) -> bool {
     Path::new(&recipe.context).starts_with(&bind.path)
 }
 
+/// Returns the directory from which a relative source descends.
+pub(super) fn project_of(bind: &Bind) -> Option<&Path> {
+    let written = Path::new(bind.relative.as_ref()?).components();
+    let depth = written.filter(|part| matches!(part, Component::Normal(_))).count();
+    bind.path.ancestors().nth(depth)
+}
+
 impl LocalFiles {
     /// A source with a whole build context is read without its ignored files, unless a service that
     /// mounts it asks for them. Other directories are often mounted for just those: certificates, or
@@ -53,9 +60,7 @@ impl LocalFiles {
         };
         let recipes = || stack.services.iter().filter_map(recipe);
         let source = |bind: &Bind| {
-            let written = Path::new(bind.relative.as_ref()?).components();
-            let depth = written.filter(|part| matches!(part, Component::Normal(_))).count();
-            let project = bind.path.ancestors().nth(depth)?;
+            let project = project_of(bind)?;
             let mut docker: Vec<_> = recipes().map(docker_ignore).collect();
             if docker.is_empty() {
                 docker.push(DockerIgnore::read(project, &project.join("Dockerfile")));

@@ -58,6 +58,7 @@ pub(super) async fn place(
     let local = LocalFiles::of(stack, kept);
     let earlier = TakenOver::earlier(stack, &volumes);
     files::print_hints(&earlier.hints());
+    files::print_hints(&taken_over.advice());
     let look = |path: &Path| {
         taken_over.read(path).or_else(|| earlier.read(path)).unwrap_or_else(|| local.read(path))
     };

@@ -5,7 +5,7 @@
 //! the project's, and its outdated original could replace or remove what tasks have written since.
 
 use crate::command::stack::binds::ignore_rules::IgnoreRules;
-use crate::command::stack::binds::local_files::{has_context, recipe};
+use crate::command::stack::binds::local_files::{has_context, project_of, recipe};
 use crate::render::volume::VolumeRow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,7 +15,7 @@ use weft_archive::{Found, is_placeholder, read_tree_without};
 use weft_proto::label::KnownLabel;
 use weft_proto::spec::{BIND_PATH_LABEL, DOCKER_STACK_LABEL};
 use weft_proto::wire;
-use weft_stack::{Stack, Volume};
+use weft_stack::{Bind, Stack, Volume};
 
 const TAKEN_OVER_LABEL: &str = KnownLabel::BindTakenOver.key();
 
@@ -26,6 +26,8 @@ pub(in crate::command::stack) struct TakenOver {
     staying: BTreeSet<PathBuf>,
     /// The outermost directories whose data is in volumes, with their names as in `./data`.
     moved: BTreeMap<PathBuf, String>,
+    /// The names of the directories that stay only because `.gitignore` does not exclude their files.
+    not_ignored: BTreeSet<String>,
 }
 
 impl TakenOver {
@@ -45,7 +47,7 @@ impl TakenOver {
                 }
             })
         };
-        let mut moved = BTreeMap::new();
+        let (mut moved, mut not_ignored) = (BTreeMap::new(), BTreeSet::new());
         for bind in stack.binds.iter().filter(|bind| written.contains(&bind.path)) {
             if let Some(name) = &bind.relative
                 && !has_project(name)
@@ -53,17 +55,20 @@ impl TakenOver {
                 && is_whole(&bind.path)
                 && !is_on_own_disk(&bind.path)
                 && !is_shared(&bind.path)
-                && !has_versioned_files(&bind.path)
             {
-                moved.insert(bind.path.clone(), name.clone());
+                if has_shipped_files(bind) {
+                    not_ignored.insert(name.clone());
+                } else {
+                    moved.insert(bind.path.clone(), name.clone());
+                }
             }
         }
         written.retain(|path| !moved.keys().any(|dir| path.starts_with(dir)));
-        TakenOver { staying: written, moved }
+        TakenOver { staying: written, moved, not_ignored }
     }
 
-    /// Finds the directories that an earlier move has copied. A checkout that has files of one under
-    /// version control ships those as usual.
+    /// Finds the directories that an earlier move has copied. Files in one that are not ignored are
+    /// shipped as usual.
     pub(super) fn earlier(stack: &Stack, volumes: &[VolumeRow]) -> Self {
         let has_moved = |name: &String| {
             volumes.iter().map(|row| &row.labels).any(|labels| {
@@ -77,12 +82,12 @@ impl TakenOver {
             if let Some(name) = &bind.relative
                 && has_moved(name)
                 && bind.path.is_dir()
-                && !has_versioned_files(&bind.path)
+                && !has_shipped_files(bind)
             {
                 moved.insert(bind.path.clone(), name.clone());
             }
         }
-        TakenOver { staying: BTreeSet::new(), moved }
+        TakenOver { moved, ..TakenOver::default() }
     }
 
     /// Returns the request by which later deployments know the volume of such a directory.
@@ -100,6 +105,17 @@ impl TakenOver {
             format!("{name} was taken over as data, and is not sent: its volume has the files")
         };
         self.moved.values().map(hint).collect()
+    }
+
+    /// Says before a move how more directories would get volumes.
+    pub(super) fn advice(&self) -> Vec<String> {
+        let advice = |name: &String| {
+            format!(
+                "{name} may have files that you edit, so it is not copied into a volume: if it has \
+                 only data, list it in .gitignore before the move, which needs no repository"
+            )
+        };
+        self.not_ignored.iter().map(advice).collect()
     }
 
     /// Returns what the deployment is to see at a source; `None` if that is what is there.
@@ -139,13 +155,12 @@ fn is_on_own_disk(dir: &Path) -> bool {
     device(dir) != dir.parent().and_then(device)
 }
 
-/// Checks whether a directory is in a Git repository, and has a file that is not ignored there.
-fn has_versioned_files(dir: &Path) -> bool {
-    let Some(repository) = dir.ancestors().find(|it| it.join(".git").exists()) else {
-        return false;
-    };
-    let rules = IgnoreRules::new(repository, Vec::new());
-    let mut pending = vec![dir.to_owned()];
+/// Checks whether a directory has a file that `.gitignore` does not exclude. Nothing else tells uploads
+/// from settings, whose later edits would never reach a copy.
+fn has_shipped_files(bind: &Bind) -> bool {
+    let Some(project) = project_of(bind) else { return true };
+    let rules = IgnoreRules::new(project, Vec::new());
+    let mut pending = vec![bind.path.clone()];
     while let Some(dir) = pending.pop() {
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
             let (path, is_dir) = (entry.path(), entry.file_type().is_ok_and(|it| it.is_dir()));
@@ -168,6 +183,8 @@ mod tests {
     use crate::command::stack::files::SOURCES;
     use weft_stack::{Project, SourceFile};
 
+    const IGNORED: (&str, &str) = (".gitignore", "up\nshared\nCaddyfile");
+
     /// Returns the directories that move, if a container writes to all mounts without `:ro`.
     fn moved(files: &[(&str, &str)], mounts: &[&str]) -> Vec<String> {
         let dir = tempfile::tempdir().unwrap();
@@ -189,13 +206,13 @@ mod tests {
 
     #[test]
     fn a_directory_moves_with_those_inside_it() {
-        let files = [("up/a/1", "x"), ("up/b/1", "x")];
+        let files = [IGNORED, ("up/a/1", "x"), ("up/b/1", "x")];
         assert_eq!(moved(&files, &["./up:/up", "./up/a:/a", "./up/b:/b:ro"]), ["./up"]);
     }
 
     #[test]
     fn what_cannot_become_one_volume_of_data_stays() {
-        let files = [("up/a/1", "x"), ("shared/1", "x"), ("Caddyfile", "x")];
+        let files = [IGNORED, ("up/a/1", "x"), ("shared/1", "x"), ("Caddyfile", "x")];
         let cases: [&[&str]; 5] = [
             &["./Caddyfile:/Caddyfile"],
             &[".:/app", "./up:/up"],
@@ -209,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_repository_only_a_directory_of_ignored_files_moves() {
+    fn only_a_directory_of_ignored_files_moves_with_or_without_a_repository() {
         let files = [
             (".git/HEAD", ""),
             (".gitignore", "*.pdf"),
@@ -217,6 +234,8 @@ mod tests {
             ("up/2026/a.pdf", "x"),
             ("conf/deep/site.conf", "x"),
         ];
-        assert_eq!(moved(&files, &["./up:/up", "./conf:/conf"]), ["./up"]);
+        for files in [&files[..], &files[1..]] {
+            assert_eq!(moved(files, &["./up:/up", "./conf:/conf"]), ["./up"]);
+        }
     }
 }
