@@ -5,7 +5,7 @@ mod ignore_rules;
 mod local_files;
 mod taken_over;
 
-pub(super) use taken_over::TakenOver;
+pub(super) use taken_over::{TakenOver, is_shown_by, resolve};
 
 use crate::cli_context::CliContext;
 use crate::command::stack::binds::local_files::LocalFiles;

@@ -37,22 +37,12 @@ impl TakenOver {
         mut written: BTreeSet<PathBuf>,
         is_shared: &dyn Fn(&Path) -> bool,
     ) -> Self {
-        // Sources inside each other have one volume, so the outermost one decides for all.
-        let is_whole = |dir: &Path| {
-            stack.binds.iter().all(|other| {
-                if other.path.starts_with(dir) {
-                    other.relative.is_some() && other.path.is_dir()
-                } else {
-                    other.relative.is_none() || !dir.starts_with(&other.path)
-                }
-            })
-        };
         let (mut moved, mut not_ignored) = (BTreeMap::new(), BTreeSet::new());
         for bind in stack.binds.iter().filter(|bind| written.contains(&bind.path)) {
             if let Some(name) = &bind.relative
                 && !has_project(name)
                 && !stack.services.iter().filter_map(recipe).any(|it| has_context(bind, it))
-                && is_whole(&bind.path)
+                && is_whole(stack, &bind.path)
                 && !is_on_own_disk(&bind.path)
                 && !is_shared(&bind.path)
             {
@@ -144,6 +134,31 @@ impl TakenOver {
     }
 }
 
+/// Checks that all mounts of the stack that show files of a directory would show those of its volume.
+/// Sources inside each other have one volume, so the outermost one decides for all.
+fn is_whole(stack: &Stack, dir: &Path) -> bool {
+    stack.binds.iter().all(|other| match other.path.strip_prefix(dir) {
+        Ok(inner) => {
+            other.relative.is_some()
+                && other.path.is_dir()
+                && resolve(&other.path) == resolve(dir).join(inner)
+        }
+        Err(_) => !is_shown_by(dir, &other.path),
+    })
+}
+
+/// Checks whether a mounted path shows files of a directory. Monitoring mounts `/`, and not for those.
+pub(in crate::command::stack) fn is_shown_by(dir: &Path, mounted: &Path) -> bool {
+    let (real_dir, real) = (resolve(dir), resolve(mounted));
+    let is_around = dir.starts_with(mounted) || real_dir.starts_with(&real);
+    real.starts_with(&real_dir) || is_around && real.parent().is_some()
+}
+
+/// Resolves the links in a path, if it exists.
+pub(in crate::command::stack) fn resolve(path: &Path) -> PathBuf {
+    path.canonicalize().unwrap_or_else(|_| path.to_owned())
+}
+
 /// Checks for a source like `.`, `..` or `~`, which is more than the data of a service.
 fn has_project(name: &str) -> bool {
     name.split('/').all(|part| ["", ".", "..", "~"].contains(&part))
@@ -223,6 +238,17 @@ mod tests {
         for mounts in cases {
             assert!(moved(&files, mounts).is_empty(), "{mounts:?}");
         }
+    }
+
+    #[test]
+    fn a_directory_is_shown_by_links_into_it_and_by_mounts_around_it() {
+        let project = tempfile::tempdir().unwrap();
+        let path = |name: &str| project.path().join(name);
+        fs::create_dir_all(path("up/a")).unwrap();
+        fs::create_dir(path("other")).unwrap();
+        std::os::unix::fs::symlink("up/a", path("link")).unwrap();
+        let shows = |name: &str| is_shown_by(&path("up"), &path(name));
+        assert_eq!(["link", "", "other", "/"].map(shows), [true, true, false, false]);
     }
 
     #[test]

@@ -8,7 +8,7 @@ mod system;
 
 pub(super) use data::keep_anonymous_volumes;
 
-use crate::command::stack::binds::TakenOver;
+use crate::command::stack::binds::{TakenOver, is_shown_by, resolve};
 use crate::command::stack::deploy::args::DeployArgs;
 use crate::command::stack::deploy::take_over::directory::{Attempt, Directory, Returned};
 use crate::command::stack::deploy::take_over::mirror::ChangeTime;
@@ -92,10 +92,6 @@ fn has_services(deployed: &Deployed, stack: &Name) -> bool {
     deployed.services.iter().any(|(service, _)| members::is_member(&service.spec.labels, stack))
 }
 
-fn resolve(path: &Path) -> PathBuf {
-    path.canonicalize().unwrap_or_else(|_| path.to_owned())
-}
-
 /// Runs work on files beside the runtime, which has to keep the connection to the managers alive.
 async fn on_files<T: Send + 'static>(
     directory: &Directory,
@@ -176,9 +172,7 @@ impl TakeOver {
 
     /// Decides about the relative sources that the containers write to.
     pub(super) fn sources(&self, stack: &Stack) -> TakenOver {
-        let is_shared = |dir: &Path| {
-            self.paths_of_others.iter().any(|path| resolve(path).starts_with(resolve(dir)))
-        };
+        let is_shared = |dir: &Path| self.paths_of_others.iter().any(|path| is_shown_by(dir, path));
         TakenOver::of(stack, data::written_sources(stack, &self.containers, &resolve), &is_shared)
     }
 
