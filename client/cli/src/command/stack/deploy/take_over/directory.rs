@@ -70,6 +70,7 @@ fn plan(facts: Facts, attempt: Attempt) -> Plan {
         }
         Some(Stage::InUse) if is_repeated => Plan::Conflict,
         _ if facts.is_volume_empty => Plan::Copy,
+        Some(Stage::Returning) if facts.has_original_changed => Plan::Conflict,
         Some(Stage::Returning) if is_repeated => Plan::FinishReturn,
         Some(Stage::Copying) => Plan::Copy,
         Some(Stage::Spare) if !facts.has_volume_changed => Plan::Copy,
@@ -193,7 +194,9 @@ impl Directory {
             }
             match facts.stage {
                 Some(Stage::InUse) if !facts.has_volume_changed => {}
-                Some(Stage::InUse) if facts.has_original_changed => return Ok(Returned::Conflict),
+                Some(Stage::InUse | Stage::Returning) if facts.has_original_changed => {
+                    return Ok(Returned::Conflict);
+                }
                 Some(Stage::InUse) => {
                     self.enter(Stage::Returning)?;
                     mirror::mirror(&self.data(), &self.original, since)?;
@@ -241,11 +244,17 @@ impl Directory {
         }
         let (volume, original) = (Summary::of(&self.data())?, Summary::of(&self.original)?);
         let has_changed = |side: Summary| since.is_some_and(|time| side.has_changed_after(time));
+        // The way back changes the original itself.
+        let has_original_changed = if stage == Some(Stage::Returning) {
+            since.is_some_and(|time| original.was_written_after(time))
+        } else {
+            has_changed(original)
+        };
         let facts = Facts {
             stage,
             is_volume_empty: volume.entries == 0,
             has_volume_changed: has_changed(volume),
-            has_original_changed: has_changed(original),
+            has_original_changed,
         };
         Ok(Survey { facts, since, missing_bytes: original.bytes.saturating_sub(volume.bytes) })
     }

@@ -12,6 +12,9 @@ use std::path::{Path, PathBuf};
 /// The coarsest timestamps of a file system, in seconds: those of FAT.
 const COARSEST_SECONDS: i64 = 2;
 
+/// The name of a file until its copy is complete, so that a kill leaves no half of one in its place.
+const INCOMPLETE: &str = ".weft-incomplete";
+
 /// When the kernel has last changed a file. Unlike the modification time, no program can set it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ChangeTime {
@@ -23,6 +26,10 @@ impl ChangeTime {
     pub(super) fn of(meta: &Metadata) -> Self {
         ChangeTime { seconds: meta.ctime(), nanos: meta.ctime_nsec() }
     }
+
+    fn of_content(meta: &Metadata) -> Self {
+        ChangeTime { seconds: meta.mtime(), nanos: meta.mtime_nsec() }
+    }
 }
 
 /// What a directory holds.
@@ -31,6 +38,8 @@ pub(super) struct Summary {
     pub(super) entries: u64,
     pub(super) bytes: u64,
     last_change: Option<ChangeTime>,
+    /// The latest modification time of a file.
+    last_write: Option<ChangeTime>,
 }
 
 impl Summary {
@@ -38,7 +47,7 @@ impl Summary {
     pub(super) fn of(root: &Path) -> io::Result<Self> {
         let Some(meta) = existing(fs::metadata(root))? else { return Ok(Summary::default()) };
         // A node marks the directory of a volume, which is no change of its entries.
-        let own = ChangeTime { seconds: meta.mtime(), nanos: meta.mtime_nsec() };
+        let own = ChangeTime::of_content(&meta);
         let mut summary = Summary { last_change: Some(own), ..Summary::default() };
         let mut pending = vec![root.to_owned()];
         while let Some(dir) = pending.pop() {
@@ -48,6 +57,10 @@ impl Summary {
                 summary.entries += 1;
                 summary.bytes = summary.bytes.saturating_add(meta.len());
                 summary.last_change = summary.last_change.max(Some(ChangeTime::of(&meta)));
+                if !meta.is_dir() && !path.ends_with(INCOMPLETE) {
+                    let written = ChangeTime::of_content(&meta);
+                    summary.last_write = summary.last_write.max(Some(written));
+                }
                 pending.extend(meta.is_dir().then_some(path));
             }
         }
@@ -56,6 +69,11 @@ impl Summary {
 
     pub(super) fn has_changed_after(&self, time: ChangeTime) -> bool {
         self.last_change > Some(time)
+    }
+
+    /// Copies do not count, since they have the times of their originals.
+    pub(super) fn was_written_after(&self, time: ChangeTime) -> bool {
+        self.last_write > Some(time)
     }
 }
 
@@ -120,15 +138,21 @@ impl Mirror {
         if first.is_none() && meta.nlink() > 1 {
             self.links.insert(inode, to.to_owned());
         }
-        if old.is_some_and(|old| self.is_current(&old, &meta)) {
+        if old.as_ref().is_some_and(|old| self.is_current(old, &meta)) {
             return Ok(());
         }
-        remove(to)?;
         if let Some(first) = first {
+            remove(to)?;
             return fs::hard_link(first, to);
         }
-        create(from, to, &meta)?;
-        copy_metadata(from, to, &meta)
+        let incomplete = to.with_file_name(INCOMPLETE);
+        remove(&incomplete)?;
+        create(from, &incomplete, &meta)?;
+        copy_metadata(from, &incomplete, &meta)?;
+        if old.is_some_and(|old| old.is_dir()) {
+            remove(to)?;
+        }
+        fs::rename(incomplete, to)
     }
 
     /// The change time alone would miss a file whose directory has taken the name of another.

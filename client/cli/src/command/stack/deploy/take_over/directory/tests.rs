@@ -92,6 +92,16 @@ fn an_interrupted_way_back_is_finished_before_the_next_copy() {
 }
 
 #[test]
+fn an_interrupted_way_back_does_not_overwrite_what_restarted_containers_have_written() {
+    let (_dir, directory) = moved();
+    directory.enter(Stage::Returning).unwrap();
+    write(&directory, &directory.original, "of-container");
+    assert!(directory.copy_ahead(Attempt::Repeated).is_err());
+    assert_eq!(directory.copy_back().unwrap(), Returned::Conflict);
+    assert_eq!(files(&directory.original), ["of-container", "old"]);
+}
+
+#[test]
 fn neither_side_is_overwritten_if_both_have_changed() {
     let (_dir, directory) = moved();
     write(&directory, &directory.data(), "of-task");
