@@ -116,7 +116,8 @@ labels! {
     BindPath = "weft.bind.path",
     /// Of a volume: a stack deploys files into it.
     BindFiles = "weft.bind.files",
-    /// Of a volume: it has taken over the data of the directory that it stands for.
+    /// Of a volume: it has taken over the data of its directory, if this is `true`. Otherwise that move is
+    /// unfinished.
     BindTakenOver = "weft.bind.taken-over",
 
     /// Of a volume: its backup target.

@@ -12,6 +12,7 @@ pub(super) mod files;
 mod kept_labels;
 mod ls;
 mod members;
+mod move_label;
 mod obstacles;
 mod offline;
 mod preflight;

@@ -3,6 +3,7 @@
 
 use crate::command::secret_or_config;
 use crate::command::stack::members::{self, ListedVolume};
+use crate::command::stack::move_label;
 use crate::command::stack::requests::Requests;
 use crate::{fetch, output};
 use std::time::Duration;
@@ -73,6 +74,8 @@ async fn unused_volumes(requests: Requests<'_>, stack: &Name) -> anyhow::Result<
         let has_spares = listing.protection.as_ref().is_some_and(|it| !it.spares.is_empty());
         recorded_owner(volume) == Some(stack.as_str())
             && volume.spec.labels.contains_key(BIND_PATH_LABEL)
+            // A failed move has yet to copy it back, and its node's report may be older than its files.
+            && !move_label::is_unfinished(&volume.spec.labels)
             && listing.users.is_empty()
             && !has_spares
     });

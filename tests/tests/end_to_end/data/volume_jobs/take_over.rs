@@ -173,6 +173,8 @@ fn a_project_runs_again_if_its_move_is_refused_or_fails() -> anyhow::Result<()> 
         assert_eq!(shop.old_restart_policy()?, "always");
     }
 
+    refused(&cluster, &shop.deploy("")?, "is from an unfinished move")?;
+
     let mended = format!("{} --take-over", shop.deploy("")?);
     shop.writing(|| run(&cluster, &mended).map(drop))?;
     assert_ne!(shop.container()?, "shop-app-1");

@@ -12,7 +12,7 @@ use crate::command::stack::binds::local_files::LocalFiles;
 use crate::command::stack::kept_labels::KeptLabels;
 use crate::command::stack::obstacles::Obstacles;
 use crate::command::stack::requests::Requests;
-use crate::command::stack::{files, unused_binds};
+use crate::command::stack::{files, move_label, unused_binds};
 use crate::fetch;
 use crate::render::volume::{CopyRow, VolumeRow};
 use std::collections::{BTreeMap, BTreeSet};
@@ -163,9 +163,25 @@ pub(super) async fn finish(requests: Requests<'_>, stack: &Name, placed: &Placed
     if !placed.data.is_empty() {
         let volumes = fetch::volumes(requests.client, "").await.unwrap_or_default();
         describe_all(&placed.data, &volumes).iter().for_each(|line| eprintln!("weft: {line}"));
+        if converged {
+            finish_move(requests, placed, &volumes).await;
+        }
     }
     if converged && let Err(error) = unused_binds::remove(requests, stack).await {
         eprintln!("weft: cannot remove the files of earlier deployments: {error:#}");
+    }
+}
+
+/// Records that the copies of a Compose project's directories are now the data.
+async fn finish_move(requests: Requests<'_>, placed: &Placed, volumes: &[VolumeRow]) {
+    for VolumeRow { name, labels, .. } in volumes {
+        if move_label::is_unfinished(labels)
+            && placed.data.iter().any(|it| it.source == *name)
+            && let Err(error) =
+                requests.update_volume(move_label::update(name, move_label::FINISHED)).await
+        {
+            eprintln!("weft: cannot label volume {name}, so repeat the command: {error}");
+        }
     }
 }
 

@@ -6,18 +6,16 @@
 
 use crate::command::stack::binds::ignore_rules::IgnoreRules;
 use crate::command::stack::binds::local_files::{has_context, project_of, recipe};
+use crate::command::stack::move_label;
 use crate::render::volume::VolumeRow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use weft_archive::{Found, is_placeholder, read_tree_without};
-use weft_proto::label::KnownLabel;
 use weft_proto::spec::{BIND_PATH_LABEL, DOCKER_STACK_LABEL};
 use weft_proto::wire;
 use weft_stack::{Bind, Stack, Volume};
-
-const TAKEN_OVER_LABEL: &str = KnownLabel::BindTakenOver.key();
 
 /// Sources whose files a deployment does not send.
 #[derive(Debug, Default)]
@@ -62,7 +60,7 @@ impl TakenOver {
     pub(super) fn earlier(stack: &Stack, volumes: &[VolumeRow]) -> Self {
         let has_moved = |name: &String| {
             volumes.iter().map(|row| &row.labels).any(|labels| {
-                labels.contains_key(TAKEN_OVER_LABEL)
+                labels.contains_key(move_label::KEY)
                     && labels.get(DOCKER_STACK_LABEL) == Some(&stack.name)
                     && labels.get(BIND_PATH_LABEL) == Some(name)
             })
@@ -78,16 +76,6 @@ impl TakenOver {
             }
         }
         TakenOver { moved, ..TakenOver::default() }
-    }
-
-    /// Returns the request by which later deployments know the volume of such a directory.
-    pub(in crate::command::stack) fn mark(volume: &Volume) -> wire::UpdateVolumeRequest {
-        let label = wire::Label { key: TAKEN_OVER_LABEL.to_owned(), value: "true".to_owned() };
-        wire::UpdateVolumeRequest {
-            target: volume.spec.name.clone(),
-            add_labels: vec![label],
-            ..wire::UpdateVolumeRequest::default()
-        }
     }
 
     pub(super) fn hints(&self) -> Vec<String> {

@@ -4,9 +4,9 @@ use crate::command::stack::deploy::args::DeployArgs;
 use crate::command::stack::deploy::deployment::{ATTEMPTS, Deployment};
 use crate::command::stack::deploy::{mistakes, volumes};
 use crate::command::stack::diff::Cluster;
-use crate::command::stack::files;
 use crate::command::stack::obstacles::Obstacles;
 use crate::command::stack::requests::Requests;
+use crate::command::stack::{files, move_label};
 use crate::output;
 use std::collections::BTreeSet;
 use weft_client::Client;
@@ -24,6 +24,9 @@ pub(super) async fn run<'a>(
     files::print_hints(&cluster.keep_scaling(stack));
     volumes::await_external(requests.client, &mut cluster, stack).await?;
     obstacles.mistakes.extend(mistakes::emptied_configs(requests.client, &cluster, stack).await?);
+    if !args.take_over {
+        obstacles.mistakes.extend(unfinished_moves(&cluster, stack));
+    }
     let mut deployment = Deployment {
         requests,
         cluster,
@@ -59,6 +62,22 @@ pub(super) async fn run<'a>(
     obstacles.refuse(args.force)?;
     deployment.force = args.force && obstacles.concern_managers();
     Ok((deployment, obstacles))
+}
+
+/// Describes the volumes of a stack that have only the copy of a failed or abandoned move.
+fn unfinished_moves(cluster: &Cluster, stack: &Stack) -> Vec<String> {
+    let mut found = Vec::new();
+    for volume in &stack.volumes {
+        let (place, name) = (&volume.place, &volume.spec.name);
+        if cluster.volume(name).is_some_and(|it| move_label::is_unfinished(&it.spec.labels)) {
+            found.push(format!(
+                "{place}: volume {name} is from an unfinished move, and may be incomplete or \
+                 outdated: finish that with --take-over, or, to discard the volume, {}",
+                move_label::removal(name)
+            ));
+        }
+    }
+    found
 }
 
 /// Returns the refusal of a stack whose mounts or images could not be decided. Managers are not asked,

@@ -5,6 +5,7 @@
 
 use crate::command::stack::deploy::take_over::mirror::{ChangeTime, Summary, existing};
 use crate::command::stack::deploy::take_over::{mirror, system};
+use crate::command::stack::move_label;
 use anyhow::{Context, bail, ensure};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
@@ -185,7 +186,7 @@ impl Directory {
     pub(super) fn copy_back(&self) -> anyhow::Result<Returned> {
         let returned = || -> anyhow::Result<Returned> {
             let Survey { facts, since, .. } = self.survey()?;
-            // The removal of a stack takes a volume along that its node has reported as empty.
+            // Someone may have removed the volume.
             if facts.is_volume_empty {
                 if facts.stage.is_some() && self.data().exists() {
                     self.enter(Stage::Spare)?;
@@ -217,11 +218,10 @@ impl Directory {
 
     fn remedy(&self) -> String {
         format!(
-            "copy what you need from {} to {}, remove the stack if it is deployed, and run \"weft \
-             volume rm {}\"",
+            "copy what you need from {} to {}, remove the stack if it is deployed, and {}",
             self.data().display(),
             self.name,
-            self.volume.spec.name
+            move_label::removal(&self.volume.spec.name)
         )
     }
 

@@ -16,7 +16,7 @@ use crate::command::stack::deploy::take_over::project::{Container, Project, Reco
 use crate::command::stack::deploy::volumes;
 use crate::command::stack::obstacles::Obstacles;
 use crate::command::stack::requests::Requests;
-use crate::command::stack::{members, rm};
+use crate::command::stack::{members, move_label, rm};
 use crate::error::Interrupted;
 use crate::fetch::Deployed;
 use crate::{fetch, output};
@@ -282,11 +282,12 @@ impl TakeOver {
             return deployment.await;
         }
         self.pull(stack).await;
+        self.label_volumes(requests).await?;
         let began = self.copy_ahead().await?;
         self.project.begin_record(&self.record).await?;
         let moved = async {
             self.stop(stack).await?;
-            self.copy_rest(requests, began).await?;
+            self.copy_rest(began).await?;
             deployment.await
         };
         let Err(error) = moved.await else {
@@ -313,6 +314,18 @@ impl TakeOver {
         Err(anyhow!("the move has failed, and the Compose project runs again, {data}"))
     }
 
+    /// Keeps other deployments from the volumes of the directories, until this one has succeeded.
+    async fn label_volumes(&self, requests: Requests<'_>) -> anyhow::Result<()> {
+        for Directory { volume, .. } in &self.directories {
+            let name = &volume.spec.name;
+            let update = move_label::update(name, move_label::UNFINISHED);
+            volumes::apply(requests, volume, false, update)
+                .await
+                .with_context(|| format!("cannot label volume {name}"))?;
+        }
+        Ok(())
+    }
+
     /// Copies the directories while the containers serve, so that the pause has only their changes.
     /// Returns when each copy began.
     async fn copy_ahead(&self) -> anyhow::Result<Vec<Option<ChangeTime>>> {
@@ -325,18 +338,10 @@ impl TakeOver {
         Ok(began)
     }
 
-    async fn copy_rest(
-        &self,
-        requests: Requests<'_>,
-        began: Vec<Option<ChangeTime>>,
-    ) -> anyhow::Result<()> {
+    async fn copy_rest(&self, began: Vec<Option<ChangeTime>>) -> anyhow::Result<()> {
         let attempt = self.attempt;
         for (directory, began) in self.directories.iter().zip(began) {
             on_files(directory, move |it| it.copy_rest(attempt, began)).await?;
-            let volume = &directory.volume;
-            volumes::apply(requests, volume, false, TakenOver::mark(volume))
-                .await
-                .with_context(|| format!("cannot label volume {}", volume.spec.name))?;
         }
         Ok(())
     }
@@ -347,10 +352,9 @@ impl TakeOver {
         for directory in &self.directories {
             let (name, volume) = (&directory.name, &directory.volume.spec.name);
             match on_files(directory, Directory::copy_back).await? {
-                Returned::Nothing => {}
-                Returned::All => eprintln!(
-                    "weft: volume {volume} keeps a copy of {name}, which the next move brings up to \
-                     date: before any other deployment, run \"weft volume rm {volume}\""
+                Returned::Nothing | Returned::All => eprintln!(
+                    "weft: volume {volume} stays for the next move of {name}: to discard it, {}",
+                    move_label::removal(volume)
                 ),
                 Returned::Conflict => {
                     has_all = false;
@@ -403,6 +407,8 @@ impl TakeOver {
         stack: &Stack,
         name: &Name,
     ) -> anyhow::Result<bool> {
+        // The deployment may have failed after its release had succeeded.
+        self.label_volumes(requests).await?;
         rm::remove_if_deployed(requests, name).await?;
         // The removal does not wait for a node whose daemon is down.
         for service in &stack.services {
