@@ -40,6 +40,7 @@ impl<'a> Shop<'a> {
         ImageRegistry::log_in(node)?;
         let dir = node.dir().join("shop");
         fs::create_dir_all(dir.join("uploads"))?;
+        fs::write(dir.join(".gitignore"), "uploads")?;
         let shop = Shop { cluster, docker, dir, _others: (worker, registry) };
         shop.publish("1")?;
         shop.docker.run(&words(&format!(
@@ -148,6 +149,7 @@ fn a_project_moves_in_with_all_its_data_and_the_image_that_it_runs() -> anyhow::
         assert_eq!(shop.container()?, task);
     }
     shop.docker.run(&["rm", "shop-app-1"])?;
+    fs::remove_dir_all(shop.dir.join("uploads"))?;
     let update = shop.deploy("environment: [A=b]")?;
     shop.writing(|| run(&cluster, &update).map(drop))?;
     assert_ne!(shop.container()?, task);
@@ -170,6 +172,8 @@ fn a_project_runs_again_if_its_move_is_refused_or_fails() -> anyhow::Result<()> 
         assert_eq!(shop.container()?, "shop-app-1");
         assert_eq!(shop.old_restart_policy()?, "always");
     }
+
+    refused(&cluster, &shop.deploy("")?, "is from an unfinished move")?;
 
     let mended = format!("{} --take-over", shop.deploy("")?);
     shop.writing(|| run(&cluster, &mended).map(drop))?;

@@ -4,6 +4,9 @@
 mod ignore_rules;
 mod large;
 mod local_files;
+mod taken_over;
+
+pub(super) use taken_over::{TakenOver, is_shown_by, resolve};
 
 pub(super) use large::send as send_large;
 
@@ -12,24 +15,24 @@ use crate::command::stack::binds::local_files::LocalFiles;
 use crate::command::stack::kept_labels::KeptLabels;
 use crate::command::stack::obstacles::Obstacles;
 use crate::command::stack::requests::Requests;
-use crate::command::stack::{files, unused_binds};
+use crate::command::stack::{files, move_label, unused_binds};
 use crate::fetch;
 use crate::render::volume::{CopyRow, VolumeRow};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
-use weft_archive::{Found, Outline};
+use std::path::Path;
+use weft_archive::Outline;
 use weft_client::{Client, is_denied};
 use weft_proto::object::{Node, NodeState};
 use weft_proto::spec::{Constraint, DOCKER_STACK_LABEL, FileRef, ServiceSpec, stack_of};
 use weft_proto::{Name, NodeId, wire};
 use weft_stack::{DataPlace, Here, NodeData, Placed, Stack, Surroundings};
 
-/// Decides what the bind mounts of a stack become in this cluster. The sources `in_use` are not sent.
+/// Decides what the bind mounts of a stack become in this cluster.
 pub(super) async fn place(
     Requests { context, client }: Requests<'_>,
     kept: KeptLabels<'_>,
     stack: &mut Stack,
-    in_use: &BTreeSet<PathBuf>,
+    taken_over: &TakenOver,
     dry_run: bool,
     obstacles: &mut Obstacles,
 ) -> anyhow::Result<Placed> {
@@ -56,11 +59,11 @@ pub(super) async fn place(
     let outlines = outlines(client, &services).await?;
     let volumes = fetch::volumes(client, "").await?;
     let local = LocalFiles::of(stack, kept);
+    let earlier = TakenOver::earlier(stack, &volumes);
+    files::print_hints(&earlier.hints());
+    files::print_hints(&taken_over.advice());
     let look = |path: &Path| {
-        if in_use.contains(path) {
-            return Found::Unfit("has the data of a container".to_owned());
-        }
-        local.read(path)
+        taken_over.read(path).or_else(|| earlier.read(path)).unwrap_or_else(|| local.read(path))
     };
     let around = Surroundings {
         look: &look,
@@ -163,9 +166,25 @@ pub(super) async fn finish(requests: Requests<'_>, stack: &Name, placed: &Placed
     if !placed.data.is_empty() {
         let volumes = fetch::volumes(requests.client, "").await.unwrap_or_default();
         describe_all(&placed.data, &volumes).iter().for_each(|line| eprintln!("weft: {line}"));
+        if converged {
+            finish_move(requests, placed, &volumes).await;
+        }
     }
     if converged && let Err(error) = unused_binds::remove(requests, stack).await {
         eprintln!("weft: cannot remove the files of earlier deployments: {error:#}");
+    }
+}
+
+/// Records that the copies of a Compose project's directories are now the data.
+async fn finish_move(requests: Requests<'_>, placed: &Placed, volumes: &[VolumeRow]) {
+    for VolumeRow { name, labels, .. } in volumes {
+        if move_label::is_unfinished(labels)
+            && placed.data.iter().any(|it| it.source == *name)
+            && let Err(error) =
+                requests.update_volume(move_label::update(name, move_label::FINISHED)).await
+        {
+            eprintln!("weft: cannot label volume {name}, so repeat the command: {error}");
+        }
     }
 }
 
