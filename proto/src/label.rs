@@ -86,6 +86,8 @@ labels! {
     DockerSocket = "weft.docker.socket",
     /// Of a container: the mounts that hold no data.
     IgnoreData = "weft.data.ignore",
+    /// Of a container: the mounts that a task and its replacement may write to at the same time.
+    OverlapData = "weft.data.overlap",
     /// Of a container: its node starts it after a reboot, without having met a manager.
     StartWithoutManager = "weft.start-without-manager",
     /// Of a container: other names of services, for its own resolver.

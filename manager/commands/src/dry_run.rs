@@ -5,7 +5,7 @@ use crate::error::ApiError;
 use crate::error_kind::{ErrorKind, Rejection};
 use crate::http_routes::{open_ports, proxy_labels};
 use crate::image::registry_login;
-use crate::service::{data_check, replica_volumes};
+use crate::service::{data_check, replica_volumes, update_order};
 use crate::volume::earlier_data;
 use crate::{lookup, network, secret_or_config, service};
 use weft_core::allocator::{network_demand, shortage};
@@ -42,6 +42,7 @@ impl DryRun {
         let mut all = Vec::new();
         for service in &self.written {
             all.extend(data_check::warnings(&self.before, &self.state, service));
+            all.extend(update_order::interruption(&self.state, service));
         }
         all.extend(earlier_data::of_all(&self.before, &self.state, &self.scope, &self.written));
         all

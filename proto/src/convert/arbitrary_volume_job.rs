@@ -7,7 +7,7 @@ use crate::id::TaskId;
 use crate::object::{
     BackupLocation, BackupRecord, BackupRepository, BackupTarget, CopyMode, DataEpoch, DataId,
     DataReport, JobKind, JobPhase, JobProgress, JobVolume, LostCopy, Object, ObjectKey, Replica,
-    SkippedFiles, SpareCopy, SpareRole, TargetAccess, Volume, VolumeCopy, VolumeJob,
+    SkippedFiles, SpareCopy, SpareRole, StoredFiles, TargetAccess, Volume, VolumeCopy, VolumeJob,
 };
 use crate::spec::VolumeSpec;
 use crate::time::Timestamp;
@@ -230,5 +230,7 @@ pub(super) fn volume() -> impl Strategy<Value = Volume> {
 pub(super) fn data_report(spares: Vec<SpareCopy>) -> DataReport {
     let paths = vec!["uploads/a.pdf".to_owned()];
     let files = SkippedFiles { task: TaskId::from_entropy(1), is_ignored: true, paths, more: 2 };
-    DataReport { spares, skipped_files: vec![files], ..DataReport::default() }
+    let source = crate::spec::DataSource::Volume("uploads".to_owned());
+    let stored_files = [(source, StoredFiles::Other("users.json".to_owned()))].into();
+    DataReport { spares, skipped_files: vec![files], stored_files, ..DataReport::default() }
 }

@@ -5,7 +5,8 @@ use crate::convert::{ConvertError, field};
 use crate::migrate::Hostnames;
 use crate::object::{
     Content, DataChoice, DataCopy, DataEpoch, DataId, DataReport, LostCopy, RemovedCopy,
-    RemovedVolume, ReplacedFile, Replica, SkippedFiles, SpareCopy, SpareRole, VolumeRemoval,
+    RemovedVolume, ReplacedFile, Replica, SkippedFiles, SpareCopy, SpareRole, StoredFiles,
+    VolumeRemoval,
 };
 use crate::spec::{DataSource, is_volume_name};
 use crate::time::Timestamp;
@@ -43,8 +44,36 @@ impl From<&DataReport> for wire::DataReport {
             removed: report.removed.iter().map(Into::into).collect(),
             replaced_files: replaced_files.collect(),
             skipped_files: skipped_files.collect(),
+            stored_files: report.stored_files.iter().map(wire_stored_files).collect(),
         }
     }
+}
+
+fn wire_stored_files((source, files): (&DataSource, &StoredFiles)) -> wire::StoredFiles {
+    let kind = match files {
+        StoredFiles::Uploads => "uploads",
+        StoredFiles::Nothing => "nothing",
+        StoredFiles::TooMany => "too-many",
+        StoredFiles::Other(_) => "other",
+        StoredFiles::Database(_) => "database",
+    };
+    wire::StoredFiles {
+        source: source.to_string(),
+        kind: kind.to_owned(),
+        path: files.path().unwrap_or_default().to_owned(),
+    }
+}
+
+fn read_stored_files(wire: wire::StoredFiles) -> Option<(DataSource, StoredFiles)> {
+    let files = match wire.kind.as_str() {
+        "uploads" => StoredFiles::Uploads,
+        "nothing" => StoredFiles::Nothing,
+        "too-many" => StoredFiles::TooMany,
+        "other" => StoredFiles::Other(wire.path),
+        "database" => StoredFiles::Database(wire.path),
+        _ => return None,
+    };
+    Some((wire.source.parse().ok()?, files))
 }
 
 impl From<&RemovedVolume> for wire::RemovedVolume {
@@ -150,6 +179,7 @@ impl From<wire::DataReport> for DataReport {
             removed: removed.filter(|copy| is_volume_name(&copy.volume.name)).collect(),
             replaced_files: replaced_files.collect(),
             skipped_files: skipped_files.collect(),
+            stored_files: wire.stored_files.into_iter().filter_map(read_stored_files).collect(),
         }
     }
 }

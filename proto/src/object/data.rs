@@ -7,7 +7,7 @@
 use crate::id::NodeId;
 use crate::name::Name;
 use crate::named_enum::named_enum;
-use crate::object::Task;
+use crate::object::{StoredFiles, Task};
 use crate::spec::{DataSource, MountSource, TEMPORARY_DIRS, VolumeSource, is_ignored_target};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -102,6 +102,9 @@ pub struct DataReport {
     /// The files that those starts have not deployed.
     #[serde(skip)]
     pub skipped_files: Vec<SkippedFiles>,
+    /// What kind of files are in the directories that its tasks write to, as far as it has looked.
+    #[serde(skip)]
+    pub stored_files: BTreeMap<DataSource, StoredFiles>,
 }
 
 /// Where the files of deployments have met the data in volumes.
@@ -282,6 +285,8 @@ pub struct DataChoice {
 pub struct DataMount<'a> {
     /// Where the data is.
     pub source: DataSource,
+    /// Its path in the task.
+    pub target: &'a str,
     /// The task can write to it.
     pub writable: bool,
     /// Driver and options; `None` for a bind mount.
@@ -316,7 +321,12 @@ impl Task {
                     }
                     MountSource::Bind(_) | MountSource::Tmpfs(_) => return None,
                 };
-                Some(DataMount { source, writable: !mount.read_only, volume })
+                Some(DataMount {
+                    source,
+                    target: &mount.target,
+                    writable: !mount.read_only,
+                    volume,
+                })
             })
             .collect()
     }

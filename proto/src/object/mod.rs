@@ -33,6 +33,7 @@ mod secret_or_config;
 mod service;
 mod stack_release;
 mod start_limit;
+mod stored_files;
 mod stored_image;
 mod task;
 mod task_container;
@@ -101,6 +102,7 @@ pub use stack_release::{
     StepDependency, StepGoal, StepState,
 };
 pub use start_limit::StartLimit;
+pub use stored_files::StoredFiles;
 pub use stored_image::{Blob, ImageOrigin, StoredImage};
 pub use task::{Task, TaskStatus};
 pub use task_container::{ContainerId, ContainerStatus, TaskNaming};

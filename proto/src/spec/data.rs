@@ -11,6 +11,10 @@ use std::str::FromStr;
 /// replica's data: a cache, or a directory that many tasks are meant to write.
 pub const IGNORE_DATA_LABEL: &str = KnownLabel::IgnoreData.key();
 
+/// Container label that lists mount targets, separated by commas, which hold data, but which a task and
+/// its replacement may both write to during an update.
+pub const OVERLAP_DATA_LABEL: &str = KnownLabel::OverlapData.key();
+
 /// Directories that programs do not expect to outlive them. Images often declare them as volumes.
 pub const TEMPORARY_DIRS: [&str; 5] = ["/tmp", "/var/tmp", "/run", "/var/run", "/var/log"];
 
@@ -116,13 +120,22 @@ pub fn is_kept_image_volume(labels: &Labels, target: &str) -> bool {
 }
 
 fn ignored_targets(labels: &Labels) -> impl Iterator<Item = &str> {
-    labels.get(IGNORE_DATA_LABEL).into_iter().flat_map(|list| list.split(',')).map(str::trim)
+    targets(labels.get(IGNORE_DATA_LABEL))
+}
+
+fn targets(list: Option<&String>) -> impl Iterator<Item = &str> {
+    list.into_iter().flat_map(|list| list.split(',')).map(str::trim)
 }
 
 impl TaskSpec {
     /// Returns the mount targets that [`IGNORE_DATA_LABEL`] lists.
     pub fn ignored_targets(&self) -> impl Iterator<Item = &str> {
         ignored_targets(&self.options.labels)
+    }
+
+    /// Returns the mount targets that [`OVERLAP_DATA_LABEL`] lists.
+    pub fn overlap_targets(&self) -> impl Iterator<Item = &str> {
+        targets(self.options.labels.get(OVERLAP_DATA_LABEL))
     }
 }
 

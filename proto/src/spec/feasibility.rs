@@ -2,9 +2,9 @@
 
 use crate::label::KnownLabel;
 use crate::spec::{
-    Constraint, IGNORE_DATA_LABEL, Mode, NODE_ACCESS_LABEL, OfflineStartError, Resources,
-    RestartCondition, ServiceSpec, SharedNetworkError, SlowStartError, keeps_engine_socket,
-    offline_start,
+    Constraint, IGNORE_DATA_LABEL, Mode, NODE_ACCESS_LABEL, OVERLAP_DATA_LABEL, OfflineStartError,
+    Resources, RestartCondition, ServiceSpec, SharedNetworkError, SlowStartError,
+    keeps_engine_socket, offline_start,
 };
 
 /// Minimum memory of a task, as in Docker: no program starts with less.
@@ -63,6 +63,11 @@ pub enum InfeasibleError {
          paths of mounts, separated by commas"
     )]
     IgnoredTarget(String),
+    #[error(
+        "invalid entry {0:?} in the container label {OVERLAP_DATA_LABEL}: expected the absolute \
+         paths of mounts, separated by commas"
+    )]
+    OverlapTarget(String),
     #[error("{what} is not supported in mode {mode}: {why}")]
     UnsupportedInMode { what: &'static str, mode: Mode, why: &'static str },
 }
@@ -168,6 +173,10 @@ fn check_container_labels(
         keeps_engine_socket(labels).map_err(InfeasibleError::DockerSocket)?;
     }
     let is_relative = |target: &&str| !target.is_empty() && !target.starts_with('/');
+    let overlapping = spec.task.overlap_targets().find(is_relative);
+    if let Some(target) = overlapping.filter(|_| is_new(OVERLAP_DATA_LABEL)) {
+        return Err(InfeasibleError::OverlapTarget(target.chars().take(80).collect()));
+    }
     match spec.task.ignored_targets().find(is_relative).filter(|_| is_new(IGNORE_DATA_LABEL)) {
         Some(target) => Err(InfeasibleError::IgnoredTarget(target.chars().take(80).collect())),
         None => Ok(()),

@@ -41,8 +41,8 @@ pub use container::{
 };
 pub use cron::{ParseScheduleError, Schedule};
 pub use data::{
-    DataSource, IGNORE_DATA_LABEL, InvalidDataSource, TEMPORARY_DIRS, is_anonymous_in_engine,
-    is_ignored_target, is_kept_image_volume,
+    DataSource, IGNORE_DATA_LABEL, InvalidDataSource, OVERLAP_DATA_LABEL, TEMPORARY_DIRS,
+    is_anonymous_in_engine, is_ignored_target, is_kept_image_volume,
 };
 pub use feasibility::InfeasibleError;
 pub use file_tree::{BIND_FILES_LABEL, BIND_PATH_LABEL, TREE_MODE};

@@ -4,7 +4,7 @@ use crate::volumes::inspect::{Found, Query};
 use crate::volumes::ledger::{Ledger, LedgerFile};
 use crate::volumes::record::Record;
 use crate::volumes::reserve::Reserve;
-use crate::volumes::single_writer::{Writer, conflict};
+use crate::volumes::single_writer::{Writer, conflict, is_predecessor};
 use crate::volumes::survey::Survey;
 use crate::volumes::{DataRequests, Role, Spare, VolumeReport};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use std::io;
 use std::path::PathBuf;
 use tracing::error;
 use weft_desired::Desired;
-use weft_proto::object::{Content, DataId, DataReport, FileConflicts, Replica, Task};
+use weft_proto::object::{Content, DataId, DataReport, FileConflicts, Replica, StoredFiles, Task};
 use weft_proto::spec::{DataSource, is_anonymous_in_engine};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId};
@@ -48,6 +48,7 @@ pub(super) struct Inventory {
     pub(super) reserve: Option<Reserve>,
     pub(super) found: BTreeMap<DataSource, Found>,
     pub(super) file_conflicts: FileConflicts,
+    pub(super) stored_files: BTreeMap<DataSource, StoredFiles>,
     users: BTreeMap<TaskId, User>,
     pub(super) new_id: fn() -> u64,
 }
@@ -69,6 +70,7 @@ impl Inventory {
             file,
             reserve: None,
             file_conflicts: FileConflicts::default(),
+            stored_files: BTreeMap::new(),
             found,
             users,
             new_id,
@@ -215,7 +217,7 @@ impl Inventory {
         self.sources(task).keys().filter(|source| self.is_tracked(source)).count()
     }
 
-    fn writes(&self, task: &Task) -> BTreeSet<DataSource> {
+    pub(super) fn writes(&self, task: &Task) -> BTreeSet<DataSource> {
         let stores = |source: &DataSource| self.found.get(source) != Some(&Found::Special);
         let sources = self.sources(task).into_iter();
         sources.filter(|(source, writable)| *writable && stores(source)).map(|(s, _)| s).collect()
@@ -228,6 +230,19 @@ impl Inventory {
     /// Checks whether a task was admitted to write to a source, and has not been seen to stop.
     pub(super) fn is_admitted(&self, source: &DataSource) -> bool {
         self.users.values().any(|user| user.stopped.is_none() && user.writes.contains(source))
+    }
+
+    /// Returns where the files of a source are, if they were last found on the node's own disks.
+    pub(super) fn local_path(&self, source: &DataSource) -> Option<PathBuf> {
+        let path = self.survey.path(source, self.ledger.records.get(source));
+        path.filter(|_| matches!(self.found.get(source), Some(Found::Local(_))))
+    }
+
+    /// Checks whether a task may write to a source beside another task of its replica.
+    pub(super) fn may_overlap(&self, task: &Task, other: &Task, source: &DataSource) -> bool {
+        let node = (self.node.0, self.node.1.as_str());
+        let files = self.stored_files.get(source);
+        is_predecessor(other, task) && files.is_some_and(|it| task.may_overlap_on(source, it, node))
     }
 
     /// Returns a task that `task` has to wait for, and the source that both write to.
@@ -249,7 +264,9 @@ impl Inventory {
             let other = desired.tasks.get(id);
             let sources = other.map(|other| self.writes(other));
             let sources = sources.as_ref().or(user.map(|user| &user.writes));
-            let source = conflict(task, &own, Writer { task: other, sources })?;
+            let mut exclusive = own.clone();
+            exclusive.retain(|it| other.is_none_or(|other| !self.may_overlap(task, other, it)));
+            let source = conflict(task, &exclusive, Writer { task: other, sources })?;
             let name = other.map(Task::name).or(user.map(|user| user.replica.to_string()));
             Some((name.unwrap_or_else(|| format!("task {}", id.short())), source.clone()))
         })
@@ -432,6 +449,7 @@ impl Inventory {
                 removed,
                 replaced_files: self.file_conflicts.replaced.clone(),
                 skipped_files: self.file_conflicts.skipped.clone(),
+                stored_files: self.stored_files.clone(),
             };
         }
     }

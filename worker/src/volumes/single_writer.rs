@@ -36,6 +36,16 @@ pub(super) fn conflict<'a>(
     sources.iter().filter(|_| waits).find(shared)
 }
 
+/// Checks whether a task is to run, and is none of a job.
+pub(super) fn is_replica(task: &Task) -> bool {
+    task.is_wanted() && task.iteration == 0
+}
+
+/// Checks whether the managers want `old` to serve until `new` does. One that they have given up is not.
+pub(super) fn is_predecessor(old: &Task, new: &Task) -> bool {
+    old.id != new.id && (old.service, old.slot) == (new.service, new.slot) && is_replica(old)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

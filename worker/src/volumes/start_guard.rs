@@ -127,6 +127,7 @@ impl NodeData {
         if let Some(reason) = self.foreign_writer(task).await? {
             return Err(reason);
         }
+        self.confirm_overlap(task).await;
         let inventory = &mut *self.inventory.lock().await;
         if inventory.sources(task).is_empty() {
             return Ok(0);

@@ -88,6 +88,21 @@ impl Survey {
         })
     }
 
+    /// Returns where the files of a source are.
+    pub(super) fn path(&self, source: &DataSource, record: Option<&Record>) -> Option<PathBuf> {
+        let name = match source {
+            DataSource::Bind(path) => return Some(path.into()),
+            DataSource::Volume(name) => name,
+        };
+        if record.map_or_else(|| self.is_only_of_processes(source), |record| record.of_process) {
+            return Some(process_volumes::data(&self.dir, name));
+        }
+        match self.storage(name)? {
+            VolumeStorage::Directory(path) | VolumeStorage::Device(path) => Some(path.clone()),
+            VolumeStorage::Shared | VolumeStorage::Opaque => None,
+        }
+    }
+
     /// Inspects a source; `None` if that is not possible now.
     pub(super) async fn inspect(
         &mut self,

@@ -26,6 +26,13 @@ const INTERVAL_MAX: Duration = Duration::from_secs(30);
 impl NodeData {
     /// Runs until `shutdown`.
     pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
+        tokio::select! {
+            () = self.run_rounds(shutdown) => {}
+            () = self.watch_stored_files() => {}
+        }
+    }
+
+    async fn run_rounds(&self, shutdown: CancellationToken) {
         let mut tasks = self.runtime.changes();
         let mut removals = self.link.removals.subscribe();
         let mut requests = self.link.requests.subscribe();
@@ -95,6 +102,14 @@ impl NodeData {
         }
         self.publish(&inventory);
         inventory.awaited().next().is_some()
+    }
+
+    /// Updates the report if there is one. The first has to follow an inspection of all copies.
+    pub(super) fn republish(&self, inventory: &Inventory) {
+        let has_reported = !self.link.report.borrow().data.is_empty();
+        if has_reported {
+            self.publish(inventory);
+        }
     }
 
     pub(super) fn publish(&self, inventory: &Inventory) {

@@ -4,7 +4,7 @@ use crate::task::{DataGuard, Waiting};
 use std::fs;
 use tempfile::TempDir;
 use weft_proto::TaskId;
-use weft_proto::object::{Content, DataCopy, DataEpoch, Task};
+use weft_proto::object::{Content, DataCopy, DataEpoch, StoredFiles, Task};
 use weft_proto::spec::{Image, Mount, MountSource, TaskSpec, VolumeSource};
 use weft_proto::task_state::DesiredState;
 use weft_runtime::fake::FakeRuntime;
@@ -359,4 +359,23 @@ async fn leaving_deletes_the_data_of_removed_volumes_and_no_other() {
     assert!(standby.dir.exists() && node.volume("mail").join("data/file").exists());
     node.restart();
     node.data.update_spares(|all| assert_eq!(Vec::from_iter(all.keys()), [&id])).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_replacement_starts_beside_uploads_but_not_beside_a_database_that_has_just_appeared() {
+    for (file, overlaps) in [("b.png", true), ("app.sqlite", false)] {
+        let node = Node::new([with_db(1), with_db(2)]);
+        let data = node.volume("db").join("data");
+        fs::create_dir_all(&data).unwrap();
+        fs::write(data.join("a.png"), "image").unwrap();
+        node.start(task(1).id).await.unwrap();
+        node.data.round(true).await;
+        node.data.survey_stored_files().await;
+        let reported = || node.report().data.stored_files.into_values().collect::<Vec<_>>();
+        assert_eq!(reported(), [StoredFiles::Uploads]);
+
+        fs::write(data.join(file), "new").unwrap();
+        assert_eq!(node.start(task(2).id).await.is_ok(), overlaps);
+        assert_eq!(reported() == [StoredFiles::Uploads], overlaps);
+    }
 }

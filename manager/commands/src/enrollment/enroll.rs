@@ -67,6 +67,7 @@ impl JoiningNode {
         description.small_mtu_peers.clear();
         description.left_ports.clear();
         description.data.skipped_files.clear();
+        description.data.stored_files.clear();
         Ok(Self {
             id,
             description,

@@ -1,6 +1,6 @@
 //! Checks whether the update order that a service asks for can apply.
 
-use weft_core::orchestrator::exclusive_data_of_service;
+use weft_core::orchestrator::{overlap_obstacle_of_service, overlap_obstacle_of_update};
 use weft_core::store::State;
 use weft_proto::object::Service;
 use weft_proto::spec::{IGNORE_DATA_LABEL, ServiceSpec, UpdateOrder};
@@ -15,6 +15,20 @@ pub(super) fn drop_needless_automatic(spec: &mut ServiceSpec) {
 
 /// Returns a warning if the update or rollback order of a service cannot apply.
 pub(crate) fn warning(state: &State, service: &Service) -> Option<String> {
+    stated_order(state, service).or_else(|| interruption(state, service))
+}
+
+/// Returns a warning if the update of a service that was just written interrupts it for its data.
+pub(crate) fn interruption(state: &State, service: &Service) -> Option<String> {
+    let obstacle = overlap_obstacle_of_update(state, service)?;
+    Some(format!(
+        "service {} stops its old task before the new one starts, so requests may fail meanwhile: \
+         {obstacle}",
+        service.spec.name
+    ))
+}
+
+fn stated_order(state: &State, service: &Service) -> Option<String> {
     let spec = &service.spec;
     let which = match (spec.update.order, spec.rollback.order) {
         _ if spec.mode.is_job() => return None,
@@ -23,11 +37,16 @@ pub(crate) fn warning(state: &State, service: &Service) -> Option<String> {
         (UpdateOrder::StopFirst, UpdateOrder::StartFirst) => "rollbacks",
         (UpdateOrder::StartFirst, UpdateOrder::StartFirst) => "updates and rollbacks",
     };
-    let data = exclusive_data_of_service(state, service)?;
+    let obstacle = overlap_obstacle_of_service(state, service)?;
+    // Shared storage is never inspected, so this is its only way.
+    let advice = match obstacle.files {
+        Some(_) => String::new(),
+        None => {
+            format!("; if several may, list its target in the container label {IGNORE_DATA_LABEL}")
+        }
+    };
     Some(format!(
-        "{which} of service {} stop the old task first, despite start-first: only one task at a \
-         time may use {data}; if several may, list its target in the container label \
-         {IGNORE_DATA_LABEL}",
+        "{which} of service {} stop the old task first, despite start-first: {obstacle}{advice}",
         spec.name
     ))
 }

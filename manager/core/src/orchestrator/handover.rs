@@ -20,7 +20,7 @@ use weft_proto::time::Timestamp;
 /// Returns true if a replacement lacks nothing but that the old task stops.
 pub(super) fn waits_for_stop(state: &State, old: &Task, new: &Task) -> bool {
     // A replacement that was to start first is held by its node if its image turns out to declare
-    // a volume.
+    // a volume, or if the directory that it was to share has other files than was reported.
     is_prepared(state, new) && (new.replaces.is_some() || exclusive_data(state, old, new).is_some())
 }
 

@@ -59,7 +59,9 @@ pub use crate::orchestrator::node_eligibility::{lost_with, may_run_on, outdated_
 pub use incremental::Orchestrator;
 pub use node_return::reschedule_delay;
 pub use pending_reason::{PendingReason, pending_reasons};
-pub use replacement_order::exclusive_data_of_service;
+pub use replacement_order::{
+    exclusive_data_of_service, overlap_obstacle_of_service, overlap_obstacle_of_update,
+};
 pub use replica_count::{Count, count};
 pub use rollback::{data_obstacle, is_there, restored};
 pub use rolling_update::{failed_update, failure_reason};

@@ -5,7 +5,7 @@ use crate::orchestrator::node_eligibility::{NodeEligibility, node_eligibility};
 use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey, new_task};
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, SlotTasks};
 use crate::store::State;
-use crate::volumes;
+use crate::volumes::{self, OverlapObstacle};
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::TaskId;
@@ -99,7 +99,10 @@ pub(super) fn choose(
     let new = Task { spec: spec.task.clone(), ..Task::clone(old) };
     let shares_network = [old, &new].iter().any(|it| it.spec.options.is_in_shared_network());
     let blocked = || shares_network || !moves && needs_its_ports(state, service, old, &new);
-    if overlap && exclusive_data(state, old, &new).is_none() && !blocked() {
+    // Two tasks share a directory only on one node.
+    let takes_data_along =
+        || moves && [&**old, &new].iter().any(|it| volumes::exclusive_data(state, it).is_some());
+    if overlap && exclusive_data(state, old, &new).is_none() && !takes_data_along() && !blocked() {
         return FirstStep::Start;
     }
     // The node would take the old task for another program that listens on the port.
@@ -124,12 +127,48 @@ fn needs_its_ports(state: &State, service: &Service, old: &Task, new: &Task) -> 
 
 /// Describes the data that keeps a task and its replacement from running at the same time.
 pub(super) fn exclusive_data(state: &State, old: &Task, new: &Task) -> Option<String> {
-    volumes::exclusive_data(state, old).or_else(|| volumes::exclusive_data(state, new))
+    volumes::overlap_obstacle(state, old, new).map(|obstacle| obstacle.source.describe())
 }
 
-/// Describes the data for which tasks of a service stop first in every order, as far as that is
-/// known: what an image declares is known only once a task has run.
+/// Describes the data that tasks of a service write to, as far as that is known: what an image
+/// declares is known only once a task has run.
 pub fn exclusive_data_of_service(state: &State, service: &Service) -> Option<String> {
+    volumes::exclusive_data(state, &next_task(state, service))
+}
+
+/// Returns the data for which tasks of a service would stop first in every order.
+pub fn overlap_obstacle_of_service(state: &State, service: &Service) -> Option<OverlapObstacle> {
+    let mut running = state.tasks_of_service(service.id).filter(|it| it.is_running()).peekable();
+    if running.peek().is_none() {
+        let task = next_task(state, service);
+        return volumes::overlap_obstacle(state, &task, &task);
+    }
+    running.find_map(|old| obstacle_to_replacing(state, service, old))
+}
+
+/// Returns the data for which the outdated tasks of a service are about to stop first, although it takes
+/// requests or asks for `start-first`.
+pub fn overlap_obstacle_of_update(state: &State, service: &Service) -> Option<OverlapObstacle> {
+    let spec = &service.spec;
+    if spec.mode.is_job()
+        || service.stopped
+        || requested(state, service, spec.update) != UpdateOrder::StartFirst
+    {
+        return None;
+    }
+    state
+        .tasks_of_service(service.id)
+        .filter(|old| old.is_running() && old.spec != spec.task)
+        .filter(|old| !spec.task.keeps_tasks_of(&old.spec))
+        .find_map(|old| obstacle_to_replacing(state, service, old))
+}
+
+fn obstacle_to_replacing(state: &State, service: &Service, old: &Task) -> Option<OverlapObstacle> {
+    volumes::overlap_obstacle(state, old, &Task { spec: service.spec.task.clone(), ..old.clone() })
+}
+
+/// Returns a task of the service's spec, on a node that it may get.
+fn next_task(state: &State, service: &Service) -> Task {
     let placed = state.tasks_of_service(service.id).find(|task| task.node.is_some());
     let eligible = || {
         let mut nodes = state.nodes();
@@ -140,8 +179,7 @@ pub fn exclusive_data_of_service(state: &State, service: &Service) -> Option<Str
         node: placed.and_then(|task| task.node).or_else(|| eligible().map(|node| node.id)),
         iteration: 0,
     };
-    let task = new_task(TaskId::FIRST, service, &service.spec, key, Timestamp::default());
-    volumes::exclusive_data(state, &task)
+    new_task(TaskId::FIRST, service, &service.spec, key, Timestamp::default())
 }
 
 /// Tells users why `start-first` does not apply.

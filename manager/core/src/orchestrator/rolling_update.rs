@@ -2,13 +2,12 @@
 //! rolls back.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::replacement_order::stops_first_note;
+use crate::orchestrator::replacement_order::{exclusive_data, stops_first_note};
 use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::slot_history::is_current;
 use crate::orchestrator::slot_tasks::{ReplaceCause, Slot, SlotTasks};
 use crate::orchestrator::{handover, rollback};
 use crate::store::State;
-use crate::volumes;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -228,9 +227,14 @@ fn order_note(state: &State, config: UpdateConfig, tasks: &[SlotTasks]) -> Optio
     if config.order != UpdateOrder::StartFirst {
         return None;
     }
-    let old = tasks.iter().find_map(|tasks| tasks.outdated.first()).map(|old| &old.task);
-    let new = tasks.iter().find_map(|tasks| tasks.current.first());
-    let data = old.into_iter().chain(new).find_map(|task| volumes::exclusive_data(state, task))?;
+    let of_slot = |tasks: &SlotTasks| {
+        let (old, new) = (tasks.outdated.first().map(|old| &old.task), tasks.current.first());
+        exclusive_data(state, old.or(new)?, new.or(old)?)
+    };
+    // One slot of each kind stands for the others, of which there may be thousands.
+    let with_old = tasks.iter().find(|tasks| !tasks.outdated.is_empty());
+    let with_new = tasks.iter().find(|tasks| !tasks.current.is_empty());
+    let data = with_old.into_iter().chain(with_new).find_map(of_slot)?;
     Some(stops_first_note(&data))
 }
 

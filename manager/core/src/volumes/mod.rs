@@ -16,6 +16,7 @@ mod image_declared;
 mod job_effects;
 mod lost_copies;
 mod node_and_service_removal;
+mod overlap;
 pub(crate) mod path_changes;
 mod placement_recheck;
 pub mod quorum;
@@ -41,6 +42,7 @@ pub use crate::volumes::scheduling_table::{VolumeTable, derived_id};
 pub use crate::volumes::task_placement::{Cause, Home, Wait};
 pub use copies::SUPERSEDED;
 pub use image_declared::{is_anonymous_of, record_declared, slot_in_name};
+pub use overlap::{OverlapObstacle, overlap_obstacle};
 pub use path_changes::{Bypass, bypasses, data_changes, writes_left_behind};
 pub use shared_storage::{held_storage, written_alone};
 pub use sharing::{scattered_volumes, sharing_notes, split_volumes};
@@ -113,8 +115,13 @@ pub fn pinning_volumes(state: &State, task: &Task) -> Vec<String> {
 }
 
 /// Describes data that only one task of a replica may use at a time, as in `volume db`; `None` if
-/// the task has none. Its replacement must not start before it has stopped.
+/// the task has none. Only [`overlap_obstacle`] makes an exception, for an update on one node.
 pub fn exclusive_data(state: &State, task: &Task) -> Option<String> {
+    written_sources(state, task).first().map(DataSource::describe)
+}
+
+/// Lists the data that a task can write to: its mounts, and then the volumes that its image declared.
+fn written_sources(state: &State, task: &Task) -> Vec<DataSource> {
     let node = task.node.and_then(|id| state.node(id));
     let is_socket = |source: &DataSource| {
         let copy = node.and_then(|node| node.description.data.copies.get(source));
@@ -124,10 +131,9 @@ pub fn exclusive_data(state: &State, task: &Task) -> Option<String> {
     let mounted = task
         .data_mounts(Some(place))
         .into_iter()
-        .find(|mount| mount.writable && !is_socket(&mount.source))
+        .filter(|mount| mount.writable && !is_socket(&mount.source))
         .map(|mount| mount.source);
-    let declared = || declared(state, task).into_iter().next().map(DataSource::Volume);
-    mounted.or_else(declared).as_ref().map(DataSource::describe)
+    mounted.chain(declared(state, task).into_iter().map(DataSource::Volume)).collect()
 }
 
 /// Checks whether the task runs a replica, which has successors and a choice of nodes.

@@ -4,6 +4,7 @@
 use crate::store::State;
 use crate::volumes::copies::Copies;
 use crate::volumes::copy_affinity::{Affinity, Kind, Question, Undecided};
+use crate::volumes::overlap::writing_predecessor;
 use crate::volumes::scheduling_table::VolumeTable;
 use crate::volumes::{
     advice, describe_lost, driver_and_options, is_kept, is_replicated, moving_job, switching_job,
@@ -88,7 +89,12 @@ impl VolumeTable<'_> {
             self.check_shared_storage(task)?;
         }
         self.check_reports(task, now)?;
-        self.with_group(task, self.home_by_copies(task, task.replaces.is_some(), now)?, now)
+        let by_copies = self.home_by_copies(task, task.replaces.is_some(), now)?;
+        let mut home = self.with_group(task, by_copies, now)?;
+        if let Some(node) = writing_predecessor(self.state, task) {
+            home.required = Some(home.allows(node).then_some(node).into_iter().collect());
+        }
+        Ok(home)
     }
 
     /// Makes a task wait while a job works on its volumes.

@@ -171,6 +171,7 @@ impl NodeHello {
         if !view.is_finalized() {
             description.left_ports.clear();
             description.data.skipped_files.clear();
+            description.data.stored_files.clear();
         }
         if !self.volumes_listed {
             description.volumes.clone_from(&node.description.volumes);

@@ -5,6 +5,7 @@ mod replicas;
 mod safe_updates;
 mod sick_nodes;
 mod steps;
+mod uploads;
 
 use crate::tests::world::tasks::{MISSING, REFUSED};
 use crate::tests::world::{World, tasks};

@@ -4,6 +4,7 @@ use super::World;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_core::store::State;
+use weft_core::volumes::overlap_obstacle;
 use weft_proto::object::{NodeState, StackRelease, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::{TaskId, wire};
@@ -40,12 +41,15 @@ fn started(state: &State) -> impl Iterator<Item = &Arc<Task>> {
 /// The managers cannot wait for a task on a node that is down. If that returns, its agent stops the
 /// task before it starts another one on the same data.
 fn check_one_writer(state: &State, stranded: &BTreeSet<TaskId>) {
-    let mut slots = BTreeSet::new();
+    let mut slots = BTreeMap::new();
     for task in started(state).filter(|task| !task.spec.mounts.is_empty()) {
         if stranded.contains(&task.id) && !task.is_wanted() {
             continue;
         }
-        assert!(slots.insert((task.service, task.slot)), "{} has two writers", task.name());
+        let Some(other) = slots.insert((task.service, task.slot), task) else { continue };
+        let may_overlap = |old: &Task, new: &Task| overlap_obstacle(state, old, new).is_none();
+        let is_allowed = may_overlap(other, task) || may_overlap(task, other);
+        assert!(is_allowed, "{} has two writers", task.name());
     }
 }
 
