@@ -22,3 +22,4 @@ mod sharing;
 mod stack;
 mod take_over;
 mod targets;
+mod uploads;
