@@ -28,7 +28,7 @@ const NOT_RUN: [&str; 11] = [
 ];
 
 /// The arguments of commands for which `web` as every operand is not enough.
-const ARGUMENTS: [(&str, &str); 24] = [
+const ARGUMENTS: [(&str, &str); 25] = [
     ("backup target update", "--pause web"),
     ("cluster backup", "web"),
     ("cluster join", "--token web web"),
@@ -51,6 +51,7 @@ const ARGUMENTS: [(&str, &str); 24] = [
     ("service update", "--force web"),
     ("stack config", "--check ."),
     ("stack forget", "web 1"),
+    ("stack refresh", "--from shop web"),
     ("user create", "--role viewer web"),
     ("volume update", "--label-add a=b web"),
 ];

@@ -115,6 +115,10 @@ fn plan(
         ("promote", [name], _) => volume_jobs::promote(planner, name, request.force),
         ("restore", ..) => volume_jobs::restore(planner, wanted, target)
             .map_err(|error| removed::with_way_back(state, scope, &names, error)),
+        ("restore-into", ..) => {
+            let into = replaced_volumes(state, scope, request)?;
+            volume_jobs::restore_into(planner, wanted, &into, target)
+        }
         ("recover", _, Some(_)) => volume_jobs::recover(planner, wanted, None),
         ("backup", [name], _) => volume_jobs::backup(planner, name, target),
         ("verify", [name], _) => volume_jobs::verify(planner, name, target),
@@ -146,10 +150,25 @@ fn plan(
         let text = "the backups under this name are not your stack's: ask an operator";
         return Err(JobError::Refused(text.to_owned()).into());
     }
-    if job.kind == JobKind::Restore && wanted.is_unspecific() {
+    if request.action == "restore" && wanted.is_unspecific() {
         removed::check_none_newer(state, scope, &job)?;
     }
     Ok(job)
+}
+
+/// Returns the existing volumes that get the data of others, if the caller may write to them.
+fn replaced_volumes(
+    state: &State,
+    scope: &Scope,
+    request: &wire::StartVolumeJobRequest,
+) -> Result<Vec<String>, ApiError> {
+    let mut names = Vec::new();
+    for target in &request.into_volumes {
+        let name = lookup::volume(state, scope, target)?.spec.name.clone();
+        admission::check_volume_access(state, scope, &name)?;
+        names.push(name);
+    }
+    Ok(names)
 }
 
 /// Returns the name of the new volume that a restore is to create, if any.

@@ -47,7 +47,7 @@ pub use outcome::{Restart, restart, warnings};
 pub use report::{Answer, Report, record};
 pub use restore::{
     Replacement, choose_known_backups, discard, promote, recover, recover_copies, remove_backup,
-    restore, verify,
+    restore, restore_into, verify,
 };
 pub use round::round;
 pub use schedule::due;

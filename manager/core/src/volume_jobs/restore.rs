@@ -57,17 +57,7 @@ pub fn restore(
     target: Option<&str>,
 ) -> Result<VolumeJob, JobError> {
     let (state, history) = (planner.state, History::of(planner.state));
-    let mut repositories: Vec<BackupRepository> = Vec::new();
-    for name in wanted.names {
-        let found = backup_selection::target_with(&history, planner, (name, wanted.at), target)?;
-        if repositories.first().is_some_and(|other| other.target != found.id) {
-            refuse!(
-                "the volumes have their newest backups in different targets: restore them one by \
-                 one, or name a target with --from"
-            );
-        }
-        repositories.extend(history.repository((name, Some(found.id))).cloned());
-    }
+    let mut repositories = newest_repositories(&history, planner, wanted, target)?;
     if wanted.is_unspecific() {
         repositories.iter().try_for_each(|it| check_no_newer_spare(&history, it))?;
     }
@@ -80,6 +70,71 @@ pub fn restore(
         job.stack = repositories.pop().and_then(|repository| repository.stack);
     }
     planner.finish(job)
+}
+
+/// Plans to replace the data of existing volumes with the backups of others, which stay as they are.
+/// `into` has one volume for each of the wanted names.
+///
+/// # Errors
+/// There is no such backup, it is a dump, or a volume cannot be replaced now.
+pub fn restore_into(
+    planner: Planner<'_>,
+    wanted: Replacement<'_>,
+    into: &[String],
+    target: Option<&str>,
+) -> Result<VolumeJob, JobError> {
+    let state = planner.state;
+    if into.len() != wanted.names.len() || wanted.new_name.is_some() {
+        return Err(JobError::Invalid("name only one volume with --into".to_owned()));
+    }
+    if let Some(name) = into.iter().find(|name| wanted.names.contains(name)) {
+        refuse!("volume {name} cannot both give its data and be replaced: name another one");
+    }
+    let repositories = newest_repositories(&History::of(state), planner, wanted, target)?;
+    let volume = |(origin, name): (&String, &String)| JobVolume {
+        origin: origin.clone(),
+        at: wanted.at,
+        ..JobVolume::named(name)
+    };
+    let volumes = wanted.names.iter().zip(into).map(volume).collect();
+    let mut job = replacing(planner, JobKind::Restore, volumes, wanted)?;
+    job.target = repositories.first().map(|repository| repository.target);
+    job.newest = wanted.newest;
+    // Already now, or the node might find a newer one that is a dump.
+    choose_known_backups(state, &mut job)?;
+    for (volume, repository) in job.volumes.iter().zip(&repositories) {
+        if repository.backups.iter().any(|backup| backup.dump && Some(backup.at) == volume.at) {
+            let (origin, name) = (&volume.origin, &volume.name);
+            refuse!(
+                "this backup of volume {origin} is a dump, which cannot take the place of the files \
+                 of {name}: \"weft volume restore {origin} --as NAME\" restores it as the file \
+                 \"dump\" of a new volume, for its program to load"
+            );
+        }
+    }
+    check_together(state, &job)?;
+    planner.finish(job)
+}
+
+/// Returns the repository with the newest wanted backup of each volume.
+fn newest_repositories(
+    history: &History<'_>,
+    planner: Planner<'_>,
+    wanted: Replacement<'_>,
+    target: Option<&str>,
+) -> Result<Vec<BackupRepository>, JobError> {
+    let mut repositories: Vec<BackupRepository> = Vec::new();
+    for name in wanted.names {
+        let found = backup_selection::target_with(history, planner, (name, wanted.at), target)?;
+        if repositories.first().is_some_and(|other| other.target != found.id) {
+            refuse!(
+                "the volumes have their newest backups in different targets: restore them one by \
+                 one, or name a target with --from"
+            );
+        }
+        repositories.extend(history.repository((name, Some(found.id))).cloned());
+    }
+    Ok(repositories)
 }
 
 /// Gives the volumes of a restore the times of the backups that it takes, if its target has what the
@@ -238,7 +293,9 @@ fn replacing(
         check_plain(state, name)?;
         let copy = group::only_copy(state, name)?.map(|copy| copy.node);
         if wanted.new_name.is_some() && (copy.is_some() || state.volume_named(name).is_some()) {
-            refuse!("volume {name} exists already: choose another name");
+            refuse!(
+                "volume {name} exists already: choose another name, or replace its data with --into"
+            );
         }
         if copy.is_some() && from.is_some() && copy != from {
             refuse!("the volumes are on different nodes: restore them one by one");

@@ -15,6 +15,8 @@ mod members;
 mod obstacles;
 mod offline;
 mod preflight;
+mod refresh;
+mod refresh_plan;
 mod releases;
 mod requests;
 mod rm;
@@ -66,6 +68,8 @@ pub(crate) enum StackCommand {
     Cancel(releases::OpenReleaseArgs),
     /// Remove old releases from the history, so that their secrets and images can expire
     Forget(releases::ForgetArgs),
+    /// Replace the data of a stack with that of another one, from its backups
+    Refresh(refresh::RefreshArgs),
     /// Remove one or more stacks; volumes are kept unless --volumes is given
     #[command(visible_aliases = ["remove", "down"])]
     Rm(rm::RmArgs),
@@ -95,6 +99,7 @@ pub(super) async fn run(context: &CliContext, command: StackCommand) -> anyhow::
         StackCommand::Promote(args) => releases::promote(context, args).await,
         StackCommand::Cancel(args) => releases::cancel(context, args).await,
         StackCommand::Forget(args) => releases::forget(context, args).await,
+        StackCommand::Refresh(args) => refresh::run(context, args).await,
         StackCommand::Rm(args) => rm::run(context, args).await,
     }
 }

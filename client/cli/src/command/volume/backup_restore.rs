@@ -27,6 +27,9 @@ Examples:
   # Look at the backup of two days ago, and leave db as it is
   weft volume restore db --at 48h --as db-old
 
+  # Give another volume the data of db's newest backup
+  weft volume restore db --into db-test
+
   # Undo a removal, by a name from \"weft volume ls --removed\"
   weft volume restore db@2027-01-03T17:25:01.042Z
 
@@ -73,6 +76,9 @@ pub(crate) struct RestoreArgs {
     /// Restore into a new volume with this name
     #[arg(long = "as", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     new_name: Option<String>,
+    /// Replace the data of this other volume instead
+    #[arg(long, value_name = "VOLUME", conflicts_with_all = ["new_name", "from_node"])]
+    into: Option<String>,
     /// Node that gets the data [default: the one that has the volume]
     #[arg(long, value_name = "NODE")]
     node: Option<String>,
@@ -125,12 +131,17 @@ pub(super) async fn backup(context: &CliContext, args: BackupArgs) -> anyhow::Re
 
 pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    let action = if args.from_node.is_some() { "recover" } else { "restore" };
+    let action = match (&args.from_node, &args.into) {
+        (Some(_), _) => "recover",
+        (None, Some(_)) => "restore-into",
+        (None, None) => "restore",
+    };
     let request = StartVolumeJobRequest {
         node: args.from_node.or(args.node).unwrap_or_default(),
         target: args.from.unwrap_or_default(),
         at_ms: args.at.map_or(0, |at| at.millis(context.now())),
         new_name: args.new_name.unwrap_or_default(),
+        into_volumes: args.into.into_iter().collect(),
         force: args.force,
         newest: args.newest,
         dry_run: args.dry_run,

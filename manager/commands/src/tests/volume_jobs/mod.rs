@@ -5,4 +5,5 @@ mod backups;
 mod drain_preview;
 mod history;
 mod moves;
+mod refresh;
 mod steps;

@@ -15,6 +15,7 @@ mod moving_in;
 mod nested_volumes;
 mod older_state;
 mod ownership;
+mod refresh;
 mod renamed_node;
 mod rest_server;
 mod rounds;
