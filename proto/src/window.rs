@@ -187,6 +187,10 @@ const NEW_FIELDS: &[(&str, Uses)] = &[
         |object| matches!(object, Object::Node(it) if !it.description.data.stored_files.is_empty()),
     ),
     (
+        "DataReport.foreign_writers",
+        |object| matches!(object, Object::Node(it) if !it.description.data.foreign_writers.is_empty()),
+    ),
+    (
         "Task.merged_volumes",
         |object| matches!(object, Object::Task(it) if it.nested_volumes != NestedVolumes::Separate),
     ),

@@ -102,7 +102,7 @@ fn a_renamed_service_keeps_running_if_its_successor_is_rejected() {
     let refusals = vec![String::new(), "port 80 is published by service shop_db".to_owned()];
     fake.cluster.set_response(
         "CheckDeployment",
-        &wire::CheckDeploymentResponse { warnings: Vec::new(), refusals },
+        &wire::CheckDeploymentResponse { refusals, ..Default::default() },
     );
     let run = try_deploy(&fake, "pg", "volumes: ['data:/d']", &[]);
     assert!(run.code == 1 && run.err.contains("--prune"), "{run:?}");

@@ -5,7 +5,7 @@ use crate::error::ApiError;
 use crate::error_kind::{ErrorKind, Rejection};
 use crate::http_routes::{open_ports, proxy_labels};
 use crate::image::registry_login;
-use crate::service::{data_check, replica_volumes, update_order};
+use crate::service::{data_check, foreign_writers, replica_volumes, update_order};
 use crate::volume::earlier_data;
 use crate::{lookup, network, secret_or_config, service};
 use weft_core::allocator::{network_demand, shortage};
@@ -46,6 +46,11 @@ impl DryRun {
         }
         all.extend(earlier_data::of_all(&self.before, &self.state, &self.scope, &self.written));
         all
+    }
+
+    /// Names the containers that are no tasks, and that still write to the data of those services.
+    pub fn foreign_writers(&self) -> Vec<String> {
+        self.written.iter().flat_map(|it| foreign_writers::warnings(&self.state, it)).collect()
     }
 
     /// Returns the refusals that only the state after all requests decides, by the name of their service.

@@ -63,5 +63,9 @@ pub(super) async fn check_deployment(
             refusal.push_str(&error.message_for_stack_file());
         }
     }
-    Ok(wire::CheckDeploymentResponse { refusals, warnings: dry_run.warnings() })
+    Ok(wire::CheckDeploymentResponse {
+        refusals,
+        warnings: dry_run.warnings(),
+        foreign_writers: dry_run.foreign_writers(),
+    })
 }

@@ -6,8 +6,9 @@ use crate::convert::arbitrary::{
 use crate::id::TaskId;
 use crate::object::{
     BackupLocation, BackupRecord, BackupRepository, BackupTarget, CopyMode, DataEpoch, DataId,
-    DataReport, JobKind, JobPhase, JobProgress, JobVolume, LostCopy, Object, ObjectKey, Replica,
-    SkippedFiles, SpareCopy, SpareRole, StoredFiles, TargetAccess, Volume, VolumeCopy, VolumeJob,
+    DataReport, ForeignWriter, JobKind, JobPhase, JobProgress, JobVolume, LostCopy, Object,
+    ObjectKey, Replica, SkippedFiles, SpareCopy, SpareRole, StoredFiles, TargetAccess, Volume,
+    VolumeCopy, VolumeJob,
 };
 use crate::spec::VolumeSpec;
 use crate::time::Timestamp;
@@ -231,6 +232,17 @@ pub(super) fn data_report(spares: Vec<SpareCopy>) -> DataReport {
     let paths = vec!["uploads/a.pdf".to_owned()];
     let files = SkippedFiles { task: TaskId::from_entropy(1), is_ignored: true, paths, more: 2 };
     let source = crate::spec::DataSource::Volume("uploads".to_owned());
+    let foreign_writers = vec![ForeignWriter {
+        container: "shop-web-1".to_owned(),
+        compose_project: Some("shop".to_owned()),
+        source: source.clone(),
+    }];
     let stored_files = [(source, StoredFiles::Other("users.json".to_owned()))].into();
-    DataReport { spares, skipped_files: vec![files], stored_files, ..DataReport::default() }
+    DataReport {
+        spares,
+        skipped_files: vec![files],
+        stored_files,
+        foreign_writers,
+        ..DataReport::default()
+    }
 }

@@ -4,9 +4,9 @@
 use crate::convert::{ConvertError, field};
 use crate::migrate::Hostnames;
 use crate::object::{
-    Content, DataChoice, DataCopy, DataEpoch, DataId, DataReport, LostCopy, RemovedCopy,
-    RemovedVolume, ReplacedFile, Replica, SkippedFiles, SpareCopy, SpareRole, StoredFiles,
-    VolumeRemoval,
+    Content, DataChoice, DataCopy, DataEpoch, DataId, DataReport, ForeignWriter, LostCopy,
+    RemovedCopy, RemovedVolume, ReplacedFile, Replica, SkippedFiles, SpareCopy, SpareRole,
+    StoredFiles, VolumeRemoval,
 };
 use crate::spec::{DataSource, is_volume_name};
 use crate::time::Timestamp;
@@ -45,8 +45,25 @@ impl From<&DataReport> for wire::DataReport {
             replaced_files: replaced_files.collect(),
             skipped_files: skipped_files.collect(),
             stored_files: report.stored_files.iter().map(wire_stored_files).collect(),
+            foreign_writers: report.foreign_writers.iter().map(wire_writer).collect(),
         }
     }
+}
+
+fn wire_writer(writer: &ForeignWriter) -> wire::ForeignWriter {
+    wire::ForeignWriter {
+        container: writer.container.clone(),
+        compose_project: writer.compose_project.clone().unwrap_or_default(),
+        source: writer.source.to_string(),
+    }
+}
+
+fn read_writer(wire: wire::ForeignWriter) -> Option<ForeignWriter> {
+    Some(ForeignWriter {
+        source: wire.source.parse().ok()?,
+        container: wire.container,
+        compose_project: Some(wire.compose_project).filter(|project| !project.is_empty()),
+    })
 }
 
 fn wire_stored_files((source, files): (&DataSource, &StoredFiles)) -> wire::StoredFiles {
@@ -180,6 +197,7 @@ impl From<wire::DataReport> for DataReport {
             replaced_files: replaced_files.collect(),
             skipped_files: skipped_files.collect(),
             stored_files: wire.stored_files.into_iter().filter_map(read_stored_files).collect(),
+            foreign_writers: wire.foreign_writers.into_iter().filter_map(read_writer).collect(),
         }
     }
 }

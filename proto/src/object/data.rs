@@ -8,7 +8,9 @@ use crate::id::NodeId;
 use crate::name::Name;
 use crate::named_enum::named_enum;
 use crate::object::{StoredFiles, Task};
-use crate::spec::{DataSource, MountSource, TEMPORARY_DIRS, VolumeSource, is_ignored_target};
+use crate::spec::{
+    DataSource, IGNORE_DATA_LABEL, MountSource, TEMPORARY_DIRS, VolumeSource, is_ignored_target,
+};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -105,6 +107,37 @@ pub struct DataReport {
     /// What kind of files are in the directories that its tasks write to, as far as it has looked.
     #[serde(skip)]
     pub stored_files: BTreeMap<DataSource, StoredFiles>,
+    /// What its containers that are no tasks can write to.
+    #[serde(skip)]
+    pub foreign_writers: Vec<ForeignWriter>,
+}
+
+/// A running container that is no task, and that can write to a source.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ForeignWriter {
+    /// Its name.
+    pub container: String,
+    /// The project of Docker Compose that it belongs to.
+    pub compose_project: Option<String>,
+    /// What it can write to.
+    pub source: DataSource,
+}
+
+impl ForeignWriter {
+    /// Says that it is in the way of a task on the node with this host name, and how to change that.
+    pub fn describe(&self, hostname: &str) -> String {
+        let container = &self.container;
+        // A container that is only stopped may start again with the machine.
+        let command = match &self.compose_project {
+            Some(project) => format!("docker compose -p {project} down"),
+            None => format!("docker stop {container}"),
+        };
+        format!(
+            "container {container} still writes to {}; run `{command}` on {hostname}, or list the \
+             mount in {IGNORE_DATA_LABEL} if both are meant to write there",
+            self.source.describe()
+        )
+    }
 }
 
 /// Where the files of deployments have met the data in volumes.

@@ -64,7 +64,7 @@ pub use connectivity::{
 };
 pub use data::{
     Content, DataChoice, DataCopy, DataEpoch, DataId, DataMount, DataReport, FileConflicts,
-    LostCopy, ReplacedFile, Replica, SkippedFiles, SpareCopy, SpareRole,
+    ForeignWriter, LostCopy, ReplacedFile, Replica, SkippedFiles, SpareCopy, SpareRole,
 };
 pub use data_paths::{DataChange, DataPaths, ImageDataCheck, Location};
 pub use docker_request::DockerRequest;

@@ -3,8 +3,8 @@
 use crate::cgroup::Usage;
 use crate::log::LogRotation;
 use crate::{
-    ForeignWriter, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess,
-    TaskLaunch, TaskObservation, VolumeStorage,
+    LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess, TaskLaunch,
+    TaskObservation, VolumeStorage,
 };
 use async_trait::async_trait;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use weft_proto::TaskId;
-use weft_proto::object::ContainerStatus;
+use weft_proto::object::{ContainerStatus, ForeignWriter};
 use weft_proto::spec::{DataSource, HealthCheck};
 
 /// Runs each task with the runtime for its kind.
@@ -170,11 +170,11 @@ impl Runtime for Runtimes {
         self.containers.check_volume_unused(name).await
     }
 
-    async fn foreign_writer(
+    async fn foreign_writers(
         &self,
-        sources: &BTreeSet<DataSource>,
-    ) -> Result<Option<ForeignWriter>, String> {
-        self.containers.foreign_writer(sources).await
+        only: Option<&BTreeSet<DataSource>>,
+    ) -> Result<Vec<ForeignWriter>, String> {
+        self.containers.foreign_writers(only).await
     }
 
     async fn remove_volume(&self, name: &str) -> Result<(), String> {

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::watch;
 use weft_proto::TaskId;
-use weft_proto::object::ContainerStatus;
+use weft_proto::object::{ContainerStatus, ForeignWriter};
 use weft_proto::spec::{DataSource, HealthCheck, Protocol};
 
 /// A port that a program listens on.
@@ -30,17 +30,6 @@ pub enum VolumeStorage {
     Shared,
     /// On a disk that is mounted only while the volume is in use.
     Opaque,
-}
-
-/// A running container that is no task, and that can write to the data of one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ForeignWriter {
-    /// Its name.
-    pub container: String,
-    /// The project of Docker Compose that it belongs to.
-    pub compose_project: Option<String>,
-    /// What it can write to.
-    pub source: DataSource,
 }
 
 /// Runs tasks on this machine.
@@ -183,15 +172,16 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         Ok(())
     }
 
-    /// Looks for a container that is no task, and that can write to one of these sources.
+    /// Lists the containers that are no tasks, once for each source that they can write to: any, or
+    /// `only` these.
     ///
     /// # Errors
     /// The runtime cannot be reached; the message is for users.
-    async fn foreign_writer(
+    async fn foreign_writers(
         &self,
-        _sources: &BTreeSet<DataSource>,
-    ) -> Result<Option<ForeignWriter>, String> {
-        Ok(None)
+        _only: Option<&BTreeSet<DataSource>>,
+    ) -> Result<Vec<ForeignWriter>, String> {
+        Ok(Vec::new())
     }
 
     /// Deletes a volume with its data. Deleting an unknown one succeeds.

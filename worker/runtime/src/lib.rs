@@ -54,7 +54,7 @@ mod task_table;
 pub use access::{AccessError, FilesRequest, OpenProgram, Program, ProgramEvent, TaskAccess};
 pub use dispatch::Runtimes;
 pub use error::RuntimeError;
-pub use interface::{ForeignWriter, Port, Runtime, VolumeStorage};
+pub use interface::{Port, Runtime, VolumeStorage};
 pub use launch::{InvalidLaunch, Limits, NanoCpus, StopPolicy, TaskLaunch};
 pub use launch_options::{Bind, LaunchOptions, Origin, Tmpfs, Ulimit};
 pub use log::{LogLine, LogLines, LogQuery, LogStream, Tail};

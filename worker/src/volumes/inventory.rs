@@ -12,7 +12,9 @@ use std::io;
 use std::path::PathBuf;
 use tracing::error;
 use weft_desired::Desired;
-use weft_proto::object::{Content, DataId, DataReport, FileConflicts, Replica, StoredFiles, Task};
+use weft_proto::object::{
+    Content, DataId, DataReport, FileConflicts, ForeignWriter, Replica, StoredFiles, Task,
+};
 use weft_proto::spec::{DataSource, is_anonymous_in_engine};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId};
@@ -49,6 +51,7 @@ pub(super) struct Inventory {
     pub(super) found: BTreeMap<DataSource, Found>,
     pub(super) file_conflicts: FileConflicts,
     pub(super) stored_files: BTreeMap<DataSource, StoredFiles>,
+    pub(super) foreign_writers: Vec<ForeignWriter>,
     users: BTreeMap<TaskId, User>,
     pub(super) new_id: fn() -> u64,
 }
@@ -71,6 +74,7 @@ impl Inventory {
             reserve: None,
             file_conflicts: FileConflicts::default(),
             stored_files: BTreeMap::new(),
+            foreign_writers: Vec::new(),
             found,
             users,
             new_id,
@@ -439,6 +443,7 @@ impl Inventory {
         if !copies.is_empty()
             || !spares.is_empty()
             || !removed.is_empty()
+            || !self.foreign_writers.is_empty()
             || !report.data.is_empty()
             || self.ledger.number > 0
         {
@@ -450,6 +455,7 @@ impl Inventory {
                 replaced_files: self.file_conflicts.replaced.clone(),
                 skipped_files: self.file_conflicts.skipped.clone(),
                 stored_files: self.stored_files.clone(),
+                foreign_writers: self.foreign_writers.clone(),
             };
         }
     }

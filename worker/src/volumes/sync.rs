@@ -29,6 +29,7 @@ impl NodeData {
         tokio::select! {
             () = self.run_rounds(shutdown) => {}
             () = self.watch_stored_files() => {}
+            () = self.watch_foreign_writers() => {}
         }
     }
 

@@ -68,6 +68,7 @@ impl JoiningNode {
         description.left_ports.clear();
         description.data.skipped_files.clear();
         description.data.stored_files.clear();
+        description.data.foreign_writers.clear();
         Ok(Self {
             id,
             description,

@@ -5,6 +5,7 @@ pub mod data_check;
 pub mod dns_conflicts;
 pub(crate) mod file_refs;
 pub mod follow_tag;
+pub(crate) mod foreign_writers;
 pub mod image_volumes;
 pub(crate) mod mode_validation;
 mod mount_changes;

@@ -172,6 +172,7 @@ impl NodeHello {
             description.left_ports.clear();
             description.data.skipped_files.clear();
             description.data.stored_files.clear();
+            description.data.foreign_writers.clear();
         }
         if !self.volumes_listed {
             description.volumes.clone_from(&node.description.volumes);

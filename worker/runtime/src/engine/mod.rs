@@ -84,8 +84,8 @@ use crate::process::{held_listeners, open_ports, own_listeners};
 use crate::shim::Clock;
 use crate::task_table::{TaskEntry, TaskTable};
 use crate::{
-    Exit, ExitReason, ForeignWriter, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy,
-    TaskAccess, TaskLaunch, TaskObservation, VolumeStorage,
+    Exit, ExitReason, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess,
+    TaskLaunch, TaskObservation, VolumeStorage,
 };
 use async_trait::async_trait;
 use bollard::errors::Error;
@@ -104,7 +104,7 @@ use weft_proto::TaskId;
 use weft_proto::finding::Finding;
 use weft_proto::login::Credentials;
 use weft_proto::metrics::OpenCount;
-use weft_proto::object::{ContainerId, ContainerStatus};
+use weft_proto::object::{ContainerId, ContainerStatus, ForeignWriter};
 use weft_proto::spec::{DataSource, Digest, HealthCheck, ImageRef};
 
 /// Name of the runtime in Docker's configuration.
@@ -594,12 +594,12 @@ impl Runtime for EngineRuntime {
         volume::check_unused(&state, self.shared.record.exists(), name).await
     }
 
-    async fn foreign_writer(
+    async fn foreign_writers(
         &self,
-        sources: &BTreeSet<DataSource>,
-    ) -> Result<Option<ForeignWriter>, String> {
+        only: Option<&BTreeSet<DataSource>>,
+    ) -> Result<Vec<ForeignWriter>, String> {
         let engine = client::ready(&self.shared.state).await.map_err(|why| why.to_string())?;
-        foreign_writers::find(&engine, sources).await.map_err(|why| why.to_string())
+        foreign_writers::list(&engine, only).await.map_err(|why| why.to_string())
     }
 
     async fn remove_volume(&self, name: &str) -> Result<(), String> {

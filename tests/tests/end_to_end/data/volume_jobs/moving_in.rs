@@ -34,7 +34,11 @@ fn waits_for_the_old_container(cluster: &Cluster, docker: Docker) -> anyhow::Res
         start("shop-db-1", "rw")?;
         start("reader", "ro")?;
         let deploy = project(&cluster.client.dir().join("shop"), &format!("{ours}:/data"))?;
-        run(cluster, &format!("{deploy} --detach"))?;
+        // The client runs on another machine than the container.
+        let (dry_run, warning) = (format!("{deploy} --dry-run"), "while container shop-db-1 still");
+        cluster
+            .wait("the dry run to name the container", || said(cluster, &dry_run, warning).ok())?;
+        said(cluster, &format!("{deploy} --detach"), warning)?;
         let shown = cluster.wait("the task to name the container", || {
             let shown = run(cluster, "service ps --no-trunc shop_app").ok()?;
             shown.contains("container shop-db-1 still writes to").then_some(shown)

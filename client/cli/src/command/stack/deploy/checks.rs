@@ -50,6 +50,10 @@ pub(super) async fn run<'a>(
     if args.dry_run {
         output::warnings(&verdict.warnings);
     }
+    // A take-over stops the project's containers itself.
+    if !args.take_over {
+        output::warnings(&verdict.foreign_writers);
+    }
     let mut problems = deployment.cluster.problems(deployment.stack);
     // Managers refuse the same objects, in words that do not know the file.
     verdict.errors.retain(|refusal| problems.iter().all(|known| known.place != refusal.place));

@@ -31,6 +31,8 @@ pub(super) struct Verdict {
     /// What they refuse unless it is forced.
     pub(super) other_data: Vec<Problem>,
     pub(super) warnings: Vec<String>,
+    /// Warnings about containers that are no tasks, and that still write to the stack's data.
+    pub(super) foreign_writers: Vec<String>,
 }
 
 impl Deployment<'_> {
@@ -39,7 +41,8 @@ impl Deployment<'_> {
         let planned = plan(self.stack, &self.cluster, self.args.prune);
         let mut unforced = self.try_out(&planned, false).await?;
         if unforced.refusals.iter().all(String::is_empty) {
-            return Ok(Verdict { warnings: unforced.warnings, ..Verdict::default() });
+            let (warnings, foreign_writers) = (unforced.warnings, unforced.foreign_writers);
+            return Ok(Verdict { warnings, foreign_writers, ..Verdict::default() });
         }
         let forced = self.try_out(&planned, true).await?;
         for (refusal, stays) in unforced.refusals.iter_mut().zip(&forced.refusals) {
@@ -52,6 +55,7 @@ impl Deployment<'_> {
             errors: problems(self.stack, &planned, &forced.refusals, &leftovers),
             other_data: problems(self.stack, &planned, &unforced.refusals, &leftovers),
             warnings: if self.args.force { forced.warnings } else { unforced.warnings },
+            foreign_writers: forced.foreign_writers,
         })
     }
 
