@@ -249,10 +249,12 @@ impl Inventory {
         is_predecessor(other, task) && files.is_some_and(|it| task.may_overlap_on(source, it, node))
     }
 
-    /// Returns a task that `task` has to wait for, and the source that both write to.
+    /// Returns a task that `task` has to wait for, and the source that both write to. It does not wait
+    /// for its predecessor on the `shared` sources.
     pub(super) fn other_writer(
         &self,
         task: &Task,
+        shared: &BTreeSet<DataSource>,
         desired: &Desired,
         seen: &BTreeMap<TaskId, TaskObservation>,
     ) -> Option<(String, DataSource)> {
@@ -260,6 +262,7 @@ impl Inventory {
         if own.is_empty() {
             return None;
         }
+        let unshared = &own - shared;
         seen.iter().filter(|(id, _)| **id != task.id).find_map(|(id, seen)| {
             let user = self.users.get(id);
             if !runs(seen) && (user.is_none() || seen.exit().is_some()) {
@@ -268,9 +271,9 @@ impl Inventory {
             let other = desired.tasks.get(id);
             let sources = other.map(|other| self.writes(other));
             let sources = sources.as_ref().or(user.map(|user| &user.writes));
-            let mut exclusive = own.clone();
-            exclusive.retain(|it| other.is_none_or(|other| !self.may_overlap(task, other, it)));
-            let source = conflict(task, &exclusive, Writer { task: other, sources })?;
+            let overlaps = other.is_some_and(|other| is_predecessor(other, task));
+            let exclusive = if overlaps { &unshared } else { &own };
+            let source = conflict(task, exclusive, Writer { task: other, sources })?;
             let name = other.map(Task::name).or(user.map(|user| user.replica.to_string()));
             Some((name.unwrap_or_else(|| format!("task {}", id.short())), source.clone()))
         })

@@ -64,24 +64,31 @@ impl NodeData {
 
     /// Inspects again what a task is about to share with its predecessor, since the last result may be
     /// minutes old. If that has changed, the report makes the managers stop the predecessor.
-    pub(super) async fn confirm_overlap(&self, task: &Task) {
+    /// Returns the sources that it may share.
+    pub(super) async fn confirm_overlap(&self, task: &Task) -> BTreeSet<DataSource> {
         let desired = Arc::clone(&self.desired.borrow());
         let Some(old) = desired.tasks.values().find(|old| is_predecessor(old, task)) else {
-            return;
+            return BTreeSet::new();
         };
-        let (sources, directories) = {
+        let (mut sources, directories) = {
             let inventory = self.inventory.lock().await;
             let mut sources = inventory.writes(task);
             sources.retain(|source| inventory.may_overlap(task, old, source));
             let directories = self.directories(&inventory, &desired, &sources);
             (sources, directories)
         };
+        if sources.is_empty() {
+            return sources;
+        }
         let found = timeout(START_TIMEOUT, inspect_all(directories)).await.unwrap_or_default();
         let mut inventory = self.inventory.lock().await;
         // Nothing is known of one that could not be inspected.
         inventory.stored_files.retain(|source, _| !sources.contains(source));
         inventory.stored_files.extend(found);
         self.republish(&inventory);
+        // Decided now, since a survey that began earlier may still overwrite these results.
+        sources.retain(|source| inventory.may_overlap(task, old, source));
+        sources
     }
 
     fn directories(

@@ -127,7 +127,7 @@ impl NodeData {
         if let Some(reason) = self.foreign_writer(task).await? {
             return Err(reason);
         }
-        self.confirm_overlap(task).await;
+        let shared = self.confirm_overlap(task).await;
         let inventory = &mut *self.inventory.lock().await;
         if inventory.sources(task).is_empty() {
             return Ok(0);
@@ -145,7 +145,7 @@ impl NodeData {
         }
         let desired = Arc::clone(&self.desired.borrow());
         let seen = self.runtime.observe();
-        if let Some((other, source)) = inventory.other_writer(task, &desired, &seen) {
+        if let Some((other, source)) = inventory.other_writer(task, &shared, &desired, &seen) {
             let source = source.describe();
             return Err(
                 format!("waiting for the previous {other} to stop: both use {source}").into()
