@@ -16,11 +16,12 @@ use weft_desired::Desired;
 use weft_proto::object::{StoredFiles, Task};
 use weft_proto::spec::DataSource;
 
-/// Shortest and longest pause between two inspections of all directories.
+/// Shortest and longest pause between two inspections of a directory. An outdated result costs at most
+/// an overlap, since [`NodeData::confirm_overlap`] has the last word.
 const INTERVAL_MIN: Duration = Duration::from_secs(5);
-const INTERVAL_MAX: Duration = Duration::from_secs(2 * 60);
-/// The pause is this many times as long as the last inspection, which limits those to 1% of a core.
-const YIELD_FACTOR: u32 = 100;
+const INTERVAL_MAX: Duration = Duration::from_secs(60 * 60);
+/// The pause is this many times as long as its last inspection, which limits those to 0.1% of a core.
+const YIELD_FACTOR: u32 = 1_000;
 /// Time after which a replacement gives up the overlap. Enough for the largest directory on a cold SSD.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -37,29 +38,42 @@ struct Directory {
 impl NodeData {
     /// Keeps the report up to date. Never returns.
     pub(super) async fn watch_stored_files(&self) {
-        let mut took = Duration::ZERO;
+        let mut pauses = BTreeMap::new();
         loop {
-            sleep((took * YIELD_FACTOR).clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
-            took = self.survey_stored_files().await;
+            sleep(INTERVAL_MIN).await;
+            self.survey_stored_files(&mut pauses).await;
         }
     }
 
-    /// Inspects all that the node's tasks write to, and returns how long that took.
-    pub(super) async fn survey_stored_files(&self) -> Duration {
+    /// Inspects what the node's tasks write to. `pauses` has the time until which a source is left alone.
+    pub(super) async fn survey_stored_files(&self, pauses: &mut BTreeMap<DataSource, Instant>) {
         let desired = Arc::clone(&self.desired.borrow());
         let directories = {
             let inventory = self.inventory.lock().await;
             let wanted = desired.tasks.values().filter(|task| is_replica(task));
-            let sources: BTreeSet<_> = wanted.flat_map(|task| inventory.writes(task)).collect();
+            let mut sources: BTreeSet<_> = wanted.flat_map(|task| inventory.writes(task)).collect();
+            let now = Instant::now();
+            pauses.retain(|source, until| *until > now && sources.contains(source));
+            sources.retain(|source| !pauses.contains_key(source));
             self.directories(&inventory, &desired, &sources)
         };
-        let begun = Instant::now();
-        let found = inspect_all(directories).await;
-        let took = begun.elapsed();
+        let paused: BTreeSet<DataSource> = pauses.keys().cloned().collect();
+        let mut found: BTreeMap<DataSource, StoredFiles> = BTreeMap::new();
+        for directory in directories {
+            let (source, begun) = (directory.source.clone(), Instant::now());
+            // Reading the locks holds up every program that takes one, and brief ones would keep
+            // changing the report.
+            let inspected = spawn_blocking(move || directory.inspect(&Locks::default())).await;
+            found.extend(inspected.ok().flatten());
+            pauses.insert(source, begun + (begun.elapsed() * YIELD_FACTOR).min(INTERVAL_MAX));
+        }
         let mut inventory = self.inventory.lock().await;
-        inventory.stored_files = found;
-        self.republish(&inventory);
-        took
+        let kept = inventory.stored_files.iter().filter(|(source, _)| paused.contains(*source));
+        found.extend(kept.map(|(source, files)| (source.clone(), files.clone())));
+        if inventory.stored_files != found {
+            inventory.stored_files = found;
+            self.republish(&inventory);
+        }
     }
 
     /// Inspects again what a task is about to share with its predecessor, since the last result may be
@@ -114,9 +128,6 @@ impl NodeData {
 }
 
 async fn inspect_all(directories: Vec<Directory>) -> BTreeMap<DataSource, StoredFiles> {
-    if directories.is_empty() {
-        return BTreeMap::new();
-    }
     let all = move || {
         let Ok(locks) = Locks::read() else { return BTreeMap::new() };
         directories.into_iter().filter_map(|directory| directory.inspect(&locks)).collect()

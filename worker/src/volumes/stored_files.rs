@@ -64,7 +64,7 @@ enum Kind {
 }
 
 /// The locks that programs hold on files, as in proc_locks(5).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Locks(String);
 
 impl Locks {

@@ -370,7 +370,7 @@ async fn a_replacement_starts_beside_uploads_but_not_beside_a_database_that_has_
         fs::write(data.join("a.png"), "image").unwrap();
         node.start(task(1).id).await.unwrap();
         node.data.round(true).await;
-        node.data.survey_stored_files().await;
+        node.data.survey_stored_files(&mut BTreeMap::new()).await;
         let reported = || node.report().data.stored_files.into_values().collect::<Vec<_>>();
         assert_eq!(reported(), [StoredFiles::Uploads]);
 
