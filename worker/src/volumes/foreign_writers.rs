@@ -5,7 +5,7 @@ use crate::volumes::NodeData;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
-use weft_proto::object::Task;
+use weft_proto::object::{ForeignWriter, Task};
 use weft_proto::reason::TaskMessage;
 use weft_proto::spec::{DataSource, is_anonymous_in_engine};
 
@@ -39,6 +39,7 @@ impl NodeData {
 
     /// Keeps the report up to date. Never returns.
     pub(super) async fn watch_foreign_writers(&self) {
+        let mut before: BTreeSet<ForeignWriter> = BTreeSet::new();
         loop {
             let begun = Instant::now();
             let listed = timeout(TIMEOUT, self.runtime.foreign_writers(None)).await;
@@ -47,8 +48,10 @@ impl NodeData {
             let mut writers = listed.ok().and_then(Result::ok).unwrap_or_default();
             // Short-lived containers come and go with those, and no file names them.
             writers.retain(|writer| !is_anonymous_in_engine(writer.source.as_str()));
-            writers.sort();
-            writers.truncate(MAX_REPORTED);
+            // Each change is a write to the cluster's state, so a container has to be listed twice.
+            let now: BTreeSet<ForeignWriter> = writers.into_iter().collect();
+            let writers: Vec<_> = now.intersection(&before).take(MAX_REPORTED).cloned().collect();
+            before = now;
             let mut inventory = self.inventory.lock().await;
             if inventory.foreign_writers != writers {
                 inventory.foreign_writers = writers;
