@@ -24,6 +24,10 @@ use weft_runtime::TaskObservation;
 /// report in memory. Enough for a full node whose tasks have several each.
 const MAX_REPORTED: usize = 4_000;
 
+/// Maximum number of directories whose kind of files is reported. Each may have a long file name, and
+/// managers ignore a report above 2 MiB. Tasks do not overlap on the others.
+const MAX_INSPECTED: usize = 1_000;
+
 /// Precision of reported times, in milliseconds. Each change of a report is a write to the
 /// cluster's state.
 const MINUTE_MS: i64 = 60_000;
@@ -457,7 +461,7 @@ impl Inventory {
                 removed,
                 replaced_files: self.file_conflicts.replaced.clone(),
                 skipped_files: self.file_conflicts.skipped.clone(),
-                stored_files: self.stored_files.clone(),
+                stored_files: self.stored_files.clone().into_iter().take(MAX_INSPECTED).collect(),
                 foreign_writers: self.foreign_writers.clone(),
             };
         }
