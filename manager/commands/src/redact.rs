@@ -2,7 +2,7 @@
 
 use crate::http_routes::contexts;
 use weft_core::store::Item;
-use weft_proto::object::{Cluster, IssuedToken, KeyRing, SecretOrConfig};
+use weft_proto::object::{Cluster, IssuedToken, KeyRing, Node, SecretOrConfig};
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 use weft_proto::wire::object::Kind;
@@ -12,7 +12,7 @@ use zeroize::Zeroize;
 pub fn object_to_api(item: &Item) -> wire::Object {
     let kind = match item {
         Item::Cluster(cluster) => Kind::Cluster(cluster_to_api(cluster)),
-        Item::Node(node) => Kind::Node((&**node).into()),
+        Item::Node(node) => Kind::Node(node_to_api(node)),
         Item::Network(network) => Kind::Network((&**network).into()),
         Item::Service(service) => Kind::Service((&**service).into()),
         Item::Task(task) => Kind::Task((&**task).into()),
@@ -42,6 +42,16 @@ pub fn object_to_api(item: &Item) -> wire::Object {
         }
     };
     wire::Object { kind: Some(kind) }
+}
+
+/// Converts a node without the names of its tasks' files and of other containers, which viewers may not read.
+pub fn node_to_api(node: &Node) -> wire::Node {
+    let mut shown = wire::Node::from(node);
+    if let Some(data) = shown.description.as_mut().and_then(|it| it.data.as_mut()) {
+        data.stored_files.clear();
+        data.foreign_writers.clear();
+    }
+    shown
 }
 
 /// Converts the cluster and wipes its keys and tokens.
@@ -76,4 +86,22 @@ pub(crate) fn epochs(ring: &KeyRing) -> Vec<wire::KeyEpoch> {
 /// Converts a join token without the digest of its secret.
 pub fn token_to_api(token: &IssuedToken) -> wire::JoinToken {
     wire::JoinToken { sha256: Vec::new(), ..token.into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_core::fixture;
+    use weft_proto::object::{ForeignWriter, StoredFiles};
+    use weft_proto::spec::DataSource;
+
+    #[test]
+    fn a_node_is_shown_without_the_names_of_uploads_and_of_other_containers() {
+        let (mut node, source) = (fixture::node(1), DataSource::Volume("up".to_owned()));
+        let data = &mut node.description.data;
+        data.stored_files.insert(source.clone(), StoredFiles::Other("payroll.zip".to_owned()));
+        let container = "payroll-db".to_owned();
+        data.foreign_writers.push(ForeignWriter { container, compose_project: None, source });
+        assert!(!format!("{:?}", node_to_api(&node)).contains("payroll"));
+    }
 }

@@ -1,5 +1,6 @@
 //! Lists tasks, with what each of them waits for.
 
+use crate::redact::node_to_api;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -169,7 +170,7 @@ pub fn hidden_stopping(
 /// services.
 pub fn shown_node(scope: &Scope, node: &Node) -> wire::Node {
     if scope.only().is_none() {
-        return node.into();
+        return node_to_api(node);
     }
     let mut node = node.clone();
     node.description.volumes.clear();

@@ -8,6 +8,7 @@ use weft_commands::error::ApiError;
 use weft_commands::idempotency::RequestId;
 use weft_commands::node;
 use weft_commands::node::{drain, join_token};
+use weft_commands::redact::node_to_api;
 use weft_core::caller::Scope;
 use weft_core::membership::quorum::{BrokenLinks, Managers};
 use weft_core::store::State;
@@ -22,7 +23,7 @@ pub(super) async fn list(
 ) -> RpcResult<wire::ListNodesResponse> {
     let view = api.read(request.read).await?;
     let nodes: Vec<wire::Node> = block_in_place_if_large(&view, || {
-        node::list(&view).iter().map(|node| (&**node).into()).collect()
+        node::list(&view).iter().map(|node| node_to_api(node)).collect()
     });
     Ok(wire::ListNodesResponse {
         nodes,
@@ -79,7 +80,7 @@ pub(super) async fn update(
         }
         None => node::find(&view, &request.target, this)?,
     };
-    Ok(wire::UpdateNodeResponse { node: Some((&*node).into()), notes, volumes_can_move })
+    Ok(wire::UpdateNodeResponse { node: Some(node_to_api(&node)), notes, volumes_can_move })
 }
 
 pub(super) async fn preview_drain(
