@@ -264,8 +264,17 @@ impl NodeHello {
         view.node(node).is_some_and(|it| {
             it.is_awaited()
                 || self.address(view, it) != it.data_addr
-                || view.is_finalized() && it.description.left_ports != self.description.left_ports
+                || view.is_finalized() && self.has_withheld_fields(&it.description)
         })
+    }
+
+    /// Checks whether a `stored` description lacks what is left out until an upgrade is finalized.
+    fn has_withheld_fields(&self, stored: &NodeDescription) -> bool {
+        let data = &self.description.data;
+        let has_other_data = data.stored_files != stored.data.stored_files
+            || data.foreign_writers != stored.data.foreign_writers;
+        // An empty report does not replace the stored one.
+        stored.left_ports != self.description.left_ports || has_other_data && !data.is_empty()
     }
 
     /// Checks whether the state has another address of the node.
@@ -474,6 +483,18 @@ mod tests {
         assert!(hello.change(&with_peer(NodeState::Down), reporter.id).is_none());
         let (_, paths) = connectivity(&hello, &with_peer(NodeState::Ready), reporter.id).unwrap();
         assert_eq!(paths, PeerPaths::from([(fixture::node_id(2), PeerPath::Unreachable)]));
+    }
+
+    #[test]
+    fn the_uploads_that_a_node_reported_during_an_upgrade_are_recorded_after_it() {
+        let mut reporter = fixture::node(1);
+        let files = ("up".parse().unwrap(), weft_proto::object::StoredFiles::Uploads);
+        reporter.description.data.stored_files = [files].into();
+        let hello = hello_from(&reporter, reporter.data_addr);
+        for (cluster, overdue) in [(fixture::oldest_cluster(), false), (fixture::cluster(), true)] {
+            let view = fixture::state(vec![cluster.into(), fixture::node(1).into()]);
+            assert_eq!(hello.is_overdue(&view, reporter.id), overdue);
+        }
     }
 
     #[test]
