@@ -6,7 +6,7 @@ use crate::volumes::written_sources;
 use std::fmt;
 use weft_proto::NodeId;
 use weft_proto::object::{StoredFiles, Task};
-use weft_proto::spec::{DataSource, OVERLAP_DATA_LABEL};
+use weft_proto::spec::{DataSource, FileRef, OVERLAP_DATA_LABEL};
 
 /// Data for which a task has to stop before its replacement starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,11 +15,17 @@ pub struct OverlapObstacle {
     pub source: DataSource,
     /// What its node has found there; `None` if it has not looked, or the tasks have different nodes.
     pub files: Option<StoredFiles>,
+    /// The start of the replacement deploys other files into it. The old task would keep those if the
+    /// update failed.
+    pub gets_files: bool,
 }
 
 impl fmt::Display for OverlapObstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "only one task at a time may use {}, ", self.source.describe())?;
+        if self.gets_files {
+            return f.write_str("in which this update changes the deployed files");
+        }
         match &self.files {
             None | Some(StoredFiles::Uploads) => {
                 return f.write_str("which is not known to hold only uploads");
@@ -51,8 +57,21 @@ pub fn overlap_obstacle(state: &State, old: &Task, new: &Task) -> Option<Overlap
         let may_overlap = node.zip(files).is_some_and(|(node, files)| {
             new.may_overlap_on(&source, files, (node.id, node.description.hostname.as_str()))
         });
-        (!may_overlap).then(|| OverlapObstacle { source, files: files.cloned() })
+        let gets_files = deployed_trees(old, &source) != deployed_trees(new, &source);
+        let is_obstacle = !may_overlap || gets_files;
+        is_obstacle.then(|| OverlapObstacle { source, files: files.cloned(), gets_files })
     })
+}
+
+/// Lists the trees with content that the start of a task merges into a source.
+fn deployed_trees<'a>(task: &'a Task, source: &DataSource) -> Vec<&'a FileRef> {
+    if !task.spec.deploys_files_to(source) {
+        return Vec::new();
+    }
+    let mounts = task.data_mounts(None);
+    let is_there =
+        |file: &FileRef| mounts.iter().any(|it| it.source == *source && it.target == file.target);
+    task.spec.files.iter().filter(|file| file.is_tree() && is_there(file)).collect()
 }
 
 /// Returns the node of a predecessor that goes on writing to the data of a task until that runs. Another

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::service::update_order;
+use weft_core::volumes::overlap_obstacle;
 
 /// A site on n1 with this mount, in which the node has found these files.
 fn site_with(mount: Mount, files: Option<StoredFiles>) -> World {
@@ -78,4 +79,19 @@ fn without_room_beside_its_uploads_a_site_stops_first_instead_of_using_another_n
     let reserve = |spec: &mut ServiceSpec| spec.task.reservations.nano_cpus = 3 * CPU;
     update(&mut world, reserve);
     assert!(!update(&mut world, reserve).1);
+}
+
+#[test]
+fn a_site_stops_first_if_the_update_deploys_other_files_beside_its_uploads() {
+    let world = site_with(volume("up"), Some(StoredFiles::Uploads));
+    let view = world.view();
+    let mut old = world.live().remove(0);
+    let MountSource::Volume(source) = &mut old.spec.mounts[0].source else { unreachable!() };
+    source.labels.insert(BIND_FILES_LABEL.to_owned(), "true".to_owned());
+    let tree = FileRef { mode: TREE_MODE, target: "/up".to_owned(), ..file(&secret(1, 2), 1) };
+    old.spec.files = vec![tree];
+    let mut new = old.clone();
+    assert_eq!(overlap_obstacle(&view, &old, &new), None);
+    new.spec.files[0].version = 2;
+    assert!(overlap_obstacle(&view, &old, &new).unwrap().gets_files);
 }

@@ -2,7 +2,7 @@
 //!
 //! A tree is unpacked into memory and mounted read-only. If the task mounts a volume at the same
 //! target, the tree is merged into that volume instead: at the start, when the task's predecessor
-//! has stopped, so that an update that fails earlier changes nothing.
+//! has stopped unless it has the same tree, so that an update that fails earlier changes nothing.
 
 mod access;
 mod directory;
