@@ -8,11 +8,11 @@ use crate::store::State;
 use crate::volumes::{self, OverlapObstacle};
 use std::sync::Arc;
 use std::time::Duration;
-use weft_proto::TaskId;
 use weft_proto::object::{Node, Service, Task};
 use weft_proto::spec::{HostPort, ServiceSpec, UpdateConfig, UpdateOrder};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, TaskId};
 
 /// How long a stated `start-first` waits for room beside the old task: enough for a daemon to restart.
 const ROOM_WAIT: Duration = Duration::from_secs(10);
@@ -141,7 +141,11 @@ pub fn overlap_obstacle_of_service(state: &State, service: &Service) -> Option<O
     let mut running = state.tasks_of_service(service.id).filter(|it| it.is_running()).peekable();
     if running.peek().is_none() {
         let task = next_task(state, service);
-        return volumes::overlap_obstacle(state, &task, &task);
+        // No node has looked yet, so the label is all that is known.
+        let is_open = |it: &OverlapObstacle| {
+            it.files.is_some() || !task.states_overlap(&it.source, (NodeId::FIRST, ""))
+        };
+        return volumes::overlap_obstacle(state, &task, &task).filter(is_open);
     }
     running.find_map(|old| obstacle_to_replacing(state, service, old))
 }
