@@ -4,8 +4,7 @@ use super::World;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_core::store::State;
-use weft_core::volumes::overlap_obstacle;
-use weft_proto::object::{NodeState, StackRelease, Task};
+use weft_proto::object::{NodeState, StackRelease, StoredFiles, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::{TaskId, wire};
 
@@ -47,10 +46,22 @@ fn check_one_writer(state: &State, stranded: &BTreeSet<TaskId>) {
             continue;
         }
         let Some(other) = slots.insert((task.service, task.slot), task) else { continue };
-        let may_overlap = |old: &Task, new: &Task| overlap_obstacle(state, old, new).is_none();
-        let is_allowed = may_overlap(other, task) || may_overlap(task, other);
-        assert!(is_allowed, "{} has two writers", task.name());
+        assert!(share_uploads(state, other, task), "{} has two writers", task.name());
     }
+}
+
+/// Does not ask the rule that it checks.
+fn share_uploads(state: &State, one: &Task, other: &Task) -> bool {
+    let node = one.node.filter(|_| one.node == other.node).and_then(|id| state.node(id));
+    let Some(node) = node else { return false };
+    let has_label = [one, other].iter().any(|task| task.spec.overlap_targets().next().is_some());
+    let mounts = [one.data_mounts(None), other.data_mounts(None)].concat();
+    !mounts.is_empty()
+        && mounts.iter().all(|mount| match node.description.data.stored_files.get(&mount.source) {
+            Some(StoredFiles::Uploads) => true,
+            Some(StoredFiles::Nothing | StoredFiles::TooMany | StoredFiles::Other(_)) => has_label,
+            Some(StoredFiles::Database(_)) | None => false,
+        })
 }
 
 fn check_joiners(state: &State) {
