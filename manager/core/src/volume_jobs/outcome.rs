@@ -87,7 +87,9 @@ pub fn warnings(state: &State, job: &VolumeJob) -> Vec<String> {
             former.into_iter().chain(rollback).chain(catalog::describe_missing(target, repository)),
         )
     };
-    job.volumes.iter().filter_map(of_volume).flatten().collect()
+    // The advice would replace the volume that has only given its backup, which may be another stack's.
+    let is_concerned = |it: &&JobVolume| it.name == it.origin || job.from.is_none();
+    job.volumes.iter().filter(is_concerned).filter_map(of_volume).flatten().collect()
 }
 
 /// Returns the time of the last backup of former data, if the job has followed it or passed it over.
