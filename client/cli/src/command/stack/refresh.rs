@@ -2,7 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::command::stack::members::{self, ListedVolume};
-use crate::command::stack::refresh_plan::{Pair, Plan, Side, plan};
+use crate::command::stack::refresh_plan::{Pair, Plan, Side, may_be_original, plan};
 use crate::convergence::volume_job::{JobRunner, request};
 use crate::output;
 use crate::value::backup_time::BackupTime;
@@ -49,6 +49,9 @@ pub(crate) struct RefreshArgs {
     /// Also replace directories into which deployments put files, such as code or settings
     #[arg(long)]
     with_deployed_files: bool,
+    /// Confirm the direction, which the first refresh of a stack with data needs
+    #[arg(long)]
+    force: bool,
     /// Show which data would replace which, without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -67,6 +70,14 @@ pub(super) async fn run(context: &CliContext, args: RefreshArgs) -> anyhow::Resu
     let Plan { pairs, skipped } = plan(sides, &volumes, &owned, args.with_deployed_files);
     output::warnings(&skipped);
     ensure!(!pairs.is_empty(), "no volume of stack {stack} can get data from stack {from}");
+    if let Some(name) = may_be_original(&pairs, &volumes).filter(|_| !args.force) {
+        let doubt = format!(
+            "volume {name} has data that no refresh is known to have put there: add --force if \
+             stack {stack} is to give up its data for that of stack {from}"
+        );
+        ensure!(args.dry_run, "{doubt}");
+        output::warnings(&[doubt]);
+    }
 
     let mut runner = JobRunner::new(context, &client)?;
     if args.backup {

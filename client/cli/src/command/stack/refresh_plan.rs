@@ -132,6 +132,18 @@ pub(super) fn plan(
     plan
 }
 
+/// Returns a volume that suggests swapped names of stacks: it has data, which was not replaced more recently
+/// than that of its origin. After a refresh, that holds only for the opposite direction.
+pub(super) fn may_be_original<'a>(pairs: &'a [Pair], volumes: &[ListedVolume]) -> Option<&'a str> {
+    let listed = |name: &str| volumes.iter().find(|it| it.volume.spec.name == name);
+    let replaced_at = |name: &str| listed(name).and_then(|it| it.volume.replaced_at);
+    let is_doubtful = |pair: &&Pair| {
+        listed(&pair.volume).is_some_and(|it| !it.is_blank())
+            && replaced_at(&pair.volume) <= replaced_at(&pair.origin)
+    };
+    pairs.iter().find(is_doubtful).map(|pair| pair.volume.as_str())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
