@@ -51,6 +51,7 @@ impl NodeData {
             // Each change is a write to the cluster's state, so a container has to be listed twice.
             let now: BTreeSet<ForeignWriter> = writers.into_iter().collect();
             let writers: Vec<_> = now.intersection(&before).take(MAX_REPORTED).cloned().collect();
+            let pause = if now == before { took * YIELD_FACTOR } else { INTERVAL_MIN };
             before = now;
             let mut inventory = self.inventory.lock().await;
             if inventory.foreign_writers != writers {
@@ -58,7 +59,7 @@ impl NodeData {
                 self.republish(&inventory);
             }
             drop(inventory);
-            sleep((took * YIELD_FACTOR).clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
+            sleep(pause.clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
         }
     }
 }

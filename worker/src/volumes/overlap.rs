@@ -22,6 +22,8 @@ const INTERVAL_MIN: Duration = Duration::from_secs(5);
 const INTERVAL_MAX: Duration = Duration::from_secs(60 * 60);
 /// The pause is this many times as long as its last inspection, which limits those to 0.1% of a core.
 const YIELD_FACTOR: u32 = 1_000;
+/// The same without files. Then it is slow only on a busy machine, and the first upload is awaited.
+const YIELD_FACTOR_WHEN_EMPTY: u32 = 10;
 /// Time after which a replacement gives up the overlap. Enough for the largest directory on a cold SSD.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -64,8 +66,11 @@ impl NodeData {
             // Reading the locks holds up every program that takes one, and brief ones would keep
             // changing the report.
             let inspected = spawn_blocking(move || directory.inspect(&Locks::default())).await;
-            found.extend(inspected.ok().flatten());
-            pauses.insert(source, begun + (begun.elapsed() * YIELD_FACTOR).min(INTERVAL_MAX));
+            let inspected = inspected.ok().flatten();
+            let is_empty = matches!(inspected, Some((_, StoredFiles::Nothing)));
+            let factor = if is_empty { YIELD_FACTOR_WHEN_EMPTY } else { YIELD_FACTOR };
+            pauses.insert(source, begun + (begun.elapsed() * factor).min(INTERVAL_MAX));
+            found.extend(inspected);
         }
         let mut inventory = self.inventory.lock().await;
         let kept = inventory.stored_files.iter().filter(|(source, _)| paused.contains(*source));
