@@ -4,8 +4,9 @@
 use crate::convert::{ConvertError, field};
 use crate::migrate::Hostnames;
 use crate::object::{
-    Content, DataChoice, DataCopy, DataEpoch, DataId, DataReport, LostCopy, RemovedCopy,
-    RemovedVolume, ReplacedFile, Replica, SkippedFiles, SpareCopy, SpareRole, VolumeRemoval,
+    Content, DataChoice, DataCopy, DataEpoch, DataId, DataReport, ForeignWriter, LostCopy,
+    RemovedCopy, RemovedVolume, ReplacedFile, Replica, SkippedFiles, SpareCopy, SpareRole,
+    StoredFiles, VolumeRemoval,
 };
 use crate::spec::{DataSource, is_volume_name};
 use crate::time::Timestamp;
@@ -43,8 +44,53 @@ impl From<&DataReport> for wire::DataReport {
             removed: report.removed.iter().map(Into::into).collect(),
             replaced_files: replaced_files.collect(),
             skipped_files: skipped_files.collect(),
+            stored_files: report.stored_files.iter().map(wire_stored_files).collect(),
+            foreign_writers: report.foreign_writers.iter().map(wire_writer).collect(),
         }
     }
+}
+
+fn wire_writer(writer: &ForeignWriter) -> wire::ForeignWriter {
+    wire::ForeignWriter {
+        container: writer.container.clone(),
+        compose_project: writer.compose_project.clone().unwrap_or_default(),
+        source: writer.source.to_string(),
+    }
+}
+
+fn read_writer(wire: wire::ForeignWriter) -> Option<ForeignWriter> {
+    Some(ForeignWriter {
+        source: wire.source.parse().ok()?,
+        container: wire.container,
+        compose_project: Some(wire.compose_project).filter(|project| !project.is_empty()),
+    })
+}
+
+fn wire_stored_files((source, files): (&DataSource, &StoredFiles)) -> wire::StoredFiles {
+    let kind = match files {
+        StoredFiles::Uploads => "uploads",
+        StoredFiles::Nothing => "nothing",
+        StoredFiles::TooMany => "too-many",
+        StoredFiles::Other(_) => "other",
+        StoredFiles::Database(_) => "database",
+    };
+    wire::StoredFiles {
+        source: source.to_string(),
+        kind: kind.to_owned(),
+        path: files.path().unwrap_or_default().to_owned(),
+    }
+}
+
+fn read_stored_files(wire: wire::StoredFiles) -> Option<(DataSource, StoredFiles)> {
+    let files = match wire.kind.as_str() {
+        "uploads" => StoredFiles::Uploads,
+        "nothing" => StoredFiles::Nothing,
+        "too-many" => StoredFiles::TooMany,
+        "other" => StoredFiles::Other(wire.path),
+        "database" => StoredFiles::Database(wire.path),
+        _ => return None,
+    };
+    Some((wire.source.parse().ok()?, files))
 }
 
 impl From<&RemovedVolume> for wire::RemovedVolume {
@@ -150,6 +196,8 @@ impl From<wire::DataReport> for DataReport {
             removed: removed.filter(|copy| is_volume_name(&copy.volume.name)).collect(),
             replaced_files: replaced_files.collect(),
             skipped_files: skipped_files.collect(),
+            stored_files: wire.stored_files.into_iter().filter_map(read_stored_files).collect(),
+            foreign_writers: wire.foreign_writers.into_iter().filter_map(read_writer).collect(),
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::volumes::inspect::{Found, Query};
 use crate::volumes::ledger::{Ledger, LedgerFile};
 use crate::volumes::record::Record;
 use crate::volumes::reserve::Reserve;
-use crate::volumes::single_writer::{Writer, conflict};
+use crate::volumes::single_writer::{Writer, conflict, is_predecessor};
 use crate::volumes::survey::Survey;
 use crate::volumes::{DataRequests, Role, Spare, VolumeReport};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,9 @@ use std::io;
 use std::path::PathBuf;
 use tracing::error;
 use weft_desired::Desired;
-use weft_proto::object::{Content, DataId, DataReport, FileConflicts, Replica, Task};
+use weft_proto::object::{
+    Content, DataId, DataReport, FileConflicts, ForeignWriter, Replica, StoredFiles, Task,
+};
 use weft_proto::spec::{DataSource, is_anonymous_in_engine};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId};
@@ -21,6 +23,10 @@ use weft_runtime::TaskObservation;
 /// Maximum number of reported volumes, and of reported bind mounts. The managers keep every node's
 /// report in memory. Enough for a full node whose tasks have several each.
 const MAX_REPORTED: usize = 4_000;
+
+/// Maximum number of directories whose kind of files is reported. Each may have a long file name, and
+/// managers ignore a report above 2 MiB. Tasks do not overlap on the others.
+const MAX_INSPECTED: usize = 1_000;
 
 /// Precision of reported times, in milliseconds. Each change of a report is a write to the
 /// cluster's state.
@@ -48,6 +54,8 @@ pub(super) struct Inventory {
     pub(super) reserve: Option<Reserve>,
     pub(super) found: BTreeMap<DataSource, Found>,
     pub(super) file_conflicts: FileConflicts,
+    pub(super) stored_files: BTreeMap<DataSource, StoredFiles>,
+    pub(super) foreign_writers: Vec<ForeignWriter>,
     users: BTreeMap<TaskId, User>,
     pub(super) new_id: fn() -> u64,
 }
@@ -69,6 +77,8 @@ impl Inventory {
             file,
             reserve: None,
             file_conflicts: FileConflicts::default(),
+            stored_files: BTreeMap::new(),
+            foreign_writers: Vec::new(),
             found,
             users,
             new_id,
@@ -215,7 +225,7 @@ impl Inventory {
         self.sources(task).keys().filter(|source| self.is_tracked(source)).count()
     }
 
-    fn writes(&self, task: &Task) -> BTreeSet<DataSource> {
+    pub(super) fn writes(&self, task: &Task) -> BTreeSet<DataSource> {
         let stores = |source: &DataSource| self.found.get(source) != Some(&Found::Special);
         let sources = self.sources(task).into_iter();
         sources.filter(|(source, writable)| *writable && stores(source)).map(|(s, _)| s).collect()
@@ -230,10 +240,25 @@ impl Inventory {
         self.users.values().any(|user| user.stopped.is_none() && user.writes.contains(source))
     }
 
-    /// Returns a task that `task` has to wait for, and the source that both write to.
+    /// Returns where the files of a source are, if they were last found on the node's own disks.
+    pub(super) fn local_path(&self, source: &DataSource) -> Option<PathBuf> {
+        let path = self.survey.path(source, self.ledger.records.get(source));
+        path.filter(|_| matches!(self.found.get(source), Some(Found::Local(_))))
+    }
+
+    /// Checks whether a task may write to a source beside another task of its replica.
+    pub(super) fn may_overlap(&self, task: &Task, other: &Task, source: &DataSource) -> bool {
+        let node = (self.node.0, self.node.1.as_str());
+        let files = self.stored_files.get(source);
+        is_predecessor(other, task) && files.is_some_and(|it| task.may_overlap_on(source, it, node))
+    }
+
+    /// Returns a task that `task` has to wait for, and the source that both write to. It does not wait
+    /// for its predecessor on the `shared` sources.
     pub(super) fn other_writer(
         &self,
         task: &Task,
+        shared: &BTreeSet<DataSource>,
         desired: &Desired,
         seen: &BTreeMap<TaskId, TaskObservation>,
     ) -> Option<(String, DataSource)> {
@@ -241,6 +266,7 @@ impl Inventory {
         if own.is_empty() {
             return None;
         }
+        let unshared = &own - shared;
         seen.iter().filter(|(id, _)| **id != task.id).find_map(|(id, seen)| {
             let user = self.users.get(id);
             if !runs(seen) && (user.is_none() || seen.exit().is_some()) {
@@ -249,7 +275,9 @@ impl Inventory {
             let other = desired.tasks.get(id);
             let sources = other.map(|other| self.writes(other));
             let sources = sources.as_ref().or(user.map(|user| &user.writes));
-            let source = conflict(task, &own, Writer { task: other, sources })?;
+            let overlaps = other.is_some_and(|other| is_predecessor(other, task));
+            let exclusive = if overlaps { &unshared } else { &own };
+            let source = conflict(task, exclusive, Writer { task: other, sources })?;
             let name = other.map(Task::name).or(user.map(|user| user.replica.to_string()));
             Some((name.unwrap_or_else(|| format!("task {}", id.short())), source.clone()))
         })
@@ -422,6 +450,7 @@ impl Inventory {
         if !copies.is_empty()
             || !spares.is_empty()
             || !removed.is_empty()
+            || !self.foreign_writers.is_empty()
             || !report.data.is_empty()
             || self.ledger.number > 0
         {
@@ -432,6 +461,8 @@ impl Inventory {
                 removed,
                 replaced_files: self.file_conflicts.replaced.clone(),
                 skipped_files: self.file_conflicts.skipped.clone(),
+                stored_files: self.stored_files.clone().into_iter().take(MAX_INSPECTED).collect(),
+                foreign_writers: self.foreign_writers.clone(),
             };
         }
     }

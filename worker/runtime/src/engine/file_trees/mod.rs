@@ -2,8 +2,8 @@
 //!
 //! A tree is unpacked into memory and mounted read-only. If the task mounts a volume at the same
 //! target, the tree is merged into that volume instead: at the start, when the task's predecessor
-//! has stopped, so that an update that fails earlier changes nothing. The packs of a large tree are
-//! downloaded before either.
+//! has stopped unless it has the same tree, so that an update that fails earlier changes nothing. The
+//! packs of a large tree are downloaded before either.
 
 mod access;
 mod directory;
