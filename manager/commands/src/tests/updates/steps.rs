@@ -11,12 +11,13 @@ use weft_proto::task_state::TaskState;
 
 impl World {
     pub(super) fn settled(mut objects: Vec<Object>) -> World {
-        // Tasks with a bind mount wait until the nodes have said what they have there.
+        // Tasks with a bind mount wait until the nodes have said what they have there, and only one
+        // replica would start on an empty directory.
         for object in &mut objects {
             if let Object::Node(node) = object {
                 let copies = &mut node.description.data.copies;
                 copies.entry("/srv/db".parse().unwrap()).or_default().content =
-                    weft_proto::object::Content::Empty;
+                    weft_proto::object::Content::Data;
             }
         }
         let mut world = World::new(objects);
