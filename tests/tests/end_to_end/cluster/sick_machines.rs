@@ -346,7 +346,7 @@ fn a_hung_engine_keeps_no_traffic_for_a_dead_container_and_gets_no_tasks() -> an
     let all_answered = || (0..12).all(|_| answers(8000) && answers(8001)).then_some(());
     cluster.wait("all tasks answer", all_answered)?;
     let mut pids = Vec::new();
-    for name in ["name=web", "name=once"] {
+    for name in ["name=web[.]", "name=once[.]"] {
         let container = engines[0].run(&["ps", "-q", "--filter", name])?;
         pids.push(engines[0].run(&["inspect", "--format", "{{.State.Pid}}", container.trim()])?);
     }

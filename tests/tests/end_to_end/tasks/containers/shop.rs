@@ -259,7 +259,10 @@ pub(crate) fn survives_machine_failures() -> anyhow::Result<()> {
 
     first_manager.weft_ok(&["service", "update", "db", "--env-add", "A=1"])?;
     shop.shows([&first_manager], "an update")?;
-    let container = shop.engines[at].run(&["ps", "-q", "--filter", "name=db.1."])?;
+    // The filter is a regular expression, which may also match the ID in the name of another task.
+    let running = ["ps", "--format", "{{.Names}}", "--filter", "name=db[.]1[.]"];
+    let container = shop.engines[at].run(&running)?;
+    assert_eq!(container.lines().count(), 1, "the database does not run once: {container}");
     shop.engines[at].run(&["kill", container.trim()])?;
     shop.shows([&first_manager], "a crash of the database")?;
     first_manager.weft_ok(&["node", "update", "--availability", "drain", home.name()])?;
