@@ -2,10 +2,10 @@
 
 use super::commands::{run, words};
 use super::containers::Machine;
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use std::fs;
 use std::path::Path;
-use std::time::Instant;
+use std::thread;
 use weft_tests::{Cluster, DebianImage, Docker};
 
 const PYTHON: &str = "/usr/bin/python3";
@@ -91,16 +91,17 @@ fn a_release_loses_no_request_for_uploads_and_gives_a_database_one_writer() -> a
         (said.contains(reason) && !said.contains("shop_web stops")).then_some(())
     })?;
 
-    let old = worker.docker.run(&["ps", "-q", "--filter", "name=shop_web"])?;
-    let begun = Instant::now();
-    let deployed = manager.weft(&words(&format!("{deploy} --detach")))?;
-    ensure!(deployed.success() && deployed.stderr.contains(reason), "{}", deployed.combined());
     let mut answered = 0_usize;
-    while worker.docker.run(&["ps", "-q"])?.contains(old.trim()) {
-        ensure!(begun.elapsed() < cluster.timeout(), "the old task does not stop");
-        cluster.get(manager, 8000).context("a request during the release")?;
-        answered += 1;
-    }
+    let deployed = thread::scope(|scope| {
+        let deployment = scope.spawn(|| manager.weft(&words(&deploy)));
+        while !deployment.is_finished() {
+            cluster.get(manager, 8000).context("a request during the release")?;
+            answered += 1;
+        }
+        let output = deployment.join().map_err(|_| anyhow!("the deployment panicked"))??;
+        anyhow::Ok(output)
+    })?;
+    ensure!(deployed.success() && deployed.stderr.contains(reason), "{}", deployed.combined());
     assert_eq!(cluster.get(manager, 8000)?.trim(), "2");
     let uploads = run(&cluster, "exec shop_web /usr/bin/ls /up")?.lines().count();
     assert!(answered > 0 && uploads > answered, "{uploads} uploads of {answered} requests");
