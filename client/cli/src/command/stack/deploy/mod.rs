@@ -79,6 +79,10 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     let placed = placed.await;
     let placed = obstacles.record(placed)?;
     take_over::keep_anonymous_volumes(&mut stack, &deployed);
+    // In a move, the containers decide: they may have got other volumes since an earlier attempt.
+    if take_over.is_none() {
+        take_over::return_anonymous_volumes(requests, &mut stack, &deployed).await?;
+    }
     if let Some(take_over) = take_over.as_mut().filter(|_| placed.is_some()) {
         take_over.adapt(&mut stack, &in_use, &mut obstacles).await?;
     }

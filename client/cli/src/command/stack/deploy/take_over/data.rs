@@ -16,7 +16,9 @@ use weft_proto::wire;
 use weft_proto::wire::mount::Kind;
 use weft_stack::{Service, Stack};
 
-/// Docker's own label for such volumes. On a mount, it says that no file names the volume.
+/// Docker's own label for such volumes. On a mount, it says that no file names the volume. Docker
+/// ignores its value, so that holds `SERVICE:TARGET`. The volume's record gets the labels of the
+/// mount, and so still knows its place once the service is removed.
 const ANONYMOUS_LABEL: &str = "com.docker.volume.anonymous";
 
 /// Resolves the links in a path of this machine.
@@ -65,7 +67,9 @@ pub(super) fn adopt(
                 let is_left = match fate(service, old, copies, resolve) {
                     Fate::NoData | Fate::Mounted => false,
                     Fate::Anonymous if own.len() == 1 && has_one_task => {
-                        mount_anonymous(service, anonymous_mount(old, &stack.name));
+                        let mount =
+                            anonymous_mount(service, &old.name, &old.destination, &stack.name);
+                        mount_anonymous(service, mount);
                         false
                     }
                     Fate::Anonymous | Fate::Left => true,
@@ -87,13 +91,64 @@ pub(in crate::command::stack::deploy) fn keep_anonymous_volumes(
         let Some((old, _)) = deployed.service(&stack.name, &service.spec.name) else { continue };
         for mount in wire::ServiceSpec::from(&old.spec).task.unwrap_or_default().mounts {
             if mount.labels.iter().any(|label| label.key == ANONYMOUS_LABEL)
-                && is_kept_image_volume(&container_labels(service), &mount.target)
-                && mount_at(service, &mount.target).is_none_or(is_anonymous)
+                && keeps_anonymous_data(service, &mount.target)
             {
                 mount_anonymous(service, mount);
             }
         }
     }
+}
+
+/// Gives the services that return after their removal the volumes that they had taken over.
+pub(super) fn return_anonymous_volumes(
+    stack: &mut Stack,
+    deployed: &Deployed,
+    listings: &[wire::VolumeListing],
+) {
+    for service in &mut stack.services {
+        if deployed.service(&stack.name, &service.spec.name).is_some() {
+            continue;
+        }
+        for (target, volumes) in left_by(&service.spec.name, &stack.name, listings) {
+            // Nothing tells which of several has the data that is meant.
+            if let [volume] = volumes.as_slice()
+                && keeps_anonymous_data(service, target)
+            {
+                let mount = anonymous_mount(service, volume, target, &stack.name);
+                mount_anonymous(service, mount);
+            }
+        }
+    }
+}
+
+/// Lists the stack's unused volumes that a service has taken over, by their targets.
+fn left_by<'a>(
+    service: &str,
+    stack: &str,
+    listings: &'a [wire::VolumeListing],
+) -> BTreeMap<&'a str, Vec<&'a str>> {
+    let mut found: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let unused = listings.iter().filter(|listing| listing.services.is_empty());
+    for spec in unused.filter_map(|listing| listing.volume.as_ref()?.spec.as_ref()) {
+        if label_of(spec, DOCKER_STACK_LABEL) == Some(stack)
+            && let Some(place) = label_of(spec, ANONYMOUS_LABEL)
+            && let Some((user, target)) = place.split_once(':')
+            && user == service
+        {
+            found.entry(target).or_default().push(spec.name.as_str());
+        }
+    }
+    found
+}
+
+fn label_of<'a>(volume: &'a wire::VolumeSpec, key: &str) -> Option<&'a str> {
+    volume.labels.iter().find(|label| label.key == key).map(|label| label.value.as_str())
+}
+
+/// Checks that the file neither mounts something else at a target, nor says that it has no data.
+fn keeps_anonymous_data(service: &Service, target: &str) -> bool {
+    is_kept_image_volume(&container_labels(service), target)
+        && mount_at(service, target).is_none_or(is_anonymous)
 }
 
 /// What becomes of a container's mount.
@@ -157,13 +212,14 @@ fn describe_left(service: &Service, container: &Container, old: &Mount) -> Strin
     )
 }
 
-fn anonymous_mount(old: &Mount, stack: &str) -> wire::Mount {
+fn anonymous_mount(service: &Service, volume: &str, target: &str, stack: &str) -> wire::Mount {
+    let place = format!("{}:{target}", service.spec.name);
     let label = |key: &str, value: &str| wire::Label { key: key.into(), value: value.into() };
     wire::Mount {
         kind: Kind::Volume.into(),
-        source: old.name.clone(),
-        target: old.destination.clone(),
-        labels: vec![label(DOCKER_STACK_LABEL, stack), label(ANONYMOUS_LABEL, "")],
+        source: volume.to_owned(),
+        target: target.to_owned(),
+        labels: vec![label(DOCKER_STACK_LABEL, stack), label(ANONYMOUS_LABEL, &place)],
         ..wire::Mount::default()
     }
 }

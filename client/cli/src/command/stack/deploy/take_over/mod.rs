@@ -88,6 +88,19 @@ pub(super) async fn overlooked(
     ))
 }
 
+/// Gives new services the anonymous volumes that they had taken over before their stack was removed.
+pub(super) async fn return_anonymous_volumes(
+    requests: Requests<'_>,
+    stack: &mut Stack,
+    deployed: &Deployed,
+) -> anyhow::Result<()> {
+    if stack.services.iter().any(|it| deployed.service(&stack.name, &it.spec.name).is_none()) {
+        let listings = members::volume_listings(requests.client).await?;
+        data::return_anonymous_volumes(stack, deployed, &listings);
+    }
+    Ok(())
+}
+
 fn has_services(deployed: &Deployed, stack: &Name) -> bool {
     deployed.services.iter().any(|(service, _)| members::is_member(&service.spec.labels, stack))
 }

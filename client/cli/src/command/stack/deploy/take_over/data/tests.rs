@@ -77,6 +77,72 @@ fn an_anonymous_volume_is_mounted_whether_the_file_or_the_image_declares_it() {
     }
 }
 
+fn mounts_of(stack: &Stack) -> &[wire::Mount] {
+    &stack.services[0].spec.task.as_ref().unwrap().mounts
+}
+
+/// Returns a stack that has taken over an anonymous volume.
+fn moved_in(keys: &str) -> Stack {
+    let mut moved = stack(keys);
+    assert!(left(&mut moved, &[app(&[anonymous("/data")])], &Copies::new()).is_empty());
+    moved
+}
+
+/// Returns the volume of a mount as managers list it, once its service is removed.
+fn kept(mount: &wire::Mount) -> wire::VolumeListing {
+    let spec = wire::VolumeSpec {
+        name: mount.source.clone(),
+        labels: mount.labels.clone(),
+        ..wire::VolumeSpec::default()
+    };
+    let record = wire::Volume { spec: Some(spec), ..wire::Volume::default() };
+    wire::VolumeListing { volume: Some(record), ..wire::VolumeListing::default() }
+}
+
+fn deployed_anew(keys: &str, listings: &[wire::VolumeListing]) -> Stack {
+    let mut again = stack(keys);
+    return_anonymous_volumes(&mut again, &Deployed::default(), listings);
+    again
+}
+
+#[test]
+fn a_stack_that_was_removed_gets_its_anonymous_volume_again() {
+    for keys in ["volumes: [/data]", "init: true"] {
+        let first = moved_in(keys);
+        let again = deployed_anew(keys, &[kept(&mounts_of(&first)[0])]);
+        assert_eq!(mounts_of(&again), mounts_of(&first), "{keys}");
+    }
+}
+
+#[test]
+fn a_kept_anonymous_volume_does_not_override_the_file() {
+    let listings = [kept(&mounts_of(&moved_in("init: true"))[0])];
+    for keys in ["volumes: ['db:/data']", "labels: [weft.data.ignore=/data]"] {
+        assert_eq!(mounts_of(&deployed_anew(keys, &listings)), mounts_of(&stack(keys)), "{keys}");
+    }
+}
+
+#[test]
+fn an_anonymous_volume_returns_only_if_it_is_the_one_unused_volume_of_that_service() {
+    let own = mounts_of(&moved_in("init: true"))[0].clone();
+    let relabelled = |key: &str, value: &str| {
+        let mut mount = own.clone();
+        let label = mount.labels.iter_mut().find(|label| label.key == key).unwrap();
+        value.clone_into(&mut label.value);
+        kept(&mount)
+    };
+    let cases = [
+        vec![relabelled(DOCKER_STACK_LABEL, "blog")],
+        vec![relabelled(ANONYMOUS_LABEL, "shop_db:/data")],
+        vec![relabelled(ANONYMOUS_LABEL, "")],
+        vec![wire::VolumeListing { services: vec!["other".to_owned()], ..kept(&own) }],
+        vec![kept(&own), kept(&wire::Mount { source: "b".repeat(64), ..own.clone() })],
+    ];
+    for listings in cases {
+        assert!(mounts_of(&deployed_anew("init: true", &listings)).is_empty(), "{listings:?}");
+    }
+}
+
 #[test]
 fn an_anonymous_volume_is_left_by_replicas_and_under_another_mount() {
     for keys in ["deploy: {replicas: 2}", "volumes: ['db:/data']"] {
