@@ -24,8 +24,9 @@ pub(in crate::command::stack) struct TakenOver {
     staying: BTreeSet<PathBuf>,
     /// The outermost directories whose data is in volumes, with their names as in `./data`.
     moved: BTreeMap<PathBuf, String>,
-    /// The names of the directories that stay only because `.gitignore` does not exclude their files.
-    not_ignored: BTreeSet<String>,
+    /// The names of the directories that stay only because `.gitignore` does not exclude their files,
+    /// each with one of those.
+    not_ignored: BTreeMap<String, PathBuf>,
 }
 
 impl TakenOver {
@@ -35,7 +36,7 @@ impl TakenOver {
         mut written: BTreeSet<PathBuf>,
         is_shared: &dyn Fn(&Path) -> bool,
     ) -> Self {
-        let (mut moved, mut not_ignored) = (BTreeMap::new(), BTreeSet::new());
+        let (mut moved, mut not_ignored) = (BTreeMap::new(), BTreeMap::new());
         for bind in stack.binds.iter().filter(|bind| written.contains(&bind.path)) {
             if let Some(name) = &bind.relative
                 && !has_project(name)
@@ -44,8 +45,8 @@ impl TakenOver {
                 && !is_on_own_disk(&bind.path)
                 && !is_shared(&bind.path)
             {
-                if has_shipped_files(bind) {
-                    not_ignored.insert(name.clone());
+                if let Some(file) = shipped_file(bind) {
+                    not_ignored.insert(name.clone(), file);
                 } else {
                     moved.insert(bind.path.clone(), name.clone());
                 }
@@ -70,7 +71,7 @@ impl TakenOver {
             if let Some(name) = &bind.relative
                 && has_moved(name)
                 && bind.path.is_dir()
-                && !has_shipped_files(bind)
+                && shipped_file(bind).is_none()
             {
                 moved.insert(bind.path.clone(), name.clone());
             }
@@ -87,10 +88,13 @@ impl TakenOver {
 
     /// Says before a move how more directories would get volumes.
     pub(super) fn advice(&self) -> Vec<String> {
-        let advice = |name: &String| {
+        // Unlike `uploads/*`, a rule for the directory overrides exceptions like `!uploads/.htaccess`.
+        let advice = |(name, file): (&String, &PathBuf)| {
             format!(
-                "{name} may have files that you edit, so it is not copied into a volume: if it has \
-                 only data, list it in .gitignore before the move, which needs no repository"
+                "{name} is not copied into a volume, since .gitignore does not exclude {}, which \
+                 you may edit: if the directory has only data, list the directory itself at the \
+                 end of .gitignore before the move, which needs no repository",
+                file.display()
             )
         };
         self.not_ignored.iter().map(advice).collect()
@@ -158,10 +162,10 @@ fn is_on_own_disk(dir: &Path) -> bool {
     device(dir) != dir.parent().and_then(device)
 }
 
-/// Checks whether a directory has a file that `.gitignore` does not exclude. Nothing else tells uploads
+/// Finds a file of a directory that `.gitignore` does not exclude. Nothing else tells uploads
 /// from settings, whose later edits would never reach a copy.
-fn has_shipped_files(bind: &Bind) -> bool {
-    let Some(project) = project_of(bind) else { return true };
+fn shipped_file(bind: &Bind) -> Option<PathBuf> {
+    let Some(project) = project_of(bind) else { return Some(bind.path.clone()) };
     let rules = IgnoreRules::new(project, Vec::new());
     let mut pending = vec![bind.path.clone()];
     while let Some(dir) = pending.pop() {
@@ -173,11 +177,11 @@ fn has_shipped_files(bind: &Bind) -> bool {
             if is_dir {
                 pending.push(path);
             } else if !is_placeholder(&path) {
-                return true;
+                return Some(path.strip_prefix(project).unwrap_or(&path).to_owned());
             }
         }
     }
-    false
+    None
 }
 
 #[cfg(test)]
@@ -188,8 +192,8 @@ mod tests {
 
     const IGNORED: (&str, &str) = (".gitignore", "up\nshared\nCaddyfile");
 
-    /// Returns the directories that move, if a container writes to all mounts without `:ro`.
-    fn moved(files: &[(&str, &str)], mounts: &[&str]) -> Vec<String> {
+    /// Decides for a container that writes to all mounts without `:ro`.
+    fn decided(files: &[(&str, &str)], mounts: &[&str]) -> TakenOver {
         let dir = tempfile::tempdir().unwrap();
         for (name, text) in files {
             fs::create_dir_all(dir.path().join(name).parent().unwrap()).unwrap();
@@ -204,7 +208,19 @@ mod tests {
         let written: BTreeSet<PathBuf> = binds.map(|bind| bind.path.clone()).collect();
         let taken = TakenOver::of(&stack, written.clone(), &|dir| dir.ends_with("shared"));
         assert!(written.iter().all(|path| taken.read(path).is_some()), "a source would be sent");
-        taken.moved.into_values().collect()
+        taken
+    }
+
+    fn moved(files: &[(&str, &str)], mounts: &[&str]) -> Vec<String> {
+        decided(files, mounts).moved.into_values().collect()
+    }
+
+    #[test]
+    fn the_advice_names_an_exception_in_gitignore_and_following_it_works() {
+        let files = |rules| [(".gitignore", rules), ("up/.htaccess", "x"), ("up/a.pdf", "x")];
+        let advice = decided(&files("up/*\n!up/.htaccess"), &["./up:/up"]).advice().concat();
+        assert!(advice.contains("does not exclude up/.htaccess"), "{advice}");
+        assert_eq!(moved(&files("up/*\n!up/.htaccess\nup/"), &["./up:/up"]), ["./up"]);
     }
 
     #[test]
