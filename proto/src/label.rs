@@ -33,6 +33,8 @@ labels! {
 
     /// Of a service: its `container_name` in the stack file.
     ContainerName = "weft.container-name",
+    /// Of a service: the constraint by which `--take-over` holds it on the node of its data.
+    TakeOverConstraint = "weft.take-over.constraint",
     /// Of a service: its tasks' host names, if its spec has none.
     DefaultHostname = "weft.default-hostname",
     /// Of a service: its restart policy, if its stack file has none.

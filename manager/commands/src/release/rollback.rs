@@ -9,11 +9,12 @@ use weft_core::orchestrator;
 use weft_core::releases::{is_good, missing, obstacle, origin, previous};
 use weft_core::store::State;
 use weft_proto::defaults;
+use weft_proto::label::KnownLabel;
 use weft_proto::object::{
     ReleaseKind, ReleaseSource, ReleaseStep, StackRelease, StepAction, StepDependency, StepGoal,
     StepState,
 };
-use weft_proto::spec::ServiceSpec;
+use weft_proto::spec::{Constraint, ServiceSpec};
 
 /// Returns the release of this number, or with 0 the last good one before the current content.
 pub fn target(history: &History, number: u64) -> Result<&Arc<StackRelease>, ReleaseError> {
@@ -53,10 +54,10 @@ pub fn release(
             (false, false) => StepGoal::Deploy,
         };
         let spec = old.content().filter(|_| exists || goal == StepGoal::Deploy)?;
-        let step = returning(state, old, goal, spec);
         Some(if is_good(target) {
-            step
+            returning(state, old, goal, &without_take_over_constraint(spec))
         } else {
+            let step = returning(state, old, goal, spec);
             ReleaseStep { monitor: old.monitor.max(step.monitor), ..step }
         })
     };
@@ -69,6 +70,16 @@ pub fn release(
             ReleaseSource { commit: target.source.commit.clone(), ..source },
         )
     })
+}
+
+/// Once its tasks have run, their data places a service, and may have moved since.
+fn without_take_over_constraint(spec: &ServiceSpec) -> ServiceSpec {
+    let mut spec = spec.clone();
+    let label = spec.labels.remove(KnownLabel::TakeOverConstraint.key());
+    if let Some(added) = label.and_then(|text| text.parse::<Constraint>().ok()) {
+        spec.task.constraints.retain(|constraint| *constraint != added);
+    }
+    spec
 }
 
 /// Returns a step that goes back to a spec. That has worked before, so it is monitored only briefly,

@@ -10,6 +10,7 @@ use weft_core::caller::Scope;
 use weft_core::fixture::{file, secret, stored_image};
 use weft_core::images::lookup_and_expiry;
 use weft_proto::command::Change;
+use weft_proto::label::KnownLabel;
 use weft_proto::object::{Data, StoredImage};
 use weft_proto::spec::{Image, Mode, STACK_LABEL, TaskSpec};
 use weft_proto::time::Timestamp;
@@ -37,6 +38,23 @@ fn rolling_back_again_goes_further_back_and_keeps_the_replicas() {
     refused(world.roll_back_to(0), ErrorKind::FailedPrecondition, &["no earlier"]);
     world.roll_back_to(4).unwrap();
     assert_eq!(world.running(), "web:v4 web:v4");
+}
+
+#[test]
+fn a_rollback_does_not_bring_back_the_constraint_of_a_take_over() {
+    let (own, added) = ("node.role!=manager", "node.hostname!=elsewhere");
+    let mut moved_in = plain("web", "v1");
+    let spec = moved_in.spec.as_mut().unwrap();
+    spec.task.as_mut().unwrap().constraints = vec![own.to_owned(), added.to_owned()];
+    let key = KnownLabel::TakeOverConstraint.key().to_owned();
+    spec.labels.push(wire::Label { key, value: added.to_owned() });
+    let mut world = World::with(vec![moved_in]);
+    world.deploy(vec![plain("web", "v2")]);
+
+    world.roll_back_to(0).unwrap();
+    assert_eq!(world.running(), "web:v1");
+    let view = world.view();
+    assert_eq!(view.services().next().unwrap().spec.task.constraints, [own.parse().unwrap()]);
 }
 
 #[test]

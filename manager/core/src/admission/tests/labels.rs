@@ -61,7 +61,7 @@ fn decide(label: KnownLabel) -> Decision {
         L::TakeHttpPorts => Own,
         L::Standalone | L::BindPath | L::BindFiles | L::RescheduleDelay | L::Schedule => Own,
         L::MuteProblems | L::StartWithoutManager | L::SlowStart | L::Quorum => Own,
-        L::BindTakenOver => Own,
+        L::BindTakenOver | L::TakeOverConstraint => Own,
         // A probe has the rights of an anonymous visitor.
         L::Probe => Own,
         // Its host name is made of the service's name, which admission decides about.

@@ -27,6 +27,7 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use weft_client::release;
+use weft_proto::label::KnownLabel;
 use weft_proto::object::{Node, NodeState, ReleaseState, abbreviate_names};
 use weft_proto::spec::ImageRef;
 use weft_proto::{Name, wire};
@@ -243,7 +244,10 @@ impl TakeOver {
                 service.place, service.name
             ));
         } else if needs_pin {
-            task.constraints.push(format!("node.id=={}", self.here.id));
+            let constraint = format!("node.id=={}", self.here.id);
+            task.constraints.push(constraint.clone());
+            let key = KnownLabel::TakeOverConstraint.key().to_owned();
+            service.spec.labels.push(wire::Label { key, value: constraint });
         }
     }
 
