@@ -8,7 +8,7 @@ use weft_desired::Desired;
 use weft_proto::object::FileConflicts;
 use weft_proto::spec::BIND_PATH_LABEL;
 use weft_runtime::VolumeStorage;
-use weft_runtime::engine::file_conflicts;
+use weft_runtime::engine::{SavedFiles, file_conflicts};
 
 impl NodeData {
     /// Lists them for the tasks that the managers still know.
@@ -28,10 +28,12 @@ impl NodeData {
         if filled.is_empty() {
             return FileConflicts::default();
         }
+        // The volumes of process tasks are in the state directory.
+        let saved = SavedFiles::in_state_dir(self.dir.parent().unwrap_or(&self.dir));
         let list = move || {
             let mut all = FileConflicts::default();
             for (task, data) in filled {
-                let found = file_conflicts(&data, task);
+                let found = file_conflicts(&saved, &data, task);
                 all.replaced.extend(found.replaced);
                 all.skipped.extend(found.skipped);
             }

@@ -159,7 +159,8 @@ pub(crate) fn file_conflicts(
         let files = &node.description.data.replaced_files;
         for file in files.iter().filter(|file| file.task == task.id) {
             warnings.push(format!(
-                "the deployed {} replaces a version that {} had changed, which is saved on {} as {}",
+                "the deployed {} replaces a version that {} had changed, which is saved on {} for \
+                 30 days as {}",
                 file.path, step.spec.name, node.description.hostname, file.saved
             ));
         }

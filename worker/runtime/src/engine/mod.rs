@@ -63,7 +63,7 @@ pub use crate::engine::needed_images::{ImageAnswer, ImageLink, ImageQuestion};
 pub use client::{Engine, EngineChoice, EngineError, EngineKind};
 pub use cluster_images::{BlobData, ClusterImages};
 pub use disk_space::DiskSpace;
-pub use file_trees::{file_conflicts, has_only_deployed_files};
+pub use file_trees::{SavedFiles, file_conflicts, has_only_deployed_files};
 pub use image_gc::ImageLimits;
 pub use launch::ImageLaunch;
 pub use support::ImageSupport;
@@ -222,6 +222,7 @@ impl EngineRuntime {
         watcher.spawn(cdi::follow(Arc::clone(&shared)));
         watcher.spawn(image_gc::collect_periodically(Arc::clone(&shared)));
         watcher.spawn(file_trees::collect_packs(Arc::clone(&shared)));
+        watcher.spawn(file_trees::expire_saved_files(Arc::clone(&shared)));
         Ok(Self { shared, _watcher: watcher })
     }
 

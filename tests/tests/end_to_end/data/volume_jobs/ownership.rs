@@ -371,7 +371,7 @@ fn a_replaced_file_is_named_once_with_its_copy() -> anyhow::Result<()> {
         let saved = deployed.split_whitespace().find(|word| word.ends_with("/db.json"));
         assert_eq!(fs::read_to_string(saved.context(deployed.clone())?)?, "edited\n");
         let again = site.deploy("shop", &file)?;
-        assert!(!again.contains("weft-replaced"), "{again}");
+        assert!(!again.contains("replaced-files"), "{again}");
         Ok(())
     })
 }

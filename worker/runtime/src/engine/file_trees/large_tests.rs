@@ -4,7 +4,7 @@ use crate::engine::file_trees::merge::Owners;
 use crate::engine::file_trees::pack_cache::PackCache;
 use crate::engine::file_trees::read_only::ReadOnly;
 use crate::engine::file_trees::volume::Filling;
-use crate::engine::file_trees::{file_conflicts, has_only_deployed_files};
+use crate::engine::file_trees::{SavedFiles, file_conflicts, has_only_deployed_files};
 use crate::engine::{BlobData, ClusterImages};
 use crate::fixture::task_id;
 use async_trait::async_trait;
@@ -71,12 +71,14 @@ fn new_volume(dir: &Path) -> Filling {
         owners: Owners { public: (1000, 1000), user: None },
         mounted_files: Vec::new(),
         packs: PackCache(dir.join("packs")),
+        saved: Some(SavedFiles::in_state_dir(dir)),
     }
 }
 
 /// Returns the paths that the start of a task has not deployed.
 fn skipped(filling: &Filling, task: TaskId) -> Vec<String> {
-    file_conflicts(&filling.data, task).skipped.into_iter().flat_map(|files| files.paths).collect()
+    let conflicts = file_conflicts(filling.saved.as_ref().unwrap(), &filling.data, task);
+    conflicts.skipped.into_iter().flat_map(|files| files.paths).collect()
 }
 
 /// Returns the list of a tree, and how many of its packs had to be downloaded.

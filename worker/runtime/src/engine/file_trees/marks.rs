@@ -46,9 +46,28 @@ pub(super) fn was_shipped(path: &Path) -> bool {
     lgetxattr(path, ATTRIBUTE, &mut text).is_ok() && !text.starts_with(b"0 ")
 }
 
-/// Notes that files are deployed into a new volume.
+/// Notes that files are deployed into a volume that is new on this node. One with files was moved or
+/// restored, and would seem to have lost its data if a deployment had replaced all that tasks wrote.
 pub(super) fn mark_volume(data: &Path) {
-    _ = setxattr(data, ATTRIBUTE, b"", XattrFlags::empty());
+    if has_only_directories(data) {
+        _ = setxattr(data, ATTRIBUTE, b"", XattrFlags::empty());
+    }
+}
+
+/// Directories do not count, since they may be mount points.
+fn has_only_directories(data: &Path) -> bool {
+    let mut pending = vec![data.to_owned()];
+    while let Some(dir) = pending.pop() {
+        let Ok(entries) = fs::read_dir(dir) else { return false };
+        for entry in entries {
+            let Ok(entry) = entry else { return false };
+            if !entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                return false;
+            }
+            pending.push(entry.path());
+        }
+    }
+    true
 }
 
 /// Makes a volume count as data from now on. Otherwise it would seem to have lost its data when the

@@ -15,6 +15,7 @@ mod merged;
 mod nested_volumes;
 mod pack_cache;
 mod read_only;
+mod saved_files;
 mod skipped;
 mod staged;
 mod task_dirs;
@@ -25,6 +26,8 @@ mod volume;
 pub use marks::has_only_deployed_files;
 pub(super) use nested_volumes::mount as mount_nested_volumes;
 pub(super) use pack_cache::collect_packs;
+pub use saved_files::SavedFiles;
+pub(super) use saved_files::expire_saved_files;
 pub(super) use task_dirs::TreeDirs;
 pub use volume::file_conflicts;
 
@@ -95,6 +98,7 @@ async fn write_trees(
                 owners,
                 mounted_files: mounted_files(launch, container, image, &file.target),
                 packs: packs.clone(),
+                saved: Some(SavedFiles::of(&shared.config)),
             }),
             None => None,
         };

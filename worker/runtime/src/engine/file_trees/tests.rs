@@ -3,14 +3,16 @@ use crate::engine::file_trees::read_only::with_mount_points;
 use crate::fixture::task_id;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
+use std::time::Duration;
 use weft_archive::{DataPaths, Item, ItemKind};
+use weft_proto::object::FileConflicts;
 
-/// A volume as an engine lays it out.
-struct Volume(tempfile::TempDir);
+/// A volume as an engine lays it out, and the state directory of its node.
+struct Volume(tempfile::TempDir, tempfile::TempDir);
 
 impl Volume {
     fn new() -> Self {
-        let volume = Volume(tempfile::tempdir().unwrap());
+        let volume = Volume(tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         fs::create_dir(volume.path("")).unwrap();
         volume
     }
@@ -34,7 +36,16 @@ impl Volume {
             owners: Owners { public: (1000, 1000), user: None },
             mounted_files: Vec::new(),
             packs: PackCache::default(),
+            saved: Some(self.saved()),
         }
+    }
+
+    fn saved(&self) -> SavedFiles {
+        SavedFiles::in_state_dir(self.1.path())
+    }
+
+    fn conflicts(&self, task: TaskId) -> FileConflicts {
+        file_conflicts(&self.saved(), &self.0.path().join("_data"), task)
     }
 
     fn set_access(&self, name: &str, uid: u32, mode: u32) {
@@ -66,7 +77,7 @@ impl Volume {
 
     /// Returns the files that tasks have kept out, and the ignored ones that were left out.
     fn skipped(&self) -> [String; 2] {
-        let groups = file_conflicts(&self.0.path().join("_data"), task_id(1)).skipped;
+        let groups = self.conflicts(task_id(1)).skipped;
         [false, true].map(|is_ignored| {
             let group = groups.iter().find(|group| group.is_ignored == is_ignored);
             group.map(|group| group.paths.join(" ")).unwrap_or_default()
@@ -130,8 +141,46 @@ fn nothing_that_a_task_wrote_is_lost_in_a_deployment() {
     assert_eq!((volume.read("db").unwrap().as_str(), volume.read("db-wal")), ("\0task", None));
     assert_eq!(volume.read("conf").unwrap(), "2");
     assert_eq!(volume.skipped(), ["acme db db-wal own", ""]);
-    let saved = volume.0.path().join(format!("weft-replaced/{}/conf", task_id(1)));
-    assert_eq!(fs::read_to_string(saved).unwrap(), "task");
+    let replaced = volume.conflicts(task_id(1)).replaced;
+    assert_eq!((replaced.len(), replaced[0].path.as_str()), (1, "conf"));
+    assert_eq!(fs::read_to_string(&replaced[0].saved).unwrap(), "task");
+}
+
+#[test]
+fn a_saved_copy_outlives_its_volume_and_is_kept_for_thirty_days() {
+    let volume = Volume::new();
+    volume.deploy(&[("shop/orders.json", "1")]);
+    volume.write("shop/orders.json", "task");
+    volume.deploy(&[("shop/orders.json", "2")]);
+    let copy = volume.conflicts(task_id(1)).replaced.remove(0).saved;
+    let saved_at = fs::metadata(&copy).unwrap().modified().unwrap();
+    // As the engine does after a move or a removal.
+    fs::remove_dir_all(volume.0.path()).unwrap();
+    volume.saved().expire(saved_at + Duration::from_hours(30 * 24 - 1));
+    assert_eq!(fs::read_to_string(&copy).unwrap(), "task");
+    volume.saved().expire(saved_at + Duration::from_hours(30 * 24 + 1));
+    assert!(!Path::new(&copy).exists());
+}
+
+#[test]
+fn two_volumes_of_a_task_do_not_overwrite_each_others_saved_copies() {
+    let dir = tempfile::tempdir().unwrap();
+    let saved = SavedFiles::in_state_dir(dir.path());
+    let copies = ["one", "two"].map(|name| {
+        let data = dir.path().join(name).join("_data");
+        saved.save(&data, task_id(1), Path::new("conf"), name.as_bytes()).unwrap()
+    });
+    assert_eq!(copies.map(|copy| fs::read_to_string(copy).unwrap()), ["one", "two"]);
+}
+
+#[test]
+fn a_file_is_not_replaced_if_its_copy_cannot_be_saved() {
+    let volume = Volume::new();
+    volume.deploy(&[("conf", "1")]);
+    volume.write("conf", "task");
+    fs::write(volume.1.path().join("replaced-files"), "not a directory").unwrap();
+    assert!(volume.try_deploy("", &directory(&[("conf", "2")])).is_err());
+    assert_eq!(volume.read("conf").unwrap(), "task");
 }
 
 #[test]
@@ -156,6 +205,18 @@ fn a_volume_whose_only_write_was_replaced_does_not_seem_emptied() {
     volume.write("conf", "task");
     volume.deploy(&[("conf", "2")]);
     assert!(volume.has_data());
+    // A move brings the files with their marks, but not the record.
+    fs::remove_dir_all(volume.0.path().join("weft-deployed")).unwrap();
+    volume.deploy(&[("conf", "2")]);
+    assert!(volume.has_data());
+}
+
+#[test]
+fn empty_directories_do_not_make_a_new_volume_data() {
+    let volume = Volume::new();
+    fs::create_dir_all(volume.path("mount/point")).unwrap();
+    volume.deploy(&[("conf", "1")]);
+    assert!(!volume.has_data());
 }
 
 #[test]
@@ -299,7 +360,7 @@ fn a_skipped_file_is_named_until_it_can_be_deployed() {
         assert_eq!(volume.skipped(), ["dir/a own", ""]);
         assert_eq!(volume.read("own").unwrap(), "task");
     }
-    assert_eq!(file_conflicts(&volume.0.path().join("_data"), task_id(2)).skipped, []);
+    assert_eq!(volume.conflicts(task_id(2)).skipped, []);
     fs::remove_file(volume.path("own")).unwrap();
     fs::create_dir(volume.path("dir")).unwrap();
     volume.deploy(&[("dir/a", "3"), ("own", "3")]);

@@ -1,11 +1,12 @@
-//! Merges a tree into a volume. The tree that was deployed last, and the files that a deployment has
-//! replaced, are beside the volume's `_data`: tasks cannot see them, and they go with the volume.
+//! Merges a tree into a volume. The tree that was deployed last is beside the volume's `_data`: tasks
+//! cannot see it, and it is deleted with the volume.
 
 use crate::engine::file_trees::access::Access;
 use crate::engine::file_trees::directory::Handle;
 use crate::engine::file_trees::merge::{Owners, Present, Step, step};
 use crate::engine::file_trees::merged::Merged;
 use crate::engine::file_trees::pack_cache::PackCache;
+use crate::engine::file_trees::saved_files::SavedFiles;
 use crate::engine::file_trees::skipped::Skipped;
 use crate::engine::file_trees::staged::Staged;
 use crate::engine::file_trees::{marks, skipped};
@@ -24,43 +25,20 @@ use weft_archive::{DataPaths, Item, ItemKind, Tree, is_placeholder};
 use weft_kernel::durable;
 use weft_proto::TaskId;
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
-use weft_proto::object::{FileConflicts, ReplacedFile};
+use weft_proto::object::FileConflicts;
 use weft_proto::packs::PackList;
 use weft_proto::spec::Digest;
 
 /// Directory with the trees that were deployed last.
 const DEPLOYED: &str = "weft-deployed";
-/// Directory with the tasks' versions of files, by the task whose start replaced them.
-const REPLACED: &str = "weft-replaced";
 /// Extension of the file beside a record with what was sent for a merge that has not ended.
 const UNFINISHED: &str = "unfinished";
-/// Replaced files that are reported for one start. Their directory has the others.
-const MAX_REPORTED: usize = 10;
 
 /// Lists the files that the start of a task has replaced in the volume whose directory is `data`, and
 /// those that it has not.
-pub fn file_conflicts(data: &Path, task: TaskId) -> FileConflicts {
+pub fn file_conflicts(saved: &SavedFiles, data: &Path, task: TaskId) -> FileConflicts {
     let skipped = skipped::read(&data.with_file_name(DEPLOYED), task);
-    FileConflicts { replaced: saved_files(data, task), skipped }
-}
-
-fn saved_files(data: &Path, task: TaskId) -> Vec<ReplacedFile> {
-    let root = data.with_file_name(REPLACED).join(task.to_string());
-    let mut files = Vec::new();
-    let mut dirs = vec![root.clone()];
-    while let Some(dir) = dirs.pop() {
-        for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-            let list = if entry.path().is_dir() { &mut dirs } else { &mut files };
-            list.push(entry.path());
-        }
-    }
-    files.sort();
-    let describe = |saved: &PathBuf| ReplacedFile {
-        task,
-        path: saved.strip_prefix(&root).unwrap_or(saved).display().to_string(),
-        saved: saved.display().to_string(),
-    };
-    files.iter().take(MAX_REPORTED).map(describe).collect()
+    FileConflicts { replaced: saved.list(data, task), skipped }
 }
 
 /// Where a tree goes.
@@ -77,6 +55,9 @@ pub(super) struct Filling {
     /// Where the packs are, if the tree is large.
     #[serde(default)]
     pub(super) packs: PackCache,
+    /// Where the tasks' versions of replaced files go. Without it, no such file is replaced.
+    #[serde(default)]
+    pub(super) saved: Option<SavedFiles>,
 }
 
 impl Filling {
@@ -514,9 +495,10 @@ impl Merge<'_> {
     }
 
     fn save(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let saved = self.state.with_file_name(REPLACED).join(self.task.to_string()).join(path);
-        DirBuilder::new().recursive(true).mode(0o700).create(saved.parent().unwrap_or(&saved))?;
-        durable::replace(&saved, bytes)?;
+        let Some(files) = &self.filling.saved else {
+            return Err(io::Error::other("the daemon was upgraded while the task was starting"));
+        };
+        let saved = files.save(&self.filling.data, self.task, path, bytes)?;
         warn!(task = %self.task, ?saved, "a deployment replaces a file that a task has changed");
         Ok(())
     }
