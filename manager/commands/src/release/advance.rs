@@ -10,7 +10,7 @@ use crate::release::step::Writer;
 use crate::release::traffic::{self, Finding};
 use crate::release::verdict::{Observed, Verdict};
 use crate::release::{
-    members, pacing, probes, pruning, rollback, start, step, step_tasks, verdict,
+    members, new_volumes, pacing, probes, pruning, rollback, start, step, step_tasks, verdict,
 };
 use std::sync::Arc;
 use weft_core::caller::{Grant, Scope};
@@ -350,6 +350,14 @@ impl Round<'_> {
                     || pacing::is_healthy_early(state, other, self.seen.now)
             };
             if other.state == StepState::Pending || waits && is_starting() {
+                turn = Turn::Later;
+            }
+        }
+        if !is_stopped(step) {
+            for other in new_volumes::awaited(state, release, step) {
+                if other.state == StepState::Failed {
+                    return Turn::Skip(other.spec.name.clone());
+                }
                 turn = Turn::Later;
             }
         }

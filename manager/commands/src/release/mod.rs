@@ -12,6 +12,7 @@ mod error_rate;
 pub mod history;
 pub mod listing;
 pub mod members;
+mod new_volumes;
 mod pacing;
 pub mod probes;
 mod pruning;
