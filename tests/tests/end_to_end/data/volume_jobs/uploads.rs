@@ -3,9 +3,8 @@
 use super::commands::{run, words};
 use super::containers::Machine;
 use anyhow::{Context, anyhow, ensure};
-use std::fs;
 use std::path::Path;
-use std::thread;
+use std::{fs, thread};
 use weft_tests::{Cluster, DebianImage, Docker};
 
 const PYTHON: &str = "/usr/bin/python3";
