@@ -24,7 +24,7 @@ const INTERRUPTED_DPKG: &str = r#"
         'until grep -qs waiting /root/output; do sleep 0.5; done' 'kill -9 $PPID' >other/DEBIAN/postinst
     chmod 755 other/DEBIAN/postinst
     dpkg-deb --build other >/dev/null
-    systemd-run -q dpkg --install /root/other.deb
+    systemd-run -q --unit other-dpkg dpkg --install /root/other.deb
     until [ -e locked ]; do sleep 0.1; done"#;
 
 /// Makes `older.deb` of that other package.
@@ -61,7 +61,8 @@ fn the_script_installs_a_binary_and_then_the_package_and_a_second_run_changes_no
 
     machine.sh(INTERRUPTED_DPKG)?;
     let output = install("package")?;
-    assert!(output.contains("waiting for another program"), "{output}");
+    let journal = machine.sh("journalctl --no-pager --lines 40 --unit other-dpkg; dmesg | tail")?;
+    assert!(output.contains("waiting for another program"), "{output}\n{journal}");
     assert_eq!(machine.sh("dpkg --audit")?, "");
     assert_eq!(unit()?, "/lib/systemd/system/weft.service");
     let second = machine.daemon()?;
