@@ -179,9 +179,31 @@ impl LocalFiles {
     }
 }
 
-/// Names the mounts that cover what a Dockerfile copies into its image.
-pub(super) fn hidden_code(stack: &Stack) -> Vec<String> {
-    let mut hints = Vec::new();
+/// The mounts that cover what a Dockerfile copies into its image.
+pub(super) struct HiddenCode {
+    pub(super) hints: Vec<String>,
+    binds: Vec<Bind>,
+}
+
+impl HiddenCode {
+    /// Names those that would newly send a large source. That is a checkout, mounted for development,
+    /// and lacks what the build has added.
+    pub(super) fn mistakes(&self, placed: &Placed, is_new: impl Fn(&Bind) -> bool) -> Vec<String> {
+        let is_large = |name: &&String| placed.large.values().any(|it| it.written == **name);
+        let describe = |bind: &Bind| {
+            let source = bind.relative.as_ref().filter(is_large)?;
+            Some(format!(
+                "{}: {} would run the files of {source} instead of what was built into {}",
+                bind.place, bind.service, bind.target
+            ))
+        };
+        self.binds.iter().filter(|bind| is_new(bind)).filter_map(describe).collect()
+    }
+}
+
+/// Finds them, before the bind mounts are placed.
+pub(super) fn hidden_code(stack: &Stack) -> HiddenCode {
+    let (mut hints, mut binds) = (Vec::new(), Vec::new());
     for (service, recipe) in stack.services.iter().filter_map(|it| Some((it, recipe(it)?))) {
         let (dockerfile, ignore, name) =
             (Dockerfile::of(recipe), docker_ignore(recipe), &service.name);
@@ -206,6 +228,7 @@ pub(super) fn hidden_code(stack: &Stack) -> Vec<String> {
                      development, {remedy}",
                     bind.place
                 ));
+                binds.push(bind.clone());
             } else if covers && mount.kind() == Kind::Volume && !mount.source.is_empty() {
                 hints.push(format!(
                     "{}: volume {} keeps what the first image of {name} had in {target}, as in Docker: \
@@ -215,7 +238,7 @@ pub(super) fn hidden_code(stack: &Stack) -> Vec<String> {
             }
         }
     }
-    hints
+    HiddenCode { hints, binds }
 }
 
 #[cfg(test)]
@@ -264,7 +287,7 @@ mod tests {
         let placed = Placed { sent_paths: [path.clone()].into(), ..Placed::default() };
         (
             sent.join(" "),
-            [hidden_code(&stack), local.hints(&placed), local.undecided(&placed, |_| true)]
+            [hidden_code(&stack).hints, local.hints(&placed), local.undecided(&placed, |_| true)]
                 .concat()
                 .join("\n"),
         )

@@ -16,7 +16,7 @@ use crate::command::stack::kept_labels::KeptLabels;
 use crate::command::stack::obstacles::Obstacles;
 use crate::command::stack::requests::Requests;
 use crate::command::stack::{files, move_label, unused_binds};
-use crate::fetch;
+use crate::fetch::{self, Deployed};
 use crate::render::volume::{CopyRow, VolumeRow};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -25,7 +25,7 @@ use weft_client::{Client, is_denied};
 use weft_proto::object::{Node, NodeState};
 use weft_proto::spec::{Constraint, DOCKER_STACK_LABEL, FileRef, ServiceSpec, stack_of};
 use weft_proto::{Name, NodeId, wire};
-use weft_stack::{DataPlace, Here, NodeData, Placed, Stack, Surroundings};
+use weft_stack::{Bind, DataPlace, Here, NodeData, Placed, Stack, Surroundings};
 
 /// Decides what the bind mounts of a stack become in this cluster.
 pub(super) async fn place(
@@ -36,7 +36,8 @@ pub(super) async fn place(
     dry_run: bool,
     obstacles: &mut Obstacles,
 ) -> anyhow::Result<Placed> {
-    files::print_hints(&local_files::hidden_code(stack));
+    let hidden = local_files::hidden_code(stack);
+    files::print_hints(&hidden.hints);
     let mut mounts =
         stack.services.iter().flat_map(|it| &it.spec.task).flat_map(|task| &task.mounts);
     if !mounts.any(|mount| mount.kind() == wire::mount::Kind::Bind) {
@@ -94,6 +95,7 @@ pub(super) async fn place(
             .any(|it| it.name == name && deployed.service(&stack.name, &it.spec.name).is_none())
     });
     obstacles.mistakes.extend(undecided);
+    obstacles.mistakes.extend(hidden.mistakes(&placed, |bind| !has_tree(deployed, stack, bind)));
     files::print_hints(&local.hints(&placed));
     files::print_hints(&placed.hints);
     placed.removals.iter().for_each(|line| eprintln!("weft: {line}"));
@@ -102,6 +104,15 @@ pub(super) async fn place(
         describe_all(&placed.data, &volumes).iter().for_each(|line| eprintln!("weft: {line}"));
     }
     Ok(placed)
+}
+
+/// Checks whether the service of a bind mount already gets deployed files at its target.
+fn has_tree(deployed: &Deployed, stack: &Stack, bind: &Bind) -> bool {
+    let own = stack.services.iter().find(|it| it.name == bind.service);
+    let old = own.and_then(|it| deployed.service(&stack.name, &it.spec.name));
+    old.is_some_and(|(old, _)| {
+        old.spec.task.files.iter().any(|file| file.is_tree() && file.target == bind.target)
+    })
 }
 
 /// Fetches the names of the files that services deploy into volumes.
@@ -132,9 +143,10 @@ pub(super) fn check(stack: &mut Stack, kept: KeptLabels<'_>) -> anyhow::Result<V
         ..Surroundings::new(&|path| local.read(path))
     })?;
     local.check_shared(stack, &placed)?;
-    let undecided = local.undecided(&placed, |_| true);
-    anyhow::ensure!(undecided.is_empty(), "{}", undecided.join("; "));
-    Ok([hidden, local.hints(&placed), placed.hints].concat())
+    let mistakes =
+        [local.undecided(&placed, |_| true), hidden.mistakes(&placed, |_| true)].concat();
+    anyhow::ensure!(mistakes.is_empty(), "{}", mistakes.join("; "));
+    Ok([hidden.hints, local.hints(&placed), placed.hints].concat())
 }
 
 /// Returns the node that this machine is. Commands on a worker reach the cluster through a context.
