@@ -42,7 +42,8 @@ fn rolling_back_again_goes_further_back_and_keeps_the_replicas() {
 
 #[test]
 fn a_rollback_does_not_bring_back_the_constraint_of_a_take_over() {
-    let (own, added) = ("node.role!=manager", "node.hostname!=elsewhere");
+    let own = "node.role!=manager";
+    let added = "node.hostname!=elsewhere";
     let mut moved_in = plain("web", "v1");
     let spec = moved_in.spec.as_mut().unwrap();
     spec.task.as_mut().unwrap().constraints = vec![own.to_owned(), added.to_owned()];

@@ -103,7 +103,9 @@ impl SavedFiles {
 pub(crate) async fn expire_saved_files(shared: Arc<Shared>) {
     loop {
         tokio::time::sleep(EXPIRY_INTERVAL).await;
-        let (saved, now) = (SavedFiles::of(&shared.config), (shared.config.now)());
+        let saved = SavedFiles::of(&shared.config);
+        let now = (shared.config.now)();
+        // It logs its own failures, and the next round tries again.
         _ = spawn_blocking(move || saved.expire(now)).await;
     }
 }

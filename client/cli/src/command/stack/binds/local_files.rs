@@ -203,7 +203,8 @@ impl HiddenCode {
 
 /// Finds them, before the bind mounts are placed.
 pub(super) fn hidden_code(stack: &Stack) -> HiddenCode {
-    let (mut hints, mut binds) = (Vec::new(), Vec::new());
+    let mut hints = Vec::new();
+    let mut binds = Vec::new();
     for (service, recipe) in stack.services.iter().filter_map(|it| Some((it, recipe(it)?))) {
         let (dockerfile, ignore, name) =
             (Dockerfile::of(recipe), docker_ignore(recipe), &service.name);

@@ -36,7 +36,8 @@ impl TakenOver {
         mut written: BTreeSet<PathBuf>,
         is_shared: &dyn Fn(&Path) -> bool,
     ) -> Self {
-        let (mut moved, mut not_ignored) = (BTreeMap::new(), BTreeMap::new());
+        let mut moved = BTreeMap::new();
+        let mut not_ignored = BTreeMap::new();
         for bind in stack.binds.iter().filter(|bind| written.contains(&bind.path)) {
             if let Some(name) = &bind.relative
                 && !has_project(name)
