@@ -177,8 +177,8 @@ fn describe_skipped(files: &SkippedFiles, service: &Name, hostname: &str) -> Str
     let why = if files.is_ignored {
         "Git ignores those, and its volume has data already"
     } else {
-        "its volume has data in their place, or lacks their directory; once that is changed, the \
-         next task gets them"
+        "its volume has its own version of that data, or lacks their directory; once that is \
+         changed, the next task gets them"
     };
     format!("{service} on {hostname} does not get {}: {why}", names.join(", "))
 }

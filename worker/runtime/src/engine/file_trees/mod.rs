@@ -16,6 +16,7 @@ mod nested_volumes;
 mod pack_cache;
 mod read_only;
 mod saved_files;
+mod second_copy;
 mod skipped;
 mod staged;
 mod task_dirs;

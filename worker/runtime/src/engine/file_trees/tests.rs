@@ -439,3 +439,36 @@ fn a_read_only_tree_has_the_mount_points_of_what_is_mounted_into_it() {
         .extend(["a", "a/modules"].map(|dir| (dir.into(), Item::public(ItemKind::Directory))));
     assert_eq!(tree, expected);
 }
+
+#[test]
+fn a_local_copy_of_an_unknown_database_is_not_mixed_into_the_volume() {
+    let volume = Volume::new();
+    volume.deploy(&[("settings", "1"), ("themes/a.css", "1")]);
+    for (name, text) in [("LOCK", ""), ("CURRENT", "7"), ("7.log", "\0orders")] {
+        volume.write(name, text);
+    }
+    let mut project = vec![("settings", "2"), ("themes/a.css", "1"), ("themes/a.png", "\0")];
+    project.extend([("LOCK", ""), ("CURRENT", "9"), ("9.log", "\0tests"), ("index/1", "1")]);
+    for later in [None, Some(("10.log", "\0more"))] {
+        project.extend(later);
+        volume.deploy(&project);
+        assert_eq!(volume.read("CURRENT").unwrap(), "7");
+        assert!(["9.log", "10.log", "index"].iter().all(|name| !volume.path(name).exists()));
+    }
+    assert_eq!(volume.skipped()[0], "10.log 9.log CURRENT LOCK index");
+    assert_eq!(["settings", "themes/a.png"].map(|name| volume.read(name).unwrap()), ["2", "\0"]);
+
+    // Nor does cleaning the project up remove what both copies have.
+    volume.deploy(&[("settings", "3")]);
+    assert!(["LOCK", "CURRENT", "7.log"].iter().all(|name| volume.path(name).exists()));
+}
+
+#[test]
+fn a_file_that_an_installer_wrote_keeps_no_other_out() {
+    let volume = Volume::new();
+    volume.deploy(&[("index.php", "1")]);
+    volume.write("config.php", "installer");
+    volume.deploy(&[("index.php", "1"), ("config.php", "project"), ("logo.png", "\0")]);
+    assert_eq!(volume.read("logo.png").unwrap(), "\0");
+    assert_eq!(volume.skipped()[0], "config.php");
+}

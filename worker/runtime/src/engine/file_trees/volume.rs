@@ -7,9 +7,10 @@ use crate::engine::file_trees::merge::{Owners, Present, Step, step};
 use crate::engine::file_trees::merged::Merged;
 use crate::engine::file_trees::pack_cache::PackCache;
 use crate::engine::file_trees::saved_files::SavedFiles;
+use crate::engine::file_trees::second_copy::{InVolume, NewPath};
 use crate::engine::file_trees::skipped::Skipped;
 use crate::engine::file_trees::staged::Staged;
-use crate::engine::file_trees::{marks, skipped};
+use crate::engine::file_trees::{marks, second_copy, skipped};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
@@ -281,6 +282,35 @@ impl Merge<'_> {
         Ok(true)
     }
 
+    /// Lists the paths that `new` adds as a second copy of the tasks' data.
+    fn second_copy<'v>(
+        &self,
+        before: &'v Version,
+        new: &'v Version,
+    ) -> io::Result<BTreeSet<&'v Path>> {
+        // Without a record, as after a move, the files of earlier deployments would count as the tasks'.
+        if before.tree.0.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let mut added = Vec::new();
+        for (path, item) in &new.tree.0 {
+            if before.tree.0.contains_key(path) || new.data.cover(path) {
+                continue;
+            }
+            let present = self.volume.below(&self.whole(path))?;
+            let in_volume = match present.filter(|present| present.meta.is_file()) {
+                None => InVolume::NoFile,
+                Some(file) if file.content()?.as_ref() == Some(&item.kind) => InVolume::SameFile,
+                // It may be a former mount point.
+                Some(file) if file.is_empty()? => InVolume::NoFile,
+                Some(_) => InVolume::OtherFile,
+            };
+            let is_binary = matches!(&item.kind, ItemKind::File(bytes) if bytes.contains(&0));
+            added.push(NewPath { path, is_binary, in_volume });
+        }
+        Ok(second_copy::find(&added, before.shipped_files().map(|(path, _)| path)))
+    }
+
     /// Adds to `before` what the merge of `begun` has done until it failed. A rollback would otherwise find
     /// nothing to do, and another tree would take those files for the tasks' own.
     fn add_progress(&self, before: &mut Version, begun: &Version) -> io::Result<()> {
@@ -333,6 +363,7 @@ impl Merge<'_> {
     /// `takes_data`: the volume has no data yet, so it gets that of the tree.
     fn run(&mut self, before: &Version, new: &Version, takes_data: bool) -> io::Result<()> {
         self.staged = self.stage(before, new, takes_data)?;
+        let second_copy = self.second_copy(before, new)?;
         let (was_data, is_data) = (&before.data, &new.data);
         let (before, new) = (&before.tree, &new.tree);
         let Filling { subpath, owners, .. } = self.filling;
@@ -356,7 +387,12 @@ impl Merge<'_> {
         for path in gone.chain(new.0.keys()) {
             let (before, new) = (before.0.get(path), new.0.get(path));
             let whole = self.whole(path);
-            if is_data.cover(path) {
+            if second_copy.contains(path.as_path()) {
+                // A directory stands for all that is in it.
+                if path.parent().is_none_or(|parent| !second_copy.contains(parent)) {
+                    self.skipped.kept.push(whole);
+                }
+            } else if is_data.cover(path) {
                 if let Some(item) = new {
                     self.offer_data(whole, item, takes_data, before != new)?;
                 }
