@@ -8,7 +8,7 @@ use crate::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use crate::object::Blob;
 use crate::spec::Digest;
 use crate::{Name, SecretText};
-use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, MAX_TAG_LEN, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::hmac;
 use std::{fmt, io};
@@ -78,10 +78,14 @@ impl Pack {
     /// The content cannot be encrypted.
     pub fn seal(&self, content: &[u8]) -> io::Result<Vec<u8>> {
         let (key, nonce) = self.cipher()?;
-        let mut bytes = content.to_vec();
-        key.seal_in_place_append_tag(nonce, Aad::empty(), &mut bytes)
+        let mut bytes = Vec::with_capacity(PACK_MAGIC.len() + content.len() + MAX_TAG_LEN);
+        bytes.extend(PACK_MAGIC);
+        bytes.extend(content);
+        let tag = key
+            .seal_in_place_separate_tag(nonce, Aad::empty(), &mut bytes[PACK_MAGIC.len()..])
             .map_err(|_| io::Error::other("a pack cannot be encrypted"))?;
-        Ok([PACK_MAGIC, bytes.as_slice()].concat())
+        bytes.extend(tag.as_ref());
+        Ok(bytes)
     }
 
     /// Decrypts it.

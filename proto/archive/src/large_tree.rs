@@ -6,11 +6,12 @@
 
 use crate::outline::Outline;
 use crate::tree::{LARGEST, Tree};
+use rayon::prelude::*;
 use std::collections::BTreeMap;
 use std::io::{BufRead, Cursor, Read};
 use std::ops::Range;
 use std::sync::Arc;
-use std::{fmt, io, vec};
+use std::{fmt, io, iter, vec};
 use weft_proto::object::Blob;
 use weft_proto::packs::{MAX_PACK_CONTENT, Pack, PackList, Salt};
 use weft_proto::spec::Digest;
@@ -20,6 +21,7 @@ use weft_proto::spec::Digest;
 const MIN_PACK_CONTENT: usize = 128 << 10;
 /// A pack ends where this many bits of the rolling hash are zero: on average 128 KiB after the minimum.
 const BOUNDARY_BITS: u32 = 17;
+const TAR_BLOCK_BYTES: usize = 512;
 /// A random number for each byte, from SplitMix64, for the rolling hash of FastCDC.
 static GEAR: [u64; 256] = {
     let (mut table, mut index, mut state) = ([0; 256], 0, 0_u64);
@@ -48,8 +50,11 @@ impl LargeTree {
     /// # Errors
     /// A name cannot be stored, or the names take too much space.
     pub fn new(tree: &Tree, outline: &Outline) -> io::Result<Self> {
-        let bytes = outline.encode()?;
+        let mut bytes = outline.encode()?;
         let middle = bytes.len();
+        // Growing would copy it. An item has a header, and its content is padded.
+        let size = usize::try_from(tree.size()).unwrap_or_default();
+        bytes.reserve(size + (tree.0.len() + 1) * 2 * TAR_BLOCK_BYTES);
         let bytes = Tree::append_archive(&tree.0, &outline.data, bytes)?;
         if (bytes.len() - middle) as u64 > LARGEST.archive_bytes {
             return Err(io::Error::other("its paths are too long"));
@@ -63,20 +68,29 @@ impl LargeTree {
     /// They cannot be encrypted.
     pub fn cut(self, salt: &Salt) -> io::Result<Packs> {
         let mut places = BTreeMap::new();
-        let mut cut = |mut rest: Range<usize>| -> io::Result<Vec<Pack>> {
-            let mut packs = Vec::new();
-            while !rest.is_empty() {
-                let place = rest.start..rest.start + first_length(&self.bytes[rest.clone()]);
-                let pack = Pack::of(salt, &self.bytes[place.clone()])?;
-                rest.start = place.end;
-                places.insert(pack.blob().digest, (pack, place));
-                packs.push(pack);
-            }
+        let mut cut = |part: Range<usize>| -> io::Result<Vec<Pack>> {
+            let describe = |place: Range<usize>| {
+                Pack::of(salt, &self.bytes[place.clone()]).map(|pack| (pack, place))
+            };
+            let found = self.places_in(part).par_bridge().map(describe);
+            let mut found = found.collect::<io::Result<Vec<_>>>()?;
+            found.sort_by_key(|(_, place)| place.start);
+            let packs = found.iter().map(|(pack, _)| *pack).collect();
+            places.extend(found.into_iter().map(|it| (it.0.blob().digest, it)));
             Ok(packs)
         };
         let (outline, archive) = (cut(0..self.middle)?, cut(self.middle..self.bytes.len())?);
         let list = PackList { is_file: self.is_file, salt: *salt, outline, archive };
         Ok(Packs { list, tree: self, places })
+    }
+
+    /// Lists where the packs of a part of the bytes are.
+    fn places_in(&self, mut rest: Range<usize>) -> impl Iterator<Item = Range<usize>> + Send {
+        iter::from_fn(move || {
+            let place = rest.start..rest.start + first_length(&self.bytes[rest.clone()]);
+            rest.start = place.end;
+            (!place.is_empty()).then_some(place)
+        })
     }
 }
 

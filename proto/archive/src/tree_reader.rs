@@ -2,11 +2,13 @@
 //! any file, however much there is, and follows no link below the root.
 
 use crate::tree::{Item, ItemKind, LARGEST, Limits, Owner, Tree, stays_inside};
+use rayon::prelude::*;
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Files that only make Git keep a directory.
 const PLACEHOLDERS: [&str; 5] = [".gitkeep", ".keep", ".gitignore", ".placeholder", ".empty"];
@@ -99,15 +101,21 @@ fn walk(
         }
     }
     // A file may have grown since it was measured.
-    let mut bytes_left = limits.bytes;
-    for (path, whole, meta) in files {
+    let bytes_read = AtomicU64::new(0);
+    let read = |(path, whole, meta): (PathBuf, PathBuf, Metadata)| {
+        let bytes_left = limits.bytes.saturating_sub(bytes_read.load(Ordering::Relaxed));
         let mut bytes = Vec::with_capacity(usize::try_from(meta.len()).unwrap_or_default());
         File::open(&whole)
             .and_then(|file| file.take(bytes_left + 1).read_to_end(&mut bytes))
             .map_err(|error| unreadable(&whole, &error))?;
-        bytes_left = bytes_left.checked_sub(bytes.len() as u64).ok_or_else(too_large)?;
-        local.tree.0.insert(path, item(ItemKind::File(bytes), &meta));
-    }
+        let length = bytes.len() as u64;
+        if bytes_read.fetch_add(length, Ordering::Relaxed) + length > limits.bytes {
+            return Err(too_large());
+        }
+        Ok((path, item(ItemKind::File(bytes), &meta)))
+    };
+    let files: Vec<(PathBuf, Item)> = files.into_par_iter().map(read).collect::<Result<_, _>>()?;
+    local.tree.0.extend(files);
     let is_blank = |path: &PathBuf| {
         path.as_os_str().is_empty() || PLACEHOLDERS.iter().any(|name| path == Path::new(name))
     };

@@ -5,6 +5,7 @@ use crate::engine::client::EngineError;
 use crate::engine::{ClusterImages, EngineConfig, Shared};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File};
@@ -78,9 +79,10 @@ impl PackCache {
     /// Packs are not synced, so those that are present are verified.
     fn missing(&self, packs: &[Pack]) -> io::Result<BTreeSet<Blob>> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
-        let mut missing: BTreeSet<Blob> = packs.iter().map(Pack::blob).collect();
-        missing.retain(|pack| !fs::read(self.path(pack)).is_ok_and(|it| Blob::of(&it) == *pack));
-        Ok(missing)
+        // Decrypting detects damage as well as the digest does, and is several times faster.
+        let is_intact =
+            |pack: &Pack| fs::read(self.path(&pack.blob())).and_then(|it| pack.open(it)).is_ok();
+        Ok(packs.par_iter().filter(|pack| !is_intact(pack)).map(Pack::blob).collect())
     }
 
     async fn download_one(

@@ -4,11 +4,15 @@ use crate::engine::container_files::CONTAINER_FILE;
 use crate::engine::file_trees::access::Access;
 use crate::engine::file_trees::merge::Owners;
 use crate::engine::file_trees::volume::create;
+use rayon::prelude::*;
 use rustix::fs::{XattrFlags, lsetxattr};
-use std::fs;
 use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
+use std::{fs, mem};
 use weft_archive::{Item, ItemKind, Tree, read_items};
+
+/// Bytes of files that are read ahead, to be written on all cores.
+const BATCH_BYTES: usize = 2 << 20;
 
 /// How a tree is written.
 #[derive(Debug, Default)]
@@ -25,20 +29,33 @@ pub(super) struct ReadOnly {
 impl ReadOnly {
     pub(super) fn unpack(&self, root: &Path, archive: impl BufRead) -> io::Result<()> {
         let mut written = Tree::default();
-        read_items(archive, |path, mut item| {
-            self.write(root, &path, &item)?;
-            if let ItemKind::File(bytes) = &mut item.kind {
-                *bytes = Vec::new();
+        let (mut batch, mut batch_bytes) = (Vec::new(), 0);
+        read_items(archive, |path, item| {
+            let ItemKind::File(bytes) = &item.kind else {
+                self.write(root, &path, &item)?;
+                written.0.insert(path, item);
+                return Ok(());
+            };
+            written.0.insert(path.clone(), Item::public(ItemKind::File(Vec::new())));
+            batch_bytes += bytes.len();
+            batch.push((path, item));
+            if batch_bytes >= BATCH_BYTES {
+                self.write_all(root, mem::take(&mut batch))?;
+                batch_bytes = 0;
             }
-            written.0.insert(path, item);
             Ok(())
         })?;
+        self.write_all(root, batch)?;
         for (path, item) in &with_mount_points(written.clone(), self.mount_points.clone()).0 {
             if !written.0.contains_key(path) {
                 self.write(root, path, item)?;
             }
         }
         Ok(())
+    }
+
+    fn write_all(&self, root: &Path, files: Vec<(PathBuf, Item)>) -> io::Result<()> {
+        files.into_par_iter().try_for_each(|(path, item)| self.write(root, &path, &item))
     }
 
     fn write(&self, root: &Path, path: &Path, item: &Item) -> io::Result<()> {
