@@ -10,7 +10,7 @@ mod resolver;
 #[cfg(test)]
 mod tests;
 
-pub use crate::shared::hide_secrets::hide_secrets;
+pub use crate::shared::hide_secrets::{hidden_label, hide_secrets};
 pub use definitions::{defined_guards, defined_middlewares, used_middlewares};
 pub use resolver::resolve;
 
