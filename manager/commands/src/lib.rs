@@ -32,4 +32,5 @@ pub mod task;
 #[cfg(test)]
 mod tests;
 pub mod user;
+pub mod viewers;
 pub mod volume;

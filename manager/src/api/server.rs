@@ -10,8 +10,10 @@ use crate::api::{
     watch,
 };
 use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
 use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status, Streaming};
+use weft_commands::viewers;
 use weft_proto::log_pattern::SEARCH_HEADER;
 use weft_proto::spec::SecretOrConfigKind::{Config, Secret};
 use weft_proto::wire::control_server::Control;
@@ -19,10 +21,16 @@ use weft_proto::wire::*;
 
 /// Each row is an RPC and its handler, which gets the service, the caller, the argument in
 /// parentheses if there is one, and the message. Those in brackets need the caller's credentials, or
-/// have no caller yet, and get the whole request.
+/// have no caller yet, and get the whole request. Those in braces are open to viewers, and their
+/// responses pass [`viewers::shown`].
 macro_rules! handlers {
     ([$($raw:ident($in:ty) -> $out:ty = $raw_handler:path;)*]
+     {$($read:ident($query:ty) -> $answer:ty = $reader:path;)*}
      $($rpc:ident($request:ty) -> $response:ty = $($handler:ident)::+ $(($argument:expr))?;)*) => {
+        /// The methods whose responses pass [`viewers::shown`].
+        #[cfg(test)]
+        pub(super) const FOR_VIEWERS: &[&str] = &["list_tasks", "watch", $(stringify!($read)),*];
+
         #[tonic::async_trait]
         impl Control for ControlService {
             type AccessStream = Frames;
@@ -46,8 +54,24 @@ macro_rules! handlers {
                 request: Request<ListTasksRequest>,
             ) -> Result<Response<ListTasksResponse>, Status> {
                 let (scope, message) = with_scope(request)?;
-                Ok(task::list(self, &scope, message).await?)
+                let response = task::list(self, &scope, message).await?;
+                Ok(response.map(|listed| viewers::shown(&scope, listed)))
             }
+
+            async fn watch(
+                &self,
+                request: Request<WatchRequest>,
+            ) -> Result<Response<Self::WatchStream>, Status> {
+                let (scope, message) = with_scope(request)?;
+                let events = watch::handlers::events(self, &scope, message).await?;
+                Ok(Response::new(events.map_ok(move |event| viewers::shown(&scope, event)).boxed()))
+            }
+
+            $(async fn $read(&self, request: Request<$query>) -> Result<Response<$answer>, Status> {
+                let (scope, message) = with_scope(request)?;
+                let response = $reader(self, &scope, message).await?;
+                Ok(Response::new(viewers::shown(&scope, response)))
+            })*
 
             $(async fn $raw(&self, request: Request<$in>) -> Result<Response<$out>, Status> {
                 Ok(Response::new($raw_handler(self, request).await?))
@@ -72,23 +96,41 @@ handlers! {
         finish_login(FinishLoginRequest) -> FinishLoginResponse = login::finish;
         check_session(CheckSessionRequest) -> CheckSessionResponse = check_session;
     ]
+    {
+        list_backups(ListBackupsRequest) -> ListBackupsResponse = backup_target::list;
+        list_backup_targets(ListBackupTargetsRequest) -> ListBackupTargetsResponse = backup_target::list_targets;
+        get_ca(GetCaRequest) -> GetCaResponse = ca_rotation::get;
+        list_certificates(ListCertificatesRequest) -> ListCertificatesResponse = certificates::list;
+        get_cluster(GetClusterRequest) -> GetClusterResponse = cluster::get;
+        state_hash(StateHashRequest) -> StateHashResponse = cluster::state_hash;
+        list_images(ListImagesRequest) -> ListImagesResponse = image::list;
+        list_volume_jobs(ListVolumeJobsRequest) -> ListVolumeJobsResponse = volume_job::list;
+        get_keys(GetKeysRequest) -> GetKeysResponse = key_rotation::get;
+        list_networks(ListNetworksRequest) -> ListNetworksResponse = network::list;
+        list_nodes(ListNodesRequest) -> ListNodesResponse = node::list;
+        list_dns_names(ListDnsNamesRequest) -> ListDnsNamesResponse = public_dns::list;
+        list_problems(ListProblemsRequest) -> ListProblemsResponse = problem::list;
+        list_history(ListHistoryRequest) -> ListHistoryResponse = problem::history;
+        list_releases(ListReleasesRequest) -> ListReleasesResponse = release::list;
+        diff_releases(DiffReleasesRequest) -> DiffReleasesResponse = release::diff;
+        list_services(ListServicesRequest) -> ListServicesResponse = service::list;
+        get_programmed(GetProgrammedRequest) -> GetProgrammedResponse = service::programmed;
+        get_stats(GetStatsRequest) -> GetStatsResponse = stats::handlers::get;
+        list_users(ListUsersRequest) -> ListUsersResponse = user::list;
+        list_issuers(ListIssuersRequest) -> ListIssuersResponse = issuer::list;
+        list_volumes(ListVolumesRequest) -> ListVolumesResponse = volume::list;
+    }
     list_audit(ListAuditRequest) -> ListAuditResponse = audit::list;
     set_autolock(SetAutolockRequest) -> SetAutolockResponse = autolock::set;
     get_unlock_key(GetUnlockKeyRequest) -> GetUnlockKeyResponse = autolock::unlock_key;
-    list_backups(ListBackupsRequest) -> ListBackupsResponse = backup_target::list;
     add_backup_target(AddBackupTargetRequest) -> AddBackupTargetResponse = backup_target::add_target;
     update_backup_target(UpdateBackupTargetRequest) -> UpdateBackupTargetResponse =
         backup_target::update_target;
     get_recovery_key(GetRecoveryKeyRequest) -> GetRecoveryKeyResponse = backup_target::recovery_key;
     remove_backup_target(RemoveBackupTargetRequest) -> RemoveBackupTargetResponse =
         backup_target::remove_target;
-    list_backup_targets(ListBackupTargetsRequest) -> ListBackupTargetsResponse = backup_target::list_targets;
-    get_ca(GetCaRequest) -> GetCaResponse = ca_rotation::get;
     rotate_ca(RotateCaRequest) -> RotateCaResponse = ca_rotation::rotate;
-    list_certificates(ListCertificatesRequest) -> ListCertificatesResponse = certificates::list;
     renew_certificates(RenewCertificatesRequest) -> RenewCertificatesResponse = certificates::renew;
-    get_cluster(GetClusterRequest) -> GetClusterResponse = cluster::get;
-    state_hash(StateHashRequest) -> StateHashResponse = cluster::state_hash;
     backup(BackupRequest) -> Self::BackupStream = cluster::backup;
     update_cluster(UpdateClusterRequest) -> UpdateClusterResponse = cluster::update;
     check_deployment(Streaming<DeploymentRequest>) -> CheckDeploymentResponse = dry_run::check_deployment;
@@ -99,22 +141,17 @@ handlers! {
     get_pack_salt(GetPackSaltRequest) -> GetPackSaltResponse = image::packs::salt;
     put_packs(PutPacksRequest) -> PutPacksResponse = image::packs::put;
     put_layer(Streaming<PutLayerRequest>) -> Self::PutLayerStream = image::put_layer;
-    list_images(ListImagesRequest) -> ListImagesResponse = image::list;
     start_volume_job(StartVolumeJobRequest) -> StartVolumeJobResponse = volume_job::start;
     cancel_volume_job(CancelVolumeJobRequest) -> CancelVolumeJobResponse = volume_job::cancel;
-    list_volume_jobs(ListVolumeJobsRequest) -> ListVolumeJobsResponse = volume_job::list;
     get_join_token(GetJoinTokenRequest) -> GetJoinTokenResponse = join_token::get;
     create_join_token(CreateJoinTokenRequest) -> CreateJoinTokenResponse = join_token::create;
     list_join_tokens(ListJoinTokensRequest) -> ListJoinTokensResponse = join_token::list;
     remove_join_token(RemoveJoinTokenRequest) -> RemoveJoinTokenResponse = join_token::remove;
     decide_node(DecideNodeRequest) -> DecideNodeResponse = join_token::decide_node;
-    get_keys(GetKeysRequest) -> GetKeysResponse = key_rotation::get;
     update_keys(UpdateKeysRequest) -> UpdateKeysResponse = key_rotation::update;
     create_network(CreateNetworkRequest) -> CreateNetworkResponse = network::create;
-    list_networks(ListNetworksRequest) -> ListNetworksResponse = network::list;
     update_network(UpdateNetworkRequest) -> UpdateNetworkResponse = network::update;
     remove_network(RemoveNetworkRequest) -> RemoveNetworkResponse = network::remove;
-    list_nodes(ListNodesRequest) -> ListNodesResponse = node::list;
     update_node(UpdateNodeRequest) -> UpdateNodeResponse = node::update;
     preview_drain(PreviewDrainRequest) -> PreviewDrainResponse = node::preview_drain;
     remove_node(RemoveNodeRequest) -> RemoveNodeResponse = node::remove;
@@ -123,18 +160,13 @@ handlers! {
     remove_receiver(RemoveReceiverRequest) -> RemoveReceiverResponse = receiver::remove;
     test_receiver(TestReceiverRequest) -> TestReceiverResponse = receiver::test;
     add_dns_name(AddDnsNameRequest) -> DnsNameChanges = public_dns::add;
-    list_dns_names(ListDnsNamesRequest) -> ListDnsNamesResponse = public_dns::list;
     remove_dns_name(RemoveDnsNameRequest) -> RemoveDnsNameResponse = public_dns::remove;
     resume_dns_name(ResumeDnsNameRequest) -> DnsNameChanges = public_dns::resume;
     login_registry(LoginRegistryRequest) -> LoginRegistryResponse = registry_login::log_in;
     submit_release(SubmitReleaseRequest) -> SubmitReleaseResponse = release::submit;
     rollback_stack(RollbackStackRequest) -> RollbackStackResponse = release::roll_back;
     update_release(UpdateReleaseRequest) -> UpdateReleaseResponse = release::update;
-    list_problems(ListProblemsRequest) -> ListProblemsResponse = problem::list;
     mute_problem(MuteProblemRequest) -> MuteProblemResponse = problem::mute;
-    list_history(ListHistoryRequest) -> ListHistoryResponse = problem::history;
-    list_releases(ListReleasesRequest) -> ListReleasesResponse = release::list;
-    diff_releases(DiffReleasesRequest) -> DiffReleasesResponse = release::diff;
     create_secret(CreateMaterialRequest) -> CreateMaterialResponse = secret_or_config::create(Secret);
     update_secret(UpdateMaterialRequest) -> UpdateMaterialResponse = secret_or_config::update(Secret);
     list_secrets(ListMaterialsRequest) -> ListMaterialsResponse = secret_or_config::list(Secret);
@@ -152,22 +184,15 @@ handlers! {
     remove_service(RemoveServiceRequest) -> RemoveServiceResponse = service::remove;
     stop_service(StopServiceRequest) -> StopServiceResponse = service::stop;
     start_service(StartServiceRequest) -> StartServiceResponse = service::start;
-    list_services(ListServicesRequest) -> ListServicesResponse = service::list;
-    get_programmed(GetProgrammedRequest) -> GetProgrammedResponse = service::programmed;
-    get_stats(GetStatsRequest) -> GetStatsResponse = stats::handlers::get;
     create_user(CreateUserRequest) -> CreateUserResponse = user::create;
-    list_users(ListUsersRequest) -> ListUsersResponse = user::list;
     update_user(UpdateUserRequest) -> UpdateUserResponse = user::update;
     remove_user(RemoveUserRequest) -> RemoveUserResponse = user::remove;
     add_issuer(AddIssuerRequest) -> AddIssuerResponse = issuer::add;
-    list_issuers(ListIssuersRequest) -> ListIssuersResponse = issuer::list;
     remove_issuer(RemoveIssuerRequest) -> RemoveIssuerResponse = issuer::remove;
     create_volume(CreateVolumeRequest) -> CreateVolumeResponse = volume::create;
-    list_volumes(ListVolumesRequest) -> ListVolumesResponse = volume::list;
     remove_volume(RemoveVolumeRequest) -> RemoveVolumeResponse = volume::remove;
     use_volume(UseVolumeRequest) -> UseVolumeResponse = volume::choose;
     update_volume(UpdateVolumeRequest) -> UpdateVolumeResponse = volume::update;
-    watch(WatchRequest) -> Self::WatchStream = watch::handlers::events;
 }
 
 /// The authorization has checked it already.

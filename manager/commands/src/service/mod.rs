@@ -19,7 +19,7 @@ use crate::error::ApiError;
 use crate::image::registry_login;
 use crate::secret_or_config::placeholders;
 use crate::volume::dump_author;
-use crate::{docker_request, http_routes, lookup, port_validation, size_limit};
+use crate::{docker_request, http_routes, lookup, port_validation, size_limit, viewers};
 use std::sync::Arc;
 use weft_core::allocator::{GivenPorts, Growth, Vips, check_host_ports, choose_ports, choose_vips};
 use weft_core::caller::Scope;
@@ -328,6 +328,7 @@ pub(crate) fn read(
     spec: &wire::ServiceSpec,
     held: Option<&TaskSpec>,
 ) -> Result<ServiceSpec, ApiError> {
+    viewers::check_not_hidden(spec)?;
     let mut spec = spec.clone();
     spec.complete().map_err(ApiError::Field)?;
     file_refs::resolve(state, scope, held, &mut spec)?;

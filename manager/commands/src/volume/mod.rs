@@ -15,7 +15,7 @@ pub use removal::remove;
 
 use crate::error::ApiError;
 use crate::volume::data_copies::Copies;
-use crate::{lookup, size_limit};
+use crate::{lookup, size_limit, viewers};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_core::caller::Scope;
@@ -39,6 +39,7 @@ pub fn create(
     id: VolumeId,
     spec: &VolumeSpec,
 ) -> Result<Decision<Volume>, ApiError> {
+    viewers::check_not_hidden(&wire::VolumeSpec::from(spec))?;
     admission::check_volume(state, scope, spec)?;
     size_limit::labels("volume", &spec.name, &[&spec.labels, &spec.options])?;
     check_protection(state, &spec.labels)?;
@@ -111,6 +112,7 @@ pub fn relabel(
     let mut volume = Volume::clone(&old);
     volume.spec.labels.retain(|key, _| !removed.contains(key));
     volume.spec.labels.extend(added.clone());
+    viewers::check_not_hidden(&wire::VolumeSpec::from(&volume.spec))?;
     let labels = &volume.spec.labels;
     volume.dump_author = dump_author::of_volume(scope, (labels, added), old.dump_author);
     let mut changes = handover::follow(state, scope, &old, &volume)?;

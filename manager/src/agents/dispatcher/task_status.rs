@@ -3,6 +3,7 @@
 use crate::agents::dispatcher::node_hello::shorten;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use weft_commands::viewers::without_arguments;
 use weft_core::store::State;
 use weft_proto::command::Change;
 use weft_proto::object::{StartLimit, Task, TaskStatus};
@@ -66,11 +67,11 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
             plan.unknown.push(*key);
             continue;
         };
+        let reported = without_arguments(&task.spec, with_stop_reason(task, &report.status));
         if on != *node {
             plan.foreign.push(*key);
         } else if let Some(status) =
-            updated_status(&task.status, &with_stop_reason(task, &report.status))
-                .or_else(|| updated_ports(task, &report.status))
+            updated_status(&task.status, &reported).or_else(|| updated_ports(task, &report.status))
         {
             let startup = startup(task, &report.status);
             let mut task = Task::clone(task);

@@ -14,7 +14,7 @@ use futures::{StreamExt, stream};
 use std::collections::BTreeSet;
 use tonic::{Response, Status};
 use weft_commands::error::ApiError;
-use weft_commands::{lookup, node, task};
+use weft_commands::{lookup, node, task, viewers};
 use weft_core::caller::Scope;
 use weft_proto::log_order::without_past_end;
 use weft_proto::time::Timestamp;
@@ -72,7 +72,8 @@ pub(super) async fn list(
         let mut response = if request.shares_specs {
             Response::new(wire::ListTasksResponse::sharing_specs(&tasks))
         } else {
-            whole_tasks::response(tasks)?
+            // A large list is written after the response has passed the rule for viewers.
+            whole_tasks::response(viewers::shown_tasks(scope, tasks)?)?
         };
         let listed = response.get_mut();
         listed.waits = waits.into_iter().map(|(task, until)| task_wait(task, until)).collect();

@@ -28,6 +28,8 @@ mod stored_images;
 mod task;
 mod token;
 mod users;
+mod viewer_decisions;
+mod viewers;
 mod volume;
 mod volume_job;
 mod watch;

@@ -12,7 +12,7 @@ const ROOT: &[Caller] = &[Caller::LocalSocket, ADMIN];
 const ADMINS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN];
 /// Callers that may deploy services.
 const OPERATORS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN, OPERATOR];
-/// Callers that may read.
+/// Callers that may read. [`weft_commands::viewers`] hides values from those who may do no more.
 const VIEWERS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN, OPERATOR, VIEWER];
 /// Users with a certificate, for calls about themselves.
 const USERS: &[Caller] = &[ADMIN, OPERATOR, VIEWER];
