@@ -18,7 +18,7 @@ pub(crate) use network::networks;
 pub(crate) use node::{Nodes, find_node, nodes};
 pub(crate) use secret_or_config::{secrets_or_configs, tree_outline};
 pub(crate) use service::{
-    Deployed, deployed, rows, service, services, services_and_routes, stopping_slots, tasks,
-    tasks_and_nodes, tasks_on_live_nodes, unprogrammed,
+    Deployed, deployed, deployed_with_values, rows, service, services, services_and_routes,
+    stopping_slots, tasks, tasks_and_nodes, tasks_on_live_nodes, unprogrammed,
 };
 pub(crate) use volume::volumes;

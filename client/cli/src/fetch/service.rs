@@ -48,7 +48,21 @@ impl Deployed {
 }
 
 pub(crate) async fn deployed(client: &Client) -> anyhow::Result<Deployed> {
+    read_deployed(list(client, "").await?)
+}
+
+/// Like [`deployed`], for a comparison with a stack's files. Each hidden value would pass for a change.
+pub(crate) async fn deployed_with_values(client: &Client) -> anyhow::Result<Deployed> {
     let listed = list(client, "").await?;
+    anyhow::ensure!(
+        listed.role() != wire::UserRole::Viewer,
+        "deploying stacks is not permitted for users of role viewer, and neither is a dry run, since \
+         they get no values to compare the files with: ask an operator or admin"
+    );
+    read_deployed(listed)
+}
+
+fn read_deployed(listed: wire::ListServicesResponse) -> anyhow::Result<Deployed> {
     Ok(Deployed {
         migration: Migration::of_listing(&listed),
         is_limited: !listed.stack.is_empty(),

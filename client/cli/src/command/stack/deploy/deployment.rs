@@ -18,7 +18,6 @@ pub(super) const ATTEMPTS: usize = 20;
 impl Cluster {
     pub(super) async fn fetch(client: &Client, stack: &Stack) -> anyhow::Result<Cluster> {
         let mut files = Vec::new();
-        // Only where needed, since viewers may make a dry run, but may not list these.
         for kind in [SecretOrConfigKind::Secret, SecretOrConfigKind::Config] {
             if stack.files.iter().any(|file| file.kind == kind) {
                 let found = fetch::secrets_or_configs(client, kind, "").await?;

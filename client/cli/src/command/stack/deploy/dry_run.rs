@@ -82,16 +82,7 @@ impl Deployment<'_> {
             wire::DeploymentRequest { request: Some(request), in_release, keeps_data: !force }
         };
         let requests: Vec<_> = planned.iter().map(request).collect();
-        match self.requests.check_deployment(&requests).await {
-            // Viewers may make dry runs, but not this call.
-            Err(error) if error.is_denied() => {
-                eprintln!(
-                    "weft: the changes are not checked in advance: that needs the role operator"
-                );
-                Ok(wire::CheckDeploymentResponse::default())
-            }
-            checked => Ok(checked?),
-        }
+        Ok(self.requests.check_deployment(&requests).await?)
     }
 }
 

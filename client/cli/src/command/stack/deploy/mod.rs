@@ -53,7 +53,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     let mut client = context.connect().await?;
     releases::print_cluster(context, &client, &args.stack).await?;
     let beginning = Beginning::now(&client, &stack, began).await?;
-    let deployed = crate::fetch::deployed(&client).await?;
+    let deployed = crate::fetch::deployed_with_values(&client).await?;
     if stack.services.iter().any(|it| deployed.service(&stack.name, &it.spec.name).is_some()) {
         files::print_hints(&stack.migration_hints);
     }
