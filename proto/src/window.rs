@@ -5,7 +5,7 @@ use crate::label::KnownLabel;
 use crate::migrate::Generation;
 use crate::object::{Allowance, Cluster, NestedVolumes, Object, Service};
 use crate::protocol::ProtocolVersion;
-use crate::spec::{FileRef, KeptLabel, ServiceSpec};
+use crate::spec::{FileRef, KeptLabel, ServiceSpec, TaskSpec};
 use crate::{Name, wire};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
@@ -202,7 +202,18 @@ const NEW_FIELDS: &[(&str, Uses)] = &[
         "Cluster.tags_kept_until_ms",
         |object| matches!(object, Object::Cluster(it) if it.tags_kept_until.is_some()),
     ),
+    ("FileReference.variable", |object| has_file(object, FileRef::is_variable)),
+    ("FileReference.has_variables", |object| has_file(object, FileRef::has_variables)),
 ];
+
+/// Checks whether a service, a task or a release has such a reference. The earlier specs that they hold
+/// were checked when they were stored.
+fn has_file(object: &Object, is_such: fn(&FileRef) -> bool) -> bool {
+    let has = |task: &TaskSpec| task.files.iter().any(is_such);
+    matches!(object, Object::Service(it) if has(&it.spec.task))
+        || matches!(object, Object::Task(it) if has(&it.spec))
+        || matches!(object, Object::Release(it) if it.specs().any(|(_, spec)| has(&spec.task)))
+}
 
 /// The same for values of older fields that 0.6.0 cannot read.
 const NEW_VALUES: &[(&str, Uses)] = &[("the allowance of a network or a secret", |object| {

@@ -54,7 +54,8 @@ fn tmpfs(TmpfsSource { size_bytes, mode, exec, owner }: &TmpfsSource) -> Value {
 
 /// Formats a secret or config: `/run/secrets/key (secret key, version 1)`.
 pub(super) fn file(file: &FileRef) -> Value {
-    let FileRef { kind, secret_or_config, name, version, target, uid, gid, mode } = file;
+    let FileRef { kind, secret_or_config, name, version, target, uid, gid, mode, delivery: _ } =
+        file;
     let details = [
         ((*uid, *gid) != (0, 0)).then(|| format!("owner {uid}:{gid}")),
         (*mode != FILE_MODE && !file.is_tree()).then(|| format!("mode {mode:04o}")),

@@ -664,7 +664,8 @@ pub(super) fn files() -> impl Strategy<Value = Vec<FileRef>> {
     btree_map("/[a-z]{1,4}(/[a-z]{1,4})?", (what, owner), 0..3).prop_map(|files| {
         let file = |(target, (what, owner)): (String, _)| {
             let ((kind, secret_or_config, name, version), (uid, gid, mode)) = (what, owner);
-            FileRef { kind, secret_or_config, name, version, target, uid, gid, mode }
+            let delivery = crate::spec::Delivery::File;
+            FileRef { kind, secret_or_config, name, version, target, uid, gid, mode, delivery }
         };
         let mut files: Vec<FileRef> = files.into_iter().map(file).collect();
         let inside = |inner: &str, outer: &str| inner.starts_with(&format!("{outer}/"));

@@ -4,7 +4,7 @@ use crate::assignment::SecretOrConfigRecord;
 use crate::convert::limits::{MAX_FILE_MODE, MAX_SECRET_OR_CONFIG_BYTES};
 use crate::convert::{ConvertError, acme, field, receiver, try_from_wire};
 use crate::object::{Data, SecretOrConfig, SecretOrConfigVersion};
-use crate::spec::{FileRef, SecretOrConfigKind, SecretOrConfigSpec, TREE_MODE};
+use crate::spec::{Delivery, FileRef, SecretOrConfigKind, SecretOrConfigSpec, TREE_MODE};
 use crate::time::Timestamp;
 use crate::wire::object::Kind;
 use crate::{defaults, wire};
@@ -117,14 +117,18 @@ impl From<&FileRef> for wire::FileReference {
             uid: file.uid,
             gid: file.gid,
             // Older clients could not read the service with the mode of a tree.
-            mode: (!file.is_tree()).then_some(file.mode),
+            mode: (!file.is_tree() && !file.is_variable()).then_some(file.mode),
             tree: file.is_tree(),
+            variable: file.is_variable(),
+            has_variables: file.has_variables(),
         }
     }
 }
 
 fn read_file(wire: wire::FileReference) -> Result<FileRef, ConvertError> {
-    let mode = if wire.tree { TREE_MODE } else { wire.mode.unwrap_or(defaults::FILE_MODE) };
+    let delivery = read_delivery(&wire)?;
+    let default_mode = if wire.variable { 0 } else { defaults::FILE_MODE };
+    let mode = if wire.tree { TREE_MODE } else { wire.mode.unwrap_or(default_mode) };
     if mode > MAX_FILE_MODE && mode != TREE_MODE {
         let problem = format!("invalid file mode {mode:o}: expected 0 to {MAX_FILE_MODE:o}");
         return Err(ConvertError::at("mode", problem));
@@ -134,11 +138,33 @@ fn read_file(wire: wire::FileReference) -> Result<FileRef, ConvertError> {
         secret_or_config: field::parse("material_id", &wire.material_id)?,
         name: field::parse("name", &wire.name)?,
         version: wire.version,
-        target: read_target(wire.target)?,
+        target: if wire.variable { String::new() } else { read_target(wire.target)? },
         uid: wire.uid,
         gid: wire.gid,
         mode,
+        delivery,
     })
+}
+
+fn read_delivery(wire: &wire::FileReference) -> Result<Delivery, ConvertError> {
+    let (delivery, place, rule) = match (wire.variable, wire.has_variables) {
+        (false, false) => return Ok(Delivery::File),
+        (true, _) => (Delivery::Variable, "variable", "be a variable"),
+        (false, true) => (Delivery::FileWithVariables, "has_variables", "contain secret variables"),
+    };
+    let name = field::shown(&wire.name);
+    if wire.kind() != wire::MaterialKind::Secret || wire.tree || wire.mode == Some(TREE_MODE) {
+        let problem = format!("{name} is a config or a directory, and only a secret can {rule}");
+        return Err(ConvertError::at(place, problem));
+    }
+    let has_file = !wire.target.is_empty() || (wire.uid, wire.gid, wire.mode) != (0, 0, None);
+    if wire.variable && (has_file || wire.has_variables) {
+        let problem = format!(
+            "{name} is a variable, which has no file: leave out target, owner, mode and has_variables"
+        );
+        return Err(ConvertError::at(place, problem));
+    }
+    Ok(delivery)
 }
 
 /// Validates a mount path: absolute and normalized, so that it does not depend on what the task's
@@ -166,11 +192,19 @@ pub(super) fn read_target(path: String) -> Result<String, ConvertError> {
 pub(super) fn read_files(wire: Vec<wire::FileReference>) -> Result<Vec<FileRef>, ConvertError> {
     let files = field::list("files", wire, read_file)?;
     for (index, file) in files.iter().enumerate() {
+        let mut before =
+            files.iter().take(index).filter(|other| other.is_variable() == file.is_variable());
+        if file.is_variable() {
+            if before.any(|other| other.name == file.name) {
+                let problem = format!("secret {} is given twice as a variable", file.name);
+                return Err(ConvertError::at(&format!("files[{index}]"), problem));
+            }
+            continue;
+        }
         let below = |inner: &FileRef, outer: &FileRef| {
             let rest = inner.target.strip_prefix(&outer.target);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/') && !outer.is_tree())
         };
-        let mut before = files.iter().take(index);
         if let Some(other) = before.find(|other| below(file, other) || below(other, file)) {
             let problem = format!(
                 "{} {} and {} {} cannot both be at {}: give one of them another target",

@@ -151,8 +151,9 @@ fn attachments(
     networks.iter().map(attachment).collect()
 }
 
-fn by_target(files: &[FileRef]) -> BTreeMap<String, FileRef> {
-    let by_target = |file: &FileRef| (file.target.clone(), file.clone());
+/// Variables have no target, and differ by their names.
+fn by_target(files: &[FileRef]) -> BTreeMap<(String, String), FileRef> {
+    let by_target = |file: &FileRef| ((file.target.clone(), file.name.to_string()), file.clone());
     files.iter().map(by_target).collect()
 }
 

@@ -25,6 +25,7 @@ mod placement;
 mod prefer;
 mod retention;
 mod secret_or_config;
+pub mod secret_variable;
 mod service;
 mod shared_network;
 mod slow_start;
@@ -70,6 +71,7 @@ pub use secret_or_config::{
     FileRef, ParseSecretOrConfigNameError, SecretOrConfigKind, SecretOrConfigName,
     SecretOrConfigSpec,
 };
+pub use secret_variable::Delivery;
 pub use service::{EndpointMode, HostPort, Port, Protocol, ServiceSpec, VipScheduler, bracketed};
 pub use shared_network::SharedNetworkError;
 pub use slow_start::SlowStartError;

@@ -2,7 +2,7 @@
 
 use crate::id::SecretOrConfigId;
 use crate::named_enum::named_enum;
-use crate::spec::Labels;
+use crate::spec::{Delivery, Labels};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -110,9 +110,9 @@ impl fmt::Debug for SecretOrConfigName {
     }
 }
 
-/// Mounts a secret or config into a task as a file. It is part of the task's spec, version
-/// included: new data means a new spec, which is deployed by a rolling update and can be rolled
-/// back.
+/// Mounts a secret or config into a task as a file, or gives it a secret as a variable. It is part
+/// of the task's spec, version included: new data means a new spec, which is deployed by a rolling
+/// update and can be rolled back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileRef {
     /// Secret or config.
@@ -124,7 +124,7 @@ pub struct FileRef {
     pub name: SecretOrConfigName,
     /// Version of the data.
     pub version: u64,
-    /// Path in the task: absolute, without `.` and `..`.
+    /// Path in the task: absolute, without `.` and `..`. Empty for a variable.
     pub target: String,
     /// Owner (UID).
     pub uid: u32,
@@ -132,6 +132,9 @@ pub struct FileRef {
     pub gid: u32,
     /// Permissions.
     pub mode: u32,
+    /// Whether it is a file or a variable.
+    #[serde(default, skip_serializing_if = "Delivery::is_default")]
+    pub delivery: Delivery,
 }
 
 #[cfg(test)]

@@ -108,3 +108,20 @@ fn a_client_that_does_not_know_a_label_cannot_deploy_against_it() {
     assert_eq!(ignored(fixture::cluster(), &other_files), Some(KeptLabel::SendIgnoredFiles));
     assert_eq!(ignored(fixture::oldest_cluster(), &other_files), None, "it still sends them");
 }
+
+#[test]
+fn secret_variables_wait_for_the_end_of_an_upgrade() {
+    let secret = fixture::secret(1, 1);
+    let with_variables =
+        FileRef { delivery: crate::spec::Delivery::FileWithVariables, ..fixture::file(&secret, 1) };
+    for (file, field) in [
+        (fixture::file(&secret, 1), None),
+        (fixture::variable(&secret, 1), Some("FileReference.variable")),
+        (with_variables, Some("FileReference.has_variables")),
+    ] {
+        let mut service = fixture::service(1, 1);
+        service.spec.task.files = vec![file];
+        assert_eq!(new_field(&fixture::task(1, &service).into()), field);
+        assert_eq!(new_field(&service.into()), field);
+    }
+}

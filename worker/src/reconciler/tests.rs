@@ -595,6 +595,7 @@ fn using(record: &SecretOrConfigRecord) -> Task {
         uid: 0,
         gid: 0,
         mode: 0o444,
+        delivery: weft_proto::spec::Delivery::File,
     }];
     task
 }

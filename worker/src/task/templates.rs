@@ -129,6 +129,7 @@ mod tests {
             uid: 5,
             gid: 6,
             mode: 0o400,
+            delivery: weft_proto::spec::Delivery::File,
         }
     }
 

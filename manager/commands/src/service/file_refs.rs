@@ -58,6 +58,9 @@ fn resolve_one(
         }
         .into());
     }
+    if file.variable {
+        return Ok(());
+    }
     if file.target.is_empty() {
         file.target.clone_from(&file.name);
     }

@@ -235,6 +235,7 @@ fn secrets_and_configs_are_added_and_removed() {
         uid: 0,
         gid: 0,
         mode: 0o444,
+        delivery: weft_proto::spec::Delivery::File,
     }];
     let files = |line: &str| {
         let files = changed_from(&old, line)?.task.unwrap().files;

@@ -59,6 +59,7 @@ pub(super) fn cluster() -> (Cluster, wire::ServiceSpec) {
         uid: 0,
         gid: 0,
         mode: 0o444,
+        delivery: weft_proto::spec::Delivery::File,
     }];
     old.spec.task = task.into();
     let mut spec = wire::ServiceSpec::from(&old.spec);

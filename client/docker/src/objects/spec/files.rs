@@ -98,6 +98,8 @@ impl File {
             mode: self.mode.map(|mode| mode & MAX_FILE_MODE),
             // Managers restore it if the service has this tree already.
             tree: false,
+            variable: false,
+            has_variables: false,
         })
     }
 }
@@ -195,6 +197,8 @@ mod tests {
             gid: 0,
             mode: Some(0o400),
             tree: false,
+            variable: false,
+            has_variables: false,
         }
     }
 

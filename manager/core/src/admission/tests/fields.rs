@@ -71,6 +71,9 @@ fn of_services() -> Vec<(&'static str, Decision)> {
             uid: Own,
             gid: Own,
             mode: Own,
+            delivery: Refused(|spec| {
+                spec.task.files.push(fixture::variable(&fixture::secret(2, 1), 1));
+            }),
         }
     }
 }
