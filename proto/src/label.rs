@@ -116,6 +116,8 @@ labels! {
     LoginService = "weft.registry.service",
     /// Of a secret: the credential helper of a login.
     LoginHelper = "weft.registry.helper",
+    /// Of a secret: the variable of its stack that it holds.
+    Variable = "weft.variable",
     /// Of a secret, config or volume: the path in a stack's project that it stands for.
     BindPath = "weft.bind.path",
     /// Of a volume: a stack deploys files into it.

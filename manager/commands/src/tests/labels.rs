@@ -64,7 +64,7 @@ fn decide(label: KnownLabel) -> Unreadable {
         L::BackupDump | L::VolumeStandbyNode | L::Quorum => AnyText,
         L::Stack | L::DockerStack | L::ContainerName | L::Run | L::Links => AnyText,
         L::RouterCluster | L::BindPath | L::BindFiles | L::Standalone => AnyText,
-        L::BindTakenOver | L::TakeOverConstraint => AnyText,
+        L::BindTakenOver | L::TakeOverConstraint | L::Variable => AnyText,
         L::TaskId | L::NodeId | L::StandIn => Internal,
         L::Login | L::LoginService | L::LoginHelper => Internal,
     }

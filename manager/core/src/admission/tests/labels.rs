@@ -62,6 +62,8 @@ fn decide(label: KnownLabel) -> Decision {
         L::Standalone | L::BindPath | L::BindFiles | L::RescheduleDelay | L::Schedule => Own,
         L::MuteProblems | L::StartWithoutManager | L::SlowStart | L::Quorum => Own,
         L::BindTakenOver | L::TakeOverConstraint => Own,
+        // A deployment reads it only on the secrets of its own stack.
+        L::Variable => Own,
         // A probe has the rights of an anonymous visitor.
         L::Probe => Own,
         // Its host name is made of the service's name, which admission decides about.
