@@ -3,12 +3,15 @@
 use crate::load::{Loaded, Loader};
 use crate::paths::Bind;
 use crate::report::{Place, Problems, Report, Unset};
+use crate::secret_variables::places;
 use crate::variable_lookup::Defaults;
-use crate::variables::{Lookup, Variables};
+use crate::variables::{Lookup, SecretVariables, Variables, marker};
 use crate::yaml::{Content, Node};
 use crate::{paths, yaml};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::{fmt, io};
+use weft_proto::spec::secret_variable::reference;
 
 /// The raw content of a stack file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +45,9 @@ pub struct Project {
     /// Variables from `.env` files.
     pub(crate) defaults: Defaults,
     pub(crate) unset: Unset,
+    pub(crate) secrets: SecretVariables,
+    /// The variables that the files have asked for.
+    pub(crate) mentioned: BTreeSet<String>,
     /// Settings that are valid but may not behave as intended.
     pub hints: Vec<String>,
     /// Profiles from `COMPOSE_PROFILES`.
@@ -87,6 +93,7 @@ impl Project {
                 unset.join(", ")
             ));
         }
+        tree.iter().for_each(|tree| places::check(tree, &report));
         let unset = report.unset.take();
         let (tree, hints) = report.finish(tree)?;
         let nowhere = Place { file: "".into(), line: 1, column: 1 };
@@ -95,7 +102,9 @@ impl Project {
         let profiles = profiles.split(',').map(str::trim).filter(|name| !name.is_empty());
         let (profiles, verbatim) = (profiles.map(str::to_owned).collect(), variables.is_verbatim());
         let binds = paths::binds(&tree, &relative, dir);
-        Ok(Project { binds, tree, defaults, unset, hints, profiles, verbatim })
+        let secrets = variables.secrets().cloned().unwrap_or_default();
+        let mentioned = variables.mentioned();
+        Ok(Project { binds, tree, defaults, unset, secrets, mentioned, hints, profiles, verbatim })
     }
 
     /// Returns the active profiles: those of the command line, or else of `COMPOSE_PROFILES`.
@@ -112,15 +121,23 @@ impl Project {
         self.tree.get("name").and_then(Node::text)
     }
 
-    /// Returns the merged file as YAML, which parses to the same project.
+    /// Returns the merged file as YAML, which parses to the same project. The references of secret
+    /// variables are not escaped, so that they are refused there instead of being deployed as text.
     pub fn to_yaml(&self) -> String {
-        yaml::to_yaml(&self.tree, !self.verbatim)
+        marker::replace(&yaml::to_yaml(&self.tree, !self.verbatim), any_reference)
     }
 
     /// Returns the merged file as JSON, with the values that services receive.
     pub fn to_json(&self) -> serde_json::Value {
-        yaml::to_json(&self.tree)
+        let mut tree = self.tree.clone();
+        places::replace(&mut tree, any_reference);
+        yaml::to_json(&tree)
     }
+}
+
+/// Returns the reference to a secret variable where the name of the stack is not known.
+fn any_reference(variable: &str) -> String {
+    reference(&format!("STACK_{variable}"))
 }
 
 fn first_name(files: &[SourceFile]) -> &str {

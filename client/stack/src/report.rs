@@ -1,6 +1,7 @@
 //! Collects the problems in stack files, so that users see all of them together.
 
 use crate::limits::{Budget, Size};
+use crate::variables::marker;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -64,6 +65,8 @@ pub(crate) struct Report {
     without_value: RefCell<BTreeMap<String, Place>>,
     /// The values that lack something because a variable is not set.
     pub(crate) unset: RefCell<Unset>,
+    /// The secret variables to which the `env_file` at a place gives a plain value.
+    pub(crate) plain_secrets: RefCell<BTreeMap<String, Place>>,
     /// What the files have expanded to so far.
     pub(crate) budget: Budget,
     /// Whether it has been reported that the budget is spent.
@@ -77,7 +80,8 @@ impl Report {
     }
 
     pub(crate) fn add(&self, problem: Problem) {
-        self.problems.borrow_mut().insert(problem);
+        let text = marker::shown(&problem.text);
+        self.problems.borrow_mut().insert(Problem { text, ..problem });
     }
 
     /// Takes `size` from the budget, and reports whether reading may go on. Only the first excess is
@@ -99,7 +103,7 @@ impl Report {
 
     /// Records a value that `docker stack` reads differently.
     pub(crate) fn migration_hint(&self, place: &Place, text: impl fmt::Display) {
-        let text = format!("{place}: {text}");
+        let text = marker::shown(&format!("{place}: {text}"));
         if self.noted.borrow_mut().insert(text.clone()) {
             self.migration_hints.borrow_mut().push(text);
         }
@@ -137,6 +141,7 @@ impl Report {
 
     /// Records a hint without a location.
     pub(crate) fn note(&self, text: String) {
+        let text = marker::shown(&text);
         if self.noted.borrow_mut().insert(text.clone()) {
             self.hints.borrow_mut().push(text);
         }

@@ -8,6 +8,7 @@ use crate::variable_lookup::Values;
 use crate::yaml::Content;
 use std::collections::BTreeMap;
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
+use weft_proto::label::KnownLabel;
 use weft_proto::object::Data;
 use weft_proto::spec::{BIND_PATH_LABEL, SecretOrConfigKind, SecretOrConfigName};
 use weft_proto::{defaults, wire};
@@ -22,7 +23,8 @@ pub struct File {
     pub kind: SecretOrConfigKind,
     /// Spec, with the name in the cluster.
     pub spec: wire::MaterialSpec,
-    /// The data; `None` if it is external, or has the files of a relative source that stay as they are.
+    /// The data; `None` if it is external, a secret variable that keeps its stored value, or has the
+    /// files of a relative source that stay as they are.
     pub data: Option<Data>,
     /// Where it is declared.
     pub place: Place,
@@ -33,7 +35,16 @@ pub struct File {
 impl File {
     /// Checks whether it is managed outside the stack.
     pub fn is_external(&self) -> bool {
-        self.data.is_none() && self.spec.labels.iter().all(|label| label.key != BIND_PATH_LABEL)
+        self.data.is_none()
+            && self.variable().is_none()
+            && self.spec.labels.iter().all(|label| label.key != BIND_PATH_LABEL)
+    }
+
+    /// Returns the name of the secret variable that it holds.
+    pub fn variable(&self) -> Option<&str> {
+        let label =
+            self.spec.labels.iter().find(|label| KnownLabel::Variable.matches(&label.key))?;
+        Some(&label.value)
     }
 
     /// Tells if unset variables would shorten the `deployed` data. One that was never set changes
@@ -82,6 +93,10 @@ fn file(entry: Field<'_>, kind: SecretOrConfigKind, stack: &str, values: Values<
         ));
     }
     let labels = fields.get("labels").map(labels::read).unwrap_or_default();
+    if labels.iter().any(|label| KnownLabel::Variable.matches(&label.key)) {
+        let key = KnownLabel::Variable.key();
+        entry.reject(format!("the label {key} marks the secret variables of a stack: remove it"));
+    }
     let given = ["file", "content", "environment"].map(|key| fields.get(key));
     fields.finish();
     if let Err(error) = name.text.parse::<SecretOrConfigName>() {

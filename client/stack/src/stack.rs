@@ -5,6 +5,7 @@ use crate::networks::{DEFAULT, Network};
 use crate::paths::Bind;
 use crate::report::{Problems, Report};
 use crate::scope::Scope;
+use crate::secret_variables::{self, Facts};
 use crate::secrets_and_configs::File;
 use crate::service::{Service, depends_on, foreign_templates, gaps, links};
 use crate::validate::{check, check_labels};
@@ -27,7 +28,8 @@ pub struct Stack {
     pub networks: Vec<Network>,
     /// Volumes that its services mount.
     pub volumes: Vec<Volume>,
-    /// All of the stack's own secrets and configs, and the external ones that its services use.
+    /// All of the stack's own secrets and configs, with those that hold its secret variables, and the
+    /// external ones that its services use.
     pub files: Vec<File>,
     /// Services, in dependency order.
     pub services: Vec<Service>,
@@ -39,6 +41,8 @@ pub struct Stack {
     pub hints: Vec<String>,
     /// Values that `docker stack` reads differently. They concern only a stack that exists already.
     pub migration_hints: Vec<String>,
+    /// What [`Stack::review_variables`] needs.
+    pub(crate) variables: Facts,
 }
 
 impl Stack {
@@ -126,7 +130,7 @@ impl Project {
         profiles: &[String],
         sources: Sources<'_>,
     ) -> Result<Stack, Problems> {
-        let values = Values { sources, defaults: &self.defaults };
+        let values = Values { sources, defaults: &self.defaults, secrets: &self.secrets };
         let report = Report::default();
         report.unset.replace(self.unset.clone());
         let mut fields = Field::new("the file", &self.tree, &report).fields();
@@ -176,6 +180,9 @@ impl Project {
             Some(service)
         });
         let mut services: Vec<Service> = services.collect();
+        let variables = Facts::find(self, values, &services, &report);
+        let mut files = used_files(&scope, &services);
+        secret_variables::resolve(self, name, &mut services, &mut files, &report);
         shared_network::connect(&entries, name, &mut services);
         if report.is_clean() {
             dependency_order::check_profiles(&services, &report);
@@ -193,12 +200,13 @@ impl Project {
             name: name.to_owned(),
             names,
             binds: self.binds.clone(),
-            files: used_files(&scope, &services),
+            files,
             volumes,
             networks: used_networks(scope, &services),
             services,
             hints: Vec::new(),
             migration_hints: report.take_migration_hints(),
+            variables,
         };
         check_labels(&stack, &report);
         let (mut stack, hints) = report.finish(stack)?;

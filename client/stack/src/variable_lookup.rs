@@ -1,8 +1,9 @@
-//! Looks up variables for services, secrets and configs: first in the caller's environment, then in
-//! the `.env` file of the project that refers to them.
+//! Looks up variables for services, secrets and configs: first among the secret ones of the command,
+//! then in the caller's environment, in the `.env` file of the project that refers to them, and among
+//! those that the stack has stored.
 
-use crate::Sources;
 use crate::report::Place;
+use crate::{SecretVariables, Sources};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -16,6 +17,7 @@ pub(crate) type Defaults = BTreeMap<Arc<str>, Arc<BTreeMap<String, String>>>;
 pub(crate) struct Values<'a> {
     pub(crate) sources: Sources<'a>,
     pub(crate) defaults: &'a Defaults,
+    pub(crate) secrets: &'a SecretVariables,
 }
 
 impl fmt::Debug for Values<'_> {
@@ -28,8 +30,11 @@ impl fmt::Debug for Values<'_> {
 impl Values<'_> {
     /// Returns the value of a variable that is referenced at `place`.
     pub(crate) fn get(&self, place: &Place, name: &str) -> Option<String> {
-        (self.sources.environment)(name)
+        self.secrets
+            .given(name)
+            .or_else(|| (self.sources.environment)(name))
             .or_else(|| self.defaults.get(&place.file)?.get(name).cloned())
+            .or_else(|| self.secrets.fallback(name))
     }
 
     /// Reads a local file.

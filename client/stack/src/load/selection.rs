@@ -4,7 +4,7 @@ use crate::load::{DOT_ENV, dot_env};
 use crate::report::{Problems, Report};
 use crate::variables::{EnvFile, Variables};
 use crate::yaml::{Content, Node};
-use crate::{Project, SourceFile, Sources, encoding, yaml};
+use crate::{Project, SecretVariables, SourceFile, Sources, encoding, yaml};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
@@ -44,6 +44,8 @@ pub struct Selection<'a> {
     pub files: &'a [PathBuf],
     /// Env files for interpolation. Without any, `COMPOSE_ENV_FILES` or `.env` applies.
     pub env_files: &'a [PathBuf],
+    /// The variables whose values stay out of the specs.
+    pub secrets: &'a SecretVariables,
     /// Name of the stack, if the command has one.
     pub stack: Option<&'a str>,
     /// Whether interpolation is disabled.
@@ -92,7 +94,8 @@ impl Project {
     pub fn find(selection: Selection<'_>, sources: Sources<'_>) -> Result<Project, LoadError> {
         let report = Report::default();
         let finder = Finder { selection, sources, report: &report };
-        let mut variables = Variables::new(sources.environment, selection.verbatim);
+        let mut variables =
+            Variables::new(sources.environment, selection.verbatim).with_secrets(selection.secrets);
         // `.env` may name the stack files, and these may be in a directory with another `.env`.
         let first_dir = directory(selection.files.first());
         let uses_dot_env = finder.env_files(first_dir, &mut variables)?;

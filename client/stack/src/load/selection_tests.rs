@@ -8,7 +8,9 @@ fn find(files: &[(&str, &str)], stack: Option<&str>) -> Result<Project, LoadErro
     };
     let here = Path::new("/srv/app");
     let input = &|| Ok(Vec::new());
-    let selection = Selection { here, files: &[], env_files: &[], stack, verbatim: false, input };
+    let secrets = &SecretVariables::default();
+    let selection =
+        Selection { here, files: &[], env_files: &[], secrets, stack, verbatim: false, input };
     Project::find(selection, Sources { environment: &|_| None, read: &read })
 }
 

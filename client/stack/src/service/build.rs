@@ -3,6 +3,8 @@
 use crate::field::{Field, Fields, Pair};
 use crate::report::{Problems, Report};
 use crate::scope::Scope;
+use crate::secret_variables::places;
+use crate::variables::marker;
 use crate::yaml::Content;
 use std::path::{Path, PathBuf};
 use weft_proto::object::Data;
@@ -143,6 +145,12 @@ fn flags(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
     for Pair { name, value, node } in pairs("args") {
         // As in Compose, an argument without a value takes the variable's, or else the Dockerfile's.
         let value = value.map(str::to_owned).or_else(|| scope.values.get(&node.place, name));
+        places::refuse(
+            value.as_deref().unwrap_or_default(),
+            "build.args",
+            &node.place,
+            scope.report,
+        );
         flags.extend(value.map(|value| format!("--build-arg={name}={value}")));
     }
     for (key, flag) in
@@ -194,6 +202,18 @@ fn add_secret(item: Field<'_>, scope: &Scope<'_>, recipe: &mut Recipe) {
             "a build needs the content of secret {source:?}: declare it under secrets, with file \
              or environment"
         ));
+    };
+    // A build runs on this machine, so it gets the values of secret variables themselves.
+    let with_markers = str::from_utf8(data.bytes()).ok().filter(|text| marker::is_in(text));
+    let data = match with_markers.map(|text| scope.values.secrets.fill(text)) {
+        None => data,
+        Some(Some(text)) => Data::new(text.into_bytes()),
+        Some(None) => {
+            return item.reject(format!(
+                "a build needs the values of the secret variables in secret {source:?}, and stored \
+                 ones cannot be read back: pass them with --secret-env-file or --secret-env"
+            ));
+        }
     };
     recipe.secrets.push((target.unwrap_or(source).to_owned(), data));
     recipe.secret_names.push(file.spec.name.clone());

@@ -2,8 +2,9 @@
 
 use crate::field::{Field, Fields};
 use crate::limits::Size;
+use crate::report::Place;
 use crate::scope::Scope;
-use crate::variables::{EnvFile, Format, Lookups};
+use crate::variables::{EnvFile, Format, Lookups, marker};
 use crate::yaml::Content;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -34,6 +35,28 @@ impl Environment {
     }
 }
 
+/// The `env_file` that a variable comes from.
+struct Origin<'a> {
+    place: &'a Place,
+    /// It is a secret env file, and a later one has another value.
+    is_overridden: bool,
+}
+
+impl Origin<'_> {
+    /// Finds a value that contradicts the secret variable of its name, of which a stack has only one.
+    fn check(&self, name: String, value: &str, scope: &Scope<'_>) {
+        if self.is_overridden {
+            let text = format!(
+                "{name} has another value in a later --secret-env-file, and a stack keeps one value \
+                 for each name: rename it in one file, and pass it on under environment"
+            );
+            scope.report.reject(self.place, text);
+        } else if scope.values.secrets.is_secret(&name) && !marker::is_in(value) {
+            scope.report.plain_secrets.borrow_mut().insert(name, self.place.clone());
+        }
+    }
+}
+
 /// Reads `env_file` and `environment` as `NAME=value` entries; `environment` wins.
 pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
     let (mut own, mut unset) = (Environment::default(), Vec::new());
@@ -49,6 +72,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
     }
     let mut env = Environment::default();
     let mut seen = BTreeSet::new();
+    let mut origins = BTreeMap::new();
     for item in fields.get("env_file").map(Field::one_or_more).unwrap_or_default() {
         let Some((file, format)) = env_file(item, scope) else { continue };
         // As in Compose, a file that is listed twice counts where it comes first.
@@ -58,7 +82,24 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
                 service: &|name| own.get(name),
                 earlier: &|name| env.get(name),
             };
-            let read = file.read(format, lookups);
+            let given = scope.values.secrets.file(&file.bytes);
+            let read = match given {
+                Some(given) => {
+                    let value = |name: &String| Some((name.clone(), (lookups.project)(name)?));
+                    given.names.iter().filter_map(value).collect()
+                }
+                None => file.read(format, lookups),
+            };
+            if given.is_some() && format == Format::Raw {
+                item.hint(
+                    "a --secret-env-file is read by the rules of Compose, so format: raw has no \
+                     effect",
+                );
+            }
+            for (name, _) in &read {
+                let is_overridden = given.is_some_and(|it| it.overridden.contains(name));
+                origins.insert(name.clone(), Origin { place: &item.node.place, is_overridden });
+            }
             env.extend(read);
         }
     }
@@ -74,6 +115,11 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
             scope.report.without_value(&pair.node.place, name);
         }
         scope.report.lacks(&pair.node.place, name);
+    }
+    for (name, origin) in origins {
+        if let Some(value) = env.get(&name).filter(|_| own.get(&name).is_none()) {
+            origin.check(name, &value, scope);
+        }
     }
     env.extend(own.ordered());
     env.ordered().map(|(name, value)| format!("{name}={value}")).collect()

@@ -4,8 +4,9 @@ use crate::encoding;
 use crate::limits::Size;
 use crate::report::{Place, Report};
 use crate::variables::env_syntax::{Statement, Statements, Value};
+use crate::variables::sops::{self, Encryption};
 use crate::variables::template::Keep;
-use crate::variables::{Lookup, template};
+use crate::variables::{Lookup, marker, secret, template};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -110,6 +111,7 @@ impl EnvFile<'_> {
         let Some(text) = self.text() else {
             return Vec::new();
         };
+        let is_encrypted = Encryption::of(&self.bytes) == Some(Encryption::Values);
         let mut read: Vec<(String, String)> = Vec::new();
         let mut latest: BTreeMap<&str, usize> = BTreeMap::new();
         let mut remarks: BTreeMap<Remark, (usize, BTreeSet<&str>)> = BTreeMap::new();
@@ -117,6 +119,9 @@ impl EnvFile<'_> {
             let statement = match statement {
                 // Compose accepts lines of equal signs.
                 Ok(statement) if statement.name.is_empty() => continue,
+                Ok(statement) if is_encrypted && statement.name.starts_with(sops::METADATA) => {
+                    continue;
+                }
                 Ok(statement) => statement,
                 Err(error) => {
                     self.report.reject(&self.place(error.line), error.text);
@@ -127,8 +132,11 @@ impl EnvFile<'_> {
                 Some((_, value)) => Some(value.clone()),
                 None => (lookups.earlier)(name),
             };
-            let (value, found) =
-                self.value(&statement, format, Lookups { earlier: &earlier, ..lookups });
+            let (value, found) = if is_encrypted && sops::is_ciphertext(&statement.value) {
+                (self.encrypted_value(&statement, lookups), Vec::new())
+            } else {
+                self.value(&statement, format, Lookups { earlier: &earlier, ..lookups })
+            };
             if !self.report.afford(&self.place(statement.line), Size::value(0)) {
                 return Vec::new();
             }
@@ -164,11 +172,34 @@ impl EnvFile<'_> {
 
     fn text(&self) -> Option<String> {
         self.report.afford(&self.place(1), Size::text(self.bytes.len())).then_some(())?;
+        if Encryption::of(&self.bytes) == Some(Encryption::Whole) {
+            let text = "this file is encrypted as a whole, so the names of its variables cannot be \
+                        read: pass it with --secret-env-file";
+            self.report.reject(&self.place(1), text);
+            return None;
+        }
         let decoded = encoding::decode(&encoding::without_foreign_comments(&self.bytes));
         let reject = |error: encoding::DecodeError| {
             self.report.reject(&self.place(error.line), format!("this {}", error.reason));
         };
         decoded.map_err(reject).ok()
+    }
+
+    /// Returns the marker of an encrypted variable, so that a user without the key gets the stored value.
+    fn encrypted_value(&self, statement: &Statement<'_>, lookups: Lookups<'_>) -> Option<String> {
+        let name = statement.name;
+        if !secret::is_setting(name) {
+            return Some(marker::of(name));
+        }
+        let value = (lookups.project)(name);
+        if value.is_none() {
+            let text = format!(
+                "{name} is encrypted, but is needed to read the stack files: set it in the \
+                 environment, or pass this file with --secret-env-file"
+            );
+            self.report.reject(&self.place(statement.line), text);
+        }
+        value
     }
 
     /// Returns the value of a statement, unless it inherits an unset variable.
@@ -192,10 +223,7 @@ impl EnvFile<'_> {
                         .or_else(|| (lookups.service)(name))
                         .or_else(|| (lookups.earlier)(name))
                 };
-                // Compose cuts pieces out of a hash without quotes, which cannot be what was meant.
-                let is_hash = text.contains('$') && HASHES.iter().any(|mark| text.contains(mark));
-                let keep = if is_hash { Keep::MalformedAndUnset } else { Keep::Malformed };
-                let expansion = template::expand(text, &lookup, keep, &self.report.budget);
+                let expansion = template::expand(text, &lookup, keep_in(text), &self.report.budget);
                 for error in expansion.errors {
                     self.report.reject(&self.place(statement.line), error.text);
                 }
@@ -218,6 +246,12 @@ impl EnvFile<'_> {
         }
         (Some(value), remarks)
     }
+}
+
+/// Compose cuts pieces out of a hash without quotes, which cannot be what was meant.
+pub(super) fn keep_in(value: &str) -> Keep {
+    let is_hash = value.contains('$') && HASHES.iter().any(|mark| value.contains(mark));
+    if is_hash { Keep::MalformedAndUnset } else { Keep::Malformed }
 }
 
 fn list(names: &BTreeSet<&str>) -> String {

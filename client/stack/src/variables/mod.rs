@@ -2,9 +2,16 @@
 
 mod env_file;
 mod env_syntax;
+pub(crate) mod marker;
+mod secret;
+mod secret_file;
+mod sops;
 mod template;
 
 pub(crate) use env_file::{EnvFile, Format, Lookups};
+pub use secret::SecretVariables;
+pub use secret_file::SecretFile;
+pub use sops::Encryption;
 pub(crate) use template::TemplateError;
 
 use crate::limits::Budget;
@@ -26,6 +33,9 @@ pub(crate) struct Variables<'a> {
     unset: RefCell<BTreeSet<String>>,
     /// The names given to [`Variables::provide`], and whether each has been looked up since.
     provided: BTreeMap<&'static str, Cell<bool>>,
+    secrets: Option<&'a SecretVariables>,
+    /// The names that have been looked up.
+    mentioned: RefCell<BTreeSet<String>>,
 }
 
 impl fmt::Debug for Variables<'_> {
@@ -44,7 +54,23 @@ impl<'a> Variables<'a> {
             verbatim,
             unset: RefCell::default(),
             provided: BTreeMap::new(),
+            secrets: None,
+            mentioned: RefCell::default(),
         }
+    }
+
+    /// Adds secret variables, which are interpolated as markers.
+    pub(crate) fn with_secrets(self, secrets: &'a SecretVariables) -> Self {
+        Variables { secrets: Some(secrets), ..self }
+    }
+
+    pub(crate) fn secrets(&self) -> Option<&'a SecretVariables> {
+        self.secrets
+    }
+
+    /// Returns the names that have been looked up, and forgets them.
+    pub(crate) fn mentioned(&self) -> BTreeSet<String> {
+        self.mentioned.take()
     }
 
     /// Adds the variables of env files. Among them later ones win, but variables that are already
@@ -53,9 +79,9 @@ impl<'a> Variables<'a> {
         let mut added: BTreeMap<String, String> = BTreeMap::new();
         for file in files {
             let lookups = Lookups {
-                project: &|name| self.get(name),
+                project: &|name| self.defined(name),
                 service: &|_| None,
-                earlier: &|name| added.get(name).cloned(),
+                earlier: &|name| added.get(name).cloned().or_else(|| self.stored(name)),
             };
             let read = file.read(Format::Variables, lookups);
             added.extend(read);
@@ -84,7 +110,20 @@ impl<'a> Variables<'a> {
         if let Some(used) = self.provided.get(name) {
             used.set(true);
         }
-        (self.environment)(name).or_else(|| self.defaults.get(name).cloned())
+        self.mentioned.borrow_mut().insert(name.to_owned());
+        self.defined(name).or_else(|| self.stored(name))
+    }
+
+    /// Returns the value that a variable has on this machine.
+    fn defined(&self, name: &str) -> Option<String> {
+        self.secrets
+            .and_then(|secrets| secrets.given(name))
+            .or_else(|| (self.environment)(name))
+            .or_else(|| self.defaults.get(name).cloned())
+    }
+
+    fn stored(&self, name: &str) -> Option<String> {
+        self.secrets?.fallback(name)
     }
 
     pub(crate) fn is_verbatim(&self) -> bool {

@@ -31,6 +31,7 @@ pub(crate) fn ask(case: &Case) -> Answer {
         here: &Path::new(ROOT).join(HERE),
         files: &paths(&case.named),
         env_files: &paths(&case.env_files),
+        secrets: &weft_stack::SecretVariables::default(),
         stack: case.is_named.then_some(STACK),
         verbatim: false,
         input: &|| Ok(Vec::new()),

@@ -31,7 +31,10 @@ pub(super) fn run(
     if paths.is_empty() {
         rows.push(row(selected, managers));
     } else if !selected.is_default() {
-        bail!("-c and --env-file cannot be used with paths after --check: leave out those paths");
+        bail!(
+            "-c and --env-file cannot be used with paths after --check, nor can secret variables: \
+             leave out those paths"
+        );
     }
     for path in paths {
         let files = if path.is_dir() { files_of(path)? } else { vec![path.clone()] };

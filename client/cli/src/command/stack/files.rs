@@ -1,5 +1,6 @@
 //! Reads stack files from disk or standard input.
 
+use crate::command::stack::secret_env::SecretEnvArgs;
 use crate::environment;
 use anyhow::Context as _;
 use clap::Args;
@@ -7,7 +8,7 @@ use std::io;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use weft_client::text_file;
-use weft_stack::{LoadError, Project, Selection, Sources};
+use weft_stack::{LoadError, Project, SecretVariables, Selection, Sources};
 
 /// Placeholder stack name for validating files; the result does not depend on the name.
 pub(crate) const ANY_STACK: &str = "stack";
@@ -24,6 +25,8 @@ pub(crate) struct FileArgs {
     /// (repeatable)
     #[arg(long, value_name = "FILE")]
     env_file: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(super) secret_env: SecretEnvArgs,
 }
 
 /// Gives stack files access to the local environment and filesystem.
@@ -41,12 +44,12 @@ fn read_all(input: impl Read) -> io::Result<Vec<u8>> {
 impl FileArgs {
     /// Selects a single file.
     pub(crate) fn of(path: &Path) -> Self {
-        FileArgs { compose_file: vec![path.to_owned()], env_file: Vec::new() }
+        FileArgs { compose_file: vec![path.to_owned()], ..FileArgs::default() }
     }
 
     /// Checks whether no file was named.
     pub(super) fn is_default(&self) -> bool {
-        self.compose_file.is_empty() && self.env_file.is_empty()
+        self.compose_file.is_empty() && self.env_file.is_empty() && self.secret_env.is_empty()
     }
 
     /// Names the Compose files as the user has, or else the current directory.
@@ -58,19 +61,29 @@ impl FileArgs {
 
     /// Reads and merges the files. `verbatim` disables interpolation.
     pub(crate) fn read(&self, verbatim: bool) -> anyhow::Result<Project> {
-        self.find(None, verbatim)
+        self.find(None, &self.secret_env.read()?, verbatim)
     }
 
     /// Reads and merges the files, to deploy them as `stack`.
-    pub(crate) fn read_as(&self, stack: &str) -> anyhow::Result<Project> {
-        self.find(Some(stack), false)
+    pub(crate) fn read_as(
+        &self,
+        stack: &str,
+        secrets: &SecretVariables,
+    ) -> anyhow::Result<Project> {
+        self.find(Some(stack), secrets, false)
     }
 
-    fn find(&self, stack: Option<&str>, verbatim: bool) -> anyhow::Result<Project> {
+    fn find(
+        &self,
+        stack: Option<&str>,
+        secrets: &SecretVariables,
+        verbatim: bool,
+    ) -> anyhow::Result<Project> {
         let selection = Selection {
             here: &std::env::current_dir().context("cannot find the current directory")?,
             files: &self.compose_file,
             env_files: &self.env_file,
+            secrets,
             stack,
             verbatim,
             input: &|| read_all(io::stdin().lock()),
@@ -103,7 +116,7 @@ mod tests {
         write("b.yml", "x-b: 1\n");
         write(".env", "WEFT_TEST_A=from file\n");
         let compose_file = ["a.yml", "b.yml"].map(|name| dir.path().join(name)).to_vec();
-        let mut args = FileArgs { compose_file, env_file: Vec::new() };
+        let mut args = FileArgs { compose_file, ..FileArgs::default() };
         let json = args.read(false).unwrap().to_json();
         assert_eq!(json["x-a"], "from file");
         assert_eq!(json["x-b"], 1);
@@ -111,7 +124,10 @@ mod tests {
         assert_eq!(json["secrets"]["s"]["file"], secret.to_str().unwrap());
         write("other.env", "WEFT_TEST_A=from the flag\n");
         args.env_file.push(dir.path().join("other.env"));
-        assert_eq!(args.read_as("shop").unwrap().to_json()["x-a"], "from the flag");
+        assert_eq!(
+            args.read_as("shop", &SecretVariables::default()).unwrap().to_json()["x-a"],
+            "from the flag"
+        );
         assert!(read_file(Path::new("/dev/zero")).is_err());
         let gone = FileArgs::of(&dir.path().join("gone.yml"));
         let error = gone.read(false).unwrap_err().to_string();
@@ -126,14 +142,17 @@ mod tests {
         write(".env", "A=open$sesame\n");
         write("staging", "");
         let mut args = FileArgs::of(&dir.path().join("a.yml"));
-        let project = args.read_as("shop").unwrap();
+        let project = args.read_as("shop", &SecretVariables::default()).unwrap();
         assert_eq!(
             project.hints.len() + project.stack("shop", &[], SOURCES).unwrap().hints.len(),
             1
         );
         args.env_file.push(dir.path().join("staging"));
-        assert!(args.read_as("shop").unwrap().hints[0].contains("still gets the values of .env"));
+        assert!(
+            args.read_as("shop", &SecretVariables::default()).unwrap().hints[0]
+                .contains("still gets the values of .env")
+        );
         write("staging", "WEFT_TEST_FILE=staging");
-        assert!(args.read_as("shop").unwrap().hints.is_empty());
+        assert!(args.read_as("shop", &SecretVariables::default()).unwrap().hints.is_empty());
     }
 }

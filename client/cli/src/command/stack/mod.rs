@@ -22,6 +22,8 @@ mod releases;
 mod requests;
 mod rm;
 mod rm_volumes;
+mod secret_env;
+mod sops;
 mod unused_binds;
 mod unused_volumes;
 

@@ -243,6 +243,14 @@ impl Cluster {
             .iter()
             .filter(|file| file.data.is_none() && self.file(file.kind, &file.spec.name).is_none())
             .map(|file| {
+                if let Some(variable) = file.variable() {
+                    let text = format!(
+                        "stack {} has not stored the secret variable {variable}: pass its value with \
+                         --secret-env-file or --secret-env",
+                        stack.name
+                    );
+                    return (&file.place, text);
+                }
                 let (kind, name) = (file.kind, &file.spec.name);
                 let grant = match kind {
                     SecretOrConfigKind::Secret => self.grant("secret", name),

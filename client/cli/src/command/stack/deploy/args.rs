@@ -14,6 +14,9 @@ Examples:
   # Add an override file, and remove services that are no longer in the files
   weft stack deploy -c compose.yaml -c production.yaml --prune shop
 
+  # Keep the passwords of an env file secret; later deployments need not have it
+  weft stack deploy --secret-env-file production.env shop
+
   # On the machine that runs the Compose project shop, replace it by a stack
   weft stack deploy --take-over shop
 
@@ -63,8 +66,9 @@ pub(crate) struct DeployArgs {
     /// Build nothing, and use the images that the same services run in this stack, such as staging
     #[arg(long, value_name = "STACK", conflicts_with_all = ["build", "no_build"])]
     pub(super) images_from: Option<Name>,
-    /// Deploy although it looks like a mistake, such as a missing variable, a renamed volume or
-    /// another project's file; without it, the refusal lists all that it accepts
+    /// Deploy although it looks like a mistake, such as a missing variable, a plain value for a
+    /// secret one, a renamed volume or another project's file; without it, the refusal lists all
+    /// that it accepts
     #[arg(long)]
     pub(super) force: bool,
     #[command(flatten)]

@@ -2,6 +2,7 @@
 
 use crate::command::stack::deploy::args::DeployArgs;
 use crate::command::stack::diff::Cluster;
+use crate::command::stack::files;
 use crate::fetch::Deployed;
 use crate::{fetch, output};
 use std::collections::BTreeSet;
@@ -20,7 +21,11 @@ pub(super) fn find(deployed: &Deployed, stack: &Stack, args: &DeployArgs) -> Vec
     let own = specs.filter(|it| {
         stack_of(&it.labels) == Some(&stack.name) && !it.labels.contains_key(RUN_LABEL)
     });
-    match dropped_routes(own.collect(), stack, args.prune) {
+    let own: Vec<&ServiceSpec> = own.collect();
+    let review = stack.review_variables(&own);
+    files::print_hints(&review.hints);
+    mistakes.extend(review.mistakes);
+    match dropped_routes(own, stack, args.prune) {
         Some(Dropped::WithTheRest(text)) => mistakes.push(text),
         Some(Dropped::Alone(text)) => output::warnings(&[text]),
         None => {}

@@ -6,6 +6,7 @@ mod checks;
 mod deployment;
 pub(super) mod differences;
 mod dry_run;
+mod load;
 mod logins;
 mod mistakes;
 mod moved_tags;
@@ -40,17 +41,7 @@ use weft_stack::Placed;
 
 pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Result<()> {
     let began = tokio::time::Instant::now();
-    let project = args.files.read_as(args.stack.as_str())?;
-    files::print_hints(&project.hints);
-    let mut stack = project.stack(args.stack.as_str(), &args.profile, files::SOURCES)?;
-    files::print_hints(&stack.hints);
-    if let Some(name) = project.name().filter(|name| *name != stack.name) {
-        eprintln!(
-            "weft: the file's project name is {name}, but the stack is deployed as {}",
-            stack.name
-        );
-    }
-    let mut client = context.connect().await?;
+    let (mut client, mut stack) = load::connect_and_read(context, &args).await?;
     releases::print_cluster(context, &client, &args.stack).await?;
     let beginning = Beginning::now(&client, &stack, began).await?;
     let deployed = crate::fetch::deployed(&client).await?;
