@@ -12,6 +12,8 @@ pub mod env;
 mod error;
 #[cfg(feature = "test-util")]
 pub mod fake;
+#[doc(hidden)]
+pub mod in_use;
 pub mod logs;
 mod pushback;
 pub mod release;

@@ -169,6 +169,7 @@ fn list_services(
                 running: tasks,
                 wanted: tasks,
                 completed: 0,
+                in_use: None,
             }
         })
         .collect();

@@ -317,7 +317,11 @@ fn materials(kind: wire::MaterialKind, data: &str) -> wire::ListMaterialsRespons
         versions: vec![wire::MaterialVersion { number: 1, at_ms: NOW, data: data.into() }],
         ..wire::Material::default()
     };
-    let listing = wire::MaterialListing { material: Some(material), used_by: vec![text()] };
+    let listing = wire::MaterialListing {
+        material: Some(material),
+        used_by: vec![text()],
+        in_use: vec![wire::VersionInUse { version: 1, services: vec![text()] }],
+    };
     wire::ListMaterialsResponse { materials: vec![listing], shown: None }
 }
 

@@ -14,6 +14,7 @@ pub mod error_kind;
 pub mod http_routes;
 pub mod idempotency;
 pub mod image;
+pub mod in_use;
 pub mod lookup;
 pub mod network;
 pub mod node;

@@ -1,5 +1,6 @@
 //! Handles the RPCs for secrets and configs, which differ only in their kind.
 
+use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::image::packs;
 use crate::consensus::propose::retry::Consistency;
@@ -8,7 +9,7 @@ use weft_archive::{Outline, Tree};
 use weft_commands::error::ApiError;
 use weft_commands::idempotency::RequestId;
 use weft_commands::secret_or_config::{noun, relabel};
-use weft_commands::{lookup, secret_or_config};
+use weft_commands::{in_use, lookup, secret_or_config};
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::convert::labels;
@@ -120,11 +121,9 @@ pub(super) async fn list(
 ) -> RpcResult<wire::ListMaterialsResponse> {
     let view = api.read(request.read).await?;
     let listed = secret_or_config::list(&view, scope, kind, &request.target)?;
-    let listed = listed.iter().map(|(secret_or_config, users)| wire::MaterialListing {
-        material: Some(secret_or_config.into()),
-        used_by: users.clone(),
-    });
-    Ok(wire::ListMaterialsResponse { materials: listed.collect(), shown: api.shown(&view) })
+    let listings = || in_use::material_listings(&view, scope, &listed);
+    let materials = block_in_place_if_large(&view, listings);
+    Ok(wire::ListMaterialsResponse { materials, shown: api.shown(&view) })
 }
 
 pub(super) async fn outline(

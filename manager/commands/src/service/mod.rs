@@ -19,7 +19,7 @@ use crate::error::ApiError;
 use crate::image::registry_login;
 use crate::secret_or_config::placeholders;
 use crate::volume::dump_author;
-use crate::{docker_request, http_routes, lookup, port_validation, size_limit};
+use crate::{docker_request, http_routes, in_use, lookup, port_validation, size_limit};
 use std::sync::Arc;
 use weft_core::allocator::{GivenPorts, Growth, Vips, check_host_ports, choose_ports, choose_vips};
 use weft_core::caller::Scope;
@@ -316,6 +316,7 @@ pub fn listings(
         running: count.running,
         wanted: count.wanted,
         completed: count.completed,
+        in_use: in_use::of_service(state, service),
     };
     Ok(services.iter().map(listing).collect())
 }

@@ -4,6 +4,7 @@ use crate::orchestrator::node_eligibility::{NodeEligibility, is_up, node_eligibi
 use crate::orchestrator::{global, job};
 use crate::store::State;
 use std::collections::BTreeSet;
+use weft_proto::ServiceId;
 use weft_proto::object::{Service, Task};
 use weft_proto::spec::Mode;
 use weft_proto::task_state::TaskState;
@@ -44,6 +45,11 @@ pub fn count(state: &State, service: &Service) -> Count {
     };
     let completed = done.len().min(wanted);
     Count { running: number(running), wanted: number(wanted), completed: number(completed) }
+}
+
+/// Returns the tasks of a service that count as running.
+pub fn running_tasks(state: &State, service: ServiceId) -> impl Iterator<Item = &Task> {
+    state.tasks_of_service(service).map(|task| &**task).filter(move |task| is_running(state, task))
 }
 
 fn is_running(state: &State, task: &Task) -> bool {
