@@ -131,7 +131,7 @@ pub(super) async fn run(
         SecretOrConfigCommand::Create(args) => create(context, kind, args).await,
         SecretOrConfigCommand::Ls(list) => {
             let client = context.connect().await?.with_read_options(list.read);
-            let rows = render::rows(&fetch::secrets_or_configs(&client, kind, "").await?);
+            let rows = render::rows(&fetch::secrets_or_configs_in_use(&client, kind, "").await?);
             list.print(rows, render::table)
         }
         SecretOrConfigCommand::Inspect(args) => inspect(context, kind, &args).await,
@@ -236,7 +236,7 @@ async fn inspect(
     let client = context.connect().await?.with_read_options(args.read);
     let mut found = Vec::new();
     let missing = each(&args.targets, async |target| {
-        found.extend(fetch::secrets_or_configs(&client, kind, target).await?);
+        found.extend(fetch::secrets_or_configs_in_use(&client, kind, target).await?);
         Ok(())
     })
     .await;

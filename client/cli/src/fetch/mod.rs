@@ -16,9 +16,9 @@ pub(crate) use cluster::{cluster_name, http_settings};
 pub(crate) use image::images;
 pub(crate) use network::networks;
 pub(crate) use node::{Nodes, find_node, nodes};
-pub(crate) use secret_or_config::{secrets_or_configs, tree_outline};
+pub(crate) use secret_or_config::{secrets_or_configs, secrets_or_configs_in_use, tree_outline};
 pub(crate) use service::{
-    Deployed, deployed, rows, service, services, services_and_routes, stopping_slots, tasks,
-    tasks_and_nodes, tasks_on_live_nodes, unprogrammed,
+    Deployed, deployed, rows, service, service_in_use, services, services_and_routes,
+    services_in_use, stopping_slots, tasks, tasks_and_nodes, tasks_on_live_nodes, unprogrammed,
 };
 pub(crate) use volume::volumes;

@@ -1,7 +1,9 @@
 //! Fetches secrets and configs.
 
+use crate::render::secret_or_config::Listed;
 use tonic::Code;
 use weft_archive::Outline;
+use weft_client::in_use::Versions;
 use weft_client::{Client, Control, RequestError};
 use weft_proto::object::SecretOrConfig;
 use weft_proto::spec::{FileRef, SecretOrConfigKind};
@@ -13,6 +15,16 @@ pub(crate) async fn secrets_or_configs(
     kind: SecretOrConfigKind,
     target: &str,
 ) -> anyhow::Result<Vec<(SecretOrConfig, Vec<String>)>> {
+    let found = secrets_or_configs_in_use(client, kind, target).await?;
+    Ok(found.into_iter().map(|listed| (listed.stored, listed.used_by)).collect())
+}
+
+/// Like [`secrets_or_configs`], with the versions that the services use.
+pub(crate) async fn secrets_or_configs_in_use(
+    client: &Client,
+    kind: SecretOrConfigKind,
+    target: &str,
+) -> anyhow::Result<Vec<Listed>> {
     let request =
         wire::ListMaterialsRequest { target: target.to_owned(), read: client.read_options() };
     let mut control = client.control();
@@ -24,8 +36,9 @@ pub(crate) async fn secrets_or_configs(
     client.report_revision(response.shown.as_ref());
     let mut found = Vec::new();
     for listing in response.materials {
-        let secret_or_config = SecretOrConfig::try_from(listing.material.unwrap_or_default())?;
-        found.push((secret_or_config, listing.used_by));
+        let versions = Versions::of(&listing);
+        let stored = SecretOrConfig::try_from(listing.material.unwrap_or_default())?;
+        found.push(Listed { stored, used_by: listing.used_by, versions });
     }
     Ok(found)
 }

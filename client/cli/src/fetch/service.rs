@@ -5,6 +5,7 @@ use crate::render::service::Counts;
 use crate::render::task;
 use crate::render::task::{NodeNames, TaskRow};
 use std::collections::BTreeSet;
+use weft_client::in_use::InUse;
 use weft_client::{Client, RequestError};
 use weft_proto::migrate::Migration;
 use weft_proto::object::{Node, NodeState, Service, Task};
@@ -26,6 +27,17 @@ pub(crate) async fn services_and_routes(
     let response = list(client, target).await?;
     let contexts = RouteContexts::of(&response);
     Ok((with_counts(response.services)?, contexts))
+}
+
+/// Like [`services`], with what their tasks use.
+pub(crate) async fn services_in_use(
+    client: &Client,
+    target: &str,
+) -> anyhow::Result<Vec<(Service, Counts, InUse)>> {
+    let listings = list(client, target).await?.services;
+    let in_use: Vec<InUse> = listings.iter().map(InUse::of).collect();
+    let services = with_counts(listings)?.into_iter().zip(in_use);
+    Ok(services.map(|((service, counts), in_use)| (service, counts, in_use)).collect())
 }
 
 /// What a deployment finds before it starts.
@@ -80,7 +92,16 @@ fn with_counts(listings: Vec<wire::ServiceListing>) -> anyhow::Result<Vec<(Servi
 
 /// Fetches a single service.
 pub(crate) async fn service(client: &Client, target: &str) -> anyhow::Result<(Service, Counts)> {
-    let services = services(client, target).await?;
+    let (service, counts, _) = service_in_use(client, target).await?;
+    Ok((service, counts))
+}
+
+/// Like [`service`], with what its tasks use.
+pub(crate) async fn service_in_use(
+    client: &Client,
+    target: &str,
+) -> anyhow::Result<(Service, Counts, InUse)> {
+    let services = services_in_use(client, target).await?;
     services.into_iter().next().ok_or_else(|| {
         anyhow::anyhow!("there is no service {target:?}: list them with \"weft service ls\"")
     })

@@ -6,8 +6,9 @@ use crate::render::{cluster, network, node, service, task};
 use crate::test_objects;
 use crate::test_objects::UPDATED;
 use std::time::Duration;
+use weft_client::in_use::InUse;
 use weft_proto::object::{DataPorts, Network, Node, PeerPath, Service, Task};
-use weft_proto::spec::NetworkSpec;
+use weft_proto::spec::{Image, NetworkSpec};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, fixture, wire};
@@ -275,14 +276,53 @@ Stop:           SIGTERM, killed after 10s";
 fn the_service_list_shows_replicas_and_ports() {
     let service = test_objects::service(3);
     let counts = Counts { running: 2, wanted: 3, completed: 0 };
-    let rows = service::rows(&[(service.clone(), counts)]);
+    let rows = service::rows(&[(service.clone(), counts, InUse::default())]);
     assert_eq!(service::table(&rows), SERVICES);
     let json = serde_json::to_value(&rows).unwrap();
     assert_eq!((&json[0]["running"], &json[0]["replicas"]), (&2.into(), &3.into()));
     assert_eq!(json[0]["ports"][0]["published"], 8080);
     let networks = [(net().id, net())].into();
-    let text = super::service_details::inspect(&service, counts, UPDATED, &networks);
+    let text =
+        super::service_details::inspect(&service, counts, &InUse::default(), UPDATED, &networks);
     assert_eq!(text, SERVICE);
+}
+
+#[test]
+fn a_service_shows_what_its_tasks_run_and_scripts_still_get_the_spec() {
+    let mut service = test_objects::service(3);
+    service.spec.task.image = Some(Image::of("py:1".parse().unwrap()));
+    let program = wire::EarlierProgram { spec: Some((&*service.spec.task).into()), tasks: 3 };
+    service.spec.task.image = Some(Image::of("py:nope".parse().unwrap()));
+    let config = wire::EarlierVersions {
+        kind: wire::MaterialKind::Config.into(),
+        name: "motd".to_owned(),
+        versions: vec![2],
+        newest: 3,
+    };
+    let in_use = InUse::of(&wire::ServiceListing {
+        service: Some((&service).into()),
+        running: 3,
+        in_use: Some(wire::ServiceInUse {
+            earlier_programs: vec![program],
+            earlier_versions: vec![config],
+        }),
+        ..Default::default()
+    });
+    let counts = Counts { running: 3, wanted: 3, completed: 0 };
+    let rows = service::rows(&[(service.clone(), counts, in_use.clone())]);
+    let table = service::table(&rows);
+    let (columns, notes) = table.split_once("\n\n").unwrap();
+    assert!(columns.contains(" py:1 ") && !columns.contains("py:nope"), "{table}");
+    assert_eq!(notes, "web: 3 tasks run py:1; no task runs py:nope, which the spec names");
+
+    let json = serde_json::to_value(&rows[0]).unwrap();
+    assert_eq!(json["image"], "py:nope");
+    assert_eq!(json["earlier_programs"][0]["image"], "py:1");
+
+    let networks = service::Networks::new();
+    let text = super::service_details::inspect(&service, counts, &in_use, UPDATED, &networks);
+    assert!(text.contains(" 3 tasks run py:1; no task runs py:nope"), "{text}");
+    assert!(text.ends_with(" config motd: version 2 (3 is newer)"), "{text}");
 }
 
 const NETWORKS: &str = r"ID             NAME   DRIVER    SUBNET        IPV6 SUBNET             VNI    INTERNAL   ENCRYPTED

@@ -5,6 +5,7 @@ use crate::render::{table, time};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
+use weft_client::in_use::InUse;
 use weft_client::terminal_text::command_line;
 use weft_proto::object::{Network, Service, UpdateState};
 use weft_proto::spec::{HostPort, ImageRef, Labels, Mode, Port, Schedule};
@@ -61,19 +62,22 @@ pub(crate) struct ServiceRow {
     pub(crate) next_run: Option<Timestamp>,
     /// Whether the service was stopped with `weft service stop`.
     pub(crate) stopped: bool,
+    /// What tasks use instead of `image`, `command` and the newest secrets and configs.
+    #[serde(flatten)]
+    pub(crate) in_use: InUse,
     /// Show the ID and command in full.
     #[serde(skip)]
     pub(crate) whole: bool,
 }
 
 /// Converts services to rows, by name.
-pub(crate) fn rows(services: &[(Service, Counts)]) -> Vec<ServiceRow> {
+pub(crate) fn rows(services: &[(Service, Counts, InUse)]) -> Vec<ServiceRow> {
     let mut rows: Vec<ServiceRow> = services.iter().map(row).collect();
     rows.sort_by(|a, b| a.name.cmp(&b.name));
     rows
 }
 
-fn row((service, counts): &(Service, Counts)) -> ServiceRow {
+fn row((service, counts, in_use): &(Service, Counts, InUse)) -> ServiceRow {
     let spec = &service.spec;
     ServiceRow {
         id: service.id,
@@ -98,6 +102,7 @@ fn row((service, counts): &(Service, Counts)) -> ServiceRow {
         schedule: spec.schedule.clone(),
         next_run: None,
         stopped: service.stopped,
+        in_use: in_use.clone(),
         whole: false,
     }
 }
@@ -110,14 +115,16 @@ pub(crate) fn schedule_runs(rows: &mut [ServiceRow], now: Timestamp) {
     }
 }
 
-/// Formats the table, with the reasons why updates are paused below it.
+/// Formats the table. Below it is why updates are paused, and what tasks run instead of their spec.
 pub(crate) fn table(rows: &[ServiceRow]) -> String {
     let mut text = columns(rows);
-    let paused =
-        rows.iter().filter_map(|row| Some((&row.name, paused(row.update?, &row.update_message)?)));
-    for (index, (name, reason)) in paused.enumerate() {
+    let notes = rows.iter().flat_map(|row| {
+        let paused = row.update.and_then(|state| paused(state, &row.update_message));
+        paused.into_iter().chain(row.in_use.program_note()).map(move |note| (&row.name, note))
+    });
+    for (index, (name, note)) in notes.enumerate() {
         let gap = if index == 0 { "\n\n" } else { "\n" };
-        text.push_str(&format!("{gap}{name}: {}", table::one_line(&reason)));
+        text.push_str(&format!("{gap}{name}: {}", table::one_line(&note)));
     }
     text
 }
@@ -188,8 +195,11 @@ pub(crate) fn image(image: Option<&ImageRef>) -> String {
     image.map(ToString::to_string).unwrap_or_default()
 }
 
-/// Formats the command, after the image if there is one.
+/// Formats the command that tasks run, after the image if there is one.
 fn image_and_command(row: &ServiceRow) -> String {
+    if row.in_use.runs_earlier_program() {
+        return row.in_use.names();
+    }
     let image = row.image.iter().map(ToString::to_string);
     let command = Some(command_line(&row.command)).filter(|command| !command.is_empty());
     image.chain(command).collect::<Vec<_>>().join(" ")

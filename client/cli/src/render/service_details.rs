@@ -3,6 +3,7 @@
 use crate::render::port::{host_ports, ports};
 use crate::render::service::{Counts, Networks, schedule, vips6};
 use crate::render::{container, table, time};
+use weft_client::in_use::InUse;
 use weft_client::settings::{NetworkNames, Setting, Value, settings};
 use weft_client::terminal_text::command_line;
 use weft_proto::object::Service;
@@ -35,6 +36,7 @@ const SHOWN_ELSEWHERE: [&str; 6] =
 pub(crate) fn inspect(
     service: &Service,
     counts: Counts,
+    in_use: &InUse,
     now: Timestamp,
     networks: &Networks,
 ) -> String {
@@ -89,8 +91,10 @@ pub(crate) fn inspect(
     ];
     let has_line =
         |name| SHOWN_ELSEWHERE.contains(&name) || fixed.iter().any(|(label, _)| *label == name);
-    let further: Vec<(String, String)> =
+    let mut further: Vec<(String, String)> =
         settings.iter().filter_map(|it| further_line(it, has_line(it.name))).collect();
+    let notes = in_use.program_note().into_iter().chain(in_use.version_notes());
+    further.extend(notes.map(|note| ("In use".to_owned(), note)));
     let lines: Vec<(&str, String)> = fixed
         .into_iter()
         .filter(|(label, text)| !text.is_empty() || !OPTIONAL.contains(label))
@@ -194,7 +198,13 @@ mod tests {
         task.user = Some("app".to_owned());
         task.working_dir = Some("/srv".to_owned());
         task.hostname = "db".parse().ok();
-        let text = inspect(&service, Counts::default(), Timestamp::default(), &Networks::new());
+        let text = inspect(
+            &service,
+            Counts::default(),
+            &InUse::default(),
+            Timestamp::default(),
+            &Networks::new(),
+        );
         let lines: Vec<String> =
             text.lines().map(|line| Vec::from_iter(line.split_whitespace()).join(" ")).collect();
         for fixed in [

@@ -4,12 +4,13 @@ use crate::cli_context::CliContext;
 use crate::fetch;
 use crate::multi_target::each;
 use crate::output::{DetailArgs, ReadArgs};
-use crate::render::service as render;
 use crate::render::service::Counts;
+use crate::render::{service as render, service_details};
 use clap::Args;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
+use weft_client::in_use::InUse;
 use weft_proto::NetworkId;
 use weft_proto::object::Service;
 use weft_proto::time::Timestamp;
@@ -33,6 +34,8 @@ struct ServiceDetails<'a> {
     service: &'a Service,
     #[serde(flatten)]
     counts: Counts,
+    #[serde(flatten)]
+    in_use: &'a InUse,
     /// IPv6 virtual IPs, by network.
     vips6: BTreeMap<NetworkId, Ipv6Addr>,
     /// Start of the next scheduled run, in milliseconds of Unix time.
@@ -43,7 +46,7 @@ pub(super) async fn run(context: &CliContext, args: &InspectArgs) -> anyhow::Res
     let client = context.connect().await?.with_read_options(args.read);
     let mut services = Vec::new();
     let missing = each(&args.targets, async |target| {
-        services.push(fetch::service(&client, target).await?);
+        services.push(fetch::service_in_use(&client, target).await?);
         Ok(())
     })
     .await;
@@ -56,14 +59,15 @@ pub(super) async fn run(context: &CliContext, args: &InspectArgs) -> anyhow::Res
         .map(|network| (network.id, network))
         .collect();
     let now = context.now();
-    let shown = services.iter().map(|(service, counts)| ServiceDetails {
+    let shown = services.iter().map(|(service, counts, in_use)| ServiceDetails {
         service,
         counts: *counts,
+        in_use,
         vips6: render::vips6(service, &networks),
         next_run: render::next_run(service, now),
     });
     args.details.print(&shown.collect::<Vec<_>>(), |shown| {
-        crate::render::service_details::inspect(shown.service, shown.counts, now, &networks)
+        service_details::inspect(shown.service, shown.counts, shown.in_use, now, &networks)
     })?;
     missing
 }

@@ -44,7 +44,7 @@ impl Row for ServiceRow {
 
 pub(super) async fn run(context: &CliContext, list: ListArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(list.read);
-    let services = fetch::services(&client, "").await?;
+    let services = fetch::services_in_use(&client, "").await?;
     let mut rows = service::rows(&services);
     service::schedule_runs(&mut rows, context.now());
     list.print(rows, service::table)
@@ -56,6 +56,7 @@ mod tests {
     use crate::output::row_format::{ListFormat, lines};
     use crate::render::service::Counts;
     use crate::test_objects;
+    use weft_client::in_use::InUse;
     use weft_proto::object::Service;
     use weft_proto::spec::Image;
 
@@ -66,7 +67,7 @@ mod tests {
         };
         let shown = |service: &Service| {
             let counts = Counts { running: 1, wanted: 1, completed: 0 };
-            let rows = service::rows(&[(service.clone(), counts)]);
+            let rows = service::rows(&[(service.clone(), counts, InUse::default())]);
             let value = serde_json::to_value(&rows[0]).unwrap();
             lines(&template, false, &[(value, rows[0].shown())], crate::output::Values::Exact)
                 .unwrap()

@@ -4,6 +4,7 @@ use crate::fetch;
 use crate::render::service::Counts;
 use anyhow::bail;
 use std::collections::BTreeSet;
+use weft_client::in_use::InUse;
 use weft_client::{Client, RequestError};
 use weft_proto::object::{Network, SecretOrConfig, Service, Volume};
 use weft_proto::spec::{Labels, SecretOrConfigKind, stack_of};
@@ -22,17 +23,25 @@ pub(super) async fn services(
     client: &Client,
     stack: &Name,
 ) -> anyhow::Result<Vec<(Service, Counts)>> {
-    let all = fetch::services(client, "").await?;
+    let members = services_in_use(client, stack).await?;
+    Ok(members.into_iter().map(|(service, counts, _)| (service, counts)).collect())
+}
+
+/// Like [`services`], with what their tasks use.
+pub(super) async fn services_in_use(
+    client: &Client,
+    stack: &Name,
+) -> anyhow::Result<Vec<(Service, Counts, InUse)>> {
+    let all = fetch::services_in_use(client, "").await?;
     let stacks: BTreeSet<String> = all
         .iter()
-        .filter_map(|(service, _)| stack_of(&service.spec.labels))
+        .filter_map(|(service, ..)| stack_of(&service.spec.labels))
         .map(str::to_owned)
         .collect();
     if !stacks.contains(stack.as_str()) {
         bail!("{}", unknown(stack, &stacks));
     }
-    let member = |(service, _): &(Service, Counts)| is_member(&service.spec.labels, stack);
-    Ok(all.into_iter().filter(member).collect())
+    Ok(all.into_iter().filter(|(service, ..)| is_member(&service.spec.labels, stack)).collect())
 }
 
 /// Formats the error for an unknown stack, listing the existing ones.

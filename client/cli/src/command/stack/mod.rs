@@ -107,7 +107,7 @@ pub(super) async fn run(context: &CliContext, command: StackCommand) -> anyhow::
 
 async fn services(context: &CliContext, args: StackArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.list.read);
-    let services = members::services(&client, &args.stack).await?;
+    let services = members::services_in_use(&client, &args.stack).await?;
     let mut rows = service::rows(&services);
     service::schedule_runs(&mut rows, context.now());
     args.list.print(rows, service::table)
