@@ -91,6 +91,11 @@ class Views(unittest.TestCase):
                     browser.sees(text)
                     self.assertNotRegex(browser.text("main :is(button, .button)"), "…|Shell", page)
 
+    def test_a_viewer_is_told_that_values_are_hidden(self):
+        with signed_in("vera", "services/shop_api/variables") as browser:
+            browser.sees("hidden from viewers", "[data-key=DATABASE_URL]")
+            self.assertNotIn("Show", browser.text("main button"))
+
     def test_the_drawer_the_search_and_short_ids_lead_only_to_the_users_stack(self):
         with signed_in("bob", "", width=390) as phone:
             phone.find(".menu").click()
@@ -194,6 +199,23 @@ class Changes(unittest.TestCase):
             browser.type("dialog textarea", "second")
             browser.confirm("weft secret update shop_token", "has the new data")
             self.assertEqual(in_api("cat /run/secrets/token"), "second")
+
+    def test_after_a_rollback_pages_and_the_dialog_have_the_config_in_use(self):
+        weft("config create page -", stdin="good")
+        weft("service create --name reader --config page --image localhost:1/shop:1 --stop-signal SIGKILL",
+             *"-- sleep 1000".split())
+        self.addCleanup(weft, "service rm reader")
+        with signed_in("ada", "configs/page") as browser:
+            browser.click("Change")
+            browser.type("dialog textarea", "broken")
+            browser.confirm("weft config update page", "has the new data")
+            weft("service rollback reader")
+            browser.sees("1 (2 is newer)")
+            browser.sees("Version 1, used by reader\ngood")
+            browser.click("Change")
+            self.assertEqual(browser.find("dialog textarea").get_attribute("value"), "good")
+            browser.open("services/reader")
+            browser.sees("config page: version 1 (2 is newer)")
 
     def test_a_backup_is_restored_and_that_is_undone(self):
         (FILES / "backups").mkdir()

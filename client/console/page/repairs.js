@@ -81,10 +81,11 @@ export async function runJob(path, body, report) {
 /** @param {Service} service */
 const variableText = (service) => `${effect(service)}${service.stack ? ' The next deployment of its stack undoes this, unless you change the stack file too.' : ''}`;
 
-/** @param {Service} service */
-export const setVariable = (service, known = '', old = '') => confirm({
+/** @param {Service} service @param {SecretVariable[]} secrets Those in its present value. */
+export const setVariable = (service, known = '', old = '', secrets = []) => confirm({
   title: known ? `Change ${known} of ${service.name}` : `Add a variable to ${service.name}`,
   text: variableText(service),
+  more: secrets.map(({ name, reference }) => h('p', {}, h('code', {}, reference), ` stands for the value of the secret ${name}. To change that value, change the secret: what you type here is not secret.`)),
   fields: [!known && { name: 'Name', input: { required: true } }, { name: 'Value', tag: 'textarea', input: { rows: 2, autofocus: true }, content: old }],
   line: (name, value) => `weft service update ${service.name} --env-add ${quoted(`${known || name}=${value}`)}`,
   yes: 'Update',
@@ -107,12 +108,15 @@ export const removeVariable = (service, name) => confirm({
   done: () => `${service.name} no longer has ${name}.`,
 });
 
-/** @param {string} kind @param {StoredFile} file */
-export const changeFile = (kind, file, old = '') => confirm({
+/** @param {string} kind @param {StoredFile} file @param {{ version: number, text: string | null }} [old] The latest version of a config that is in use. */
+export const changeFile = (kind, file, old) => confirm({
   title: `Change ${kind} ${file.name}`,
-  text: `This stores version ${file.version + 1}. ${file.services.length ? 'Tasks that mount it are replaced, following the update settings of their service.' : 'No service uses it.'}`,
-  more: file.services.length > 0 && facts([['Used by', file.services.join(', ')]]),
-  fields: [{ name: 'New data', tag: 'textarea', input: { rows: 5, class: kind }, content: old }, { name: 'Or a file', input: { type: 'file' } }],
+  text: `This stores version ${file.version + 1}. ${file.services.length ? 'Tasks that use it are replaced, following the update settings of their service.' : 'No service uses it.'}`,
+  more: file.services.length > 0 && facts([
+    ['Used by', file.services.join(', ')],
+    ['Text below', Boolean(old?.text) && old?.version !== file.version && `version ${old?.version}, which is in use; ${file.version} is newer`],
+  ]),
+  fields: [{ name: 'New data', tag: 'textarea', input: { rows: 5, class: kind }, content: old?.text ?? '' }, { name: 'Or a file', input: { type: 'file' } }],
   line: (_, chosen) => `weft ${kind} update ${quoted(file.name)} ${chosen ? quoted(chosen.name) : '-'}`,
   yes: 'Update',
   path: `${kind}s/${file.id}/update`,

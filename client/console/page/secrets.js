@@ -10,12 +10,16 @@ import { find } from './store.js';
 import { bytes } from './format.js';
 
 const TITLES = { secret: 'Secret', config: 'Config' };
-const usedBy = (file, limit) => (file.services.length ? serviceLinks(file.services, limit) : h('span.quiet', {}, 'unused'));
+
+function usedBy(file, limit) {
+  if (file.in_use.length) return file.in_use.map(({ version, services }, index) => [index > 0 && '; ', serviceLinks(services, limit), ` (version ${version})`]);
+  return file.services.length ? serviceLinks(file.services, limit) : h('span.quiet', {}, 'unused');
+}
 
 const columns = (kind) => [
   { name: TITLES[kind], kind: 'main', by: 'name', cell: (file) => link(`${kind}s`, file.id, file.name) },
   { name: 'Stack', kind: 'wide', by: 'stack', cell: (file) => stackLink(file.stack) },
-  { name: 'Version', kind: 'wide number', by: 'version', cell: (file) => String(file.version) },
+  { name: 'Version', kind: 'wide number', by: 'version', cell: (file) => file.versions },
   { name: 'Changed', kind: 'end', by: (file) => -file.changed, cell: (file) => time(file.changed) },
   { name: 'Used by', kind: 'note', by: (file) => file.services.length, cell: (file) => [file.services.length > 0 && h('span.narrow', {}, 'used by '), usedBy(file)] },
 ];
@@ -32,13 +36,15 @@ export const files = (kind) => () => ({
 
 const content = ({ text, bytes: size }) => (text === null ? h('p.quiet', {}, `${bytes(size)} of binary data.`) : h('pre.output', { tabindex: 0 }, masked(text)));
 
+const contents = (versions) => versions.map((one) => h('div', { 'data-key': one.version }, versions.length > 1 && h('h3', {}, one.heading), content(one)));
+
 export const file = (kind) => (target) => {
   const { data } = remote(`/api/${kind}s`);
   if (!data) return { title: TITLES[kind], content: withRemote(`/api/${kind}s`) };
   const found = find(data, target);
   if (!found) return missing(TITLES[kind]);
   const { id } = found;
-  const change = () => (kind === 'config' ? withPreview(`configs/${id}/data`, ({ text }) => changeFile(kind, found, text ?? '')) : changeFile(kind, found));
+  const change = () => (kind === 'config' ? withPreview(`configs/${id}/data`, ([inUse]) => changeFile(kind, found, inUse)) : changeFile(kind, found));
   return {
     title: found.name,
     aside: buttons(found, [['Change', change], ['Remove', remove(kind)]]),
@@ -46,14 +52,15 @@ export const file = (kind) => (target) => {
       facts([
         ['Used by', usedBy(found, Infinity)],
         ['Stack', stackLink(found.stack)],
-        ['Version', [`${found.version}, from `, time(found.changed)]],
+        ['Version', found.in_use.length ? found.versions : [`${found.version}, from `, time(found.changed)]],
+        ['Newest version', found.in_use.length > 0 && [`${found.version}, from `, time(found.changed)]],
         ['Created', time(found.created)],
         ['Template', found.template && 'expanded for each task'],
         ['Labels', pairs(found.labels)],
         ['ID', h('code', {}, found.id)],
       ]),
       h('h2', {}, 'Data'),
-      kind === 'config' ? withRemote(`/api/configs/${id}/data`, content) : h('p.empty', {}, 'The data of a secret cannot be read back. Only the tasks that use it get it.'),
+      kind === 'config' ? withRemote(`/api/configs/${id}/data`, contents) : h('p.empty', {}, 'The data of a secret cannot be read back. Only the tasks that use it get it.'),
     ],
   };
 };

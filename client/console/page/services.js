@@ -1,7 +1,7 @@
 // Shows services: all of them, and one with its update, tasks, logs and spec.
 
 import { h } from './dom.js';
-import { find, now, store } from './store.js';
+import { find, now, store, withoutPasswords } from './store.js';
 import { changeImage, remove, restart, rollBack, runNow, scale, start, stop } from './actions.js';
 import { buttons, byHealth, excerpt, facts, joined, link, list, missing, networkLink, progress, prose, rank, section, stackLink, state, table, tabs, time } from './components.js';
 import { clock, duration } from './format.js';
@@ -72,6 +72,7 @@ function status(service, spec, tasks) {
     problemList(store.problems.filter((problem) => problem.id === service.id || problem.services.includes(service.id))) || (service.says && !last?.active && h(service.health === 'bad' ? 'p.says' : 'p.says.calm', { 'data-key': 'says' }, prose(service.says))),
     facts([
       ['Runs', h(service.runs.length > LONG_COMMAND ? 'code.long' : 'code', {}, service.runs)],
+      ['In use', spec?.in_use.length > 0 && h('ul', {}, spec.in_use.map((note) => h('li', {}, withoutPasswords(note))))],
       ['Mode', service.schedule ? `${service.mode}, at ${service.schedule} (UTC)` : service.mode],
       ['Last run', service.last_run > 0 && time(service.last_run)],
       ['Next run', service.next_run > 0 && `${clock(service.next_run)} (in ${duration(service.next_run - now())})`],

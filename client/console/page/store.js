@@ -38,6 +38,8 @@ export const hasQuorum = () => (store.managers.known ? Boolean(store.managers.le
 export const query = () => new URLSearchParams(location.hash.split('?')[1]);
 export const mayChange = () => store.me.role !== 'viewer';
 export const mayReadSecrets = () => store.me.role !== 'viewer';
+// Managers send a viewer a mark in place of each variable's value and of a command's arguments.
+export const mayReadValues = () => store.me.role !== 'viewer';
 export const mayAudit = () => !store.me.stack && ['admin', ''].includes(store.me.role);
 
 // Finds an object as commands do: by its ID, its name, or a unique prefix of its ID. Of a slot's tasks, the present one.

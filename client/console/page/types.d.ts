@@ -32,7 +32,8 @@ interface Release {
   message: string; changes: Change[]; progress: string[]; reasons: string[]; task: string | null; can_return: boolean;
 }
 interface Setting { group: string; name: string; values: { text: string; link: string }[] }
-interface Spec { settings: Setting[]; rollback: { changes: { name: string; removed: string[]; added: string[] }[] } | null }
+interface SecretVariable extends Named { reference: string }
+interface Spec { settings: Setting[]; secret_variables: SecretVariable[]; rollback: { changes: { name: string; removed: string[]; added: string[] }[] } | null }
 interface LogLine {
   task: string; task_id: string; at: number; err: boolean; text: string; note?: string;
   mark?: 'missing' | 'replaced' | 'past-end' | 'error'; parts: string[][];

@@ -4,7 +4,7 @@ use crate::row::{Health, START_TIMEOUT, TaskRow, stack};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use weft_client::terminal_text::command_line;
+use weft_client::in_use::InUse;
 use weft_proto::spec::Schedule;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -40,7 +40,7 @@ pub struct ServiceRow {
     pub wanted: u32,
     /// For a job, the number of completed tasks.
     pub completed: Option<u32>,
-    /// Image, or command line.
+    /// The images that its tasks run, or their command lines.
     pub runs: String,
     /// Published ports, as `8080->80/tcp`.
     pub ports: Vec<String>,
@@ -135,10 +135,7 @@ impl ServiceRow {
             wanted: listing.wanted,
             completed: (is_job || listing.completed > 0 && listing.running == 0)
                 .then_some(listing.completed),
-            runs: match &task.image {
-                Some(image) => image.reference.clone(),
-                None => command_line(&task.command),
-            },
+            runs: runs(listing, is_job),
             ports: service
                 .ports
                 .iter()
@@ -198,6 +195,12 @@ impl ServiceRow {
         let waiting = |task: &&&TaskRow| task.state != TaskState::Running;
         (Health::Working, reasons(current().filter(waiting)))
     }
+}
+
+/// Names what the tasks run. A job runs nothing most of the time, so that is no news.
+fn runs(listing: &wire::ServiceListing, is_job: bool) -> String {
+    let names = InUse::of(listing).names();
+    if listing.running == 0 && !is_job { format!("{names} (not running)") } else { names }
 }
 
 /// Gives each reason once: replicas usually share it, and so do the tasks of one that keeps failing.

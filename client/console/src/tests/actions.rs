@@ -82,6 +82,23 @@ async fn every_action_passes_on_the_managers_refusal() {
 }
 
 #[tokio::test]
+async fn a_change_of_a_variable_keeps_the_secret_variables() {
+    let (fake, browser) = open().await;
+    fixture::change_service(&fake, fixture::add_secret_variable);
+    for body in [
+        r#"{"name": "MODE", "value": "fast"}"#,
+        r#"{"name": "MODE"}"#,
+        r#"{"name": "URL", "value": "db://app:${secret:key}@other"}"#,
+    ] {
+        browser.post("/api/services/s1/variable", body).await;
+        let task = updates(&fake).pop().unwrap().spec.unwrap().task.unwrap();
+        assert!(task.env[0].starts_with("URL=db://app:${secret:key}@"), "{body}");
+        assert!(task.files.len() == 1 && task.files[0].variable, "{body}");
+    }
+    assert_eq!(fake.calls("UpdateService"), 3);
+}
+
+#[tokio::test]
 async fn a_restart_forces_an_update_and_starts_a_stopped_service_instead() {
     let (fake, browser) = open().await;
     browser.post("/api/services/s1/restart", "{}").await;

@@ -88,6 +88,7 @@ pub(super) fn services(running: u32, wanted: u32) -> wire::ListServicesResponse 
             running,
             wanted,
             completed: 0,
+            in_use: None,
         }],
         shown: shown(5),
         role: wire::UserRole::Operator.into(),
@@ -231,6 +232,20 @@ pub(super) fn change_service(fake: &FakeCluster, change: impl FnOnce(&mut wire::
     fake.set_response("ListServices", &listed);
 }
 
+/// Gives the service the variable `URL`, which has the secret `key` in it.
+pub(super) fn add_secret_variable(service: &mut wire::Service) {
+    let task = service.spec.as_mut().unwrap().task.as_mut().unwrap();
+    task.env = vec!["URL=db://app:${secret:key}@db".to_owned()];
+    task.files = vec![wire::FileReference {
+        kind: wire::MaterialKind::Secret.into(),
+        material_id: "0000000000000000000000key".to_owned(),
+        name: "key".to_owned(),
+        version: 2,
+        variable: true,
+        ..wire::FileReference::default()
+    }];
+}
+
 pub(super) fn label(key: &str, value: &str) -> wire::Label {
     wire::Label { key: key.to_owned(), value: value.to_owned() }
 }
@@ -293,7 +308,9 @@ pub(super) fn add_storage(fake: &FakeCluster) {
         versions: vec![wire::MaterialVersion { number: 2, at_ms: 9, data: b"hunter2".to_vec() }],
         ..wire::Material::default()
     };
-    let listing = wire::MaterialListing { material: Some(file), used_by: vec!["web".to_owned()] };
+    let used_by = vec!["web".to_owned()];
+    let in_use = vec![wire::VersionInUse { version: 2, services: used_by.clone() }];
+    let listing = wire::MaterialListing { material: Some(file), used_by, in_use };
     let files = wire::ListMaterialsResponse { materials: vec![listing], shown: shown(5) };
     fake.set_response("ListSecrets", &files);
     fake.set_response("ListConfigs", &files);

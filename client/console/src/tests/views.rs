@@ -2,10 +2,12 @@
 
 use super::fixture::label;
 use super::{Browser, fixture};
+use crate::row::ServiceRow;
 use axum::http::StatusCode;
 use futures::StreamExt;
 use serde_json::json;
 use weft_client::fake::FakeCluster;
+use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
 async fn open() -> (FakeCluster, Browser) {
@@ -140,12 +142,66 @@ async fn only_the_data_of_configs_can_be_read() {
     let (_fake, browser) = open().await;
     let rows = json!([{
         "id": "f1", "name": "key", "stack": "", "version": 2, "changed": 9, "created": 0,
-        "template": false, "labels": [], "services": ["web"],
+        "template": false, "labels": [], "services": ["web"], "versions": "2", "in_use": [],
     }]);
     assert_eq!(browser.json("/api/secrets").await, rows);
     assert_eq!(browser.json("/api/configs").await, rows);
-    assert_eq!(browser.json("/api/configs/f1/data").await, json!({"bytes": 7, "text": "hunter2"}));
+    assert_eq!(browser.json("/api/configs/f1/data").await[0]["text"], "hunter2");
     assert_eq!(browser.get("/api/secrets/f1/data").await.status(), StatusCode::NOT_FOUND);
+}
+
+#[tokio::test]
+async fn after_a_rollback_a_config_shows_the_text_in_use_before_the_newer_one() {
+    let (fake, browser) = open().await;
+    let stored = |number, data: &str| wire::MaterialVersion { number, at_ms: 9, data: data.into() };
+    let versions = vec![stored(1, "first"), stored(2, "good"), stored(3, "broken")];
+    let used_by = vec!["web".to_owned()];
+    let materials = vec![wire::MaterialListing {
+        material: Some(wire::Material { versions, ..wire::Material::default() }),
+        in_use: vec![wire::VersionInUse { version: 2, services: used_by.clone() }],
+        used_by,
+    }];
+    fake.set_response("ListConfigs", &wire::ListMaterialsResponse { materials, shown: None });
+    let rows = browser.json("/api/configs").await;
+    assert_eq!(rows[0]["versions"], "2 (3 is newer)");
+    assert_eq!(rows[0]["in_use"], json!([{"version": 2, "services": ["web"]}]));
+    let data = json!([
+        {"version": 2, "heading": "Version 2, used by web", "bytes": 4, "text": "good"},
+        {
+            "version": 3, "heading": "Version 3, the newest, used by no service",
+            "bytes": 6, "text": "broken",
+        },
+    ]);
+    assert_eq!(browser.json("/api/configs/f1/data").await, data);
+}
+
+#[tokio::test]
+async fn no_page_says_that_an_image_runs_which_no_task_has() {
+    let (fake, browser) = open().await;
+    let mut listed = fixture::services(2, 2);
+    let task = &mut listed.services[0].service.as_mut().unwrap().spec.as_mut().unwrap().task;
+    let earlier_programs = vec![wire::EarlierProgram { spec: task.clone(), tasks: 2 }];
+    task.as_mut().unwrap().image.as_mut().unwrap().reference = "nginx:nope".to_owned();
+    listed.services[0].in_use = Some(wire::ServiceInUse { earlier_programs, ..Default::default() });
+    fake.set_response("ListServices", &listed);
+    let note = "2 tasks run nginx:1; no task runs nginx:nope, which the spec names";
+    assert_eq!(browser.json("/api/services/s1/spec").await["in_use"], json!([note]));
+    let pulled = json!([{"name": "nginx:1", "digest": "", "services": ["web"]}]);
+    assert_eq!(browser.json("/api/images").await["pulled"], pulled);
+
+    let runs =
+        |listing: &wire::ServiceListing| ServiceRow::new(listing, &[], Timestamp::default()).runs;
+    assert_eq!(runs(&listed.services[0]), "nginx:1");
+    assert_eq!(runs(&fixture::services(0, 2).services[0]), "nginx:1 (not running)");
+}
+
+#[tokio::test]
+async fn a_spec_names_the_secrets_of_its_variables() {
+    let (fake, browser) = open().await;
+    fixture::change_service(&fake, fixture::add_secret_variable);
+    let variables =
+        json!([{"id": "0000000000000000000000key", "name": "key", "reference": "${secret:key}"}]);
+    assert_eq!(browser.json("/api/services/s1/spec").await["secret_variables"], variables);
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ use crate::state::User;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use weft_client::STALE;
+use weft_client::in_use::InUse;
 use weft_proto::wire;
 use weft_proto::wire::stored_image::Origin;
 
@@ -81,11 +82,16 @@ fn stored(listing: wire::ImageListing) -> Stored {
 
 fn pulled(services: Vec<wire::ServiceListing>) -> Vec<Pulled> {
     let mut users: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
-    for spec in services.into_iter().filter_map(|listing| listing.service?.spec) {
-        if let Some(image) = spec.task.and_then(|task| task.image)
-            && image.stored_id.is_empty()
-        {
-            users.entry((image.reference, image.digest)).or_default().push(spec.name);
+    for listing in &services {
+        let spec = listing.service.as_ref().and_then(|service| service.spec.as_ref());
+        let name = spec.map(|spec| spec.name.clone()).unwrap_or_default();
+        let in_use = InUse::of(listing);
+        for program in in_use.programs().filter(|it| !it.image.is_empty() && !it.stored) {
+            let names = users.entry((program.image.clone(), program.digest.clone())).or_default();
+            // Its programs may differ only in their commands.
+            if names.last() != Some(&name) {
+                names.push(name.clone());
+            }
         }
     }
     users.into_iter().map(|((name, digest), services)| Pulled { name, digest, services }).collect()

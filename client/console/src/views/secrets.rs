@@ -8,6 +8,7 @@ use crate::views::pairs;
 use axum::extract::Path;
 use serde::Serialize;
 use weft_client::STALE;
+use weft_client::in_use::Versions;
 use weft_proto::wire;
 
 /// A secret or a config.
@@ -16,7 +17,11 @@ pub(super) struct FileRow {
     id: String,
     name: String,
     stack: String,
-    /// Number of the current version of its data.
+    /// The versions in use, and a newer one if it exists: `2 (3 is newer)`.
+    versions: String,
+    /// Ascending; empty if all services use the newest version.
+    in_use: Vec<VersionRow>,
+    /// Number of the newest version of its data.
     version: u64,
     /// Time of that version, in milliseconds of Unix time, like `created`.
     changed: i64,
@@ -27,9 +32,19 @@ pub(super) struct FileRow {
     services: Vec<String>,
 }
 
-/// The current data of a config.
+#[derive(Debug, Serialize)]
+struct VersionRow {
+    version: u64,
+    /// Names of the services that use it.
+    services: Vec<String>,
+}
+
+/// The data of one version of a config.
 #[derive(Debug, Serialize)]
 pub(super) struct ConfigData {
+    version: u64,
+    /// Says who uses it.
+    heading: String,
     bytes: usize,
     /// `None` if it is no text.
     text: Option<String>,
@@ -47,24 +62,29 @@ pub(super) async fn configs(user: User) -> Result<Json<Vec<FileRow>>> {
     Ok(Json(listed.materials.into_iter().map(row).collect()))
 }
 
+/// Returns the versions in use, from the latest one, and then a newer one if it exists.
 pub(super) async fn config_data(
     user: User,
     Path(target): Path<String>,
-) -> Result<Json<ConfigData>> {
+) -> Result<Json<Vec<ConfigData>>> {
     let request = wire::ListMaterialsRequest { target: target.clone(), read: STALE };
     let listed = user.cluster.control().await?.list_configs(request).await?.into_inner();
-    let config = listed.materials.into_iter().find_map(|listing| listing.material);
-    let data = config
-        .and_then(|config| config.versions.into_iter().max_by_key(|version| version.number))
-        .map(|version| version.data)
-        .ok_or_else(|| ApiError::not_found("config", &target))?;
-    let bytes = data.len();
-    // An archive of text files is valid UTF-8 too.
-    let text = String::from_utf8(data).ok().filter(|text| !text.contains('\0'));
-    Ok(Json(ConfigData { bytes, text }))
+    let listing = listed.materials.first().ok_or_else(|| ApiError::not_found("config", &target))?;
+    let data = |(version, heading): (u64, String)| {
+        let stored = &listing.material.as_ref()?.versions;
+        let data = &stored.iter().find(|stored| stored.number == version)?.data;
+        // An archive of text files is valid UTF-8 too.
+        let text = std::str::from_utf8(data).ok().filter(|text| !text.contains('\0'));
+        Some(ConfigData { version, heading, bytes: data.len(), text: text.map(str::to_owned) })
+    };
+    Ok(Json(Versions::of(listing).headings().into_iter().filter_map(data).collect()))
 }
 
 fn row(listing: wire::MaterialListing) -> FileRow {
+    let versions = Versions::of(&listing);
+    let in_use = versions.in_use.iter().filter(|_| versions.has_earlier());
+    let in_use =
+        in_use.map(|used| VersionRow { version: used.version, services: used.services.clone() });
     let material = listing.material.unwrap_or_default();
     let spec = material.spec.unwrap_or_default();
     let newest = material.versions.iter().map(|it| (it.number, it.at_ms)).max();
@@ -74,6 +94,8 @@ fn row(listing: wire::MaterialListing) -> FileRow {
         stack: stack(&spec.labels),
         labels: pairs(&spec.labels),
         name: spec.name,
+        versions: versions.summary(),
+        in_use: in_use.collect(),
         version,
         changed,
         created: material.meta.map_or(0, |meta| meta.created_at_ms),

@@ -6,10 +6,11 @@ use crate::state::User;
 use axum::extract::Path;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use weft_client::in_use::InUse;
 use weft_client::settings::NetworkNames;
 use weft_client::{STALE, settings};
 use weft_proto::convert::SharedTask;
-use weft_proto::spec::ServiceSpec;
+use weft_proto::spec::{FileRef, ServiceSpec, secret_variable};
 use weft_proto::wire;
 
 #[derive(Debug, Serialize)]
@@ -23,6 +24,18 @@ pub(super) struct Spec {
     rollback: Option<Rollback>,
     /// By the ID of a task, its image, if that is not the service's.
     other_images: BTreeMap<String, String>,
+    /// Says what tasks use instead of this spec, and of the newest secrets and configs.
+    in_use: Vec<String>,
+    secret_variables: Vec<SecretVariable>,
+}
+
+/// A secret that tasks get in place of a text, without a file.
+#[derive(Debug, Serialize)]
+struct SecretVariable {
+    id: String,
+    name: String,
+    /// That text.
+    reference: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -58,9 +71,9 @@ pub(super) async fn spec(user: User, Path(target): Path<String>) -> Result<Json<
     let mut control = user.cluster.control().await?;
     let request = wire::ListServicesRequest { target: target.clone(), read: STALE };
     let found = control.list_services(request).await?.into_inner().services;
-    let service = found
+    let (in_use, service) = found
         .into_iter()
-        .find_map(|listing| listing.service)
+        .find_map(|listing| Some((InUse::of(&listing), listing.service?)))
         .ok_or_else(|| ApiError::not_found("service", &target))?;
     let request = wire::ListNetworksRequest { target: String::new(), read: STALE };
     let networks = control.list_networks(request).await?.into_inner().networks;
@@ -69,10 +82,15 @@ pub(super) async fn spec(user: User, Path(target): Path<String>) -> Result<Json<
     let tasks = control.list_tasks(request).await?.into_inner().take_tasks();
     let names: NetworkNames =
         networks.into_iter().filter_map(|it| Some((it.id.parse().ok()?, it.spec?.name))).collect();
-    Ok(Json(describe(service, &tasks, &names)?))
+    Ok(Json(describe(service, &in_use, &tasks, &names)?))
 }
 
-fn describe(service: wire::Service, tasks: &[SharedTask], networks: &NetworkNames) -> Result<Spec> {
+fn describe(
+    service: wire::Service,
+    in_use: &InUse,
+    tasks: &[SharedTask],
+    networks: &NetworkNames,
+) -> Result<Spec> {
     let spec = service.spec.unwrap_or_default();
     let image = image_name(spec.task.as_ref());
     let spec = ServiceSpec::try_from(spec)?;
@@ -97,7 +115,24 @@ fn describe(service: wire::Service, tasks: &[SharedTask], networks: &NetworkName
         .filter(|(_, name)| *name != image)
         .collect();
     let routed = spec.labels.keys().any(|key| weft_routes::is_route_label(key));
-    Ok(Spec { image, routed, settings: current, rollback, other_images })
+    let variables = spec.task.files.iter().filter(|file| file.is_variable());
+    Ok(Spec {
+        image,
+        routed,
+        settings: current,
+        rollback,
+        other_images,
+        in_use: in_use.program_note().into_iter().chain(in_use.version_notes()).collect(),
+        secret_variables: variables.map(variable).collect(),
+    })
+}
+
+fn variable(file: &FileRef) -> SecretVariable {
+    SecretVariable {
+        id: file.secret_or_config.to_string(),
+        name: file.name.to_string(),
+        reference: secret_variable::reference(file.name.as_str()),
+    }
 }
 
 fn settings_of(spec: &ServiceSpec, networks: &NetworkNames) -> Vec<Setting> {
