@@ -237,8 +237,12 @@ mod tests {
     use serde_json::Value;
 
     fn shown(service: wire::Service, running: u32) -> Value {
-        let listing =
-            wire::ServiceListing { service: Some(service), running, wanted: 3, completed: 0 };
+        let listing = wire::ServiceListing {
+            service: Some(service),
+            running,
+            wanted: 3,
+            ..Default::default()
+        };
         let network = wire::Network {
             id: "net".to_owned(),
             subnet: "10.0.1.0/24".to_owned(),

@@ -14,7 +14,7 @@ fn found(name: &str) -> wire::ListMaterialsResponse {
         ..wire::Material::default()
     };
     wire::ListMaterialsResponse {
-        materials: vec![wire::MaterialListing { material: Some(object), used_by: Vec::new() }],
+        materials: vec![wire::MaterialListing { material: Some(object), ..Default::default() }],
         ..wire::ListMaterialsResponse::default()
     }
 }

@@ -33,6 +33,7 @@ pub(super) fn web(replicas: u32, version: u64) -> wire::ListServicesResponse {
             running: 1,
             wanted: replicas,
             completed: 0,
+            in_use: None,
         }],
         ..wire::ListServicesResponse::default()
     }

@@ -44,7 +44,7 @@ fn material(id: &str, name: &str) -> wire::ListMaterialsResponse {
         ..wire::Material::default()
     };
     wire::ListMaterialsResponse {
-        materials: vec![wire::MaterialListing { material: Some(object), used_by: Vec::new() }],
+        materials: vec![wire::MaterialListing { material: Some(object), ..Default::default() }],
         ..wire::ListMaterialsResponse::default()
     }
 }

@@ -45,6 +45,7 @@ async fn no_update_succeeds_without_the_current_version() {
             ..wire::Material::default()
         }),
         used_by: Vec::new(),
+        in_use: Vec::new(),
     };
     let materials = wire::ListMaterialsResponse { materials: vec![material], shown: None };
     let fake = two_nodes()

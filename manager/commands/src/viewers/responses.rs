@@ -18,7 +18,9 @@ macro_rules! specs_in {
 
 specs_in! {
     ListServicesResponse { services }
-    ServiceListing { service }
+    ServiceListing { service, in_use }
+    ServiceInUse { earlier_programs }
+    EarlierProgram { spec }
     ListTasksResponse { tasks, specs }
     Task { spec }
     ListVolumesResponse { volumes }

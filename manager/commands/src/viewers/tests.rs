@@ -73,3 +73,14 @@ fn an_error_does_not_repeat_a_command_line_that_was_written_as_one_word() {
     assert_eq!(error("KEY=pw", "KEY=pw: not found".to_owned()), format!("KEY={HIDDEN}: not found"));
     assert_eq!(error("ngnix", "ngnix: not found".to_owned()), "ngnix: not found");
 }
+
+#[test]
+fn the_arguments_of_tasks_with_an_earlier_spec_are_hidden_too() {
+    let listing = |command: &str| {
+        let spec = Some(wire::TaskSpec { command: words(command), ..Default::default() });
+        let earlier_programs = vec![wire::EarlierProgram { spec, tasks: 1 }];
+        let in_use = Some(wire::ServiceInUse { earlier_programs, ..Default::default() });
+        wire::ServiceListing { in_use, ..Default::default() }
+    };
+    assert_eq!(hidden(listing("app|--password|pw")), listing("app|#"));
+}

@@ -16,7 +16,9 @@ const UNFILTERED: [&str; 4] = ["service_logs", "renew_user", "check_session", "s
 /// The fields through which a response to a viewer leads to a spec. The rule follows or clears each.
 const LEAD_TO_SPECS: &str = "
     ListServicesResponse: services
-    ServiceListing: service
+    ServiceListing: service in_use
+    ServiceInUse: earlier_programs
+    EarlierProgram: spec
     Service: spec previous docker
     DockerRequest: replaced
     ServiceSpec: task

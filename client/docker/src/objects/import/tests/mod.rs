@@ -64,7 +64,7 @@ fn material(n: u128, name: &str, data: &[u8]) -> wire::Material {
 
 fn listed(material: Option<wire::Material>) -> wire::ListMaterialsResponse {
     let listing =
-        |material| wire::MaterialListing { material: Some(material), used_by: Vec::new() };
+        |material| wire::MaterialListing { material: Some(material), ..Default::default() };
     wire::ListMaterialsResponse {
         materials: material.into_iter().map(listing).collect(),
         ..wire::ListMaterialsResponse::default()
