@@ -63,7 +63,7 @@ pub use replacement_order::{
     exclusive_data_of_service, overlap_obstacle_of_service, overlap_obstacle_of_update,
 };
 pub use replica_count::{Count, count};
-pub use rollback::{data_obstacle, is_there, restored};
+pub use rollback::{data_obstacle, is_there, restored, without_take_over_constraint};
 pub use rolling_update::{failed_update, failure_reason};
 pub use spec_change::{
     NoPrevious, created, first_run, refreshed, rollback_target, rolled_back, supersede_update,

@@ -4,8 +4,9 @@ use crate::orchestrator::spec_change::with_stored_spec;
 use crate::store::State;
 use crate::{admission, volumes};
 use weft_proto::NetworkId;
+use weft_proto::label::KnownLabel;
 use weft_proto::object::{Service, UpdateState, UpdateStatus};
-use weft_proto::spec::{EndpointMode, NetworkRef, Port, ServiceSpec};
+use weft_proto::spec::{Constraint, EndpointMode, NetworkRef, Port, ServiceSpec};
 use weft_proto::time::Timestamp;
 
 /// Returns the previous spec with the current replica count and update settings. These are not
@@ -17,6 +18,23 @@ pub fn restored(present: &ServiceSpec, previous: &ServiceSpec) -> ServiceSpec {
         rollback: present.rollback,
         ..previous.clone()
     }
+}
+
+/// Returns the constraint by which a take-over holds a service on the node of its data, if it still does.
+pub(super) fn take_over_constraint(spec: &ServiceSpec) -> Option<Constraint> {
+    let added: Constraint = spec.labels.get(KnownLabel::TakeOverConstraint.key())?.parse().ok()?;
+    spec.task.constraints.contains(&added).then_some(added)
+}
+
+/// Returns a spec without that constraint. Once its tasks have run, their data places a service, and may
+/// have moved since.
+pub fn without_take_over_constraint(spec: &ServiceSpec) -> ServiceSpec {
+    let mut spec = spec.clone();
+    if let Some(added) = take_over_constraint(&spec) {
+        spec.task.constraints.retain(|constraint| *constraint != added);
+    }
+    spec.labels.remove(KnownLabel::TakeOverConstraint.key());
+    spec
 }
 
 /// Returns false if a network was removed.

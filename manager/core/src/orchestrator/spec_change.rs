@@ -2,6 +2,7 @@
 //! from it. The leader fills in the times.
 
 use crate::admission::Admitted;
+use crate::orchestrator::rollback::{take_over_constraint, without_take_over_constraint};
 use crate::orchestrator::{job, restored};
 use crate::store::State;
 use std::collections::BTreeMap;
@@ -191,7 +192,12 @@ pub fn rollback_target(old: &Service) -> Result<ServiceSpec, NoPrevious> {
         };
         return Err(NoPrevious(reason));
     };
-    Ok(restored(&old.spec, previous))
+    let target = restored(&old.spec, previous);
+    // While the service has that constraint, nothing else may keep it with its data yet.
+    if take_over_constraint(&old.spec).is_some() {
+        return Ok(target);
+    }
+    Ok(without_take_over_constraint(&target))
 }
 
 /// Returns the service with a rollback to its [`rollback_target`] started.

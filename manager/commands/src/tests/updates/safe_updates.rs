@@ -1,6 +1,7 @@
 //! Tests the automatic order of updates, the ports that new tasks must open, and restarts.
 
 use super::*;
+use weft_proto::label::KnownLabel;
 
 fn port(published: u16, target: u16) -> Port {
     Port { protocol: Protocol::Tcp, target, published: Some(published), address: None }
@@ -106,4 +107,29 @@ fn a_restart_keeps_the_step_back_and_does_not_take_it_when_it_fails() {
         world.roll_back();
         assert_eq!(world.service().spec.task, first.spec.task, "{failure:?}");
     }
+}
+
+#[test]
+fn the_rollback_of_a_service_keeps_the_constraint_of_a_take_over_but_does_not_bring_it_back() {
+    let (own, added) = ("node.role!=manager", "node.hostname!=elsewhere");
+    let key = KnownLabel::TakeOverConstraint.key();
+    let mut moved_in = service(1, 1);
+    moved_in.spec.task.constraints = vec![own.parse().unwrap(), added.parse().unwrap()];
+    moved_in.spec.labels.insert(key.to_owned(), added.to_owned());
+    let held = moved_in.spec.task.constraints.clone();
+    let mut world = cluster_of(1, moved_in);
+
+    world.update(|spec| spec.task.command.push("second".to_owned()));
+    completes(&mut world, 1);
+    world.roll_back();
+    world.finish();
+    assert_eq!(world.service().spec.task.constraints, held);
+
+    world.update(|spec| {
+        spec.task.constraints.truncate(1);
+        spec.labels.remove(key);
+    });
+    world.finish();
+    world.roll_back();
+    assert_eq!(world.service().spec.task.constraints, [own.parse().unwrap()]);
 }
