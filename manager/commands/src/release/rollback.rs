@@ -9,12 +9,11 @@ use weft_core::orchestrator;
 use weft_core::releases::{is_good, missing, obstacle, origin, previous};
 use weft_core::store::State;
 use weft_proto::defaults;
-use weft_proto::label::KnownLabel;
 use weft_proto::object::{
     ReleaseKind, ReleaseSource, ReleaseStep, StackRelease, StepAction, StepDependency, StepGoal,
     StepState,
 };
-use weft_proto::spec::{Constraint, ServiceSpec};
+use weft_proto::spec::ServiceSpec;
 
 /// Returns the release of this number, or with 0 the last good one before the current content.
 pub fn target(history: &History, number: u64) -> Result<&Arc<StackRelease>, ReleaseError> {
@@ -55,7 +54,7 @@ pub fn release(
         };
         let spec = old.content().filter(|_| exists || goal == StepGoal::Deploy)?;
         Some(if is_good(target) {
-            returning(state, old, goal, &without_take_over_constraint(spec))
+            returning(state, old, goal, &orchestrator::without_take_over_constraint(spec))
         } else {
             let step = returning(state, old, goal, spec);
             ReleaseStep { monitor: old.monitor.max(step.monitor), ..step }
@@ -70,16 +69,6 @@ pub fn release(
             ReleaseSource { commit: target.source.commit.clone(), ..source },
         )
     })
-}
-
-/// Once its tasks have run, their data places a service, and may have moved since.
-fn without_take_over_constraint(spec: &ServiceSpec) -> ServiceSpec {
-    let mut spec = spec.clone();
-    let label = spec.labels.remove(KnownLabel::TakeOverConstraint.key());
-    if let Some(added) = label.and_then(|text| text.parse::<Constraint>().ok()) {
-        spec.task.constraints.retain(|constraint| *constraint != added);
-    }
-    spec
 }
 
 /// Returns a step that goes back to a spec. That has worked before, so it is monitored only briefly,
