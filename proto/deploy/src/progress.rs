@@ -272,7 +272,13 @@ fn evaluate_update(service: &Service, towards: UpdateState, progress: &mut Progr
             // The managers decide whether the failure limit is exceeded.
             progress.failure = None;
         }
-        UpdateState::Completed => progress.unproven.clear(),
+        UpdateState::Completed => {
+            progress.unproven.clear();
+            // It has interrupted the service, or tolerated failures.
+            if !because.is_empty() {
+                progress.warnings.push(format!("{} was updated{because}", service.spec.name));
+            }
+        }
         UpdateState::RollbackCompleted if towards.is_rollback() => progress.unproven.clear(),
         UpdateState::RollbackCompleted => {
             progress.failure = Some(format!("the update was rolled back{because}"));

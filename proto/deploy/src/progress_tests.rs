@@ -212,6 +212,18 @@ fn service_in_update(state: UpdateState, message: &str) -> Service {
 }
 
 #[test]
+fn what_managers_note_about_a_completed_update_is_told_to_whoever_waits_for_it() {
+    let asked = Goal::of(&service_in_update(UpdateState::Updating, ""));
+    let warnings = |message: &str, goal: &Goal| {
+        let service = service_in_update(UpdateState::Completed, message);
+        super::evaluate(&service, &[task(&service, 1, 1, TaskState::Running)], goal).warnings
+    };
+    assert_eq!(warnings("stopping first", &asked), ["web was updated: stopping first"]);
+    assert!(warnings("", &asked).is_empty());
+    assert!(warnings("stopping first", &Goal { update: None, ..asked }).is_empty());
+}
+
+#[test]
 fn a_rolling_update_is_complete_when_the_managers_report_it() {
     let asked = Goal::of(&service_in_update(UpdateState::Updating, ""));
     let evaluate = |state, message: &str| {

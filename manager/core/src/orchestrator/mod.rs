@@ -28,6 +28,7 @@ mod global;
 mod handover;
 mod in_place_update;
 mod incremental;
+mod interruption;
 mod job;
 mod node_eligibility;
 mod node_return;

@@ -2,11 +2,11 @@
 //! rolls back.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::replacement_order::{exclusive_data, stops_first_note};
+use crate::orchestrator::replacement_order::{exclusive_data, requested, stops_first_note};
 use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::slot_history::is_current;
 use crate::orchestrator::slot_tasks::{ReplaceCause, Slot, SlotTasks};
-use crate::orchestrator::{handover, rollback};
+use crate::orchestrator::{handover, interruption, rollback};
 use crate::store::State;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -129,7 +129,9 @@ pub(super) fn advance(
         status.ended = Some(builder.now);
         if !status.state.is_rollback() {
             let note = first.map(|first| format!("{failed} of {total} tasks failed: {first}"));
-            status.message = note.or(order_note).unwrap_or_default();
+            let (state, since) = (builder.state, status.started);
+            let stopped_first = || interruption_note(state, service, config, slots, since);
+            status.message = note.or_else(stopped_first).unwrap_or_default();
         }
     } else if !status.state.is_rollback() {
         status.message = longest_wait(builder, tasks).or(order_note).unwrap_or_default();
@@ -236,6 +238,20 @@ fn order_note(state: &State, config: UpdateConfig, tasks: &[SlotTasks]) -> Optio
     let with_new = tasks.iter().find(|tasks| !tasks.current.is_empty());
     let data = with_old.into_iter().chain(with_new).find_map(of_slot)?;
     Some(stops_first_note(&data))
+}
+
+/// Says so if an update that was to start first, also by default, has stopped a task first.
+fn interruption_note(
+    state: &State,
+    service: &Service,
+    config: UpdateConfig,
+    slots: &[Slot],
+    since: Timestamp,
+) -> Option<String> {
+    if requested(state, service, config) != UpdateOrder::StartFirst {
+        return None;
+    }
+    slots.iter().find_map(|slot| interruption::note(state, &slot.history, since))
 }
 
 /// Describes the task that has waited longest, if that is long enough to report.

@@ -26,7 +26,8 @@ fn without_a_stated_order_a_site_starts_first_where_it_can() {
             while world.plan() {}
             let overlaps = world.live().iter().all(|task| task.replaces.is_none());
             completes(&mut world, 1);
-            assert_eq!(world.service().update.unwrap().message, "");
+            let note = world.service().update.unwrap().message;
+            assert!(note.is_empty() || !overlaps, "{note}");
             overlaps
         })
     };
