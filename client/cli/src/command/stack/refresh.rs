@@ -2,7 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::command::stack::members::{self, ListedVolume};
-use crate::command::stack::refresh_plan::{Pair, Plan, Side, may_be_original, plan};
+use crate::command::stack::refresh_plan::{Pair, Plan, Side, doubt, plan};
 use crate::convergence::volume_job::{JobRunner, request};
 use crate::output;
 use crate::value::backup_time::BackupTime;
@@ -70,11 +70,8 @@ pub(super) async fn run(context: &CliContext, args: RefreshArgs) -> anyhow::Resu
     let Plan { pairs, skipped } = plan(sides, &volumes, &owned, args.with_deployed_files);
     output::warnings(&skipped);
     ensure!(!pairs.is_empty(), "no volume of stack {stack} can get data from stack {from}");
-    if let Some(name) = may_be_original(&pairs, &volumes).filter(|_| !args.force) {
-        let doubt = format!(
-            "volume {name} has data that no refresh is known to have put there: add --force if \
-             stack {stack} is to give up its data for that of stack {from}"
-        );
+    if let Some((doubt, pair)) = doubt(&pairs, &volumes).filter(|_| !args.force) {
+        let doubt = doubt.describe(pair, stack, from);
         ensure!(args.dry_run, "{doubt}");
         output::warnings(&[doubt]);
     }

@@ -6,7 +6,7 @@
 use crate::command::stack::members::ListedVolume;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::Name;
-use weft_proto::object::{Service, Task};
+use weft_proto::object::{Service, Task, Volume};
 use weft_proto::spec::DataSource;
 
 /// One of the two stacks.
@@ -132,23 +132,74 @@ pub(super) fn plan(
     plan
 }
 
-/// Returns a volume that suggests swapped names of stacks: it has data, which was not replaced more recently
-/// than that of its origin. After a refresh, that holds only for the opposite direction.
-pub(super) fn may_be_original<'a>(pairs: &'a [Pair], volumes: &[ListedVolume]) -> Option<&'a str> {
+/// Why a volume may have the original data. The strongest sign of swapped names of stacks comes last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Doubt {
+    /// Neither its data nor that of its origin was ever replaced.
+    FirstRefresh,
+    /// Besides, it was there before its origin, as production usually is.
+    Older,
+    /// The data of its origin was replaced more recently, as by a refresh in the other direction.
+    Reversed,
+}
+
+impl Doubt {
+    /// `None` if the volume's data was replaced more recently, as by a refresh in this direction.
+    fn of(volume: &Volume, origin: Option<&Volume>) -> Option<Doubt> {
+        let origin_replaced_at = origin.and_then(|it| it.replaced_at);
+        if volume.replaced_at > origin_replaced_at {
+            None
+        } else if origin_replaced_at.is_some() {
+            Some(Doubt::Reversed)
+        } else if origin.is_some_and(|it| volume.meta.created_at < it.meta.created_at) {
+            Some(Doubt::Older)
+        } else {
+            Some(Doubt::FirstRefresh)
+        }
+    }
+
+    /// Explains it for a refresh of `stack` with the data of `from`.
+    pub(super) fn describe(self, pair: &Pair, stack: &Name, from: &Name) -> String {
+        let Pair { volume, origin } = pair;
+        let confirm =
+            format!("add --force if stack {stack} is to give up its data for that of stack {from}");
+        let sign = match self {
+            Doubt::FirstRefresh => {
+                return format!("volume {volume} has data, and was never refreshed: {confirm}");
+            }
+            Doubt::Older => {
+                format!("volume {volume} is older than {origin}, whose data it would get")
+            }
+            Doubt::Reversed => format!(
+                "volume {volume} would get the data of {origin}, which a refresh or a restore has put there"
+            ),
+        };
+        format!(
+            "the stacks look swapped: {sign}. To give stack {from} the data of stack {stack}, run \
+             \"weft stack refresh {from} --from {stack}\"; {confirm}"
+        )
+    }
+}
+
+/// Returns the strongest doubt about the volumes with data that would be replaced.
+pub(super) fn doubt<'a>(pairs: &'a [Pair], volumes: &[ListedVolume]) -> Option<(Doubt, &'a Pair)> {
     let listed = |name: &str| volumes.iter().find(|it| it.volume.spec.name == name);
-    let replaced_at = |name: &str| listed(name).and_then(|it| it.volume.replaced_at);
-    let is_doubtful = |pair: &&Pair| {
-        listed(&pair.volume).is_some_and(|it| !it.is_blank())
-            && replaced_at(&pair.volume) <= replaced_at(&pair.origin)
+    let doubt_about = |pair: &'a Pair| {
+        let own = listed(&pair.volume).filter(|it| !it.is_blank())?;
+        let origin = listed(&pair.origin).map(|it| &it.volume);
+        Some((Doubt::of(&own.volume, origin)?, pair))
     };
-    pairs.iter().find(is_doubtful).map(|pair| pair.volume.as_str())
+    pairs.iter().filter_map(doubt_about).max_by_key(|(doubt, _)| *doubt)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use weft_proto::VolumeId;
     use weft_proto::fixture::{name, service};
-    use weft_proto::spec::{BIND_FILES_LABEL, Mount, MountSource, VolumeSource};
+    use weft_proto::object::Meta;
+    use weft_proto::spec::{BIND_FILES_LABEL, Mount, MountSource, VolumeSource, VolumeSpec};
+    use weft_proto::time::Timestamp;
 
     /// A service with these volumes by their paths. Deployments put files into the one at `/app`.
     fn with_volumes(called: &str, mounts: &[(&str, &str)]) -> Service {
@@ -184,5 +235,36 @@ mod tests {
         assert_eq!(skipped.len(), reasons.len());
         assert!(skipped.iter().zip(reasons).all(|(line, why)| line.contains(why)), "{skipped:?}");
         assert_eq!(plan(sides, &[], &owned, true).pairs.len(), 2);
+    }
+
+    fn volume(created_at: i64, replaced_at: Option<i64>) -> Volume {
+        Volume {
+            meta: Meta { created_at: Timestamp::from_millis(created_at), ..Meta::default() },
+            id: VolumeId::FIRST,
+            spec: VolumeSpec::default(),
+            slot: None,
+            dump_author: None,
+            replaced_at: replaced_at.map(Timestamp::from_millis),
+            hostnames: Default::default(),
+            copies: BTreeMap::new(),
+        }
+    }
+
+    #[test]
+    fn swapped_stacks_are_told_from_a_first_refresh_and_get_the_other_command_first() {
+        let (production, staging) = (volume(1, None), volume(2, None));
+        assert_eq!(Doubt::of(&staging, Some(&production)), Some(Doubt::FirstRefresh));
+        assert_eq!(Doubt::of(&production, Some(&staging)), Some(Doubt::Older));
+        let refreshed = volume(0, Some(3));
+        assert_eq!(Doubt::of(&refreshed, Some(&production)), None);
+        assert_eq!(Doubt::of(&production, Some(&refreshed)), Some(Doubt::Reversed));
+
+        let pair = Pair { volume: "shop_db".to_owned(), origin: "test_db".to_owned() };
+        let text = |doubt: Doubt| doubt.describe(&pair, &name("shop"), &name("test"));
+        assert!(!text(Doubt::FirstRefresh).contains("swapped"));
+        for text in [Doubt::Older, Doubt::Reversed].map(text) {
+            let (first, _) = text.split_once("--force").unwrap();
+            assert!(first.contains("weft stack refresh test --from shop"), "{text}");
+        }
     }
 }

@@ -38,10 +38,10 @@ fn a_refresh_gives_staging_the_data_of_production_and_keeps_both() -> anyhow::Re
     }
 
     let refresh = "stack refresh staging --from shop";
-    refused(&cluster, refresh, "add --force")?;
+    refused(&cluster, refresh, "was never refreshed: add --force")?;
     refused(&cluster, &format!("{refresh} --force"), "has no backup")?;
     retry(&cluster, &format!("{refresh} --force --backup"))?;
-    refused(&cluster, "stack refresh shop --from staging --backup", "add --force")?;
+    refused(&cluster, "stack refresh shop --from staging --backup", "the stacks look swapped")?;
     assert_eq!(read("staging")?, "shop\nshop\n");
 
     write("staging", "tried")?;
