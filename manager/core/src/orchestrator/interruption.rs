@@ -14,8 +14,8 @@ const NO_OVERLAP_NOTE: &str = "stopping first, since the new task could not run 
 
 /// Says why a slot's old task has stopped before its new one ran, in the update that began at `since`.
 pub(super) fn note(state: &State, history: &SlotHistory, since: Timestamp) -> Option<String> {
-    let new: &Task = history.wanted().rfind(|task| task.is_running())?;
-    let old: &Task = history.tasks.iter().rfind(|task| {
+    let new = history.wanted().rfind(|task| task.is_running())?;
+    let old = history.tasks.iter().rfind(|task| {
         task.spec != new.spec
             && task.status.state == TaskState::Shutdown
             && task.may_have_run()
