@@ -125,6 +125,7 @@ pub(crate) fn warnings(
         .into_iter()
         .filter_map(|(name, users)| Some((&**state.volume_named(name)?, users)))
         .filter(|(volume, _)| scope.has(&volume.spec.labels))
+        .filter(|(volume, users)| may_take_over(state, volume, users, service))
         .filter(|(volume, users)| {
             // What an update takes away from a service, the comparison of its specs names.
             has_same_source(volume, service, &empty)
@@ -213,6 +214,26 @@ fn used_volumes(state: &State) -> BTreeMap<&str, BTreeSet<&str>> {
         }
     }
     all
+}
+
+/// Checks whether a service may take the place of one that had a volume of another stack. Keys such as
+/// `data` are in many files, so that needs a service of the same name there, which is gone.
+fn may_take_over(
+    state: &State,
+    volume: &Volume,
+    users: &BTreeSet<&str>,
+    service: &Service,
+) -> bool {
+    let labels = &service.spec.labels;
+    let former = stack_of(&volume.spec.labels).filter(|former| stack_of(labels) != Some(*former));
+    let (Some(former), Some(key)) = (former, name_in_file(service.spec.name.as_str(), labels))
+    else {
+        return true;
+    };
+    let namesake = format!("{former}_{key}");
+    // Nodes do not record jobs and global services as users.
+    (users.is_empty() || users.contains(namesake.as_str()))
+        && state.services().all(|other| other.spec.name.as_str() != namesake)
 }
 
 /// Checks whether an earlier service with this name, or of a renamed stack, had the volume.

@@ -3,15 +3,16 @@
 use crate::dry_run::DryRun;
 use crate::tests::releases::stack::{plain, request, service};
 use crate::tests::world::World;
+use crate::volume::earlier_data;
 use weft_core::caller::Scope;
 use weft_core::fixture;
 use weft_core::fixture::node;
 use weft_core::store::State;
 use weft_proto::command::Change;
-use weft_proto::object::{Content, DataEpoch, Node, Replica, Volume};
-use weft_proto::spec::{DOCKER_STACK_LABEL, FailureAction, MountSource};
-use weft_proto::wire;
+use weft_proto::object::{Content, DataEpoch, Node, Object, Replica, Volume};
+use weft_proto::spec::{DOCKER_STACK_LABEL, FailureAction, MountSource, STACK_LABEL, VolumeSpec};
 use weft_proto::wire::deployment_request::Request;
+use weft_proto::{VolumeId, wire};
 
 fn mounting(name: &str, command: &str, volumes: &[&str]) -> wire::SubmittedService {
     let mount = |(at, name): (usize, &&str)| fixture::volume_mount(name, &format!("/data{at}"));
@@ -124,6 +125,40 @@ fn a_volume_that_was_handed_over_to_a_stack_is_not_left_out_without_force() {
     let refusal = world.submit(request(vec![mounting("shop_db", "v1", &["fresh"])])).unwrap_err();
     assert!(refusal.message().contains("\"name: old\""), "{refusal}");
     world.submit(request(vec![mounting("shop_db", "v1", &["old", "fresh"])])).unwrap();
+}
+
+#[test]
+fn a_new_stack_is_told_only_of_the_unused_volume_of_a_namesake_that_is_gone() {
+    let of_stack = |number: u8, stack: &str, key: &str| {
+        let mut service = fixture::service(number, 1);
+        service.spec.name = fixture::name(&format!("{stack}_{key}"));
+        service.spec.labels.insert(STACK_LABEL.to_owned(), stack.to_owned());
+        service
+    };
+    let is_told = |key: &str, others: Vec<Object>| {
+        let mut node = node(1);
+        let copy = node.description.data.copies.entry("blog_data".parse().unwrap()).or_default();
+        copy.content = Content::Data;
+        let replica = Replica { service: fixture::name("blog_db"), slot: 1 };
+        copy.replicas.insert(replica, DataEpoch::default().next());
+        let mut spec = VolumeSpec { name: "blog_data".to_owned(), ..VolumeSpec::default() };
+        spec.labels.insert(DOCKER_STACK_LABEL.to_owned(), "blog".to_owned());
+        let mut objects = others;
+        objects.push(node.into());
+        objects.push(fixture::volume_of(VolumeId::FIRST, spec).into());
+        let before = fixture::state(objects.clone());
+
+        let mut new = of_stack(1, "shop", key);
+        new.spec.task.mounts = vec![fixture::volume_mount("shop_data", "/data")];
+        objects.push(new.clone().into());
+        let warnings =
+            earlier_data::warnings(&before, &fixture::state(objects), &Scope::Root, &new);
+        warnings.iter().any(|it| it.contains("weft volume update blog_data --stack shop"))
+    };
+    assert!(is_told("db", Vec::new()));
+    assert!(is_told("db", vec![of_stack(2, "blog", "web").into()]));
+    assert!(!is_told("search", Vec::new()), "only the volume's key is the same");
+    assert!(!is_told("db", vec![of_stack(2, "blog", "db").into()]), "it replaces nothing");
 }
 
 #[test]
