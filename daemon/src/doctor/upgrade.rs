@@ -3,8 +3,10 @@
 
 use std::path::Path;
 use weft_client::{Client, STALE};
+use weft_commands::http_routes::open_ports;
 use weft_core::admission::reserved_for_admins;
 use weft_core::job_overlap::runs_alone;
+use weft_core::orchestrator::exclusive_data_of_service;
 use weft_core::store::State;
 use weft_core::volume_jobs::Settings;
 use weft_core::volumes::{current_copies, scattered_volumes, written_alone};
@@ -12,6 +14,7 @@ use weft_proto::command::StoreSnapshot;
 use weft_proto::finding::Finding;
 use weft_proto::object::{Node, Object, Service, Task, User, UserRole, Volume};
 use weft_proto::protocol::ProtocolVersion;
+use weft_proto::spec::UpdateOrder;
 use weft_proto::wire;
 use weft_routes::{Route, is_route_label};
 
@@ -24,7 +27,7 @@ struct Step {
     remedy: &'static str,
 }
 
-const STEPS: [Step; 10] = [
+const STEPS: [Step; 15] = [
     Step {
         concerns: |state, service| written_alone(state, service).is_some(),
         change: "wait for a node that is down, as the only writers of shared storage",
@@ -41,6 +44,21 @@ const STEPS: [Step; 10] = [
         remedy: "keep the replicas on one node with a constraint, or set max_replicas_per_node",
     },
     Step {
+        concerns: has_replicas_with_bind_mount,
+        change: "start no further replica on a node on which their bind mount is empty",
+        remedy: "unless the nodes share the directory, keep the replicas on one node with a constraint, set max_replicas_per_node, or mount it read-only",
+    },
+    Step {
+        concerns: |_, service| writes_to_deployed_directory(service),
+        change: "get no updates of the files that Git ignores in their writable relative directories",
+        remedy: "mount build output with :ro; with uploads, deploy only from a checkout that has them until all nodes are upgraded, and then once more",
+    },
+    Step {
+        concerns: may_start_to_overlap,
+        change: "run twice during an update if their data is only uploads, as may a service behind a proxy of its stack",
+        remedy: "state order: stop-first for those that must not",
+    },
+    Step {
         concerns: has_copies_without_backup,
         change: "have volumes with data on several nodes, which are a problem if there is a default backup target",
         remedy: "give each replica its own volume, or give the volumes the label weft.backup.schedule=manual",
@@ -54,6 +72,16 @@ const STEPS: [Step; 10] = [
         concerns: |_, service| weft_proto::migrate::lacks_traefik_enable(&service.spec),
         change: "are not published if they are created anew",
         remedy: "add traefik.enable=true to their files",
+    },
+    Step {
+        concerns: open_ports::has_any,
+        change: "cannot be created anew without --force, since a published port bypasses the access control of their route",
+        remedy: "remove the port, or limit it to an address such as 127.0.0.1",
+    },
+    Step {
+        concerns: |_, service| has_ssl_redirect_header(service),
+        change: "have a headers middleware whose sslRedirect takes effect",
+        remedy: "where plain HTTP must be served, remove the option; list a proxy in front that ends TLS as trusted",
     },
     Step {
         concerns: starts_to_redirect,
@@ -150,6 +178,41 @@ fn has_copies_without_backup(state: &State, service: &Service) -> bool {
     })
 }
 
+fn has_replicas_with_bind_mount(state: &State, service: &Service) -> bool {
+    let spec = &service.spec;
+    let task = Task::planned(service.id, spec, 1);
+    let nodes = state.nodes().filter(|node| spec.task.constraints.iter().all(|it| node.meets(it)));
+    spec.mode.slots().is_some_and(|replicas| replicas > 1)
+        && spec.task.max_per_node.is_none()
+        && nodes.count() > 1
+        && task.data_mounts(None).iter().any(|mount| mount.writable && mount.volume.is_none())
+}
+
+fn writes_to_deployed_directory(service: &Service) -> bool {
+    let task = Task::planned(service.id, &service.spec, 1);
+    let mounts = task.data_mounts(None);
+    mounts.iter().any(|mount| mount.writable && task.spec.deploys_files_to(&mount.source))
+}
+
+/// Only nodes of this release report what kind of files that data is.
+fn may_start_to_overlap(state: &State, service: &Service) -> bool {
+    let update = service.spec.update;
+    let takes_requests = !service.spec.ports.is_empty() || has_route(state, service, |_| true);
+    (update.order == UpdateOrder::StartFirst || update.automatic_order && takes_requests)
+        && !service.spec.mode.is_job()
+        && exclusive_data_of_service(state, service).is_some()
+}
+
+fn has_ssl_redirect_header(service: &Service) -> bool {
+    service.spec.labels.iter().any(|(key, value)| {
+        let key = key.to_ascii_lowercase();
+        key.starts_with("traefik.http.middlewares.")
+            && (key.ends_with(".headers.sslredirect")
+                || key.ends_with(".headers.ssltemporaryredirect"))
+            && !value.eq_ignore_ascii_case("false")
+    })
+}
+
 fn has_route(state: &State, service: &Service, wanted: fn(&Route) -> bool) -> bool {
     state.service_routes(service.id).is_some_and(|routes| routes.read().routes.iter().any(wanted))
 }
@@ -184,7 +247,9 @@ fn uses_home_directory(service: &Service) -> bool {
 mod tests {
     use super::*;
     use weft_proto::fixture::{node, service};
-    use weft_proto::spec::{Mode, Mount, MountSource, VolumeSource};
+    use weft_proto::spec::{
+        BIND_FILES_LABEL, BindSource, Mode, Mount, MountSource, Port, Protocol, VolumeSource,
+    };
 
     fn volume(name: &str, driver: Option<&str>) -> Mount {
         let source = VolumeSource {
@@ -193,6 +258,59 @@ mod tests {
             ..VolumeSource::default()
         };
         Mount { target: "/data".to_owned(), read_only: false, source: MountSource::Volume(source) }
+    }
+
+    /// Returns what is said about a service with this change, on two nodes.
+    fn said_about(replicas: u32, change: impl FnOnce(&mut Service)) -> String {
+        let mut web = service(1, replicas);
+        change(&mut web);
+        let objects = vec![node(1).into(), node(2).into(), web.into()];
+        let state = State::from_snapshot(StoreSnapshot { objects, ..Default::default() });
+        evaluate(&state).into_iter().map(|finding| finding.says).collect()
+    }
+
+    #[test]
+    fn the_steps_for_directories_name_only_services_that_write_to_them() {
+        let bind = MountSource::Bind(BindSource { path: "/srv".to_owned(), ..Default::default() });
+        let mut deployed = VolumeSource { name: Some("app".to_owned()), ..Default::default() };
+        deployed.labels.insert(BIND_FILES_LABEL.to_owned(), "true".to_owned());
+        let cases = [
+            (2, bind, "their bind mount is empty"),
+            (1, MountSource::Volume(deployed), "that Git ignores"),
+            (1, volume("up", None).source, "run twice during an update"),
+        ];
+        for (replicas, source, step) in cases {
+            for read_only in [false, true] {
+                let said = said_about(replicas, |web| {
+                    let (target, source) = ("/data".to_owned(), source.clone());
+                    web.spec.task.mounts = vec![Mount { target, read_only, source }];
+                    web.spec.update.order = UpdateOrder::StartFirst;
+                });
+                assert_eq!(said.contains(step), !read_only, "{step}: {said}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_steps_for_routes_name_an_open_port_and_a_redirect_in_headers() {
+        let labels = [
+            ("routers.r.rule", "Host(`a.test`)"),
+            ("routers.r.middlewares", "auth"),
+            ("services.app.loadbalancer.server.port", "80"),
+            ("middlewares.auth.basicauth.users", "a:b"),
+            ("middlewares.tls.headers.SSLRedirect", "true"),
+        ];
+        let said = said_about(1, |web| {
+            web.spec.labels.insert("traefik.enable".to_owned(), "true".to_owned());
+            for (key, value) in labels {
+                web.spec.labels.insert(format!("traefik.http.{key}"), value.to_owned());
+            }
+            let (protocol, published) = (Protocol::Tcp, Some(8080));
+            web.spec.ports = vec![Port { protocol, target: 80, published, address: None }];
+        });
+        for step in ["bypasses the access control", "sslRedirect"] {
+            assert!(said.contains(step) && !said_about(1, |_| {}).contains(step), "{step}: {said}");
+        }
     }
 
     #[test]

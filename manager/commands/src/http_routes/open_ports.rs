@@ -26,6 +26,11 @@ pub fn check_request(state: &State, new: &Service, force: bool) -> Result<(), Ap
     if force || by_counter { Ok(()) } else { check(state, state, new) }
 }
 
+/// Checks whether a service has such a port.
+pub fn has_any(state: &State, service: &Service) -> bool {
+    !targets(state, &service.spec).is_empty()
+}
+
 /// Describes each such port.
 pub(super) fn warnings(state: &State, spec: &ServiceSpec) -> impl Iterator<Item = String> {
     targets(state, spec).into_iter().map(describe)
