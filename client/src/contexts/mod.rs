@@ -369,6 +369,18 @@ mod tests {
     }
 
     #[test]
+    fn a_context_forgets_a_removed_manager_but_never_all_of_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let (contexts, prod) = (Contexts::new(dir.path().join("weft")), name("prod"));
+        contexts.add(&prod, &bundle("alice")).unwrap();
+        let successor: SocketAddr = "192.0.2.44:2377".parse().unwrap();
+        contexts.set_managers(&prod, &[successor]).unwrap();
+        contexts.set_managers(&prod, &[]).unwrap();
+        let Ok(Remote::Bundle(loaded)) = contexts.load(&prod) else { panic!("no bundle") };
+        assert_eq!(loaded.managers, [successor]);
+    }
+
+    #[test]
     fn contexts_over_ssh_share_their_names_with_bundles() {
         let dir = tempfile::tempdir().unwrap();
         let contexts = Contexts::new(dir.path().to_owned());
