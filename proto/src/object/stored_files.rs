@@ -9,7 +9,7 @@ use std::path::Path;
 /// What kind of files a node has found in a directory that tasks write to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StoredFiles {
-    /// Images, media, documents and attachments, and nothing else. Programs write those once, under a new name.
+    /// Images, media and documents, and nothing else. Programs write those once, under a new name.
     Uploads,
     /// None yet, so it may be for anything.
     Nothing,

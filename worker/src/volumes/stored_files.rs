@@ -3,9 +3,7 @@
 //! A list of known databases would miss some, so only files that are known to be uploads count in favor
 //! of two writers. Databases are recognized only so that no label can overrule them.
 
-use rustix::fs::{
-    AtFlags, Dir, FileType, Mode, OFlags, ResolveFlags, StatxFlags, major, minor, openat2, statx,
-};
+use rustix::fs::{Dir, FileType, Mode, OFlags, ResolveFlags, major, minor, openat2};
 use rustix::io::Errno;
 use std::collections::{BTreeSet, VecDeque};
 use std::ffi::OsStr;
@@ -33,14 +31,6 @@ const MAX_PATH: usize = 200;
 const UPLOAD_EXTENSIONS: &str = "\
     jpg jpeg png gif webp avif heic heif bmp tif tiff ico svg psd mp3 m4a aac wav flac ogg opus \
     mp4 m4v mov avi mkv webm pdf epub doc docx xls xlsx ppt pptx odt ods odp";
-/// Extensions of tables, text and archives. Those are uploads only if they are stored as such.
-const ATTACHMENT_EXTENSIONS: &str = "csv tsv txt rtf zip 7z rar tar gz tgz";
-/// Least number of hexadecimal digits in a generated name: those of the last group of a UUID.
-const GENERATED_HEX_DIGITS: usize = 12;
-/// Least number of letters and digits in another generated name. Laravel's have 40.
-const GENERATED_CHARACTERS: usize = 24;
-/// Seconds after its creation within which an upload is written. A later write is a change.
-const UPLOAD_SECONDS: i64 = 60;
 /// How JPEG, PNG, GIF, PDF, WebP and WAV, Matroska, MP3, Ogg and FLAC files begin. Many frameworks store
 /// uploads without an extension.
 const UPLOAD_SIGNATURES: [&[u8]; 10] = [
@@ -158,13 +148,10 @@ fn open(root: &File, path: &Path, flags: OFlags) -> io::Result<Option<OwnedFd>> 
     }
 }
 
-fn has(list: &str, word: &str) -> bool {
-    list.split(' ').any(|listed| listed == word)
-}
-
 fn by_name(name: &OsStr) -> Option<Kind> {
     let name = name.to_string_lossy().to_ascii_lowercase();
     let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
+    let has = |list: &str, word: &str| list.split(' ').any(|listed| listed == word);
     if has(UPLOAD_EXTENSIONS, extension) {
         Some(Kind::Upload)
     } else if has(PLACEHOLDERS, &name) {
@@ -178,57 +165,16 @@ fn by_name(name: &OsStr) -> Option<Kind> {
 
 fn by_signature(root: &File, path: &Path) -> io::Result<Kind> {
     let Some(file) = open(root, path, OFlags::RDONLY)? else { return Ok(Kind::Placeholder) };
-    let is_attachment = is_named_like_an_attachment(path) && is_written_once(&file);
     let mut start = Vec::new();
     File::from(file).take(SIGNATURE_BYTES).read_to_end(&mut start)?;
     // MP4, QuickTime, HEIF and AVIF begin with a length.
     let is_media = start.get(4..8) == Some(b"ftyp".as_slice());
     Ok(if start.starts_with(SQLITE_SIGNATURE) {
         Kind::Database
-    } else if is_attachment
-        || is_media
-        || UPLOAD_SIGNATURES.iter().any(|signature| start.starts_with(signature))
-    {
+    } else if is_media || UPLOAD_SIGNATURES.iter().any(|signature| start.starts_with(signature)) {
         Kind::Upload
     } else {
         Kind::Other
-    })
-}
-
-/// A program keeps its state under a name that it knows. It stores an upload under one that it has
-/// generated, or in the directory of a date.
-fn is_named_like_an_attachment(path: &Path) -> bool {
-    let path = path.to_string_lossy().to_ascii_lowercase();
-    let (dirs, name) = path.rsplit_once('/').unwrap_or(("", path.as_str()));
-    let Some((stem, extension)) = name.rsplit_once('.') else { return false };
-    let mut words = stem.split(|it: char| !it.is_ascii_alphanumeric());
-    has(ATTACHMENT_EXTENSIONS, extension) && (words.any(is_generated) || ends_with_date(dirs))
-}
-
-/// Recognizes UUIDs, hashes, random text and times in milliseconds, but not the padded counters of logs.
-fn is_generated(word: &str) -> bool {
-    let is_hex = word.bytes().all(|it| it.is_ascii_hexdigit());
-    let least = if is_hex { GENERATED_HEX_DIGITS } else { GENERATED_CHARACTERS };
-    word.len() >= least && word.bytes().any(|it| it.is_ascii_digit()) && !word.starts_with("000000")
-}
-
-/// Recognizes `2027/01` and `2027/01/09`.
-fn ends_with_date(dirs: &str) -> bool {
-    let is_number = |text: &str, digits: usize| {
-        text.len() == digits && text.bytes().all(|it| it.is_ascii_digit())
-    };
-    let names: Vec<&str> = dirs.split('/').collect();
-    let is_month = |names: &[&str]| matches!(names, [.., year, month] if is_number(year, 4) && year.starts_with("20") && is_number(month, 2));
-    is_month(&names)
-        || names.split_last().is_some_and(|(day, above)| is_number(day, 2) && is_month(above))
-}
-
-/// False if the file system does not record when files are created.
-fn is_written_once(file: &OwnedFd) -> bool {
-    let times = StatxFlags::BTIME | StatxFlags::MTIME;
-    statx(file, "", AtFlags::EMPTY_PATH, times).is_ok_and(|found| {
-        StatxFlags::from_bits_retain(found.stx_mask).contains(times)
-            && found.stx_mtime.tv_sec.saturating_sub(found.stx_btime.tv_sec) <= UPLOAD_SECONDS
     })
 }
 
@@ -239,7 +185,6 @@ fn shown(path: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::{Duration, SystemTime};
 
     fn kind_of(files: &[(&str, &str)]) -> StoredFiles {
         let dir = tempfile::tempdir().unwrap();
@@ -264,42 +209,6 @@ mod tests {
         for (path, content) in [("a/b/store", "SQLite format 3\0"), ("dump.rdb", "")] {
             assert_eq!(beside(path, content), StoredFiles::Database(path.to_owned()));
         }
-    }
-
-    #[test]
-    fn a_table_or_an_archive_is_an_upload_under_a_generated_name_or_a_date() {
-        let uploads = [
-            "0b9f6c1e-52d7-4a43-9d0e-7c1f3a5be204.csv",
-            "1799509364120-Price List.CSV",
-            "files/q8Zr3LkT0vXm1NbY6sWd9PoH4uGe7JaCi2Rf5tKx.zip",
-            "2027/01/notes.txt",
-            "media/2027/01/09/photos.tar.gz",
-        ];
-        for path in uploads {
-            assert_eq!(kind_of(&[(path, "a,b")]), StoredFiles::Uploads, "{path}");
-        }
-        let others = [
-            "users.csv",
-            "0b9f6c1e-52d7-4a43-9d0e-7c1f3a5be204/users.csv",
-            "0b9f6c1e-52d7-4a43-9d0e-7c1f3a5be204.json",
-            "00000000000000000001.txt",
-            "2027/01/cache/index.txt",
-        ];
-        for path in others {
-            assert_eq!(kind_of(&[(path, "a,b")]), StoredFiles::Other(path.to_owned()));
-        }
-        let disguised = "2027/01/notes.txt";
-        let found = kind_of(&[(disguised, "SQLite format 3\0")]);
-        assert_eq!(found, StoredFiles::Database(disguised.to_owned()));
-    }
-
-    #[test]
-    fn a_table_that_was_changed_long_after_its_creation_is_no_upload() {
-        let (dir, name) = (tempfile::tempdir().unwrap(), "1799509364120.csv");
-        let file = File::create(dir.path().join(name)).unwrap();
-        file.set_modified(SystemTime::now() + Duration::from_secs(3600)).unwrap();
-        let found = inspect(dir.path(), &Locks::default(), false).unwrap();
-        assert_eq!(found, StoredFiles::Other(name.to_owned()));
     }
 
     #[test]
