@@ -121,6 +121,8 @@ fn uploads_in_a_shipped_directory_outlive_other_checkouts_and_the_stack() -> any
     run(&cluster, &checkout("server", "", &["index", "old", "uploads/a.pdf"])?)?;
 
     let laptop = checkout("laptop", "/app/uploads/*", &["index", "uploads/test.png"])?;
+    let preview = cluster.first_manager().weft(&words(&format!("{laptop} --dry-run")))?.stderr;
+    assert!(!preview.contains("is up to date"), "{preview}");
     for deploy in [format!("{laptop} --dry-run"), laptop.clone()] {
         said(&cluster, &deploy, "unless a task has changed them: \"old\"\n")?;
     }

@@ -189,7 +189,9 @@ async fn finish_rollout(
 ) -> anyhow::Result<()> {
     let Deployment { requests, stack, args, .. } = *deployment;
     let moved = deployment.moved_tags(&rollout.pinned).await;
-    if deployment.announced.is_empty() && !moved && !rollout.has_failed() {
+    // A dry run cannot compare a directory that is a secret, but knows the files that it has lost.
+    let has_changes = !deployment.announced.is_empty() || moved || !placed.removals.is_empty();
+    if !has_changes && !rollout.has_failed() {
         let is_secret = |kind| kind == SecretOrConfigKind::Secret;
         let has_uncompared =
             args.dry_run && stack.files.iter().any(|it| it.data.is_some() && is_secret(it.kind));
