@@ -98,6 +98,8 @@ labels! {
     TaskId = "weft.task",
     /// Of a container, set by its node: the node's ID.
     NodeId = "weft.node",
+    /// Of a container, set by its node: its texts with secret variables, without their values.
+    Unexpanded = "weft.unexpanded",
     /// Of a container in the engine: it is on an overlay network without being a task.
     Standalone = "weft.standalone",
     /// Of a network in the engine: it has the name of an overlay network.

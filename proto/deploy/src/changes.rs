@@ -4,6 +4,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use weft_proto::spec::ServiceSpec;
+use weft_proto::spec::secret_variable::reference;
 
 /// Maps spec keys to stack file keys. The first match wins; unlisted keys have the same name in
 /// both.
@@ -118,10 +119,12 @@ pub fn changes_with_versions(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String
         details.insert(REBUILT.to_owned(), format!("image (content): {old} -> {new}"));
     }
     for file in &new.task.files {
-        let mut before =
-            old.task.files.iter().filter(|it| it.secret_or_config == file.secret_or_config);
+        let mut before = old.task.files.iter().filter(|it| {
+            it.secret_or_config == file.secret_or_config && it.is_variable() == file.is_variable()
+        });
         if let Some(before) = before.find(|it| it.version != file.version) {
-            let name = format!("{}: {}", key("task.files"), file.target);
+            let name =
+                format!("{}: {}", key("task.files"), place(&file.target, file.name.as_str()));
             details.insert(
                 name.clone(),
                 format!("{name} (version {} -> {})", before.version, file.version),
@@ -129,6 +132,11 @@ pub fn changes_with_versions(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String
         }
     }
     changes(old, new).into_iter().map(|line| details.remove(&line).unwrap_or(line)).collect()
+}
+
+/// Names a mount or a file by its target, and a secret variable, which has none, by its reference.
+fn place(target: &str, name: &str) -> String {
+    if target.is_empty() { reference(name) } else { target.to_owned() }
 }
 
 /// Returns the values of a spec by stack file key.
@@ -168,8 +176,8 @@ fn collect(path: &str, value: Value, leaves: &mut BTreeMap<String, Value>) {
                     | Value::Number(_)
                     | Value::Array(_)
                     | Value::Object(_) => {
-                        let target = item.get("target").and_then(Value::as_str);
-                        (target.unwrap_or_default().to_owned(), item.clone())
+                        let text = |field: &str| item[field].as_str().unwrap_or_default();
+                        (place(text("target"), text("name")), item.clone())
                     }
                 };
                 let separator = if path == "task.files" { ": " } else { "." };
@@ -225,5 +233,26 @@ fn show(name: &str, value: &Value) -> Option<String> {
             Some(format!("{:?}", Duration::new(part("secs")?, nanos)))
         }
         Value::Number(_) | Value::Null | Value::Array(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_proto::fixture;
+
+    #[test]
+    fn a_changed_secret_variable_is_named_by_its_reference() {
+        let (first, second) = (fixture::secret(1, 2), fixture::secret(2, 1));
+        let mut old = fixture::service(1, 1).spec;
+        old.task.files = vec![
+            fixture::variable(&first, 1),
+            fixture::variable(&second, 1),
+            fixture::file(&first, 1),
+        ];
+        let mut new = old.clone();
+        new.task.files[0].version = 2;
+        let expected = "secrets and configs: ${secret:pw1} (version 1 -> 2)";
+        assert_eq!(changes_with_versions(&old, &new), [expected]);
     }
 }

@@ -20,8 +20,8 @@ use crate::object::{
 use crate::protocol::ProtocolVersion;
 use crate::role::Role;
 use crate::spec::{
-    Availability, FileRef, GenericResources, Labels, NetworkSpec, NodeSpec, Protocol, Resources,
-    Runtime, SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec,
+    Availability, GenericResources, Labels, NetworkSpec, NodeSpec, Protocol, Resources, Runtime,
+    SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec,
 };
 use crate::time::Timestamp;
 use crate::window::Features;
@@ -655,24 +655,6 @@ fn acme_record() -> impl Strategy<Value = AcmeRecord> {
         certificate.prop_map(AcmeRecord::Certificate),
         account.prop_map(AcmeRecord::Account),
     ]
-}
-
-pub(super) fn files() -> impl Strategy<Value = Vec<FileRef>> {
-    let what =
-        (secret_or_config_kind(), secret_or_config_id(), secret_or_config_name(), any::<u64>());
-    let owner = (any::<u32>(), any::<u32>(), 0..=0o777u32);
-    btree_map("/[a-z]{1,4}(/[a-z]{1,4})?", (what, owner), 0..3).prop_map(|files| {
-        let file = |(target, (what, owner)): (String, _)| {
-            let ((kind, secret_or_config, name, version), (uid, gid, mode)) = (what, owner);
-            let delivery = crate::spec::Delivery::File;
-            FileRef { kind, secret_or_config, name, version, target, uid, gid, mode, delivery }
-        };
-        let mut files: Vec<FileRef> = files.into_iter().map(file).collect();
-        let inside = |inner: &str, outer: &str| inner.starts_with(&format!("{outer}/"));
-        let all = files.clone();
-        files.retain(|file| !all.iter().any(|other| inside(&file.target, &other.target)));
-        files
-    })
 }
 
 pub(super) fn generic() -> impl Strategy<Value = GenericResources> {

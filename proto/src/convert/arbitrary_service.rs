@@ -1,16 +1,17 @@
 //! Generates arbitrary services and task specs for property tests.
 
 use crate::convert::arbitrary::{
-    at, dns_name, files, generic, ip, labels, meta, millis, name, network_id, protocol, resources,
-    service_id, text,
+    at, dns_name, generic, ip, labels, meta, millis, name, network_id, protocol, resources,
+    secret_or_config_id, secret_or_config_kind, secret_or_config_name, service_id, text,
 };
 use crate::convert::arbitrary_container::{container_options, image, mounts};
 use crate::convert::{MAX_REPLICAS, MAX_STOP_GRACE};
 use crate::object::{JobRun, RoutesChange, Service, UpdateState, UpdateStatus};
 use crate::spec::{
-    Constraint, EndpointMode, FailureAction, HealthCheck, HostPort, Hostname, Image, Mode,
-    NetworkRef, Port, Prefer, Ratio, RestartCondition, RestartPolicy, Runtime, ServiceSpec,
-    SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder, VipScheduler,
+    Constraint, Delivery, EndpointMode, FailureAction, FileRef, HealthCheck, HostPort, Hostname,
+    Image, Mode, NetworkRef, Port, Prefer, Ratio, RestartCondition, RestartPolicy, Runtime,
+    SecretOrConfigKind, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder,
+    VipScheduler,
 };
 use ipnet::IpNet;
 use proptest::collection::{btree_map, btree_set, vec};
@@ -24,6 +25,43 @@ fn hostname() -> impl Strategy<Value = Hostname> {
     let template = Just("{{.Node.Hostname}}-{{.Task.Slot}}".to_owned());
     prop_oneof![name().prop_map(|name| name.to_string()), template]
         .prop_map(|text| text.parse().unwrap())
+}
+
+fn files() -> impl Strategy<Value = Vec<FileRef>> {
+    let what =
+        (secret_or_config_kind(), secret_or_config_id(), secret_or_config_name(), any::<u64>());
+    let owner = (any::<u32>(), any::<u32>(), 0..=0o777u32);
+    let variable = (secret_or_config_id(), secret_or_config_name(), any::<u64>()).prop_map(
+        |(secret_or_config, name, version)| FileRef {
+            kind: SecretOrConfigKind::Secret,
+            secret_or_config,
+            name,
+            version,
+            target: String::new(),
+            uid: 0,
+            gid: 0,
+            mode: 0,
+            delivery: Delivery::Variable,
+        },
+    );
+    let files = btree_map("/[a-z]{1,4}(/[a-z]{1,4})?", (what, owner), 0..3);
+    (files, option::of(variable), any::<bool>()).prop_map(|(files, variable, has_variables)| {
+        let file = |(target, (what, owner)): (String, ((SecretOrConfigKind, _, _, _), _))| {
+            let ((kind, secret_or_config, name, version), (uid, gid, mode)) = (what, owner);
+            let delivery = if has_variables && kind == SecretOrConfigKind::Secret {
+                Delivery::FileWithVariables
+            } else {
+                Delivery::File
+            };
+            FileRef { kind, secret_or_config, name, version, target, uid, gid, mode, delivery }
+        };
+        let mut files: Vec<FileRef> = files.into_iter().map(file).collect();
+        let inside = |inner: &str, outer: &str| inner.starts_with(&format!("{outer}/"));
+        let all = files.clone();
+        files.retain(|file| !all.iter().any(|other| inside(&file.target, &other.target)));
+        files.extend(variable);
+        files
+    })
 }
 
 fn restart() -> impl Strategy<Value = RestartPolicy> {

@@ -65,7 +65,7 @@ fn decide(label: KnownLabel) -> Unreadable {
         L::Stack | L::DockerStack | L::ContainerName | L::Run | L::Links => AnyText,
         L::RouterCluster | L::BindPath | L::BindFiles | L::Standalone => AnyText,
         L::BindTakenOver | L::TakeOverConstraint => AnyText,
-        L::TaskId | L::NodeId | L::StandIn => Internal,
+        L::TaskId | L::NodeId | L::Unexpanded | L::StandIn => Internal,
         L::Login | L::LoginService | L::LoginHelper => Internal,
     }
 }

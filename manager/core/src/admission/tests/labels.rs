@@ -70,6 +70,8 @@ fn decide(label: KnownLabel) -> Decision {
         L::DefaultRestart | L::DefaultTraefikEnable | L::RoutesFromLabels | L::SendIgnoredFiles => {
             Own
         }
+        // The node replaces it on each container that has values to hide.
+        L::Unexpanded => Internal,
         L::TaskId | L::NodeId | L::StandIn | L::RouterCluster | L::Ingress | L::PublicAddr => {
             Internal
         }

@@ -1,8 +1,19 @@
 //! Defines secret variables: references to secrets within the texts of a task, which its node replaces
 //! by their values.
 
+mod mask;
+mod shell;
+mod unexpanded;
+mod values;
+
+pub use unexpanded::{UNEXPANDED_LABEL, Unexpanded};
+pub use values::{ExpandError, SecretVariables};
+
 use crate::spec::FileRef;
 use serde::{Deserialize, Serialize};
+
+/// How a reference begins.
+const PREFIX: &str = "${secret:";
 
 /// The longest argument or `NAME=value` that Linux passes to a program, in bytes: `MAX_ARG_STRLEN`,
 /// without the closing NUL.
@@ -45,7 +56,7 @@ impl FileRef {
 
 /// Returns the text that stands for the value of a secret: `${secret:NAME}`.
 pub fn reference(secret_name: &str) -> String {
-    format!("${{secret:{secret_name}}}")
+    format!("{PREFIX}{secret_name}}}")
 }
 
 /// Why data cannot be the value of a variable. It quotes nothing of the data.
@@ -73,11 +84,7 @@ pub fn check_value(data: &[u8]) -> Result<(), ValueError> {
     read_value(data).map(|_| ())
 }
 
-/// Returns data as the value of a variable.
-///
-/// # Errors
-/// See [`check_value`].
-pub fn read_value(data: &[u8]) -> Result<&str, ValueError> {
+fn read_value(data: &[u8]) -> Result<&str, ValueError> {
     if data.len() > MAX_VALUE_BYTES {
         return Err(ValueError::TooLarge);
     }
@@ -90,6 +97,8 @@ pub fn read_value(data: &[u8]) -> Result<&str, ValueError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::spec::ServiceSpec;
+    use crate::{fixture, wire};
 
     #[test]
     fn a_value_is_refused_if_it_cannot_reach_a_program_exactly() {
@@ -98,5 +107,33 @@ mod tests {
         assert_eq!(check_value(&vec![b'a'; MAX_VALUE_BYTES + 1]), Err(ValueError::TooLarge));
         assert_eq!(check_value(b"a\0b"), Err(ValueError::Nul));
         assert_eq!(check_value(b"a\xffb"), Err(ValueError::NotText));
+    }
+
+    #[test]
+    fn a_variable_has_no_file_and_only_a_secret_can_be_one() {
+        let secret = fixture::secret(1, 1);
+        let mut spec = fixture::service(1, 1).spec;
+        spec.task.files = vec![
+            fixture::variable(&secret, 1),
+            fixture::variable(&fixture::secret(2, 1), 1),
+            FileRef { delivery: Delivery::FileWithVariables, ..fixture::file(&secret, 1) },
+        ];
+        let read = |change: fn(&mut [wire::FileReference])| {
+            let mut sent = wire::ServiceSpec::from(&spec);
+            change(&mut sent.task.as_mut().unwrap().files);
+            ServiceSpec::try_from(sent).ok()
+        };
+        assert_eq!(read(|_| ()), Some(spec.clone()));
+        assert_eq!(read(|files| files[0].target = "/pw".to_owned()), None);
+        assert_eq!(read(|files| files[0].tree = true), None);
+        assert_eq!(read(|files| files[0].kind = wire::MaterialKind::Config.into()), None);
+        assert_eq!(read(|files| files[2].kind = wire::MaterialKind::Config.into()), None);
+        assert_eq!(read(|files| files[1] = files[0].clone()), None);
+    }
+
+    #[test]
+    fn the_json_of_a_mounted_secret_has_no_new_field() {
+        let json = serde_json::json!(fixture::file(&fixture::secret(1, 1), 1));
+        assert_eq!(json.get("delivery"), None);
     }
 }
