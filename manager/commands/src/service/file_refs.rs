@@ -1,6 +1,7 @@
 //! Resolves the secrets and configs of a service spec, and validates its template placeholders.
 
 use crate::error::ApiError;
+use crate::error_kind::ErrorKind;
 use crate::lookup;
 use crate::secret_or_config::SecretOrConfigError;
 use weft_core::caller::Scope;
@@ -42,8 +43,14 @@ fn resolve_one(
     let is_held = mounted.any(|one| one.secret_or_config.as_str() == file.material_id);
     let scope = if is_held { &Scope::Root } else { scope };
     let secret_or_config = lookup::file_to_use(state, scope, kind, &file.material_id)?;
+    let name = secret_or_config.spec.name.to_string();
+    if file.variable && !file.name.is_empty() && file.name != name {
+        // The texts refer to it by what the client has sent.
+        let message = format!("a variable must refer to secret {} by its name, {name}", file.name);
+        return Err(ErrorKind::InvalidArgument.with(message).into());
+    }
     file.material_id = secret_or_config.id.to_string();
-    file.name = secret_or_config.spec.name.to_string();
+    file.name = name;
     // Docker's clients do not know this field.
     let mut trees = held.into_iter().flat_map(|task| &task.files).filter(|one| one.is_tree());
     file.tree |= trees.any(|one| one.secret_or_config == secret_or_config.id);

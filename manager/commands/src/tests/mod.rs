@@ -8,6 +8,7 @@ mod labels;
 mod lent_objects;
 mod releases;
 mod root_rotation;
+mod secret_variables;
 mod seeds;
 mod split_volumes;
 mod updates;

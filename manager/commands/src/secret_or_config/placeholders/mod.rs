@@ -1,5 +1,7 @@
 //! Validates the placeholders in a spec, and in its secrets and configs.
 
+mod variables;
+
 use crate::error::ApiError;
 use crate::secret_or_config;
 use crate::secret_or_config::SecretOrConfigError;
@@ -10,13 +12,16 @@ use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec, TaskSpec, Templ
 use weft_proto::template::{Field, Template, TemplateContext};
 use weft_proto::{NodeId, ServiceId};
 
-/// Validates every placeholder, and copies the service labels that placeholders refer to into the
-/// task spec. `newer` is a version that is about to replace the one in the state.
+/// Validates every placeholder and secret variable, drops the variables that nothing uses, and copies
+/// the service labels that placeholders refer to into the task spec. `newer` is a version that is about
+/// to replace the one in the state.
 pub fn resolve_placeholders(
     state: &State,
     spec: &mut ServiceSpec,
     newer: Option<&SecretOrConfig>,
 ) -> Result<(), ApiError> {
+    variables::drop_unused(spec);
+    variables::check(state, &spec.task, newer)?;
     let mut fields = BTreeSet::new();
     let task = &spec.task;
     let stored = stored_task(state, spec);
