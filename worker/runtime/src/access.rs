@@ -8,6 +8,7 @@ use std::fmt;
 use tokio::io::AsyncWrite;
 use weft_proto::TaskId;
 use weft_proto::access::{CopySource, ExecSpec, TerminalSize};
+use weft_proto::spec::secret_variable::SecretVariables;
 
 /// Exit code if a command cannot be executed, as in `docker exec`.
 pub const NOT_EXECUTABLE: i32 = 126;
@@ -26,6 +27,14 @@ pub trait TaskAccess: Send + Sync {
     /// its streams are resumable and another call follows in time.
     async fn attach(&self, _task: TaskId) -> Result<OpenProgram, AccessError> {
         Err(AccessError::new("the runtime of this task cannot attach to it"))
+    }
+
+    /// Returns the secret variables of a task, to mask their values in what its commands print.
+    ///
+    /// # Errors
+    /// They cannot be read.
+    fn secret_variables(&self, _task: TaskId) -> Result<SecretVariables, AccessError> {
+        Ok(SecretVariables::default())
     }
 
     /// Checks whether a task was launched for a client, and has none.

@@ -9,6 +9,7 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 use weft_proto::TaskId;
 use weft_proto::access::AttachedStreams;
+use weft_proto::spec::secret_variable::{ExpandError, SecretVariables};
 
 /// Maximum length of a host name in Linux (`__NEW_UTS_LEN`).
 const HOSTNAME_MAX: usize = 64;
@@ -90,6 +91,10 @@ pub struct TaskLaunch {
     /// passed again whenever the task is prepared again.
     #[serde(skip)]
     pub files: Vec<TaskFile>,
+    /// The values for the references in the environment, the command and health checks. They are not in
+    /// the launch record, and take the place of those only when a program starts.
+    #[serde(skip)]
+    pub variables: SecretVariables,
     /// True if another task is stopped once this one is prepared. Preparing then also looks for
     /// mistakes that otherwise only its start would show, such as an unknown user or command.
     #[serde(skip)]
@@ -120,6 +125,7 @@ impl TaskLaunch {
             attached: None,
             options: LaunchOptions::default(),
             files: Vec::new(),
+            variables: SecretVariables::default(),
             preflight: false,
         }
     }
@@ -129,6 +135,7 @@ impl TaskLaunch {
     pub(crate) fn without_files(&self) -> Self {
         let mut stored = self.clone();
         stored.files = Vec::new();
+        stored.variables = SecretVariables::default();
         stored.preflight = false;
         if let Some(container) = &mut stored.image {
             container.logins.clear();
@@ -136,6 +143,13 @@ impl TaskLaunch {
             container.data_check = None;
         }
         stored
+    }
+
+    /// Returns the configuration of a process with the values of `variables`. It must not be stored.
+    pub(crate) fn expanded(mut self, variables: &SecretVariables) -> Result<Self, ExpandError> {
+        self.env = variables.expand_env(&self.env)?;
+        self.command = variables.expand_command(&self.command)?;
+        Ok(self)
     }
 
     /// Checks whether two stored configurations are the same but for `/etc/hosts`. That has the task's own

@@ -50,6 +50,7 @@ pub mod socket_remount;
 mod task_dir;
 mod task_file;
 mod task_table;
+mod variables_file;
 
 pub use access::{AccessError, FilesRequest, OpenProgram, Program, ProgramEvent, TaskAccess};
 pub use dispatch::Runtimes;

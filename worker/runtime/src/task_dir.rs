@@ -5,7 +5,7 @@
 //! matter after a power failure are synced before the task continues.
 
 use crate::cgroup::Cgroups;
-use crate::{Exit, TaskLaunch};
+use crate::{Exit, TaskLaunch, variables_file};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
@@ -14,6 +14,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{fs, io};
 use weft_kernel::durable;
+use weft_proto::TaskId;
+use weft_proto::spec::secret_variable::SecretVariables;
 
 /// The launch configuration, written by the daemon.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +47,7 @@ const LOCK: &str = "shim.lock";
 const SHIM: &str = "shim.json";
 const RUNNING: &str = "running.json";
 const EXIT: &str = "exit.json";
+const VARIABLES: &str = "variables";
 
 fn if_exists<T>(file: io::Result<T>) -> io::Result<Option<T>> {
     match file {
@@ -141,11 +144,37 @@ impl TaskDir {
         fs::rename(&fresh, self.0.join(LAUNCH))
     }
 
+    /// Writes the secret variables, where the launch record will be.
+    pub(crate) fn write_variables(
+        &self,
+        task: TaskId,
+        variables: &SecretVariables,
+        volatile_dir: Option<&Path>,
+    ) -> io::Result<()> {
+        let Some(volatile_dir) = volatile_dir else {
+            return variables_file::write(&self.0.join(VARIABLES), variables);
+        };
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(volatile_dir)?;
+        variables_file::write(&volatile_dir.join(format!("{task}.{VARIABLES}")), variables)
+    }
+
+    pub(crate) fn variables(&self) -> io::Result<SecretVariables> {
+        variables_file::read(&self.variables_path())
+    }
+
+    pub(crate) fn remove_variables(&self) -> io::Result<()> {
+        ignore_missing(fs::remove_file(self.variables_path()))
+    }
+
+    fn variables_path(&self) -> PathBuf {
+        self.fallback_path(VARIABLES).unwrap_or_else(|| self.0.join(VARIABLES))
+    }
+
     /// Removes the launch record: what is left of the task will be discarded.
     pub(crate) fn remove_launch(&self) -> io::Result<()> {
         let here = self.0.join(LAUNCH);
         let launch_record = fs::read_link(&here).ok();
-        let records = [SHIM, RUNNING, EXIT].map(|name| self.fallback_path(name));
+        let records = [SHIM, RUNNING, EXIT, VARIABLES].map(|name| self.fallback_path(name));
         ignore_missing(fs::remove_file(&here))?;
         launch_record
             .into_iter()
@@ -289,5 +318,24 @@ mod tests {
         assert_eq!(dir.exit().unwrap(), None);
         dir.write_exit(&exit).unwrap();
         assert_eq!(dir.exit().unwrap(), Some(exit));
+    }
+
+    #[test]
+    fn secret_variables_are_only_in_the_volatile_directory_and_go_with_the_launch_record() {
+        let temp = tempfile::tempdir().unwrap();
+        let (dir, volatile_dir) = (TaskDir::at(temp.path().join("t")), temp.path().join("run"));
+        dir.create().unwrap();
+        let mut variables = SecretVariables::default();
+        variables.insert("pw", b"hunter2").unwrap();
+        let launch = TaskLaunch::new(crate::fixture::task_id(1), vec!["${secret:pw}".to_owned()]);
+        dir.write_variables(launch.id, &variables, Some(&volatile_dir)).unwrap();
+        let record =
+            LaunchRecord { launch, cgroups: Cgroups::detect("weft-test").unwrap(), files: 0 };
+        dir.write_launch(&record, Some(&volatile_dir)).unwrap();
+        assert!(!dir.path().join(VARIABLES).exists());
+        let expanded = record.launch.expanded(&dir.variables().unwrap()).unwrap();
+        assert_eq!(expanded.command, ["hunter2"]);
+        dir.remove_launch().unwrap();
+        assert_eq!(fs::read_dir(&volatile_dir).unwrap().count(), 0);
     }
 }

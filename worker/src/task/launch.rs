@@ -55,7 +55,8 @@ pub fn launch(
         task.hostname(node.id, &node.hostname)
     };
     let env = environment(task, node);
-    let files = templates::build_files(task, node, &env, lookup)?;
+    let variables = templates::secret_variables(task, lookup)?;
+    let files = templates::build_files(task, node, &env, &variables, lookup)?;
     let image = spec.image.as_ref().map(|image| container::container(task, image, node));
     // An image brings its own binaries, and the container engine sets up its mounts.
     let (mounts, options) = match image {
@@ -71,6 +72,7 @@ pub fn launch(
         image: image.map(Box::new),
         command: spec.command.clone(),
         env,
+        variables,
         files,
         working_dir: PathBuf::from(spec.working_dir.as_deref().unwrap_or("/")),
         user: spec.user.clone(),

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use weft_proto::assignment::SecretOrConfigRecord;
 use weft_proto::defaults;
 use weft_proto::object::{Data, Task};
+use weft_proto::spec::secret_variable::SecretVariables;
 use weft_proto::spec::{FileRef, SecretOrConfigKind};
 use weft_proto::template::{Field, Template, TemplateContext};
 use weft_runtime::TaskFile;
@@ -19,7 +20,27 @@ pub fn missing_file(task: &Task, lookup: FileLookup<'_>) -> Option<String> {
     Some(format!("{} {}", file.kind, file.name))
 }
 
-/// Builds the files of a task from its secrets and configs.
+/// Collects the values of a task's secret variables.
+///
+/// # Errors
+/// Returns the reason if one can never be a variable.
+pub(super) fn secret_variables(
+    task: &Task,
+    lookup: FileLookup<'_>,
+) -> Result<SecretVariables, String> {
+    let mut variables = SecretVariables::default();
+    for file in task.spec.files.iter().filter(|file| file.is_variable()) {
+        let name = &file.name;
+        let record = lookup(file).ok_or_else(|| format!("secret {name} is not available"))?;
+        variables
+            .insert(name.as_str(), record.data.bytes())
+            .map_err(|problem| format!("secret {name} is used as a variable, but {problem}"))?;
+    }
+    Ok(variables)
+}
+
+/// Builds the files of a task from its secrets and configs. `env` still has its references to
+/// `variables`.
 ///
 /// # Errors
 /// Returns the reason if one can never be built.
@@ -27,19 +48,28 @@ pub(super) fn build_files(
     task: &Task,
     node: &NodeFacts,
     env: &BTreeMap<String, String>,
+    variables: &SecretVariables,
     lookup: FileLookup<'_>,
 ) -> Result<Vec<TaskFile>, String> {
+    let expanded_env = variables.expand_env(env).map_err(|error| error.to_string())?;
     let mut files = Vec::new();
-    for file in &task.spec.files {
+    for file in task.spec.files.iter().filter(|file| !file.is_variable()) {
         let Some(record) = lookup(file) else {
             return Err(format!("{} {} is not available", file.kind, file.name));
         };
-        let data = if record.template {
-            expand_file(record, task, node, env, lookup)
-                .map_err(|problem| format!("{} {}: {problem}", file.kind, file.name))?
-        } else {
-            record.data.clone()
-        };
+        let failed =
+            |problem: String| format!("{} {}: {}", file.kind, file.name, variables.mask(&problem));
+        let mut data = record.data.clone();
+        if record.template {
+            // Each value is put in once: after the template if the file has variables, or else before.
+            let none = SecretVariables::default();
+            let (env, variables) =
+                if file.has_variables() { (env, &none) } else { (&expanded_env, variables) };
+            data = expand_file(record, task, node, env, variables, lookup).map_err(failed)?;
+        }
+        if file.has_variables() {
+            data = variables.expand_file(&data).map_err(|error| failed(error.to_string()))?;
+        }
         files.push(TaskFile {
             target: PathBuf::from(&file.target),
             uid: file.uid,
@@ -56,6 +86,7 @@ fn expand_file(
     task: &Task,
     node: &NodeFacts,
     env: &BTreeMap<String, String>,
+    variables: &SecretVariables,
     lookup: FileLookup<'_>,
 ) -> Result<Data, String> {
     let text = std::str::from_utf8(record.data.bytes())
@@ -69,9 +100,13 @@ fn expand_file(
             (false, SecretOrConfigKind::Config) => format!("/{target}"),
         };
         let file = task.spec.files.iter().find(|file| file.kind == kind && file.target == whole)?;
-        Some(lookup(file)?.data.bytes().to_vec())
+        let data = &lookup(file)?.data;
+        if file.has_variables() {
+            return Some(variables.expand_file(data).ok()?.bytes().to_vec());
+        }
+        Some(data.bytes().to_vec())
     };
-    let files = task.spec.files.iter().flat_map(|file| {
+    let files = task.spec.files.iter().filter(|file| !file.is_variable()).flat_map(|file| {
         let (field, dir): (fn(String) -> Field, _) = match file.kind {
             SecretOrConfigKind::Secret => (Field::Secret, defaults::SECRETS_DIR),
             SecretOrConfigKind::Config => (Field::Config, ""),
@@ -107,6 +142,7 @@ mod tests {
     use super::*;
     use crate::fixture::{node_facts, task};
     use weft_proto::SecretOrConfigId;
+    use weft_proto::spec::Delivery;
 
     fn record(n: u8, kind: SecretOrConfigKind, data: &str, template: bool) -> SecretOrConfigRecord {
         SecretOrConfigRecord {
@@ -129,7 +165,7 @@ mod tests {
             uid: 5,
             gid: 6,
             mode: 0o400,
-            delivery: weft_proto::spec::Delivery::File,
+            delivery: Delivery::File,
         }
     }
 
@@ -143,7 +179,7 @@ mod tests {
         let lookup =
             |file: &FileRef| records.iter().find(|record| record.id == file.secret_or_config);
         let env = BTreeMap::from([("LEVEL".to_owned(), "debug".to_owned())]);
-        build_files(&task, &node_facts(), &env, &lookup)
+        build_files(&task, &node_facts(), &env, &SecretVariables::default(), &lookup)
     }
 
     #[test]
@@ -202,5 +238,29 @@ mod tests {
         task.spec.files = vec![file(&secret, "/run/secrets/pw")];
         assert_eq!(missing_file(&task, &|_| None).as_deref(), Some("secret m1"));
         assert_eq!(missing_file(&task, &|_| Some(&secret)), None);
+    }
+
+    #[test]
+    fn a_secret_variable_is_no_file_and_reaches_files_exactly_once() {
+        let value = "$a {{.Task.Slot}} ${secret:m1}";
+        let records = [
+            record(1, SecretOrConfigKind::Secret, value, false),
+            record(2, SecretOrConfigKind::Secret, "${secret:m1}|{{env \"PW\"}}", true),
+            record(3, SecretOrConfigKind::Config, "${secret:m1}|{{env \"PW\"}}", true),
+        ];
+        let mut task = task(1);
+        task.spec.env = vec!["PW=${secret:m1}".to_owned()];
+        task.spec.files = vec![
+            FileRef { delivery: Delivery::Variable, ..file(&records[0], "") },
+            FileRef { delivery: Delivery::FileWithVariables, ..file(&records[1], "/with") },
+            file(&records[2], "/without"),
+        ];
+        let lookup = |file: &FileRef| records.iter().find(|it| it.id == file.secret_or_config);
+        let launch = crate::task::launch(&task, PathBuf::new(), &node_facts(), &lookup).unwrap();
+        let files: Vec<_> = launch.files.iter().map(|it| it.data.bytes().to_vec()).collect();
+        let expected = [[value, value], ["${secret:m1}", value]];
+        assert_eq!(files, expected.map(|parts| parts.join("|").into_bytes()));
+        assert_eq!(launch.env["PW"], "${secret:m1}");
+        assert_eq!(launch.variables.expand_env(&launch.env).unwrap()["PW"], value);
     }
 }

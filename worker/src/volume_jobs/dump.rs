@@ -69,6 +69,7 @@ pub(super) fn dump(
     let mut feed = |out: &mut dyn Write| {
         let access =
             access_of(&*job.setting.runtime, task).map_err(|why| failed(why.to_string()))?;
+        let variables = access.secret_variables(task).map_err(|why| failed(why.to_string()))?;
         // Ending the program needs the runtime, so this is dropped after it.
         let _entered = job.handle.enter();
         let mut open =
@@ -90,7 +91,7 @@ pub(super) fn dump(
                 }
             }
         };
-        let errors = String::from_utf8_lossy(&errors);
+        let errors = variables.mask(&String::from_utf8_lossy(&errors));
         match (ending.code, bytes) {
             (0, 0) => Err(failed("it has printed nothing".to_owned())),
             (0, _) => Ok(()),

@@ -26,6 +26,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use weft_proto::TaskId;
 use weft_proto::access::{ExecSpec, TerminalSize};
+use weft_proto::spec::secret_variable::SecretVariables;
 
 /// The engine responds before a command has started, and closes its stream before the exit code is
 /// known. These are the interval and number of the retries.
@@ -65,6 +66,10 @@ impl TaskAccess for EngineRuntime {
 
     async fn attach(&self, task: TaskId) -> Result<OpenProgram, AccessError> {
         self.shared.tasks.attach(task, self.shared.keeper(task)).await
+    }
+
+    fn secret_variables(&self, task: TaskId) -> Result<SecretVariables, AccessError> {
+        self.shared.files.variables(task).map_err(AccessError::new)
     }
 
     fn is_abandoned(&self, task: TaskId) -> bool {

@@ -6,10 +6,11 @@
 //! So `docker start` and `docker restart` fail, whether or not the daemon is running.
 //!
 //! The directory is on a tmpfs. The engine persists a container's configuration on disk, so that
-//! must contain only the paths of these files, never the secrets themselves.
+//! must contain only the paths of these files, never the secrets themselves. Secret
+//! variables are the exception: a program can get them in no other way.
 
 use crate::engine::file_trees::TreeDirs;
-use crate::{TaskFile, TaskLaunch};
+use crate::{TaskFile, TaskLaunch, variables_file};
 use nix::mount::MsFlags;
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use rustix::fs::{XattrFlags, setxattr};
@@ -22,6 +23,7 @@ use std::time::SystemTime;
 use std::{fs, io};
 use tracing::warn;
 use weft_proto::TaskId;
+use weft_proto::spec::secret_variable::SecretVariables;
 
 /// Name of the link to the network namespace.
 pub(super) const NETNS: &str = "netns";
@@ -29,6 +31,8 @@ const RESOLV_CONF: &str = "resolv.conf";
 const HOSTS: &str = "hosts";
 const HOSTNAME: &str = "hostname";
 const LAUNCH: &str = "launch.json";
+/// It outlasts the exit, since a restarted daemon reads again why a container did not start.
+const VARIABLES: &str = "variables";
 const RUNNING: &str = "running.json";
 pub(super) const PERMIT: &str = "start-permit";
 /// An empty file, whose mount shows the OCI runtime where the task's directory is.
@@ -151,6 +155,7 @@ impl TaskFiles {
             write_file(&source, file)?;
             mounts.push(FileMount { source, target: file.target.clone(), read_only: true });
         }
+        variables_file::write(&dir.join(VARIABLES), &launch.variables)?;
         // Written last: without it, the task counts as not prepared.
         fs::write(dir.join(LAUNCH), serde_json::to_vec(&launch.without_files())?)?;
         Ok(mounts)
@@ -196,6 +201,11 @@ impl TaskFiles {
     /// Reads the launch configuration of a prepared task.
     pub(super) fn launch(&self, task: TaskId) -> Option<TaskLaunch> {
         serde_json::from_slice(&fs::read(self.dir(task).join(LAUNCH)).ok()?).ok()
+    }
+
+    /// Reads the secret variables of a prepared task.
+    pub(super) fn variables(&self, task: TaskId) -> io::Result<SecretVariables> {
+        variables_file::read(&self.dir(task).join(VARIABLES))
     }
 
     /// Records that a container runs.

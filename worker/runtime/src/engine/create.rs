@@ -8,7 +8,7 @@ use crate::engine::image_pull::ImageDetails;
 use crate::engine::task_entry::Entry;
 use crate::engine::{
     ImageLaunch, Preparation, Shared, client, container_config, docker_socket, file_trees,
-    image_pull, log_limits, new_volumes, preflight,
+    image_pull, log_limits, new_volumes, preflight, secret_variables,
 };
 use crate::{RuntimeError, TaskLaunch, TaskObservation};
 use bollard::errors::Error;
@@ -81,7 +81,8 @@ impl Shared {
         {
             warn!(%task, %error, "cannot remove the files of a task without a container");
         }
-        let Some(created) = created? else {
+        let masked = |error| secret_variables::mask_error(error, &launch.variables);
+        let Some(created) = created.map_err(masked)? else {
             return Ok(None);
         };
         info!(%task, container = created, image = facts.name, "container created");
@@ -122,6 +123,8 @@ impl Shared {
         let (kind, node) = (engine.kind, &self.config.node);
         let mut body =
             container_config::create_body(launch, &mounted, kind, guard, node, facts, &files);
+        secret_variables::expand(&mut body, launch)
+            .map_err(|error| RuntimeError::CannotStart { task, why: error.to_string() })?;
         container_config::add_ulimits(&mut body, &engine.limits);
         // A client's bytes are no log: they may be a dump of any size.
         let no_log = launch.attached.map(|_| log_limits::no_log());

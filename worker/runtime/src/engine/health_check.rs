@@ -7,6 +7,7 @@ use futures::StreamExt;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::{Pid, getsid};
 use std::time::Duration;
+use weft_proto::spec::secret_variable::SecretVariables;
 
 /// Number of characters reported from the end of the command's output.
 const REPORTED_CHARS: usize = 200;
@@ -40,11 +41,13 @@ impl From<Error> for CheckError {
     }
 }
 
-/// Executes a command in a container, and kills it after `timeout`.
+/// Executes a command in a container, and kills it after `timeout`. The values of `variables` are masked
+/// in its output.
 pub(super) async fn check(
     engine: &Engine,
     container: &str,
     command: &[String],
+    variables: &SecretVariables,
     timeout: Duration,
 ) -> Result<(), CheckError> {
     let options = CreateExecOptions {
@@ -76,7 +79,7 @@ pub(super) async fn check(
     let seen = engine.docker.inspect_exec(&exec).await?;
     match (output?, seen.exit_code) {
         (_, Some(0)) => Ok(()),
-        (output, code) => Err(CheckError::Failed(describe_failure(code, &output))),
+        (output, code) => Err(CheckError::Failed(describe_failure(code, &output, variables))),
     }
 }
 
@@ -112,12 +115,12 @@ fn kill_session(leader: Pid) {
 }
 
 /// Formats the exit code and the end of the output.
-fn describe_failure(code: Option<i64>, output: &[u8]) -> String {
+fn describe_failure(code: Option<i64>, output: &[u8], variables: &SecretVariables) -> String {
     let how = match code {
         Some(code) => format!("exit code {code}"),
         None => "it has no exit code".to_owned(),
     };
-    let text = String::from_utf8_lossy(output);
+    let text = variables.mask(&String::from_utf8_lossy(output));
     let text = without_progress_meter(text.trim());
     let skip = text.chars().count().saturating_sub(REPORTED_CHARS);
     match text.chars().skip(skip).collect::<String>() {
@@ -152,11 +155,24 @@ mod tests {
 
     #[test]
     fn a_failed_check_reports_the_end_of_its_output() {
-        assert_eq!(describe_failure(Some(1), b" \n"), "exit code 1");
+        let none = SecretVariables::default();
+        assert_eq!(describe_failure(Some(1), b" \n", &none), "exit code 1");
         let curl = b"  % Total\n\r  0  0 --:--:--\r  0  0 --:--:--\ncurl: (7) refused\r\nby it\n";
-        assert_eq!(describe_failure(Some(7), curl), "exit code 7: curl: (7) refused\r\nby it");
+        assert_eq!(
+            describe_failure(Some(7), curl, &none),
+            "exit code 7: curl: (7) refused\r\nby it"
+        );
         let long = ["x".repeat(300), "refused\n".to_owned()].concat();
-        let text = describe_failure(Some(7), long.as_bytes());
+        let text = describe_failure(Some(7), long.as_bytes(), &none);
         assert!(text.starts_with("exit code 7: xxx") && text.ends_with("xrefused"), "{text}");
+    }
+
+    #[test]
+    fn a_secret_value_is_masked_before_the_output_is_cut() {
+        let mut variables = SecretVariables::default();
+        variables.insert("pw", b"hunter2").unwrap();
+        let output = ["hunter2", &".".repeat(REPORTED_CHARS - 4)].concat();
+        let text = describe_failure(Some(1), output.as_bytes(), &variables);
+        assert!(text.starts_with("exit code 1: :pw}..."), "{text}");
     }
 }

@@ -51,6 +51,7 @@ pub(crate) mod output;
 mod preflight;
 mod pulled_images;
 pub mod registry;
+mod secret_variables;
 mod standalone;
 mod state;
 mod support;
@@ -334,7 +335,7 @@ impl Shared {
         {
             warn!(%task, %error, "cannot remove the secrets of an exited task");
         }
-        self.tasks.set(task, seen);
+        self.tasks.set(task, self.masked(task, seen));
     }
 
     fn failed(&self, task: TaskId, engine: &Engine, error: Error) -> RuntimeError {
@@ -475,9 +476,11 @@ impl Runtime for EngineRuntime {
         timeout: Duration,
     ) -> Result<(), String> {
         let container = self.shared.tasks.get(task).map_err(|error| error.to_string())?.container;
+        let variables = self.shared.files.variables(task).map_err(|error| error.to_string())?;
+        let command = variables.expand_command(command).map_err(|error| error.to_string())?;
         loop {
             let engine = client::wait_until_responsive(&self.shared.state).await;
-            match health_check::check(&engine, &container, command, timeout).await {
+            match health_check::check(&engine, &container, &command, &variables, timeout).await {
                 Ok(()) => return Ok(()),
                 Err(CheckError::Failed(why)) => return Err(why),
                 // This implies nothing about the task's health.

@@ -145,6 +145,9 @@ fn program_paths<'a>(
         None if config.entrypoint.iter().flatten().any(|word| !word.is_empty()) => return None,
         None => launch.command.first()?,
     };
+    if launch.variables.is_used_in(program) {
+        return None;
+    }
     let dirs = if program.contains('/') { "" } else { variable("PATH").unwrap_or(DEFAULT_PATH) };
     let working_dir = Path::new("/").join(config.working_dir.as_deref().unwrap_or_default());
     Some((program, dirs.split(':').map(|dir| working_dir.join(dir).join(program)).collect()))

@@ -247,7 +247,7 @@ async fn update(
         shared.record_running(task, &seen);
         let launch = shared.files.launch(task).map(Arc::new);
         let observation = match launch {
-            Some(_) => seen,
+            Some(_) => shared.masked(task, seen),
             None => after_reboot(seen, (shared.config.now)()),
         };
         let entry = Entry {

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use std::io;
 use weft_proto::TaskId;
 use weft_proto::access::ExecSpec;
+use weft_proto::spec::secret_variable::SecretVariables;
 
 #[async_trait]
 impl TaskAccess for ProcessRuntime {
@@ -20,6 +21,11 @@ impl TaskAccess for ProcessRuntime {
 
     async fn attach(&self, task: TaskId) -> Result<OpenProgram, AccessError> {
         self.shared.tasks.attach(task, self.shared.keeper(task)).await
+    }
+
+    fn secret_variables(&self, task: TaskId) -> Result<SecretVariables, AccessError> {
+        let dir = self.shared.tasks.dir(task).map_err(AccessError::new)?;
+        dir.variables().map_err(AccessError::new)
     }
 
     fn is_abandoned(&self, task: TaskId) -> bool {

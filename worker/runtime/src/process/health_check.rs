@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 use weft_proto::TaskId;
+use weft_proto::spec::secret_variable::SecretVariables;
 
 /// Additional time for starting and stopping the command on a busy machine.
 const MARGIN: Duration = Duration::from_secs(5);
@@ -26,6 +27,8 @@ impl Shared {
         timeout: Duration,
     ) -> Result<(), String> {
         let dir = self.tasks.dir(task).map_err(|error| error.to_string())?;
+        let variables = dir.variables().map_err(|error| error.to_string())?;
+        let command = variables.expand_command(command).map_err(|error| error.to_string())?;
         let mut exec = Command::new(&self.config.shim_program);
         exec.arg0("weft")
             .arg(TASK_EXEC)
@@ -40,7 +43,7 @@ impl Shared {
             .kill_on_drop(true);
         match tokio::time::timeout(timeout + MARGIN, run_to_end(exec)).await {
             Ok(Ok(output)) if output.status.success() => Ok(()),
-            Ok(Ok(output)) => Err(describe_failure(&output)),
+            Ok(Ok(output)) => Err(describe_failure(&output, &variables)),
             Ok(Err(error)) => Err(format!("it cannot be run: {error}")),
             Err(_) => Err(format!("it took longer than {timeout:?}")),
         }
@@ -70,13 +73,13 @@ async fn read_tail(stream: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>
 }
 
 /// Formats the exit code and the end of the output.
-fn describe_failure(output: &Output) -> String {
+fn describe_failure(output: &Output, variables: &SecretVariables) -> String {
     let how = match output.status.code() {
         Some(code) => format!("exit code {code}"),
         None => "it was killed".to_owned(),
     };
     let texts = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
-    let printed = texts.join(" ");
+    let printed = variables.mask(&texts.join(" "));
     let printed = printed.trim();
     let skip = printed.chars().count().saturating_sub(REPORTED_CHARS);
     match printed.chars().skip(skip).collect::<String>() {

@@ -260,8 +260,12 @@ impl Shared {
             self.tasks.hold_files(task, launch.files);
             return Ok(());
         }
+        let variables = launch.variables.clone();
         if launch.preflight {
-            preflight(&launch).map_err(|why| RuntimeError::CannotStart { task, why })?;
+            let expanded = launch.clone().expanded(&variables).map_err(|error| error.to_string());
+            expanded
+                .and_then(|launch| preflight(&launch))
+                .map_err(|why| RuntimeError::CannotStart { task, why: variables.mask(&why) })?;
         }
         let dir = self.task_dir(task);
         let failed = |source| RuntimeError::Prepare { task, path: dir.path().to_owned(), source };
@@ -276,6 +280,7 @@ impl Shared {
             // The launch record comes last: a directory without it counts as not prepared.
             .and_then(|()| {
                 let volatile_dir = self.config.launch_records_dir.as_deref();
+                dir.write_variables(task, &variables, volatile_dir).map_err(failed)?;
                 dir.write_launch(&record, volatile_dir).map_err(failed)
             });
         if let Err(error) = prepared {

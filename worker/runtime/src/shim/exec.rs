@@ -75,7 +75,12 @@ pub(super) fn enter(
         .launch()
         .and_then(|record| record.ok_or_else(not_running))
         .map_err(step("cannot read the launch record"))?;
-    let launch = record.launch;
+    let variables = dir.variables().map_err(step("cannot read the secret variables"))?;
+    let launch = record
+        .launch
+        .expanded(&variables)
+        .map_err(io::Error::other)
+        .map_err(step("cannot expand the secret variables"))?;
     let running = dir
         .running()
         .and_then(|record| record.ok_or_else(not_running))

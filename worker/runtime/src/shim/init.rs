@@ -21,6 +21,7 @@ use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
 use std::{fs, io};
+use weft_proto::spec::secret_variable::SecretVariables;
 
 /// Default `PATH`, the same as for a root login.
 pub(crate) const DEFAULT_PATH: &str =
@@ -37,21 +38,36 @@ pub(super) fn run(dir: &TaskDir) -> ExitCode {
         .and_then(|mut status| task_file::receive(&mut status))
         .and_then(|bytes| task_file::decode(&bytes))
         .map_err(step("cannot receive the task's secrets and configs"));
-    let Err(error) = files.and_then(|files| execute(dir, files));
-    let message = error.message();
+    // Read now, since the task's root will hide their file.
+    let variables = dir.variables().map_err(step("cannot read the secret variables"));
+    let message = match (files, variables) {
+        (Ok(files), Ok(variables)) => {
+            let Err(error) = execute(dir, files, &variables);
+            variables.mask(&error.message())
+        }
+        (Err(error), _) | (_, Err(error)) => error.message(),
+    };
     if status.and_then(|mut status| status.write_all(message.as_bytes())).is_err() {
         log_error(format_args!("weft: {message}"));
     }
     ExitCode::FAILURE
 }
 
-fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError> {
+fn execute(
+    dir: &TaskDir,
+    files: Vec<TaskFile>,
+    variables: &SecretVariables,
+) -> Result<Infallible, SetupError> {
     let record = dir
         .launch()
         .map_err(step("cannot read the launch record"))?
         .ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
         .map_err(step("there is no launch record"))?;
-    let launch = record.launch;
+    let launch = record
+        .launch
+        .expanded(variables)
+        .map_err(io::Error::other)
+        .map_err(step("cannot expand the secret variables"))?;
     // The first step, so that everything from here on counts against the task's limits.
     record.cgroups.join(Group::Task(launch.id))?;
     // Do not inherit the supervisor's OOM score. Best effort: a container may forbid it.

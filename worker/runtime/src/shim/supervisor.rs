@@ -62,7 +62,8 @@ fn supervise(dir: &TaskDir, now: Clock) -> Result<(), SetupError> {
         oom_killed: failed && launch_record.cgroups.oom_kills(group).is_ok_and(|kills| kills > 0),
         at: now(),
     };
-    dir.write_exit(&exit).map_err(step("cannot write the exit record"))
+    dir.write_exit(&exit).map_err(step("cannot write the exit record"))?;
+    dir.remove_variables().map_err(step("cannot remove the secret variables"))
 }
 
 /// Joins the supervisors' cgroup, and writes the supervisor's record.
