@@ -189,7 +189,9 @@ async fn engine_events(
     let path = format!("/events?{}", query.unwrap_or_default());
     match engine::send_get(&socket, &path).await {
         Ok(response) if response.status() == StatusCode::OK => {
-            let lines = complete_lines(response.into_body().into_data_stream());
+            let lines = complete_lines(response.into_body().into_data_stream())
+                .map(|lines| lines.map(engine::events_without_secret_values))
+                .boxed();
             if until.is_some() {
                 return lines;
             }

@@ -173,9 +173,11 @@ pub(super) fn keep_digest(spec: &mut wire::ServiceSpec, stored: &wire::ServiceSp
 
 /// Resolves the secrets and configs that the stored spec has too, as a manager would.
 fn keep_files(spec: &mut wire::ServiceSpec, stored: &wire::ServiceSpec) {
-    for file in spec.task.iter_mut().flat_map(|task| &mut task.files) {
+    let files = spec.task.iter_mut().flat_map(|task| &mut task.files);
+    for file in files.filter(|file| !file.variable) {
         let is_same = |known: &&wire::FileReference| {
-            known.kind == file.kind
+            !known.variable
+                && known.kind == file.kind
                 && known.name == file.name
                 && [&known.material_id, &known.name].contains(&&file.material_id)
         };

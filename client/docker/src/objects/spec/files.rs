@@ -127,12 +127,12 @@ impl From<&wire::FileReference> for ConfigReference {
     }
 }
 
-/// Converts the references of one kind.
+/// Converts the files of one kind. Docker has no form for secret variables, and shows only their text.
 pub(super) fn show<T: for<'a> From<&'a wire::FileReference>>(
     files: &[wire::FileReference],
     kind: MaterialKind,
 ) -> Vec<T> {
-    files.iter().filter(|file| file.kind() == kind).map(T::from).collect()
+    files.iter().filter(|file| file.kind() == kind && !file.variable).map(T::from).collect()
 }
 
 /// Returns the warnings about the modes of these files.
@@ -142,7 +142,8 @@ pub(super) fn warnings(secrets: &[SecretReference], configs: &[ConfigReference])
     secrets.chain(configs).filter_map(|(file, name)| file.mode_warning(name)).collect()
 }
 
-/// Applies the files of a task. An unchanged file keeps the version of its data.
+/// Applies the files of a task. An unchanged file keeps the version of its data. Secret variables
+/// stay, and managers drop those that are no longer used.
 pub(super) fn apply_to(
     secrets: &[SecretReference],
     configs: &[ConfigReference],
@@ -153,8 +154,9 @@ pub(super) fn apply_to(
     if same {
         return Ok(stored.to_vec());
     }
-    let of =
-        |kind| stored.iter().filter(move |file| file.kind() == kind).cloned().collect::<Vec<_>>();
+    let (variables, stored): (Vec<_>, Vec<_>) =
+        stored.iter().cloned().partition(|file| file.variable);
+    let of = |kind| stored.iter().filter(|file| file.kind() == kind).cloned().collect::<Vec<_>>();
     let mut files = merge_items(
         secrets,
         &of(MaterialKind::Secret),
@@ -162,7 +164,11 @@ pub(super) fn apply_to(
         |_, _| false,
         |sent, _| {
             sent.unknown.reject("Secrets")?;
-            sent.file.read(MaterialKind::Secret, &sent.id, &sent.name)
+            let file = sent.file.read(MaterialKind::Secret, &sent.id, &sent.name)?;
+            let has_variables = stored.iter().any(|old| {
+                old.has_variables && [&old.material_id, &old.name].contains(&&file.material_id)
+            });
+            Ok(wire::FileReference { has_variables, ..file })
         },
     )?;
     files.extend(merge_items(
@@ -178,6 +184,7 @@ pub(super) fn apply_to(
             sent.file.read(MaterialKind::Config, &sent.id, &sent.name)
         },
     )?);
+    files.extend(variables);
     Ok(files)
 }
 
@@ -235,5 +242,21 @@ mod tests {
         let sent = r#"{"ConfigID":"x","ConfigName":"x","Runtime":{}}"#;
         let sent: ConfigReference = loose_json::from_str(sent).unwrap();
         assert!(apply_to(&[], &[sent], &[]).unwrap_err().message.contains("Runtime"));
+    }
+
+    #[test]
+    fn secret_variables_are_not_shown_as_files_and_survive_any_update() {
+        let variable =
+            wire::FileReference { variable: true, mode: None, ..stored(MaterialKind::Secret, "") };
+        let file =
+            wire::FileReference { has_variables: true, ..stored(MaterialKind::Secret, "/pw") };
+        let old = [variable.clone(), file];
+        let mut sent = show::<SecretReference>(&old, MaterialKind::Secret);
+        assert_eq!(sent.len(), 1);
+        assert_eq!(apply_to(&sent, &[], &old).unwrap(), old);
+        sent[0].file.mode = Some(0o440);
+        let changed = apply_to(&sent, &[], &old).unwrap();
+        assert!(changed[0].has_variables && changed[1] == variable);
+        assert_eq!(apply_to(&[], &[], &old).unwrap(), [variable]);
     }
 }
