@@ -101,16 +101,18 @@ pub fn settings(spec: &ServiceSpec, network_names: &NetworkNames) -> Vec<Setting
         force_update: _,
     } = &**task;
 
+    let (variables, files): (Vec<_>, Vec<_>) = files.iter().partition(|file| file.is_variable());
     let mut program = image.as_ref().map(self::image).unwrap_or_default();
     program.extend([
         ("Command", many([command_line(command)])),
         ("Environment", many(env)),
+        ("Secret variables", variables.into_iter().map(storage::variable).collect()),
         ("Working directory", many(working_dir)),
         ("User", many(user)),
     ]);
     let storage = vec![
         ("Mounts", mounts.iter().map(storage::mount).collect()),
-        ("Files", files.iter().map(storage::file).collect()),
+        ("Files", files.into_iter().map(storage::file).collect()),
     ];
     let network = vec![
         ("Networks", networks.iter().map(|it| network(it, network_names)).collect()),

@@ -2,6 +2,7 @@
 
 use crate::settings::{Value, flag, named, pairs, size};
 use weft_proto::defaults::FILE_MODE;
+use weft_proto::spec::secret_variable::reference;
 use weft_proto::spec::{
     BindSource, FileRef, Mount, MountSource, Propagation, TmpfsSource, VolumeSource,
 };
@@ -59,7 +60,17 @@ pub(super) fn file(file: &FileRef) -> Value {
     let details = [
         ((*uid, *gid) != (0, 0)).then(|| format!("owner {uid}:{gid}")),
         (*mode != FILE_MODE && !file.is_tree()).then(|| format!("mode {mode:04o}")),
+        file.has_variables().then(|| "with secret variables".to_owned()),
     ];
     let text = format!("{target} ({kind} {name}, version {version})");
     Value { link: format!("{kind}s/{secret_or_config}"), ..Value::with_details(text, details) }
+}
+
+/// Formats a secret variable: `${secret:pw} (version 2)`.
+pub(super) fn variable(file: &FileRef) -> Value {
+    Value {
+        text: format!("{} (version {})", reference(file.name.as_str()), file.version),
+        details: String::new(),
+        link: format!("secrets/{}", file.secret_or_config),
+    }
 }

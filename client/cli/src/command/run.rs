@@ -6,6 +6,7 @@ use crate::command::run_output::follow;
 use crate::command::{exec, run_input};
 use crate::error::Interrupted;
 use crate::value::env::Lookup;
+use crate::value::env_secret::EnvSecret;
 use crate::value::{entrypoint, env};
 use crate::{environment, fetch, output, terminal};
 use anyhow::Context;
@@ -64,6 +65,9 @@ pub(crate) struct RunArgs {
     /// (repeatable)
     #[arg(short, long, value_name = "NAME=VALUE")]
     env: Vec<String>,
+    /// Set an environment variable to the value of a secret, which is never shown (repeatable)
+    #[arg(long, value_name = "NAME=SECRET")]
+    env_secret: Vec<EnvSecret>,
     /// Name of the job, also used as its DNS name [default: generated]
     #[arg(long, value_name = "NAME")]
     name: Option<Name>,
@@ -190,6 +194,9 @@ fn spec(
         if let Some(entry) = env::resolve(entry, lookup).map_err(anyhow::Error::msg)? {
             env::put(&mut task.env, entry);
         }
+    }
+    for variable in &args.env_secret {
+        variable.put(&mut task);
     }
     task.command.clone_from(&args.command);
     if let Some(text) = &args.entrypoint {

@@ -215,4 +215,14 @@ mod tests {
         ];
         assert_eq!(further, expected);
     }
+
+    #[test]
+    fn a_secret_variable_is_shown_as_its_reference_and_not_as_a_file() {
+        let mut service = fixture::service(1, 1);
+        service.spec.task.files = vec![fixture::variable(&fixture::secret(1, 2), 2)];
+        let text = inspect(&service, Counts::default(), Timestamp::default(), &Networks::new());
+        let line = text.lines().find(|line| line.starts_with("Secret variables:")).unwrap();
+        assert!(line.ends_with(" ${secret:pw1} (version 2)"), "{line}");
+        assert!(!text.contains("Files:"), "{text}");
+    }
 }

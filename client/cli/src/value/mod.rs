@@ -7,6 +7,7 @@ pub(crate) mod backup_time;
 pub(crate) mod credentials;
 pub(crate) mod entrypoint;
 pub(crate) mod env;
+pub(crate) mod env_secret;
 pub(crate) mod file;
 pub mod generic_resource;
 pub(crate) mod gpus;

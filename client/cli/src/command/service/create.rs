@@ -9,6 +9,7 @@ use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
 use crate::render::service as render;
 use crate::value::env::Lookup;
+use crate::value::env_secret::EnvSecret;
 use crate::value::file::FileArg;
 use crate::value::generic_resource::GenericResource;
 use crate::value::label::Label;
@@ -94,6 +95,9 @@ pub(crate) struct CreateArgs {
     /// Read in a file of environment variables, one per line (repeatable)
     #[arg(long, value_name = "FILE")]
     env_file: Vec<PathBuf>,
+    /// Set an environment variable to the value of a secret, which is never shown (repeatable)
+    #[arg(long, value_name = "NAME=SECRET")]
+    env_secret: Vec<EnvSecret>,
     /// Add a service label (repeatable)
     #[arg(short, long, value_name = "KEY=VALUE")]
     label: Vec<Label>,
@@ -190,6 +194,9 @@ fn spec(
     args.flags.apply(&mut spec)?;
     let task = spec.task.get_or_insert_default();
     task.command = args.command;
+    for variable in &args.env_secret {
+        variable.put(task);
+    }
     // Nothing is removed, so there can be no warnings.
     ContainerChanges::from(args.container).apply(task, &mut Warnings::default());
     TooLarge::check_unsent(&spec)?;

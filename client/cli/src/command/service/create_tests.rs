@@ -262,3 +262,12 @@ fn a_command_that_may_be_meant_as_an_image_gets_a_hint() {
         assert_eq!(image_hint(&task).is_some(), is_hinted, "{program}");
     }
 }
+
+#[test]
+fn a_secret_can_be_a_variable_beside_its_file() {
+    let spec = parsed(&split("--secret key --env-secret API_KEY=key -- serve")).unwrap();
+    let task = spec.task.unwrap();
+    assert_eq!(task.env, ["API_KEY=${secret:key}"]);
+    let files: Vec<_> = task.files.iter().map(|it| (&*it.material_id, it.variable)).collect();
+    assert_eq!(files, [("key", false), ("key", true)]);
+}

@@ -1,6 +1,7 @@
 //! Changes the lists of a service: its ports, networks, variables, files, labels and placement.
 
 use crate::value::env::Lookup;
+use crate::value::env_secret::EnvSecret;
 use crate::value::file::FileArg;
 use crate::value::generic_resource::GenericResource;
 use crate::value::label::Label;
@@ -27,6 +28,9 @@ pub(super) struct ListChanges {
     /// Add or update an environment variable (repeatable)
     #[arg(long, value_name = "NAME=VALUE")]
     env_add: Vec<String>,
+    /// Add or update an environment variable with the value of a secret, which is never shown (repeatable)
+    #[arg(long, value_name = "NAME=SECRET")]
+    env_secret: Vec<EnvSecret>,
     /// Remove an environment variable (repeatable)
     #[arg(long, value_name = "NAME")]
     env_rm: Vec<String>,
@@ -150,6 +154,9 @@ impl ListChanges {
         self.change_networks(&mut task.networks, networks, left, &mut warnings);
         self.change_env(&mut task.env, lookup, &mut warnings)?;
         self.change_files(&mut task.files, &mut warnings)?;
+        for variable in &self.env_secret {
+            variable.put(task);
+        }
         self.change_placement(task, &mut warnings);
         Ok(warnings)
     }
@@ -240,7 +247,9 @@ impl ListChanges {
         for (kind, gone) in [secrets, configs] {
             for gone in gone {
                 let matches = |file: &wire::FileReference| {
-                    file.kind() == kind && (file.name == *gone || file.material_id == *gone)
+                    let is_named = file.name == *gone || file.material_id == *gone;
+                    // A variable goes with the last text that refers to it.
+                    file.kind() == kind && is_named && !file.variable
                 };
                 warnings.remove(files, file::noun(kind), gone, matches);
             }

@@ -270,3 +270,22 @@ fn secrets_and_configs_are_added_and_removed() {
         Ok(vec!["Secret new 0 pw".to_owned()])
     );
 }
+
+#[test]
+fn a_secret_variable_is_added_once_and_is_not_removed_as_a_file() {
+    let added = task("--env-secret A=pw1 --env-secret B=pw1");
+    assert!(added.env.ends_with(&["A=${secret:pw1}", "B=${secret:pw1}"].map(str::to_owned)));
+    let files: Vec<_> = added.files.iter().map(|it| (&*it.material_id, it.variable)).collect();
+    assert_eq!(files, [("pw1", true)]);
+    assert!(changed("--env-secret A").unwrap_err().contains("expected NAME=SECRET"));
+
+    let mut old = test_objects::service(3);
+    old.spec.task.files =
+        vec![weft_proto::fixture::variable(&weft_proto::fixture::secret(1, 4), 4)];
+    let versions = |line: &str| {
+        let files = changed_from(&old, line).unwrap().task.unwrap().files;
+        files.iter().map(|file| file.version).collect::<Vec<_>>()
+    };
+    assert_eq!(versions("--secret-rm pw1"), [4]);
+    assert_eq!(versions("--env-secret A=pw1"), [0], "the latest version");
+}
