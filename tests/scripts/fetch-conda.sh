@@ -1,6 +1,6 @@
 #!/bin/sh
 # Prints the path of a program that tests need: the one in PATH, or else one from conda-forge, which it fetches once.
-# Nothing is installed. Usage: fetch-conda.sh cargo-deny | docker-compose | mdbook | nomad | traefik | weed
+# Nothing is installed. Usage: fetch-conda.sh cargo-deny | docker-compose | mdbook | nomad | sops | traefik | weed
 set -eu
 
 . "$(dirname "$0")/../../deploy/cache.sh"
@@ -13,9 +13,10 @@ docker-compose) package=docker-compose version=5 ;;
 mdbook) package=mdbook version=0 ;;
 # A newer one may look for more clouds than the benchmark's agent.hcl turns off.
 nomad) package=nomad version=1.11 ;;
+sops) package=go-sops version=3 ;;
 traefik) package=traefik version=3 ;;
 weed) package=seaweedfs version=4 ;;
-*) fail "unknown program \"$program\": expected cargo-deny, docker-compose, mdbook, nomad, traefik or weed" ;;
+*) fail "unknown program \"$program\": expected cargo-deny, docker-compose, mdbook, nomad, sops, traefik or weed" ;;
 esac
 cache=${XDG_CACHE_HOME:-/var/cache}/weft/$package
 
