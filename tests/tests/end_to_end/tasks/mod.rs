@@ -11,6 +11,7 @@ pub(crate) mod prepared_updates;
 pub(crate) mod registries;
 pub(crate) mod run;
 mod run_scripts;
+mod secret_variables;
 pub(crate) mod secrets;
 pub(crate) mod services;
 mod shared_network;

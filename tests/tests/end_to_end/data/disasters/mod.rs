@@ -1,6 +1,6 @@
 //! Loses machines, types the guides for that day word for word, and checks the database's rows.
 
-mod page;
+pub(crate) mod page;
 mod site;
 
 use anyhow::{Context, ensure};

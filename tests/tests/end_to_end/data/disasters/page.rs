@@ -7,10 +7,10 @@ use std::path::Path;
 const GUIDES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides");
 
 /// The text below a heading of the second level.
-pub(super) struct Section(String);
+pub(crate) struct Section(String);
 
 impl Section {
-    pub(super) fn read(guide: &str, heading: &str) -> anyhow::Result<Self> {
+    pub(crate) fn read(guide: &str, heading: &str) -> anyhow::Result<Self> {
         let page = fs::read_to_string(Path::new(GUIDES).join(guide))?;
         let mut sections = page.split("\n## ");
         let text = sections.find(|text| text.lines().next() == Some(heading));
@@ -18,7 +18,7 @@ impl Section {
     }
 
     /// Returns all code blocks. Their number is fixed, so that a new one is not left untyped.
-    pub(super) fn blocks<const N: usize>(&self) -> anyhow::Result<[&str; N]> {
+    pub(crate) fn blocks<const N: usize>(&self) -> anyhow::Result<[&str; N]> {
         let blocks: Vec<&str> = self.0.split("```").skip(1).step_by(2).collect();
         blocks.try_into().map_err(|blocks| anyhow!("expected {N} blocks, but found {blocks:#?}"))
     }
