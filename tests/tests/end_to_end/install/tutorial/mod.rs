@@ -47,14 +47,17 @@ struct Machine {
     host: Host,
     docker: Docker,
     powered_off: bool,
-    /// Variables of the user's shell.
+    /// The environment of the user's shell.
     variables: Vec<(String, String)>,
+    /// The assignments that the user has typed, as a script. Programs do not get those variables.
+    assignments: String,
 }
 
 impl Machine {
     fn new(rig: &Rig, name: &'static str, host: Host) -> anyhow::Result<Machine> {
         let docker = Docker::start(rig, &host)?;
-        let machine = Machine { name, host, docker, powered_off: false, variables: Vec::new() };
+        let (variables, assignments) = (Vec::new(), String::new());
+        let machine = Machine { name, host, docker, powered_off: false, variables, assignments };
         let bin = machine.home().join("bin");
         fs::create_dir_all(&bin)?;
         for program in PROGRAMS {
@@ -118,8 +121,8 @@ impl Machine {
         let is_variable = |name: &str| name.chars().all(|c| c.is_ascii_uppercase() || c == '_');
         match line.split_once('=') {
             Some((name, _)) if is_variable(name) => {
-                let value = self.bash(&format!("{line}; printf %s \"${name}\""))?;
-                self.variables.push((name.to_owned(), value));
+                let declaration = self.bash(&format!("{line}; declare -p {name}"))?;
+                self.assignments.push_str(&declaration);
                 Ok(String::new())
             }
             _ => self.bash(line),
@@ -128,7 +131,8 @@ impl Machine {
 
     fn bash(&self, script: &str) -> anyhow::Result<String> {
         let mut bash = Command::new("/bin/bash");
-        bash.args(["--norc", "-euo", "pipefail", "-c", &format!("exec 2>&1; {script}")])
+        let script = format!("exec 2>&1; {}{script}", self.assignments);
+        bash.args(["--norc", "-euo", "pipefail", "-c", &script])
             .current_dir(self.home())
             .env_clear()
             .envs(self.variables.clone())

@@ -31,6 +31,10 @@ fi
 exec docker "$@"
 "#;
 
+/// The secrets of the repository.
+const SECRETS: &str = "STAGING_BUNDLE=$(cat staging.txt) PRODUCTION_BUNDLE=$(cat production.txt) \
+    STAGING_DB_PASSWORD=staging-sesame PRODUCTION_DB_PASSWORD=production-sesame";
+
 const DAILY: &str = "services:
   web:
     build: .
@@ -62,7 +66,6 @@ impl Runner<'_> {
             .env("WEFT_URL", format!("file://{}", weft.display()).replace(' ', "%20"))
             .env("WEFT_CONFIG", self.station.path("config"))
             .env("DOCKER_HOST", format!("unix://{}", self.docker.socket().display()))
-            .env("DB_PASSWORD", "sesame")
             .env_remove("DOCKER_BUILDKIT")
             .env_remove("WEFT_SOCKET")
             .env_remove("WEFT_CONTEXT")
@@ -97,17 +100,13 @@ impl Runner<'_> {
     /// Runs the steps of each job, with its secrets.
     fn workflow(&self, file: &str, step: &str, commit: &str) -> anyhow::Result<()> {
         self.write("app/index.html", commit)?;
-        let mut bundle = String::new();
+        let mut variables = format!("TAG={commit}");
         for line in self.sh(0, &format!("cat {file}"))?.lines().map(str::trim) {
-            if let Some(value) = line.strip_prefix("WEFT_BUNDLE: ") {
-                bundle = value.replace("{{ secrets.", "").replace(" }}", "");
+            if let Some((name @ ("WEFT_BUNDLE" | "DB_PASSWORD"), value)) = line.split_once(": ") {
+                let value = value.replace("{{ secrets.", "").replace(" }}", "");
+                variables = format!("{variables} {name}={value}");
             } else if let Some(step) = line.strip_prefix(step) {
-                let secrets =
-                    "STAGING_BUNDLE=$(cat staging.txt) PRODUCTION_BUNDLE=$(cat production.txt)";
-                self.sh(
-                    0,
-                    &format!("{secrets}; export TAG={commit} WEFT_BUNDLE={bundle}; {step}"),
-                )?;
+                self.sh(0, &format!("{SECRETS}; export {variables}; {step}"))?;
             }
         }
         self.serves("staging.example.com", commit)?;
@@ -130,7 +129,10 @@ impl Runner<'_> {
         self.workflow(".github/workflows/deploy.yml", "- run: ", "one")?;
         self.workflow(".gitlab-ci.yml", "- ", "two")?;
         self.expect(0, "weft service ls", "30 4 * * *")?;
-        self.expect(0, "weft service logs production_migrate", "migrate shop.example.com")?;
+        let migrated = "migrate shop.example.com postgres://shop:production-sesame@db.example.com";
+        self.expect(0, "weft service logs production_migrate", migrated)?;
+        let specs = self.sh(0, "weft service inspect staging_web production_web")?;
+        ensure!(specs.contains("DATABASE_URL") && !specs.contains("sesame"), "{specs}");
 
         let (stage, promote) = promotion.split_once('\n').context("no promotion")?;
         self.expect(1, promote, "runs shop:two, not shop:latest")?;
@@ -185,7 +187,7 @@ fn pipelines_deploy_what_they_built_and_likely_mistakes_are_stopped() -> anyhow:
     for (name, text) in [
         ("Dockerfile", DOCKERFILE),
         (".dockerignore", "*\n!app"),
-        ("app/manage", "#!/app/busybox sh\necho $1 $SITE"),
+        ("app/manage", "#!/app/busybox sh\necho $1 $SITE $DATABASE_URL"),
         ("engine", ENGINE),
         ("paired", PAIRED_ENGINE),
     ] {
