@@ -22,9 +22,9 @@ same "containers after an update with Docker's CLI" "$before" "$(containers shop
 others=$(containers shop_app shop_cache shop_db)
 invent CHANGED
 ODD=$(known CHANGED) weft stack deploy --secret-env ODD shop
-recorded CHANGED entrypoint command environment env_file secret
+eventually recorded CHANGED entrypoint command environment env_file secret
 weft stack rollback shop
-recorded ODD entrypoint command environment env_file secret
+eventually recorded ODD entrypoint command environment env_file secret
 
 recorder=$(containers shop_recorder)
 weft stack deploy shop

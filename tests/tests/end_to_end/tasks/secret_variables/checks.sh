@@ -3,7 +3,7 @@
 #   SEEN        a directory for all that Weft has shown
 #   N1_LOG      the log of the manager's daemon, and N2_LOG that of the worker's
 #   NODE        the address of a node
-#   ENGINE      the socket of the worker's engine
+#   ENGINE      the socket of the worker's engine, and N2_DOCKER the one on which its daemon serves Docker's API
 #   PLAIN       the value of a variable that is not secret
 # A step prints no secret value unless it fails, since its output is searched too.
 # shellcheck shell=sh

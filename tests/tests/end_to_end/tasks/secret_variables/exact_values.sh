@@ -4,7 +4,9 @@ set -eu
 # shellcheck source=tests/tests/end_to_end/tasks/secret_variables/checks.sh
 . "$(dirname "$0")/checks.sh"
 
-eventually recorded ODD entrypoint command environment env_file secret healthcheck
+for key in entrypoint command environment env_file secret healthcheck script; do
+    eventually recorded ODD $key
+done
 
 # shellcheck disable=SC2016 # the task expands it
 print='printf %s "$IN_ENVIRONMENT"'

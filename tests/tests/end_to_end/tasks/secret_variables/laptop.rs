@@ -54,6 +54,7 @@ impl Laptop {
             ("N2_LOG", layout.log("n2").into()),
             ("NODE", cluster.node("n2")?.addr().to_string().into()),
             ("ENGINE", engine.socket().into()),
+            ("N2_DOCKER", cluster.node("n2")?.run_dir().join("docker.sock").into()),
             ("PLAIN", PLAIN.into()),
         ];
         let (host, manager) = (cluster.client.clone(), cluster.first_manager().clone());

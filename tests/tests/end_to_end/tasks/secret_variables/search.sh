@@ -18,12 +18,21 @@ PROGRAM=$(known PROGRAM) refused weft stack deploy -c broken.yaml --secret-env P
 weft stack ps --no-trunc broken
 
 sh "$(dirname "$0")/look.sh" ada shop
+# Only on a node does Docker's API reach containers.
+on_node() { curl -sS -m 30 --unix-socket "$N2_DOCKER" "http://docker/$1" >>"$SEEN/node-containers"; }
+on_node 'containers/json?all=1'
+on_node "events?since=1&until=$(date +%s)"
+for container in $(docker -H "unix://$ENGINE" ps -aq); do
+    on_node "containers/$container/json"
+    on_node "containers/$container/top"
+done
 cp "$N1_LOG" "$SEEN/n1.log"
 cp "$N2_LOG" "$SEEN/n2.log"
 echo "GREETING=$PLAIN" >"$TMPDIR/control"
 
 cd "$SEEN/ada-shop"
-shown "$PLAIN" inspections events docker-services docker-tasks docker-configs console-services "$HOME"
+shown "$PLAIN" inspections events docker-services docker-tasks docker-configs console-services
+shown "$PLAIN" "$SEEN/node-containers" "$HOME"
 for padding in '' 1 12; do
     grep -qF "$(in_base64 "$PLAIN" "$padding")" docker-configs || fail "no control in base64 after \"$padding\""
 done

@@ -50,7 +50,8 @@ services:
       OTHER: ${DB_PASSWORD}
     env_file: recorder.env
     healthcheck:
-      test: [CMD, sh, -c, 'printf %s "$$0" >/tmp/new && mv /tmp/new /tmp/healthcheck', "${ODD}"]
+      # Once as an argument, and once within the script of a shell, which must not expand it again.
+      test: [CMD, sh, -c, 'printf %s "$$0" >/tmp/healthcheck; printf %s "${ODD}" >/tmp/script', "${ODD}"]
       interval: 1s
     configs: [record]
     secrets: [odd]

@@ -7,4 +7,6 @@ printf %s "$2" >./command
 printf %s "$IN_ENVIRONMENT" >environment
 printf %s "$IN_ENV_FILE" >env_file
 cat /run/secrets/odd >secret
+# An empty volume is not backed up.
+date >/data/started
 exec sleep infinity
