@@ -6,7 +6,6 @@
 use crate::orchestrator::replacement_order::{exclusive_data, stops_first_note};
 use crate::orchestrator::slot_history::SlotHistory;
 use crate::store::State;
-use weft_proto::object::Task;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 

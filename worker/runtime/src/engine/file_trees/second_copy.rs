@@ -20,9 +20,9 @@ pub(super) struct NewPath<'a> {
 /// Whether the tasks have created a file at a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum InVolume {
-    NoFile,
-    SameFile,
-    OtherFile,
+    Absent,
+    Same,
+    Different,
 }
 
 /// Returns those of the `new` paths that belong to a second copy. Earlier deployments have `shipped` the
@@ -32,10 +32,10 @@ pub(super) fn find<'a>(
     shipped: impl Iterator<Item = &'a Path>,
 ) -> BTreeSet<&'a Path> {
     let mut shared: BTreeMap<&Path, Vec<InVolume>> = BTreeMap::new();
-    for file in new.iter().filter(|file| file.in_volume != InVolume::NoFile) {
+    for file in new.iter().filter(|file| file.in_volume != InVolume::Absent) {
         shared.entry(file.path.parent().unwrap_or(file.path)).or_default().push(file.in_volume);
     }
-    shared.retain(|_, it| it.len() >= MIN_SHARED_NAMES && it.contains(&InVolume::OtherFile));
+    shared.retain(|_, it| it.len() >= MIN_SHARED_NAMES && it.contains(&InVolume::Different));
 
     let of_project: BTreeSet<&Path> = shipped.flat_map(|file| file.ancestors().skip(1)).collect();
     let mut copies: BTreeMap<&Path, Vec<&NewPath<'a>>> = BTreeMap::new();

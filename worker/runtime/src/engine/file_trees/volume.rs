@@ -299,11 +299,11 @@ impl Merge<'_> {
             }
             let present = self.volume.below(&self.whole(path))?;
             let in_volume = match present.filter(|present| present.meta.is_file()) {
-                None => InVolume::NoFile,
-                Some(file) if file.content()?.as_ref() == Some(&item.kind) => InVolume::SameFile,
+                None => InVolume::Absent,
+                Some(file) if file.content()?.as_ref() == Some(&item.kind) => InVolume::Same,
                 // It may be a former mount point.
-                Some(file) if file.is_empty()? => InVolume::NoFile,
-                Some(_) => InVolume::OtherFile,
+                Some(file) if file.is_empty()? => InVolume::Absent,
+                Some(_) => InVolume::Different,
             };
             let is_binary = matches!(&item.kind, ItemKind::File(bytes) if bytes.contains(&0));
             added.push(NewPath { path, is_binary, in_volume });
