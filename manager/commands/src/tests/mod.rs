@@ -11,5 +11,6 @@ mod root_rotation;
 mod seeds;
 mod split_volumes;
 mod updates;
+mod versions;
 mod volume_jobs;
 mod world;

@@ -1,0 +1,178 @@
+//! Tests the rules one by one.
+
+use super::client::{Files, stored};
+use crate::error_kind::ErrorKind;
+use crate::release::requests::NewRelease;
+use crate::release::verdict::Observed;
+use crate::tests::world::World;
+use weft_core::caller::Scope;
+use weft_core::secret_or_config::tidy;
+use weft_proto::command::{Change, Command};
+use weft_proto::spec::SecretOrConfigKind::{Config, Secret};
+use weft_proto::{CommandId, wire};
+
+const FIRST: &str = "web:first worker:first";
+const SECOND: &str = "web:second worker:second";
+
+fn shop() -> World {
+    World::sharing(stored(Secret, false))
+}
+
+#[test]
+fn files_that_were_rolled_back_do_not_return_with_a_deployment_that_does_not_send_them() {
+    for kind in [Secret, Config] {
+        let mut world = World::sharing(stored(kind, false));
+        world.deploy_files(&Files::of("v2", "v2").with("second"));
+        world.roll_back_to(0).unwrap();
+        assert_eq!(world.deploy_files(&Files::of("v1", "v1")), "up to date");
+
+        let mut files = Files::of("v3", "v3");
+        files.services.insert(0, ("added", "v3".to_owned()));
+        world.deploy_files(&files);
+        assert_eq!(world.reported(), format!("added:first {FIRST}"));
+
+        world.deploy_files(&files.with("second"));
+        assert_eq!(world.reported(), format!("added:second {SECOND}"), "that asks for it");
+    }
+}
+
+#[test]
+fn a_service_update_that_names_no_version_keeps_the_one_in_use() {
+    let mut world = shop();
+    world.deploy_files(&Files::of("v2 missing", "v2").with("second"));
+    world.update_service("web", |spec| spec.task.files[0].version = 0);
+    world.pass(15);
+    assert_eq!(world.reported(), FIRST);
+}
+
+#[test]
+fn deploying_the_value_in_use_replaces_no_task_although_a_newer_one_exists() {
+    let mut world = shop();
+    world.deploy_files(&Files::of("v2 missing", "v2").with("second"));
+    assert_eq!(world.deploy_files(&Files::of("v1", "v1").with("first")), "up to date");
+}
+
+#[test]
+fn a_waiting_deployment_without_the_value_takes_what_the_one_before_it_leaves() {
+    for (worker, expected) in [("v2", SECOND), ("v2 3 1", FIRST)] {
+        for seconds in [1, 4] {
+            let mut world = shop();
+            world.begin(&Files::of("v2", worker).with("second"));
+            world.pass(seconds);
+            assert_eq!(world.deploy_files(&Files::of("v3", "v3")), "succeeded");
+            assert_eq!(world.reported(), expected, "{worker} after {seconds} s");
+        }
+    }
+}
+
+#[test]
+fn the_rollback_to_the_release_before_a_wrong_secret_undoes_it_for_good() {
+    for is_external in [false, true] {
+        let mut world = World::sharing(stored(Secret, is_external));
+        world.replace("wrong");
+        world.pass(15);
+        world.roll_back_to(1).unwrap();
+        assert_eq!(world.reported(), FIRST);
+
+        world.deploy_files(&Files::of("v2", "v2"));
+        world.roll_back_to(0).unwrap();
+        assert_eq!(world.reported(), FIRST);
+    }
+}
+
+#[test]
+fn a_rollback_of_the_stack_does_not_bring_back_what_the_services_have_rolled_back() {
+    let mut world = World::sharing(stored(Secret, true));
+    world.deploy_files(&Files::of("v2", "v2"));
+    world.replace("wrong");
+    world.pass(15);
+    world.roll_back_service("web");
+    world.roll_back_service("worker");
+    world.pass(15);
+    world.deploy_files(&Files::of("v3", "v3"));
+    for code in ["web:v2 worker:v2", "web:v1 worker:v1"] {
+        world.roll_back_to(0).unwrap();
+        assert_eq!((world.running().as_str(), world.reported().as_str()), (code, FIRST));
+    }
+}
+
+#[test]
+fn a_secret_that_is_replaced_during_a_release_stays_replaced_whatever_becomes_of_that() {
+    for (worker, outcome) in [("v2", "succeeded"), ("v2 8 1", "rolled-back")] {
+        for seconds in [0, 1, 3, 8] {
+            let mut world = shop();
+            let files = Files { services_roll_back: true, ..Files::of("v2", worker) };
+            let number = world.begin(&files.with("first"));
+            world.pass(seconds);
+            world.replace("second");
+            assert_eq!(world.outcome(number), outcome, "after {seconds} s");
+            world.pass(15);
+            assert_eq!(world.reported(), SECOND, "{outcome} after {seconds} s");
+
+            world.deploy_files(&Files::of("v3", "v3").with("third"));
+            world.roll_back_to(1).unwrap();
+            assert_eq!(world.running(), "web:v1 worker:v1");
+            assert_eq!(world.reported(), SECOND, "{outcome} after {seconds} s");
+        }
+    }
+}
+
+#[test]
+fn the_rollback_of_an_update_keeps_a_secret_that_was_replaced_just_before_or_during_it() {
+    for replaces_first in [true, false] {
+        let mut world = shop();
+        if replaces_first {
+            world.replace("second");
+        }
+        world.update_service("web", |spec| spec.task.command.push("missing".to_owned()));
+        world.replace("second");
+        world.pass(15);
+        world.roll_back_service("web");
+        world.pass(15);
+        assert_eq!(world.reported(), SECOND, "{replaces_first}");
+    }
+}
+
+#[test]
+fn the_newest_value_is_given_again_to_services_that_are_on_another_version() {
+    let mut world = shop();
+    assert_eq!(world.deploy_files(&Files::of("v2 missing", "v2").with("second")), "rolled-back");
+    world.replace("second");
+    world.pass(15);
+    assert_eq!((world.reported().as_str(), world.shared().current()), (SECOND, 2));
+}
+
+fn is_accepted(world: &World, changes: Vec<Change>) -> bool {
+    let (view, id) = (world.view(), CommandId::from_entropy(u128::MAX));
+    let command = Command { id, at: world.now(), changes, actor: None };
+    weft_core::store::apply(&view, view.index() + 1, &command).result.is_ok()
+}
+
+fn decided(world: &World, request: &wire::SubmitReleaseRequest) -> Vec<Change> {
+    let (view, now) = (world.view(), world.now());
+    let new = NewRelease::read(&view, &Scope::Root, "shop", "", "", now).unwrap();
+    let new_id = || world.outside.number().into();
+    new.deploy(&view, request, &[], &Observed::at(now, None), &new_id).unwrap().changes
+}
+
+#[test]
+fn a_release_is_never_stored_without_its_version() {
+    let mut world = shop();
+    let slow = world.prepare(&Files::of("v2", "v2").with("second"));
+    let release = decided(&world, &slow);
+    world.prepare(&Files::of("v3", "v3").with("third"));
+    world.write(tidy(&world.view()));
+    assert!(!is_accepted(&world, release));
+    assert_eq!(world.submit(slow).unwrap_err().kind(), ErrorKind::Aborted, "so it starts over");
+}
+
+#[test]
+fn a_deployment_does_not_drop_the_version_of_one_that_is_about_to_submit_its_release() {
+    let mut world = shop();
+    let slow = world.prepare(&Files::of("v2", "v2").with("second"));
+    world.prepare(&Files::of("v3", "v3").with("third"));
+    let tidying = tidy(&world.view());
+    let number = world.submit(slow).unwrap();
+    assert!(!is_accepted(&world, tidying), "nor does the leader, which has not seen the release");
+    assert_eq!((world.outcome(number).as_str(), world.reported().as_str()), ("succeeded", SECOND));
+}
