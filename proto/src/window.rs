@@ -3,7 +3,7 @@
 
 use crate::label::KnownLabel;
 use crate::migrate::Generation;
-use crate::object::{Allowance, Cluster, NestedVolumes, Object, Service};
+use crate::object::{Allowance, Cluster, NestedVolumes, Object, ReleaseStep, Service};
 use crate::protocol::ProtocolVersion;
 use crate::spec::{FileRef, KeptLabel, ServiceSpec, TaskSpec};
 use crate::{Name, wire};
@@ -202,6 +202,14 @@ const NEW_FIELDS: &[(&str, Uses)] = &[
         "Cluster.tags_kept_until_ms",
         |object| matches!(object, Object::Cluster(it) if it.tags_kept_until.is_some()),
     ),
+    (
+        "Material.rollouts",
+        |object| matches!(object, Object::SecretOrConfig(it) if !it.rollouts.is_empty()),
+    ),
+    ("ReleaseStep.keeps_versions", |object| {
+        let keeps = |step: &ReleaseStep| !step.keeps_versions.is_empty();
+        matches!(object, Object::Release(it) if it.services.iter().any(keeps))
+    }),
     ("FileReference.variable", |object| has_file(object, FileRef::is_variable)),
     ("FileReference.has_variables", |object| has_file(object, FileRef::has_variables)),
 ];

@@ -50,7 +50,8 @@ pub fn origin(release: &StackRelease) -> u64 {
     release.restores.unwrap_or(release.number)
 }
 
-fn differs(earlier: &StackRelease, later: &StackRelease) -> bool {
+/// Checks whether two releases run other services, or other specs.
+pub fn differs(earlier: &StackRelease, later: &StackRelease) -> bool {
     let running = |step: &&ReleaseStep| step.content().is_some() && !step.stopped;
     let is_changed = |step: &ReleaseStep| {
         let same = later.step(&step.spec.name).filter(running);

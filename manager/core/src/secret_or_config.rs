@@ -4,6 +4,9 @@
 //! spec: it reaches the tasks by a rolling update under the service's own policy, and a rollback
 //! restores the former data. A version is kept while a spec, the spec before it, a kept release, or
 //! a task that has not ended names it.
+//!
+//! The newest version may be one that was rolled back. So whoever names no version gets the one
+//! [in use](version_in_use).
 
 use crate::images::registry_logins;
 use crate::store::State;
@@ -12,11 +15,60 @@ use std::sync::Arc;
 use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;
 use weft_proto::object::{SecretOrConfig, Service};
-use weft_proto::spec::TaskSpec;
+use weft_proto::spec::{FileRef, ServiceSpec, TaskSpec, stack_of};
 
 /// Checks whether tasks with this spec get it as a file.
 pub fn uses(spec: &TaskSpec, id: SecretOrConfigId) -> bool {
     spec.files.iter().any(|file| file.secret_or_config == id)
+}
+
+/// Returns the version of it that tasks with this spec get.
+pub fn version_of(spec: &TaskSpec, id: SecretOrConfigId) -> Option<u64> {
+    let files = spec.files.iter().filter(|file| file.secret_or_config == id);
+    files.map(|file| file.version).max()
+}
+
+/// Returns the version that a service with the task spec `held` has, or else the newest one among
+/// the services of its stack.
+pub fn version_in_stack(
+    state: &State,
+    id: SecretOrConfigId,
+    held: Option<&TaskSpec>,
+    stack: Option<&str>,
+) -> Option<u64> {
+    held.and_then(|held| version_of(held, id)).or_else(|| {
+        let members = state.services().filter(|it| stack_of(&it.spec.labels) == stack);
+        members.filter_map(|service| version_of(&service.spec.task, id)).max()
+    })
+}
+
+/// Returns the version for a service that asks for none: the one [in its stack](version_in_stack), or
+/// else the newest that any service has. Only what nobody uses gives its current version.
+pub fn version_in_use(
+    state: &State,
+    secret_or_config: &SecretOrConfig,
+    held: Option<&TaskSpec>,
+    stack: Option<&str>,
+) -> u64 {
+    let id = secret_or_config.id;
+    // The usual case needs no search.
+    if secret_or_config.versions.len() == 1 {
+        return secret_or_config.current();
+    }
+    version_in_stack(state, id, held, stack)
+        .or_else(|| state.services().filter_map(|it| version_of(&it.spec.task, id)).max())
+        .unwrap_or_else(|| secret_or_config.current())
+}
+
+/// Gives each file of a spec the version that `choose` returns for it, if any.
+pub fn set_versions(spec: &mut ServiceSpec, choose: impl Fn(&FileRef) -> Option<u64>) {
+    for at in 0..spec.task.files.len() {
+        let file = &spec.task.files[at];
+        // Writing to the task spec copies it.
+        if let Some(version) = choose(file).filter(|version| *version != file.version) {
+            spec.task.files[at].version = version;
+        }
+    }
 }
 
 /// Returns the services whose spec uses it, by ID.
@@ -74,13 +126,15 @@ pub fn forgotten(state: &State) -> Vec<Change> {
         .collect()
 }
 
-/// Returns the secret or config with its current version and the `needed` ones. They have no data,
-/// which the store keeps.
+/// Returns the secret or config with its current version, those that are being rolled out, and the
+/// `needed` ones. They have no data, which the store keeps.
 pub fn kept(secret_or_config: &SecretOrConfig, needed: Option<&BTreeSet<u64>>) -> SecretOrConfig {
     let mut kept = secret_or_config.clone().without_data();
     let current = kept.current();
     kept.versions.retain(|number, _| {
-        *number == current || needed.is_some_and(|needed| needed.contains(number))
+        *number == current
+            || secret_or_config.rollouts.contains_key(number)
+            || needed.is_some_and(|needed| needed.contains(number))
     });
     kept
 }

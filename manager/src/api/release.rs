@@ -170,7 +170,7 @@ pub(super) async fn diff(
     let stack = stack(&request.stack, scope)?;
     let view = api.view().await?;
     let history = History::of(&view, &stack, api.now());
-    let from = rollback::target(&history.with_rotated_secrets(&view), request.from)
+    let from = rollback::destination(&view, &history, request.from, false)
         .map_or(request.from, |it| it.number);
     let content = |number| {
         let release = rollback::target(&history, number)?;

@@ -92,7 +92,7 @@ async fn update_data(
         }
     };
     let (decided, view) = api.commit(id, update).await?.parts();
-    let (secret_or_config, services) = match decided {
+    let (mut secret_or_config, services) = match decided {
         Some(done) => {
             let version = done.secret_or_config.current();
             tracing::info!(id = %done.secret_or_config.id, name = %done.secret_or_config.spec.name, %kind, version, "updated");
@@ -109,6 +109,11 @@ async fn update_data(
             (SecretOrConfig::clone(&found), users.collect())
         }
     };
+    // The caller takes the last version for its own, and another one may have added some since.
+    let own = secret_or_config.versions.iter().rfind(|(_, version)| version.data == data);
+    if let Some(own) = own.map(|(number, _)| *number) {
+        secret_or_config.versions.retain(|number, _| *number <= own);
+    }
     Ok(wire::UpdateMaterialResponse { material: Some(shown(secret_or_config)), services })
 }
 

@@ -553,6 +553,7 @@ pub(super) fn secret_or_config() -> impl Strategy<Value = SecretOrConfig> {
             id,
             kind,
             spec,
+            rollouts: versions.keys().skip(1).map(|it| (*it, ["web".to_owned()].into())).collect(),
             versions,
             acme,
             receiver: receiver.map(Box::new),

@@ -33,6 +33,14 @@ impl From<&SecretOrConfig> for wire::Material {
                     data: version.data.bytes().to_vec(),
                 })
                 .collect(),
+            rollouts: secret_or_config
+                .rollouts
+                .iter()
+                .map(|(version, deferred)| wire::MaterialRollout {
+                    version: *version,
+                    deferred_services: deferred.iter().cloned().collect(),
+                })
+                .collect(),
             acme: secret_or_config.acme.as_ref().map(Into::into),
             receiver: secret_or_config.receiver.as_deref().map(Into::into),
             issuer: secret_or_config.issuer.as_deref().map(Into::into),
@@ -67,6 +75,11 @@ pub(super) fn read(wire: wire::Material) -> Result<SecretOrConfig, ConvertError>
         kind: field::enumeration::<wire::MaterialKind, SecretOrConfigKind>("kind", wire.kind)?,
         spec: read_spec(spec).map_err(|error| error.within("spec"))?,
         versions,
+        rollouts: wire
+            .rollouts
+            .into_iter()
+            .map(|rollout| (rollout.version, rollout.deferred_services.into_iter().collect()))
+            .collect(),
         acme,
         receiver: receiver.map(Box::new),
         issuer: wire.issuer.map(TryInto::try_into).transpose()?.map(Box::new),

@@ -87,6 +87,7 @@ fn wire_step(step: &ReleaseStep) -> wire::ReleaseStep {
         after: step.after.iter().map(dependency).collect(),
         awaited: step.awaited,
         keeps_digest: step.keeps_digest,
+        keeps_versions: step.keeps_versions.iter().map(ToString::to_string).collect(),
         rolls_back: step.rolls_back,
         one_shot: step.one_shot,
         stopped: step.stopped,
@@ -118,6 +119,11 @@ fn read_step(wire: wire::ReleaseStep) -> Result<ReleaseStep, ConvertError> {
         after: field::list("after", wire.after, read_dependency)?,
         awaited: wire.awaited,
         keeps_digest: wire.keeps_digest,
+        keeps_versions: wire
+            .keeps_versions
+            .iter()
+            .map(|id| field::parse("keeps_versions", id))
+            .collect::<Result<_, _>>()?,
         rolls_back: wire.rolls_back,
         one_shot: wire.one_shot,
         stopped: wire.stopped,

@@ -5,7 +5,7 @@ use crate::object::{AcmeRecord, Issuer, Meta, ObjectKey, Receiver, RefreshGrant}
 use crate::spec::{SecretOrConfigKind, SecretOrConfigSpec};
 use crate::time::Timestamp;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use zeroize::Zeroizing;
@@ -24,6 +24,10 @@ pub struct SecretOrConfig {
     /// Versions of the data by number, from 1. The last one is current; older ones are kept while
     /// tasks use them or a rollback may return to them.
     pub versions: BTreeMap<u64, SecretOrConfigVersion>,
+    /// The versions that have too many users for one transaction, while the leader gives them to those.
+    /// Each has the names of the services that keep theirs.
+    #[serde(skip)]
+    pub rollouts: BTreeMap<u64, BTreeSet<String>>,
     /// Its purpose, if the cluster created it for internal use; `None`: a user created it.
     #[serde(skip)]
     pub acme: Option<AcmeRecord>,

@@ -1,6 +1,6 @@
 //! Defines a release: one version of a stack, and how far the leader has come with rolling it out.
 
-use crate::id::{ReleaseId, ServiceId, TaskId};
+use crate::id::{ReleaseId, SecretOrConfigId, ServiceId, TaskId};
 use crate::name::Name;
 use crate::named_enum::named_enum;
 use crate::object::{Author, Baseline, Meta};
@@ -82,6 +82,9 @@ pub struct ReleaseStep {
     pub awaited: bool,
     /// It keeps whichever digest the service has for the same tag when its turn comes.
     pub keeps_digest: bool,
+    /// The secrets and configs that were named without data. It keeps whichever versions of them are
+    /// in use when its turn comes.
+    pub keeps_versions: BTreeSet<SecretOrConfigId>,
     /// Its failure rolls the release back.
     pub rolls_back: bool,
     /// How long its new tasks must run.
@@ -266,6 +269,7 @@ impl ReleaseStep {
             after: Vec::new(),
             awaited: false,
             keeps_digest: false,
+            keeps_versions: BTreeSet::new(),
             rolls_back: false,
             monitor: Duration::ZERO,
             one_shot: false,

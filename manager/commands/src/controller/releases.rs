@@ -1,4 +1,4 @@
-//! Advances the open releases, and maintains the histories of stacks.
+//! Advances the open releases and the rollouts of secrets, and maintains the histories of stacks.
 
 use super::{
     Audit, Controller, MANY_OBJECTS, Observations, Round, Transaction, future_times, scaled,
@@ -7,6 +7,7 @@ use crate::release::advance::advance;
 use crate::release::history;
 use crate::release::probes::{self, Queries};
 use crate::release::verdict::Observed;
+use crate::secret_or_config::rollout;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_core::store::State;
@@ -33,7 +34,7 @@ impl Controller for Releases {
     fn round(&mut self, state: &State, seen: &dyn Observations) -> Round {
         let open = state.releases().filter(|release| !release.state.has_ended());
         let stacks: BTreeSet<_> = open.map(|release| &release.stack).collect();
-        if stacks.is_empty() {
+        if stacks.is_empty() && !rollout::is_under_way(state) {
             return Round::on_change(MIN_INTERVAL, INTERVAL);
         }
         let mut round = Round::after(MIN_INTERVAL);
@@ -48,6 +49,8 @@ impl Controller for Releases {
                 .for_each(|release| probes::add_queries(state, release, &|| seen.bits(), queries));
             return round;
         }
+        // These write the same services and releases as the steps, and go first.
+        round.transactions.extend(rollout::advance(state).into_iter().map(Transaction::from));
         let observed =
             Observed { traffic: seen.traffic(), ..Observed::at(seen.now(), Some(seen.applied())) };
         for release in running() {
@@ -66,6 +69,10 @@ impl Controller for Releases {
             }
         }
         round
+    }
+
+    fn is_slow(&self, state: &State, _: &dyn Observations) -> bool {
+        rollout::is_under_way(state)
     }
 }
 

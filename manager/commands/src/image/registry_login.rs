@@ -147,6 +147,7 @@ fn put(
             receiver: None,
             issuer: None,
             grant: None,
+            rollouts: BTreeMap::new(),
         })]);
     };
     let all = Scope::Root;

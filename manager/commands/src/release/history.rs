@@ -4,7 +4,7 @@
 use crate::idempotency;
 use crate::release::verdict::{Observed, Verdict};
 use crate::release::{members, start, verdict};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_core::releases::is_good;
@@ -14,7 +14,7 @@ use weft_proto::object::{
     Meta, ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, Service, StackRelease, StepGoal,
     StepState,
 };
-use weft_proto::spec::{SecretOrConfigKind, ServiceSpec, stack_of};
+use weft_proto::spec::ServiceSpec;
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, ReleaseId};
 
@@ -162,41 +162,6 @@ impl History {
             .filter(|it| is_good(it))
             .filter_map(|it| it.step(&spec.name))
             .any(|it| members::same_content(&it.spec, spec))
-    }
-
-    /// Returns the history as if the secrets that no deployment has replaced had always been as they are
-    /// now. Their old values rarely work, and may have leaked.
-    pub fn with_rotated_secrets(&self, state: &State) -> History {
-        let manual = self
-            .releases
-            .iter()
-            .filter(|it| it.kind == ReleaseKind::Manual)
-            .flat_map(|it| &it.services);
-        let rotated: BTreeMap<_, _> = manual
-            .flat_map(|step| {
-                let old = || step.before.iter().flat_map(|it| &it.task.files);
-                step.spec.task.files.iter().filter(move |new| {
-                    old().any(|it| {
-                        it.secret_or_config == new.secret_or_config && it.version < new.version
-                    })
-                })
-            })
-            .map(|file| (file.secret_or_config, file.version))
-            .collect();
-        let mut releases = self.releases.clone();
-        let steps = releases.iter_mut().flat_map(|it| &mut Arc::make_mut(it).services);
-        for file in steps
-            .flat_map(|step| &mut step.spec.task.files)
-            .filter(|it| it.kind == SecretOrConfigKind::Secret)
-        {
-            let external = state
-                .secret_or_config(file.secret_or_config)
-                .filter(|it| stack_of(&it.spec.labels) != Some(self.stack.as_str()));
-            let oldest =
-                external.map(|it| it.current()).or(rotated.get(&file.secret_or_config).copied());
-            file.version = file.version.max(oldest.unwrap_or_default());
-        }
-        History { stack: self.stack.clone(), releases }
     }
 
     /// Returns the releases that are no longer kept.

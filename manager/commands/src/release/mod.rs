@@ -25,3 +25,4 @@ mod step_tasks;
 mod submit;
 mod traffic;
 pub mod verdict;
+mod versions;

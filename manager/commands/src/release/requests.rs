@@ -119,9 +119,7 @@ impl<'a> NewRelease<'a> {
     ) -> Result<Decision<wire::RollbackStackResponse>, ApiError> {
         let writer = Writer { scope: self.scope, now: seen.now, new_id };
         let history = History::of(state, &self.stack, seen.now);
-        let rotated = history.with_rotated_secrets(state);
-        let target =
-            rollback::target(if request.with_secrets { &history } else { &rotated }, request.to)?;
+        let target = &rollback::destination(state, &history, request.to, request.with_secrets)?;
         let mut release =
             rollback::release(state, &history, target, self.source.clone(), request.force)?;
         let dry_run = submit::dry_run(state, writer, &mut release)?;

@@ -2,17 +2,17 @@
 
 use crate::release::error::ReleaseError;
 use crate::release::history::History;
-use crate::release::{members, pruning, start, step_tasks};
+use crate::release::{members, pruning, start, step_tasks, versions};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_core::orchestrator;
-use weft_core::releases::{is_good, missing, obstacle, origin, previous};
+use weft_core::releases::{differs, is_good, missing, obstacle, origin, previous};
 use weft_core::store::State;
 use weft_proto::defaults;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::{
-    ReleaseKind, ReleaseSource, ReleaseStep, StackRelease, StepAction, StepDependency, StepGoal,
-    StepState,
+    ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, StackRelease, StepAction,
+    StepDependency, StepGoal, StepState,
 };
 use weft_proto::spec::{Constraint, ServiceSpec};
 
@@ -23,6 +23,47 @@ pub fn target(history: &History, number: u64) -> Result<&Arc<StackRelease>, Rele
         0 => previous(&history.releases).ok_or(ReleaseError::NoEarlier(stack)),
         number => history.get(number).ok_or(ReleaseError::Unknown { stack, number }),
     }
+}
+
+/// Returns the [`target`] of a rollback, with the versions of secrets and configs that it gets.
+pub fn destination(
+    state: &State,
+    history: &History,
+    number: u64,
+    with_secrets: bool,
+) -> Result<StackRelease, ReleaseError> {
+    if with_secrets {
+        return target(history, number).map(|it| StackRelease::clone(it));
+    }
+    let is_named = number != 0;
+    // Releases that differ only in what a rollback keeps then count as the same.
+    let releases = history.releases.iter().filter(|it| !is_named || it.number == number);
+    let releases =
+        releases.map(|it| Arc::new(versions::for_rollback(state, history, it, is_named)));
+    let reachable = History { stack: history.stack.clone(), releases: releases.collect() };
+    let target = StackRelease::clone(target(&reachable, number)?);
+    Ok(match history.current().filter(|it| is_blamed(history, it, &target, is_named)) {
+        Some(replacement) => versions::before_change(target, replacement),
+        None => target,
+    })
+}
+
+/// Checks whether a rollback can only be meant to undo the secrets that the `current` release has
+/// replaced: nothing else would change, and that has failed, or the user names the release before it.
+fn is_blamed(
+    history: &History,
+    current: &StackRelease,
+    target: &StackRelease,
+    is_named: bool,
+) -> bool {
+    let mut later = history.releases.iter().filter(|it| it.number > target.number);
+    let is_next = later
+        .find(|it| it.number == current.number || it.state == ReleaseState::Succeeded)
+        .is_some_and(|it| it.number == current.number);
+    current.kind == ReleaseKind::Manual
+        && is_next
+        && (is_named || current.state == ReleaseState::Paused)
+        && !differs(target, current)
 }
 
 /// Returns a waiting release with the content of `target`.
@@ -103,13 +144,19 @@ pub fn warnings(state: &State, history: &History, target: &StackRelease) -> Vec<
         Vec::from_iter(release.services.iter().flat_map(|step| step.spec.task.files.clone()))
     };
     let stored = history.get(target.number).map(|it| files(it)).unwrap_or_default();
-    let kept: BTreeSet<_> = files(target)
-        .into_iter()
-        .zip(stored)
-        .filter(|(new, old)| new != old)
-        .map(|(new, _)| new.name)
-        .collect();
-    warnings.extend(kept.iter().map(|name| format!("secret {name} was replaced outside of a deployment, and keeps that value unless you use --with-secrets")));
+    let kept = files(target).into_iter().zip(stored).filter(|(new, old)| new != old);
+    let kept = kept.map(|(new, old)| {
+        let fate = if new.version > old.version {
+            "replaced outside of a deployment"
+        } else {
+            "rolled back since"
+        };
+        format!(
+            "{} {} was {fate}, and keeps that value unless you use --with-secrets",
+            new.kind, new.name
+        )
+    });
+    warnings.extend(kept.collect::<BTreeSet<_>>());
     warnings.extend(target.services.iter().filter(|step| !step.spec.mode.is_job()).filter_map(|step| {
 let (name, then) = (&step.spec.name, step.content()?.mode.slots()?);
 let now = members::named(state, &history.stack, name)?.spec.mode.slots().filter(|now| *now < then)?;
@@ -195,7 +242,13 @@ fn risk(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<Str
     let name = &step.spec.name;
     let is_own = |spec: &ServiceSpec| {
         let written = pruning::written_spec(step);
-        [&*written].into_iter().chain(&step.before).any(|own| members::same_content(own, spec))
+        // A service that goes back by itself keeps its new update settings.
+        let returned = step.before.as_ref().map(|before| orchestrator::restored(&written, before));
+        [&*written]
+            .into_iter()
+            .chain(&step.before)
+            .chain(&returned)
+            .any(|own| members::same_content(own, spec))
     };
     if step.has_run {
         Some(format!("{name} has run, so the earlier code may not fit the data"))

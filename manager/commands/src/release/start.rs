@@ -1,6 +1,6 @@
 //! Completes a release when its turn comes, with the stack as it is then.
 
-use crate::release::{members, step_tasks};
+use crate::release::{members, step_tasks, versions};
 use prost::Message;
 use weft_core::orchestrator;
 use weft_core::store::State;
@@ -26,6 +26,7 @@ pub(super) fn started(state: &State, waiting: &StackRelease) -> StackRelease {
     let last = history.iter().rfind(|earlier| earlier.started);
     let goes_back = release.goes_back();
     for step in &mut release.services {
+        versions::keep_unchanged(state, waiting, step);
         let Some(service) = members::named(state, &release.stack, &step.spec.name) else {
             continue;
         };

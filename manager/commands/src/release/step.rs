@@ -3,7 +3,7 @@
 use crate::error::ApiError;
 use crate::image::registry_login;
 use crate::image::registry_login::NewId;
-use crate::release::{members, step_tasks};
+use crate::release::{members, step_tasks, versions};
 use crate::service;
 use weft_core::caller::Scope;
 use weft_core::images::registry_logins;
@@ -38,6 +38,8 @@ impl Writer<'_> {
         step: &ReleaseStep,
     ) -> Result<Decision<ReleaseStep>, ApiError> {
         let old = members::named(state, &release.stack, &step.spec.name);
+        let step = &mut step.clone();
+        versions::keep_unchanged(state, release, step);
         let mut taken = ReleaseStep { state: StepState::Applied, since: self.now, ..step.clone() };
         // Labels that the service has got since the release began are no change of this step.
         if let Some((before, old)) = taken.before.as_mut().zip(old) {

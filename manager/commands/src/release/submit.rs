@@ -12,10 +12,11 @@ use crate::release::verdict::{Observed, Verdict};
 use crate::release::{advance, members, start, verdict};
 use crate::secret_or_config::SecretOrConfigError;
 use crate::service;
-use crate::service::{replica_volumes, warnings};
+use crate::service::{file_refs, replica_volumes, warnings};
 use crate::volume::{data_warnings, earlier_data};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use weft_core::secret_or_config::{set_versions, version_of};
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_proto::command::Change;
@@ -94,6 +95,13 @@ fn read_step(
         );
     }
     let id = old.map_or_else(|| ServiceId::from_entropy((writer.new_id)()), |old| old.id);
+    let named = sent.spec.iter().flat_map(|spec| &spec.task).flat_map(|task| &task.files);
+    // Until the upgrade is finalized, they get the versions that are in use now.
+    let keeps_versions = named
+        .zip(&spec.task.files)
+        .filter(|(named, _)| named.version == 0 && state.is_finalized())
+        .map(|(_, file)| file.secret_or_config)
+        .collect();
     let monitor = sent.monitor_ms.map(Duration::from_millis);
     Ok(ReleaseStep {
         after: sent
@@ -104,6 +112,7 @@ fn read_step(
             .collect::<Result<_, _>>()?,
         awaited: sent.awaited,
         keeps_digest: sent.keeps_digest,
+        keeps_versions,
         rolls_back: !sent.stays_on_failure,
         monitor: monitor.unwrap_or(cluster.settings.release_monitor()),
         ..ReleaseStep::new(StepGoal::Deploy, id, spec)
@@ -156,6 +165,8 @@ pub(super) fn dry_run(
             let requested = std::mem::replace(&mut step.spec, admitted.spec.clone());
             // Otherwise a label that it is to remove would count as omitted, and stay.
             members::add_kept_labels(&mut step.spec, &requested);
+            // The version with the same data may no longer be in use when its turn comes.
+            set_versions(&mut step.spec, |file| version_of(&requested.task, file.secret_or_config));
         }
     }
     let written = taken.services.iter().filter(|it| it.has_acted() && it.goal == StepGoal::Deploy);
@@ -265,9 +276,20 @@ pub(super) fn enqueue(
         return Err(ReleaseError::TooManyWaiting(release.stack));
     }
     let number = release.number;
+    changes.extend(guards(state, &release));
     changes.extend(history.record());
     changes.push(Change::create(release));
     Ok(Decision { changes, outcome: number })
+}
+
+/// Guards the transaction: the secrets and configs must still have the versions that a release names.
+fn guards(state: &State, release: &StackRelease) -> Vec<Change> {
+    let mut guards = BTreeMap::new();
+    for ReleaseStep { spec, .. } in &release.services {
+        let ids = spec.task.files.iter().map(|file| file.secret_or_config);
+        guards.extend(ids.zip(file_refs::guards(state, spec)));
+    }
+    guards.into_values().collect()
 }
 
 /// Checks whether nothing would remain of `older` after `newer`.
@@ -284,7 +306,9 @@ fn is_repeated_by(state: &State, open: &StackRelease, new: &StackRelease) -> boo
     let is_same = |step: &ReleaseStep| {
         open.step(&step.spec.name).is_some_and(|it| {
             let spec = members::with_current_labels(state, &open.stack, it);
-            it.goal == step.goal && members::restarted_like(&step.spec, &spec) == spec
+            it.goal == step.goal
+                && it.keeps_versions == step.keeps_versions
+                && members::restarted_like(&step.spec, &spec) == spec
         })
     };
     (open.kind, open.restores, open.canary, open.prune, open.force)

@@ -2,30 +2,31 @@
 
 pub mod placeholders;
 pub mod relabel;
+pub(crate) mod rollout;
 
 use crate::error::ApiError;
 use crate::error_kind::{Classify, ErrorKind};
 use crate::{lookup, size_limit};
-use std::collections::BTreeMap;
+use rollout::Rollout;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_core::caller::Scope;
 use weft_core::http_routing::{INTERNAL_SECRET_PREFIX, find_secret, named_secrets};
 use weft_core::orchestrator::lost_with;
 use weft_core::store::State;
-use weft_core::transaction::Decision;
-use weft_core::{admission, orchestrator, secret_or_config};
+use weft_core::transaction::{BYTES, Decision};
+use weft_core::{admission, secret_or_config};
 use weft_proto::SecretOrConfigId;
 use weft_proto::command::{Change, Precondition};
-use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
+use weft_proto::convert::{MAX_SECRET_OR_CONFIG_BYTES, encode_changes};
 use weft_proto::object::{Data, Meta, SecretOrConfig, SecretOrConfigVersion, Service, Task};
 use weft_proto::reason::UsedBy;
-use weft_proto::spec::{
-    LOGIN_PREFIX, SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec, ServiceSpec,
-};
+use weft_proto::spec::{LOGIN_PREFIX, SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec};
 use weft_proto::template::{Template, TemplateContext, TemplateError};
 use weft_proto::time::Timestamp;
 
-/// Maximum versions of a secret or config in use at a time: every manager holds them in memory.
+/// Maximum versions in use at a time, if they have the largest size: every manager holds them in
+/// memory. Smaller ones may be as many more, so that nothing keeps a password from being replaced.
 const MAX_VERSIONS: usize = 16;
 /// Maximum further versions that releases keep: all must fit into the 64 MiB of a snapshot's field.
 const MAX_RELEASED_VERSIONS: usize = 100;
@@ -68,11 +69,11 @@ pub(crate) enum SecretOrConfigError {
         remedy: &'static str,
     },
     #[error(
-        "{kind} {name} has {MAX_VERSIONS} versions that tasks still run with: wait until the \
+        "{kind} {name} has too many large versions that tasks still run with: wait until the \
          services that use it are up to date (weft service ls), then update it again"
     )]
     TooManyVersions { kind: SecretOrConfigKind, name: SecretOrConfigName },
-    #[error("version {version} of {kind} {name} no longer exists: omit it to get the current one")]
+    #[error("version {version} of {kind} {name} no longer exists: omit it to get the one in use")]
     VersionGone { kind: SecretOrConfigKind, name: SecretOrConfigName, version: u64 },
     #[error(
         "service {service} cannot be rolled back, because its {kind} {name} was removed: create \
@@ -148,6 +149,7 @@ pub fn create(
         receiver: None,
         issuer: None,
         grant: None,
+        rollouts: BTreeMap::new(),
     };
     Ok(Decision {
         changes: vec![Change::create(secret_or_config.clone())],
@@ -227,9 +229,12 @@ pub struct Updated {
     pub services: Vec<String>,
 }
 
-/// Replaces the data. The services that use it get the new version in the same transaction, and a
-/// rolling update by their own policies, except for the `deferred` ones. Identical data changes
-/// nothing.
+/// Replaces the data. The services that use it get the new version, and a rolling update by their own
+/// policies, except for the `deferred` ones. That happens in the same transaction if it fits, and is
+/// otherwise left to the leader.
+///
+/// Identical data is no new version, but reaches the services that have another one. A deployment,
+/// which defers its own services, asks for nothing by it.
 pub fn update(
     state: &State,
     scope: &Scope,
@@ -250,75 +255,88 @@ pub(crate) fn replace_data(
     data: &Data,
     deferred: &[String],
 ) -> Result<Decision<Updated>, ApiError> {
-    let kind = old.kind;
-    check(kind, &old.spec, data)?;
-    if old.data() == Some(data) {
-        return Ok(Decision {
-            changes: Vec::new(),
-            outcome: Updated { secret_or_config: old.clone(), services: Vec::new() },
-        });
+    check(old.kind, &old.spec, data)?;
+    let is_new = old.data() != Some(data);
+    if !is_new && !deferred.is_empty() {
+        let outcome = Updated { secret_or_config: old.clone(), services: Vec::new() };
+        return Ok(Decision { changes: Vec::new(), outcome });
     }
-    let next = old.current().saturating_add(1);
     let mut secret_or_config = old.clone();
-    secret_or_config.versions.insert(next, version(data));
-    let needed = secret_or_config::needed(state);
-    let mut kept = secret_or_config::kept(&secret_or_config, needed.get(&old.id));
-    // Releases have limits of their own, but several stacks may name it.
-    let released = state.released_specs().flat_map(|spec| &spec.files);
-    let released = released.filter(|file| file.secret_or_config == old.id);
-    let released: std::collections::BTreeSet<u64> = released.map(|file| file.version).collect();
-    if kept.versions.len() > MAX_VERSIONS + released.len().min(MAX_RELEASED_VERSIONS) {
-        let name = old.spec.name.clone();
-        return Err(SecretOrConfigError::TooManyVersions { kind, name }.into());
+    let mut written = old.clone().without_data();
+    if is_new {
+        let next = old.current().saturating_add(1);
+        secret_or_config.versions.insert(next, version(data));
+        written = with_room(state, old)?;
+        written.versions.insert(next, version(data));
     }
-    kept.versions.insert(next, version(data));
-    let mut services = Vec::new();
-    let (mut changes, mut reverts) = (Vec::new(), Vec::new());
-    for service in secret_or_config::users(state, old.id) {
-        if scope.has(&service.spec.labels) {
-            if deferred.iter().any(|name| name == service.spec.name.as_str()) {
-                // Whoever updates it later gives it this version.
-                admission::check_access(state, scope, &service.spec)?;
-                // The store of every release demands that all users move to a new version, and
-                // replicas must agree. So it moves there and back within the transaction.
-                let spec = with_current(&service.spec, &secret_or_config);
-                changes.push(Change::update(Service { spec, ..Service::clone(service) }));
-                let object = Service::clone(service).into();
-                reverts.push(Change::Put { object, expect: Precondition::Any });
-                continue;
-            }
-            services.push(service.spec.name.to_string());
-        }
-        changes.push(Change::update(moved(state, scope, service, &secret_or_config)?));
+    // Users of one stack decide only about its services.
+    let mut deferred: BTreeSet<String> = deferred.iter().cloned().collect();
+    for foreign in state.services().filter(|service| !scope.has(&service.spec.labels)) {
+        deferred.remove(foreign.spec.name.as_str());
     }
-    changes.push(Change::update(kept));
-    changes.extend(reverts);
+    let current = secret_or_config.current();
+    let rollout = Rollout {
+        state,
+        secret_or_config: &secret_or_config,
+        version: current,
+        deferred: &deferred,
+    };
+    rollout.check_access(scope)?;
+    let moved: Vec<Service> = rollout.services().collect::<Result<_, _>>()?;
+    let visible = moved.iter().filter(|service| scope.has(&service.spec.labels));
+    let services = visible.map(|service| service.spec.name.to_string()).collect();
+    let mut changes = rollout.transactions(moved, usize::MAX).concat();
+    if is_new {
+        changes = with_deferred(&rollout, changes, written.clone());
+    }
+    if state.is_finalized() && encode_changes(&changes).len() > BYTES {
+        written.rollouts.insert(current, deferred);
+        secret_or_config.rollouts.clone_from(&written.rollouts);
+        changes = vec![Change::update(written)];
+    }
     Ok(Decision { changes, outcome: Updated { secret_or_config, services } })
 }
 
-fn with_current(spec: &ServiceSpec, secret_or_config: &SecretOrConfig) -> ServiceSpec {
-    let mut spec = spec.clone();
-    let files = spec.task.files.iter_mut();
-    for file in files.filter(|file| file.secret_or_config == secret_or_config.id) {
-        file.version = secret_or_config.current();
+/// Returns it without data, with room for another version. Unused versions are left to the leader while
+/// they are few: one of them may belong to a deployment that is about to submit its release.
+fn with_room(state: &State, old: &SecretOrConfig) -> Result<SecretOrConfig, SecretOrConfigError> {
+    let fits = |kept: &SecretOrConfig, versions: usize| {
+        let kept = old.versions.iter().filter(|(number, _)| kept.versions.contains_key(number));
+        let size: usize = kept.map(|(_, version)| version.data.bytes().len()).sum();
+        size <= (versions - 1) * MAX_SECRET_OR_CONFIG_BYTES
+    };
+    if fits(old, MAX_VERSIONS) {
+        return Ok(old.clone().without_data());
     }
-    spec
+    let kept = secret_or_config::kept(old, secret_or_config::needed(state).get(&old.id));
+    // Releases have limits of their own, but several stacks may name it.
+    let released = state.released_specs().filter_map(|it| secret_or_config::version_of(it, old.id));
+    let released = released.collect::<BTreeSet<u64>>().len().min(MAX_RELEASED_VERSIONS);
+    if fits(&kept, MAX_VERSIONS + released) {
+        Ok(kept)
+    } else {
+        Err(SecretOrConfigError::TooManyVersions { kind: old.kind, name: old.spec.name.clone() })
+    }
 }
 
-/// Returns a service with the new version.
-fn moved(
-    state: &State,
-    scope: &Scope,
-    service: &Service,
-    secret_or_config: &SecretOrConfig,
-) -> Result<Service, ApiError> {
-    let mut spec = with_current(&service.spec, secret_or_config);
-    crate::secret_or_config::placeholders::resolve_placeholders(
-        state,
-        &mut spec,
-        Some(secret_or_config),
-    )?;
-    Ok(orchestrator::refreshed(state, service, admission::new_version(state, scope, spec)?))
+/// Completes the transaction that stores a new version. The store demands that all users move to
+/// that, so the deferred ones move there and back.
+fn with_deferred(
+    rollout: &Rollout<'_>,
+    mut changes: Vec<Change>,
+    written: SecretOrConfig,
+) -> Vec<Change> {
+    let mut reverts = Vec::new();
+    let users = secret_or_config::users(rollout.state, written.id);
+    for service in users.filter(|service| rollout.defers(&service.spec)) {
+        let spec = rollout.with_version(&service.spec);
+        changes.push(Change::update(Service { spec, ..Service::clone(service) }));
+        let object = Service::clone(service).into();
+        reverts.push(Change::Put { object, expect: Precondition::Any });
+    }
+    changes.push(Change::update(written));
+    changes.extend(reverts);
+    changes
 }
 
 /// Lists one, or all of them by name when `target` is empty, each with the services that use it.
@@ -345,33 +363,40 @@ pub fn list(
         }]
     };
     found.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
+    let mut names = names(state, scope);
     Ok(found
         .into_iter()
         .map(|secret_or_config| {
-            let users = names(state, scope, secret_or_config.id);
+            let users = names.remove(&secret_or_config.id).unwrap_or_default();
             (secret_or_config, users)
         })
         .collect())
 }
 
-/// Returns the services that use a secret or config, in their tasks or for their HTTP routes.
-fn users(state: &State, id: SecretOrConfigId) -> impl Iterator<Item = &Arc<Service>> {
-    let routed = state.routed_services().filter(move |(service, routes)| {
-        let mut names = routes.read().routes.iter().flat_map(named_secrets);
-        let means = |name| find_secret(state, &service.spec.labels, name);
-        !secret_or_config::uses(&service.spec.task, id)
-            && names.any(|name| means(name).is_some_and(|secret| secret.id == id))
+/// Returns each use of a secret or config by a service, in its tasks or for its HTTP routes.
+fn uses(state: &State) -> impl Iterator<Item = (SecretOrConfigId, &Arc<Service>)> {
+    let mounted = state.services().flat_map(|service| {
+        service.spec.task.files.iter().map(move |file| (file.secret_or_config, service))
     });
-    secret_or_config::users(state, id).chain(routed.map(|(service, _)| service))
+    let routed = state.routed_services().flat_map(move |(service, routes)| {
+        let names = routes.read().routes.iter().flat_map(named_secrets);
+        let secrets = names.filter_map(|name| find_secret(state, &service.spec.labels, name));
+        Vec::from_iter(secrets.map(|secret| (secret.id, service)))
+    });
+    mounted.chain(routed)
 }
 
-/// Names the services that use it, as far as the caller may see them.
-fn names(state: &State, scope: &Scope, id: SecretOrConfigId) -> Vec<String> {
-    let mut names: Vec<String> = users(state, id)
-        .filter(|service| scope.has(&service.spec.labels))
-        .map(|service| service.spec.name.to_string())
-        .collect();
-    names.sort();
+/// Names the services that use each, as far as the caller may see them. One pass serves a listing of
+/// thousands.
+fn names(state: &State, scope: &Scope) -> BTreeMap<SecretOrConfigId, Vec<String>> {
+    let mut names: BTreeMap<SecretOrConfigId, Vec<String>> = BTreeMap::new();
+    for (id, service) in uses(state).filter(|(_, service)| scope.has(&service.spec.labels)) {
+        names.entry(id).or_default().push(service.spec.name.to_string());
+    }
+    for users in names.values_mut() {
+        users.sort();
+        users.dedup();
+    }
     names
 }
 
@@ -423,8 +448,8 @@ fn used(
     scope: &Scope,
     id: SecretOrConfigId,
 ) -> Option<(UsedBy, String, &'static str)> {
-    let mut names = names(state, scope, id);
-    if names.is_empty() && users(state, id).next().is_some() {
+    let mut names = names(state, scope).remove(&id).unwrap_or_default();
+    if names.is_empty() && uses(state).any(|(used, _)| used == id) {
         let user = "a service outside of your stack".to_owned();
         return Some((UsedBy::Service, user, "ask a user who is not limited to a stack"));
     }

@@ -4,14 +4,15 @@ use crate::error::ApiError;
 use crate::lookup;
 use crate::secret_or_config::SecretOrConfigError;
 use weft_core::caller::Scope;
+use weft_core::secret_or_config::version_in_use;
 use weft_core::store::State;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{ObjectKey, Service};
-use weft_proto::spec::{SecretOrConfigKind, ServiceSpec, TaskSpec};
+use weft_proto::spec::{STACK_LABEL, SecretOrConfigKind, ServiceSpec, TaskSpec};
 use weft_proto::wire;
 
-/// Replaces names by IDs, version 0 by the current version, and relative paths by absolute ones.
+/// Replaces names by IDs, version 0 by the version in use, and relative paths by absolute ones.
 /// Objects outside `scope` are treated as absent, since a task could read them, unless the service's
 /// current task spec `held` has them, or they are lent to its stack.
 pub(crate) fn resolve(
@@ -20,10 +21,11 @@ pub(crate) fn resolve(
     held: Option<&TaskSpec>,
     spec: &mut wire::ServiceSpec,
 ) -> Result<(), ApiError> {
+    let stack = spec.labels.iter().find(|it| it.key == STACK_LABEL).map(|it| it.value.as_str());
     let files = spec.task.iter_mut().flat_map(|task| &mut task.files);
     for (index, file) in files.enumerate() {
         let place = format!("service.task.files[{index}]");
-        resolve_one(state, scope, held, file, &place)?;
+        resolve_one(state, scope, held, stack, file, &place)?;
     }
     Ok(())
 }
@@ -32,6 +34,7 @@ fn resolve_one(
     state: &State,
     scope: &Scope,
     held: Option<&TaskSpec>,
+    stack: Option<&str>,
     file: &mut wire::FileReference,
     place: &str,
 ) -> Result<(), ApiError> {
@@ -48,7 +51,7 @@ fn resolve_one(
     let mut trees = held.into_iter().flat_map(|task| &task.files).filter(|one| one.is_tree());
     file.tree |= trees.any(|one| one.secret_or_config == secret_or_config.id);
     if file.version == 0 {
-        file.version = secret_or_config.current();
+        file.version = version_in_use(state, &secret_or_config, held, stack);
     }
     if !secret_or_config.versions.contains_key(&file.version) {
         return Err(SecretOrConfigError::VersionGone {

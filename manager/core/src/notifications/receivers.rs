@@ -41,6 +41,7 @@ pub fn new_secret(
         acme: None,
         issuer: None,
         grant: None,
+        rollouts: Default::default(),
         receiver: Some(Box::new(receiver)),
     })
 }

@@ -3,6 +3,7 @@
 
 use crate::admission::Admitted;
 use crate::orchestrator::{job, restored};
+use crate::secret_or_config::{set_versions, version_of};
 use crate::store::State;
 use std::collections::BTreeMap;
 use weft_proto::object::{JobRun, Meta, Service, UpdateState, UpdateStatus};
@@ -151,8 +152,12 @@ fn set_previous(service: &mut Service, spec: &ServiceSpec) -> Option<u64> {
     }
     let update = service.update.as_ref().map(|status| status.state);
     let unfinished = matches!(update, Some(UpdateState::Updating | UpdateState::Paused));
-    // A spec whose update never completed is no target for a rollback.
-    if unfinished && service.fallback_spec().is_some() {
+    // A spec whose update never completed is no target for a rollback. But the failure of another
+    // change must not bring back a password that was being replaced.
+    let follows_replacement = update == Some(UpdateState::Updating)
+        && is_replacement(service)
+        && !differs_only_in_versions(&service.spec, &content);
+    if unfinished && service.fallback_spec().is_some() && !follows_replacement {
         return None;
     }
     let count = service.spec.task.force_update;
@@ -167,15 +172,39 @@ fn set_previous(service: &mut Service, spec: &ServiceSpec) -> Option<u64> {
     None
 }
 
+fn differs_only_in_versions(one: &ServiceSpec, other: &ServiceSpec) -> bool {
+    let mut one = restored(other, one);
+    set_versions(&mut one, |file| version_of(&other.task, file.secret_or_config));
+    one == *other
+}
+
+/// Checks whether the last change of a service only gave it other versions of secrets or configs.
+fn is_replacement(service: &Service) -> bool {
+    service.fallback_spec().is_some_and(|it| differs_only_in_versions(it, &service.spec))
+}
+
 /// Returns the service with new versions of the secrets and configs it uses, which starts a rolling
 /// update. A job continues its run, and new tasks get the new versions.
+///
+/// If another change is under way, a rollback still undoes that one, and keeps the new versions.
 pub fn refreshed(state: &State, old: &Service, spec: impl Into<Admitted>) -> Service {
     let spec = spec.into().into_spec();
-    if spec.mode.is_job() {
-        with_stored_spec(old.clone(), spec)
-    } else {
-        with_spec(state, old, spec)
-    }
+    let update = old.update.as_ref().map(|status| status.state);
+    let is_unfinished = matches!(update, Some(UpdateState::Updating | UpdateState::Paused));
+    let is_changing =
+        state.updating_release(old).is_some() || is_unfinished && !is_replacement(old);
+    let is_job = spec.mode.is_job();
+    let previous = old.fallback_spec().filter(|_| is_changing || is_job).map(|previous| {
+        let mut previous = previous.clone();
+        set_versions(&mut previous, |file| {
+            let id = file.secret_or_config;
+            version_of(&spec.task, id).filter(|new| Some(*new) != version_of(&old.spec.task, id))
+        });
+        Box::new(previous)
+    });
+    let service =
+        if is_job { with_stored_spec(old.clone(), spec) } else { with_spec(state, old, spec) };
+    Service { previous: previous.or(service.previous), ..service }
 }
 
 /// Returns the spec that a rollback returns to.

@@ -346,7 +346,8 @@ fn check_placement(state: &State, old: Option<&Task>, task: &Task) -> Result<(),
 }
 
 /// Checks that each version has data, and that all users of a secret or config move to a new
-/// version together: a service that started to use it in the meantime must not be left behind.
+/// version together: a service that started to use it in the meantime must not be left behind. A
+/// version that is stored for the leader to roll out reaches those too.
 fn check_secret_or_config(
     state: &State,
     secret_or_config: &SecretOrConfig,
@@ -358,7 +359,13 @@ fn check_secret_or_config(
         return refuse(ConflictKind::Invalid, message);
     }
     let old = state.secret_or_config(secret_or_config.id);
-    if old.is_none_or(|old| old.current() == secret_or_config.current()) {
+    // The previous release lacks this rule, and replicas must agree.
+    if let Some(old) = old.filter(|_| state.is_finalized()) {
+        check_dropped_versions(state, old, secret_or_config)?;
+    }
+    if old.is_none_or(|old| old.current() == secret_or_config.current())
+        || secret_or_config.rollouts.contains_key(&secret_or_config.current())
+    {
         return Ok(());
     }
     let behind = state.services().find(|service| {
@@ -373,6 +380,28 @@ fn check_secret_or_config(
             ConflictKind::Version,
             format!("service {} started using it meanwhile", service.spec.name),
         ),
+    }
+}
+
+/// Rejects dropping a version that a release has named in the meantime.
+fn check_dropped_versions(
+    state: &State,
+    old: &SecretOrConfig,
+    new: &SecretOrConfig,
+) -> Result<(), Conflict> {
+    if old.versions.keys().all(|number| new.versions.contains_key(number)) {
+        return Ok(());
+    }
+    let is_dropped =
+        |number| old.versions.contains_key(&number) && !new.versions.contains_key(&number);
+    let open = state.releases().filter(|release| !release.state.has_ended());
+    let mut files = open.flat_map(|release| release.specs()).flat_map(|(_, spec)| &spec.task.files);
+    match files.find(|file| file.secret_or_config == new.id && is_dropped(file.version)) {
+        None => Ok(()),
+        Some(file) => Err(Conflict {
+            kind: ConflictKind::Version,
+            message: format!("a release started using version {} meanwhile", file.version),
+        }),
     }
 }
 

@@ -4,11 +4,15 @@ use super::client::{Files, stored};
 use crate::error_kind::ErrorKind;
 use crate::release::requests::NewRelease;
 use crate::release::verdict::Observed;
+use crate::tests::releases::stack::{migrating, request};
 use crate::tests::world::World;
+use crate::tests::world::tasks::report;
 use weft_core::caller::Scope;
+use weft_core::fixture;
 use weft_core::secret_or_config::tidy;
 use weft_proto::command::{Change, Command};
 use weft_proto::spec::SecretOrConfigKind::{Config, Secret};
+use weft_proto::task_state::TaskState;
 use weft_proto::{CommandId, wire};
 
 const FIRST: &str = "web:first worker:first";
@@ -98,8 +102,8 @@ fn a_rollback_of_the_stack_does_not_bring_back_what_the_services_have_rolled_bac
 
 #[test]
 fn a_secret_that_is_replaced_during_a_release_stays_replaced_whatever_becomes_of_that() {
-    for (worker, outcome) in [("v2", "succeeded"), ("v2 8 1", "rolled-back")] {
-        for seconds in [0, 1, 3, 8] {
+    for (worker, outcome, earliest) in [("v2", "succeeded", 0), ("v2 8 1", "rolled-back", 1)] {
+        for seconds in [earliest, 3, 8] {
             let mut world = shop();
             let files = Files { services_roll_back: true, ..Files::of("v2", worker) };
             let number = world.begin(&files.with("first"));
@@ -115,6 +119,43 @@ fn a_secret_that_is_replaced_during_a_release_stays_replaced_whatever_becomes_of
             assert_eq!(world.reported(), SECOND, "{outcome} after {seconds} s");
         }
     }
+}
+
+#[test]
+fn a_step_that_has_waited_for_a_migration_keeps_a_secret_that_was_replaced_meanwhile() {
+    for version in [0, 1] {
+        let secret = stored(Secret, true);
+        let stack = |job, web| {
+            let mut stack = migrating(job, web);
+            for task in stack.iter_mut().filter_map(|it| it.spec.as_mut()?.task.as_mut()) {
+                task.files = vec![(&fixture::file(&secret, version)).into()];
+            }
+            request(stack)
+        };
+        let mut world = World::with_node(vec![secret.clone().into()]);
+        let first = world.submit(stack("v1 1 0", "v1")).unwrap();
+        world.outcome(first);
+        let second = world.submit(stack("v2 15 0", "v2")).unwrap();
+        world.pass(5);
+        world.replace("second");
+        assert_eq!(world.outcome(second), "succeeded");
+        assert_eq!((world.running().as_str(), world.reported().as_str()), ("web:v2", "web:second"));
+        assert_eq!(world.migrations.iter().filter(|it| *it == "v2 running").count(), 1);
+    }
+}
+
+#[test]
+fn a_secret_is_replaced_during_a_release_before_the_upgrade_is_finalized_too() {
+    let cluster = weft_proto::fixture::oldest_cluster();
+    let mut world = World::with_node(vec![cluster.into(), stored(Secret, false).into()]);
+    world.deploy_files(&Files::of("v1", "v1"));
+    let number = world.begin(&Files::of("v2", "v2 3 1"));
+    world.pass(1);
+    world.replace("second");
+    assert_eq!(world.outcome(number), "rolled-back");
+    world.pass(15);
+    assert_eq!((world.reported().as_str(), world.view().is_finalized()), (SECOND, false));
+    assert_eq!(world.early_writes, [""; 0]);
 }
 
 #[test]
@@ -140,6 +181,25 @@ fn the_newest_value_is_given_again_to_services_that_are_on_another_version() {
     world.replace("second");
     world.pass(15);
     assert_eq!((world.reported().as_str(), world.shared().current()), (SECOND, 2));
+}
+
+#[test]
+fn a_rollback_without_a_number_undoes_a_replacement_whose_update_has_failed() {
+    let mut world = shop();
+    world.replace("wrong");
+    world.pass(1);
+    let view = world.view();
+    let new = view.tasks().filter(|task| task.spec.files[0].version == 2);
+    world.write(new.map(|task| report(task, TaskState::Failed, world.now())).collect());
+    world.pass(15);
+    assert_eq!(world.roll_back_to(0).unwrap().to, 1);
+    assert_eq!(world.reported(), FIRST);
+}
+
+#[test]
+fn a_release_that_lets_its_services_go_back_by_themselves_for_the_first_time_is_rolled_back() {
+    let files = Files { services_roll_back: true, ..Files::of("v2", "v2 missing") };
+    assert_eq!(shop().deploy_files(&files), "rolled-back");
 }
 
 fn is_accepted(world: &World, changes: Vec<Change>) -> bool {

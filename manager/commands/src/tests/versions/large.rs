@@ -1,6 +1,7 @@
 //! Tests secrets that many services use, and services that use many secrets.
 
 use super::client::{Files, stored};
+use crate::tests::releases::stack::{request, service};
 use crate::tests::world::World;
 use weft_core::fixture;
 use weft_proto::command::Change;
@@ -60,8 +61,28 @@ fn a_deployment_does_not_take_a_replacement_under_way_from_its_services() {
 }
 
 #[test]
+fn a_release_of_many_large_services_goes_on_while_their_secret_is_replaced_in_batches() {
+    let secret = stored(SecretOrConfigKind::Secret, false);
+    let mut world = World::with_node(vec![secret.clone().into()]);
+    let stack = |command: &str| {
+        let one = |number| {
+            service(&format!("web{number}"), command, |spec| {
+                spec.task.env = vec![format!("A={}", "a".repeat(8_000))];
+                spec.task.files = vec![fixture::file(&secret, 1)];
+            })
+        };
+        Vec::from_iter((0..24).map(one))
+    };
+    world.deploy(stack("v1"));
+    let number = world.submit(request(stack("v2"))).unwrap();
+    world.pass(2);
+    world.replace("second");
+    assert!(!world.shared().rollouts.is_empty());
+    assert_eq!((world.outcome(number).as_str(), count_on(&world, 2)), ("succeeded", 24));
+}
+
+#[test]
 fn twenty_services_with_fifty_secret_variables_each_fit_into_a_release_that_changes_them_all() {
-    use crate::tests::releases::stack::service;
     let secrets = Vec::from_iter((1..=50).map(|number| {
         let mut secret = fixture::secret(number, 1);
         secret.spec.name = format!("shop_DATABASE_PASSWORD_{number}").parse().unwrap();

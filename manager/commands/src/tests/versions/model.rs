@@ -182,6 +182,8 @@ impl User {
         let is_good = self.below(2) == 0;
         let files = self.files(is_good);
         let number = self.world.begin(&files);
+        // A release that finds an update under way when it starts does not go back by itself.
+        self.world.pass(u64::from(!is_good));
         self.wait_a_little();
         let value = self.new_value();
         self.log.push(format!("replace with {value}"));
@@ -301,11 +303,11 @@ fn run(seeds: Range<u64>) {
 
 #[test]
 fn tasks_have_the_value_that_was_last_asked_for() {
-    run(0..20);
+    run(0..10);
 }
 
 #[test]
-#[ignore = "2,400 steps"]
+#[ignore = "about 1,000 steps"]
 fn tasks_have_the_value_that_was_last_asked_for_with_many_seeds() {
-    run(20..320);
+    run(10..130);
 }

@@ -17,13 +17,9 @@ use weft_core::fixture::{TestStore, cluster};
 use weft_core::store::View;
 use weft_core::transaction::Decision;
 use weft_proto::command::{Change, Command, Conflict};
-use weft_proto::convert::encode_changes;
 use weft_proto::object::{Cluster, Node, Object, Task};
 use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, NodeId, TaskId};
-
-/// Maximum size of an entry of the Raft log, in bytes.
-const MAX_ENTRY: usize = 1 << 20;
 
 #[derive(Default)]
 pub(super) struct World {
@@ -88,8 +84,6 @@ impl World {
         if changes.is_empty() {
             return Ok(false);
         }
-        let size = encode_changes(&changes).len();
-        assert!(size <= MAX_ENTRY, "a transaction of {size} bytes does not fit into the log");
         self.outside.now = self.now().after(Duration::from_millis(1));
         let (before, id) = (self.view(), CommandId::from_entropy(self.outside.number().into()));
         let command = Command { id, at: self.now(), changes, actor: None };
@@ -110,6 +104,7 @@ impl World {
     ) -> Result<T, ApiError> {
         let Decision { changes, outcome } = decision?;
         weft_core::upgrade::check_changes(&self.view(), &changes)?;
+        invariants::check_size(&changes);
         self.write(changes);
         Ok(outcome)
     }

@@ -145,6 +145,7 @@ pub(super) fn replace(
         receiver: None,
         issuer: None,
         grant: Some(Box::new(grant)),
+        rollouts: Default::default(),
     }));
     Ok(changes)
 }

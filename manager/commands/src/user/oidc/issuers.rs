@@ -197,6 +197,7 @@ pub fn add(
         receiver: None,
         issuer: Some(Box::new(issuer.clone())),
         grant: None,
+        rollouts: Default::default(),
     }));
     let moved = if request.move_users { moved_users(state, issuer)? } else { Vec::new() };
     let outcome = moved.iter().map(|user| user.name.to_string()).collect();

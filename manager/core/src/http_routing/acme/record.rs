@@ -121,6 +121,7 @@ pub fn internal_secret(
         receiver: None,
         issuer: None,
         grant: None,
+        rollouts: BTreeMap::new(),
     })
 }
 
