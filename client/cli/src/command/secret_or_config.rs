@@ -1,6 +1,8 @@
 //! `weft secret` and `weft config`.
 
 use crate::cli_context::CliContext;
+use crate::convergence::secret_or_config::rolled_out;
+use crate::convergence::wait::WaitArgs;
 use crate::multi_target::each;
 use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
@@ -15,7 +17,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use weft_client::{Client, Control, RequestError};
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
-use weft_proto::object::Data;
+use weft_proto::object::{Data, SecretOrConfig};
 use weft_proto::spec::{SecretOrConfigKind, SecretOrConfigName};
 use weft_proto::wire;
 
@@ -95,6 +97,8 @@ pub(crate) struct UpdateArgs {
     /// File to read the new content from (at most 500 KiB), or - for standard input
     #[arg(value_name = "FILE")]
     file: PathBuf,
+    #[command(flatten)]
+    wait: WaitArgs,
 }
 
 impl Row for SecretOrConfigRow {
@@ -220,12 +224,13 @@ async fn update(
         }
     };
     let done = client.retry(update).await?;
-    output::text(&done.material.unwrap_or_default().id)?;
+    let updated = SecretOrConfig::try_from(done.material.unwrap_or_default())?;
+    output::text(updated.id.as_str())?;
     if !done.services.is_empty() {
         let services = done.services.join(", ");
         eprintln!("weft: updating services: {services} (see \"weft service ps\" for progress)");
     }
-    Ok(())
+    rolled_out(context, &client, &args.wait, &updated).await
 }
 
 async fn inspect(

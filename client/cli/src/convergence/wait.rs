@@ -74,7 +74,7 @@ impl WaitArgs {
     ///
     /// # Errors
     /// The user interrupted the wait. The error describes what continues in the background.
-    async fn with_timeout<T>(
+    pub(super) async fn with_timeout<T>(
         &self,
         watch: impl Future<Output = T>,
         progressed: &AtomicBool,

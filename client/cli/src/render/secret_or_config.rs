@@ -149,6 +149,7 @@ mod tests {
             receiver: None,
             issuer: None,
             grant: None,
+            rollouts: Default::default(),
         };
         (secret_or_config, vec!["web".to_owned()])
     }

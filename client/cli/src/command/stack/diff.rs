@@ -1,7 +1,7 @@
 //! Decides what has to change in the cluster for a stack. Pure.
 
 use crate::render::service::Counts;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_deploy::ownership::Declarations;
 use weft_deploy::plan::{is_paused, is_replaced, takes_over};
 use weft_proto::object::{Data, Network, SecretOrConfig, SecretOrConfigVersion, Service, Volume};
@@ -20,6 +20,8 @@ pub(super) struct Cluster {
     /// The copies and users of those, and of the volumes that only nodes know of.
     pub(super) listings: Vec<wire::VolumeListing>,
     pub(super) files: Vec<SecretOrConfig>,
+    /// Those of them for which the deployment has no data. Services keep their versions of these.
+    pub(super) unsent: BTreeSet<SecretOrConfigId>,
     pub(super) services: Vec<(Service, Counts)>,
     /// The user sees only the objects of one stack.
     pub(super) is_limited: bool,
@@ -167,7 +169,13 @@ impl Cluster {
             };
             if let Some(file) = self.file(kind, &reference.material_id) {
                 reference.material_id = file.id.to_string();
-                reference.version = file.current();
+                let held = before.files.iter().find(|it| it.material_id == reference.material_id);
+                reference.version = if self.unsent.contains(&file.id) {
+                    // Without one, managers choose the version that the stack uses.
+                    held.map_or(0, |held| held.version)
+                } else {
+                    file.current()
+                };
             }
         }
         for mount in &mut task.mounts {
@@ -193,6 +201,17 @@ impl Cluster {
             })
             .collect();
         spec
+    }
+
+    /// Leaves the versions of what the deployment does not send to the managers, since another release
+    /// may change them before this one's turn.
+    pub(super) fn clear_unsent_versions(&self, spec: &mut wire::ServiceSpec) {
+        for reference in spec.task.iter_mut().flat_map(|task| &mut task.files) {
+            let id = reference.material_id.parse::<SecretOrConfigId>();
+            if id.is_ok_and(|id| self.unsent.contains(&id)) {
+                reference.version = 0;
+            }
+        }
     }
 
     /// Keeps the driver and options of a mount if the file does not name those of its volume, as for an

@@ -31,6 +31,7 @@ fn secret(newest: u64) -> SecretOrConfig {
         receiver: None,
         issuer: None,
         grant: None,
+        rollouts: BTreeMap::new(),
     }
 }
 
@@ -76,6 +77,7 @@ pub(super) fn cluster() -> (Cluster, wire::ServiceSpec) {
         volumes: Vec::new(),
         listings: Vec::new(),
         files: vec![secret],
+        unsent: std::collections::BTreeSet::new(),
         services: vec![(old, counts)],
     };
     (cluster, spec)
@@ -116,6 +118,17 @@ fn an_update_changes_only_the_keys_that_differ() {
     assert_eq!(new.task, old.spec.task);
     spec.name = "other".to_owned();
     assert_eq!(cluster.service(&spec), ServiceChange::Create);
+}
+
+#[test]
+fn a_secret_that_is_not_sent_is_no_change_and_is_submitted_without_a_version() {
+    let (mut cluster, spec) = cluster();
+    cluster.files = vec![secret(5)];
+    cluster.unsent.insert(cluster.files[0].id);
+    assert!(matches!(cluster.service(&spec), ServiceChange::Keep(..)));
+    let mut submitted = cluster.complete_spec(&spec, Some(&cluster.services[0].0));
+    cluster.clear_unsent_versions(&mut submitted);
+    assert_eq!(submitted.task.unwrap().files[0].version, 0);
 }
 
 #[test]

@@ -60,7 +60,7 @@ pub(crate) struct RollbackArgs {
     /// Roll back even if a path then gets other data, or none
     #[arg(long)]
     force: bool,
-    /// Also bring back secrets that were replaced outside of a deployment
+    /// Also bring back secrets that were replaced outside of a deployment, and versions that were rolled back
     #[arg(long)]
     with_secrets: bool,
     #[command(flatten)]

@@ -70,7 +70,7 @@ impl Requests<'_> {
         Ok(())
     }
 
-    /// Stores a new version if the data differs, and returns the latest version number. The
+    /// Stores a new version if the data differs, and returns the number of its version. The
     /// `deferred` services keep theirs.
     pub(super) async fn update_file(
         &self,

@@ -9,6 +9,7 @@ use crate::{fetch, output};
 use anyhow::Context as _;
 use std::collections::BTreeSet;
 use weft_client::Client;
+use weft_proto::object::SecretOrConfig;
 use weft_proto::spec::{SecretOrConfigKind, stack_of};
 use weft_stack::{File, Network, Problems, Stack};
 
@@ -17,7 +18,7 @@ pub(super) const ATTEMPTS: usize = 20;
 
 impl Cluster {
     pub(super) async fn fetch(client: &Client, stack: &Stack) -> anyhow::Result<Cluster> {
-        let mut files = Vec::new();
+        let mut files: Vec<SecretOrConfig> = Vec::new();
         // Only where needed, since viewers may make a dry run, but may not list these.
         for kind in [SecretOrConfigKind::Secret, SecretOrConfigKind::Config] {
             if stack.files.iter().any(|file| file.kind == kind) {
@@ -25,6 +26,10 @@ impl Cluster {
                 files.extend(found.into_iter().map(|(file, _)| file));
             }
         }
+        let sent = stack.files.iter().filter(|file| file.data.is_some());
+        let sent: BTreeSet<_> = sent.map(|file| (file.kind, file.spec.name.as_str())).collect();
+        let unsent = files.iter().filter(|it| !sent.contains(&(it.kind, it.spec.name.as_str())));
+        let unsent = unsent.map(|file| file.id).collect();
         let listings = members::volume_listings(client).await?;
         let volumes = listings.iter().filter_map(|listing| listing.volume.clone());
         let networks = fetch::networks(client, "").await?;
@@ -34,6 +39,7 @@ impl Cluster {
             volumes: volumes.map(TryInto::try_into).collect::<Result<_, _>>()?,
             listings,
             files,
+            unsent,
             services,
             is_limited,
         })

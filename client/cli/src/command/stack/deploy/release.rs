@@ -106,6 +106,7 @@ impl Deployment<'_> {
         let resolve_image =
             self.follows_tag(&service.spec) || is_retry && !has_digest(&service.spec);
         let mut spec = self.cluster.complete_spec(&service.spec, old);
+        self.cluster.clear_unsent_versions(&mut spec);
         if resolve_image && old.is_some() {
             clear_digest(&mut spec);
         }

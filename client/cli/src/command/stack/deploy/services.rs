@@ -87,7 +87,11 @@ impl<'a> Deployment<'a> {
                 self.remove_and_wait(old).await.with_context(cannot_update)?;
                 let created = self
                     .requests
-                    .create_service(&cluster.created_spec(&service.spec), old.stopped, self.force)
+                    .create_service(
+                        &cluster.complete_spec(&service.spec, None),
+                        old.stopped,
+                        self.force,
+                    )
                     .await;
                 created.map(Some).with_context(cannot_create)
             }
@@ -97,7 +101,7 @@ impl<'a> Deployment<'a> {
                 }
                 let created = self
                     .requests
-                    .create_service(&cluster.created_spec(&service.spec), false, self.force)
+                    .create_service(&cluster.complete_spec(&service.spec, None), false, self.force)
                     .await;
                 created.map(Some).with_context(cannot_create)
             }

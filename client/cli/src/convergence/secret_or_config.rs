@@ -1,0 +1,173 @@
+//! Waits until the services that use a secret or config run with a new version of it.
+
+use crate::cli_context::CliContext;
+use crate::convergence::wait::WaitArgs;
+use crate::error::StillRunning;
+use crate::fetch;
+use anyhow::bail;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::sleep;
+use weft_client::{Client, RequestError};
+use weft_proto::SecretOrConfigId;
+use weft_proto::object::{SecretOrConfig, Service, UpdateState};
+
+/// Each poll lists all services.
+const POLL: Duration = Duration::from_millis(500);
+/// Maximum number of services that a message names.
+const MAX_LISTED: usize = 5;
+
+/// How far a service has come with a version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    Done,
+    Updating,
+    Paused,
+    /// Its spec has an older version.
+    Behind,
+}
+
+/// Returns `None` if the service does not use it.
+fn standing(service: &Service, id: SecretOrConfigId, version: u64) -> Option<Standing> {
+    let file = service.spec.task.files.iter().find(|file| file.secret_or_config == id)?;
+    // The next tasks of a job or a stopped service get it.
+    let is_idle = service.stopped || service.spec.mode.is_job();
+    Some(match service.update.as_ref().filter(|_| !is_idle).map(|update| update.state) {
+        _ if file.version < version => Standing::Behind,
+        None | Some(UpdateState::Completed | UpdateState::RollbackCompleted) => Standing::Done,
+        Some(UpdateState::Updating | UpdateState::RollingBack) => Standing::Updating,
+        Some(UpdateState::Paused | UpdateState::RollbackPaused) => Standing::Paused,
+    })
+}
+
+/// The services that do not run with a version.
+#[derive(Debug, Default)]
+struct Remaining {
+    /// The leader is still giving it to services, also to those that the user cannot see.
+    is_rolling_out: bool,
+    waiting: Vec<String>,
+    failed: Vec<String>,
+}
+
+async fn remaining(client: &Client, updated: &SecretOrConfig) -> anyhow::Result<Remaining> {
+    let (id, version) = (updated.id, updated.current());
+    // First, so that the services are at least as new as the end of the rollout.
+    let stored = fetch::secrets_or_configs(client, updated.kind, id.as_str()).await?;
+    let is_rolling_out = stored.iter().any(|(stored, _)| stored.rollouts.contains_key(&version));
+    let mut remaining = Remaining { is_rolling_out, ..Remaining::default() };
+    for (service, _) in fetch::services(client, "").await? {
+        let name = service.spec.name.to_string();
+        match standing(&service, id, version) {
+            None | Some(Standing::Done) => {}
+            Some(Standing::Updating) => remaining.waiting.push(name),
+            Some(Standing::Behind) if is_rolling_out => remaining.waiting.push(name),
+            Some(Standing::Behind) => remaining.failed.push(format!("{name} (rolled back)")),
+            Some(Standing::Paused) => remaining.failed.push(format!("{name} (update paused)")),
+        }
+    }
+    Ok(remaining)
+}
+
+fn listed(names: &[String]) -> String {
+    let shown = Vec::from_iter(names.iter().take(MAX_LISTED).map(String::as_str)).join(", ");
+    match names.len().saturating_sub(MAX_LISTED) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
+/// Waits until every service that uses a secret or config runs with its last version.
+///
+/// # Errors
+/// A service keeps tasks with an older one, the wait timed out, or the user interrupted it.
+pub(crate) async fn rolled_out(
+    context: &CliContext,
+    client: &Client,
+    args: &WaitArgs,
+    updated: &SecretOrConfig,
+) -> anyhow::Result<()> {
+    if args.detach {
+        return Ok(());
+    }
+    let what = format!("{} {}", updated.kind, updated.spec.name);
+    let mut progress_reporter = args.progress_reporter(context, &what);
+    let progressed = AtomicBool::new(false);
+    let mut last = Remaining::default();
+    let watch = async {
+        loop {
+            match remaining(client, updated).await {
+                Ok(now) => {
+                    progressed.fetch_or(now.waiting.len() < last.waiting.len(), Ordering::Relaxed);
+                    last = now;
+                    if !last.is_rolling_out && last.waiting.is_empty() {
+                        return Ok(());
+                    }
+                }
+                Err(error) => match error.downcast_ref::<RequestError>() {
+                    Some(refused) if refused.is_transient() => {
+                        progress_reporter.show_error(&refused.to_string());
+                    }
+                    _ => return Err(error),
+                },
+            }
+            sleep(POLL).await;
+        }
+    };
+    let note = format!("the cluster keeps updating the services that use {what}");
+    let ended: Option<anyhow::Result<()>> = args.with_timeout(watch, &progressed, &note).await?;
+    progress_reporter.finish();
+    let is_over = ended.transpose()?.is_some();
+    if !last.failed.is_empty() {
+        bail!(
+            "{what} has the new data, but tasks may still have the old data in {}: \"weft service \
+             ps\" shows why; fix that, and run this command again",
+            listed(&last.failed)
+        );
+    }
+    if is_over {
+        return Ok(());
+    }
+    let waiting =
+        if last.waiting.is_empty() { "all services".to_owned() } else { listed(&last.waiting) };
+    Err(StillRunning(format!(
+        "the new data of {what} has not reached {waiting} within {}; the cluster keeps trying, \
+         unless a canary release holds their tasks: check them with \"weft service ps\"",
+        crate::render::time::span(args.timeout())
+    ))
+    .into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_proto::fixture::{file, secret, service};
+    use weft_proto::object::UpdateStatus;
+    use weft_proto::time::Timestamp;
+
+    #[test]
+    fn a_service_has_a_version_only_once_its_update_to_that_has_completed() {
+        let password = secret(1, 2);
+        let of = |version, state: Option<UpdateState>| {
+            let mut web = service(1, 1);
+            web.spec.task.files = vec![file(&password, version)];
+            web.update = state.map(|state| UpdateStatus {
+                state,
+                started: Timestamp::default(),
+                ended: None,
+                message: String::new(),
+                restart_from: None,
+                automatic: false,
+                forced: false,
+                shortage: 0,
+                superseded: false,
+            });
+            standing(&web, password.id, 2)
+        };
+        assert_eq!(of(2, None), Some(Standing::Done));
+        assert_eq!(of(2, Some(UpdateState::Completed)), Some(Standing::Done));
+        assert_eq!(of(2, Some(UpdateState::Updating)), Some(Standing::Updating));
+        assert_eq!(of(2, Some(UpdateState::Paused)), Some(Standing::Paused));
+        assert_eq!(of(1, Some(UpdateState::RollbackCompleted)), Some(Standing::Behind));
+        assert_eq!(standing(&service(2, 1), password.id, 2), None);
+    }
+}
