@@ -8,6 +8,7 @@ use crate::image::registry_login;
 use crate::service::{data_check, foreign_writers, replica_volumes, update_order};
 use crate::volume::earlier_data;
 use crate::{lookup, network, secret_or_config, service};
+use std::collections::BTreeSet;
 use weft_core::allocator::{network_demand, shortage};
 use weft_core::caller::Scope;
 use weft_core::store;
@@ -24,6 +25,8 @@ use weft_proto::{CommandId, NetworkId, SecretOrConfigId, ServiceId, wire};
 pub struct DryRun {
     before: State,
     written: Vec<Service>,
+    /// The secrets and configs whose data the deployment sends.
+    sent: BTreeSet<SecretOrConfigId>,
     /// The deployment is checked as one without `--force`.
     is_unforced: bool,
     state: State,
@@ -34,7 +37,15 @@ pub struct DryRun {
 impl DryRun {
     /// Starts from a state.
     pub fn new(state: State, scope: Scope, now: Timestamp) -> Self {
-        DryRun { before: state.clone(), written: Vec::new(), is_unforced: false, state, scope, now }
+        DryRun {
+            before: state.clone(),
+            written: Vec::new(),
+            sent: BTreeSet::new(),
+            is_unforced: false,
+            state,
+            scope,
+            now,
+        }
     }
 
     /// Returns the warnings about the data of the services that were written.
@@ -131,7 +142,7 @@ impl DryRun {
 
     /// Returns the changes of a request, and the service whose spec it writes.
     fn decide(
-        &self,
+        &mut self,
         request: Request,
         bits: u128,
     ) -> Result<(Vec<Change>, Option<Service>), ApiError> {
@@ -172,6 +183,16 @@ impl DryRun {
     fn service_spec(&self, spec: Option<wire::ServiceSpec>) -> Result<wire::ServiceSpec, ApiError> {
         let mut spec = spec.ok_or(ApiError::Incomplete("service spec"))?;
         registry_login::take_sent(&mut spec, &self.scope)?;
+        // The client cannot name the version that its data would get.
+        let files = spec.task.iter_mut().flat_map(|task| &mut task.files);
+        for file in files.filter(|file| file.version == 0) {
+            let kind = SecretOrConfigKind::try_from(file.kind()).ok();
+            let find = |kind| {
+                lookup::secret_or_config(&self.state, &self.scope, kind, &file.material_id).ok()
+            };
+            let sent = kind.and_then(find).filter(|found| self.sent.contains(&found.id));
+            file.version = sent.map_or(0, |sent| sent.current());
+        }
         Ok(spec)
     }
 
@@ -188,7 +209,7 @@ impl DryRun {
     }
 
     fn update_file(
-        &self,
+        &mut self,
         kind: SecretOrConfigKind,
         request: wire::UpdateMaterialRequest,
     ) -> Result<Vec<Change>, ApiError> {
@@ -196,6 +217,7 @@ impl DryRun {
         let data = Data::new(request.data);
         let updated =
             secret_or_config::update(&self.state, &self.scope, kind, target, &data, deferred)?;
+        self.sent.insert(updated.outcome.secret_or_config.id);
         Ok(updated.changes)
     }
 }

@@ -30,8 +30,8 @@ impl From<FileArg> for wire::FileReference {
 }
 
 impl FileArg {
-    /// Adds the file to a service. If the service already has it, it keeps its position and any
-    /// omitted options, and gets the latest version of the data.
+    /// Adds the file to a service. If the service already has it, it keeps its position, any
+    /// omitted options and the version of the data.
     ///
     /// # Errors
     /// The path belongs to another secret or config.

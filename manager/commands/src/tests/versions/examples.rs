@@ -1,6 +1,7 @@
 //! Tests the rules one by one.
 
 use super::client::{Files, stored};
+use crate::dry_run::DryRun;
 use crate::error_kind::ErrorKind;
 use crate::release::requests::NewRelease;
 use crate::release::verdict::Observed;
@@ -10,9 +11,11 @@ use crate::tests::world::tasks::report;
 use weft_core::caller::Scope;
 use weft_core::fixture;
 use weft_core::secret_or_config::tidy;
+use weft_core::store::State;
 use weft_proto::command::{Change, Command};
 use weft_proto::spec::SecretOrConfigKind::{Config, Secret};
 use weft_proto::task_state::TaskState;
+use weft_proto::wire::deployment_request::Request;
 use weft_proto::{CommandId, wire};
 
 const FIRST: &str = "web:first worker:first";
@@ -200,6 +203,33 @@ fn a_rollback_without_a_number_undoes_a_replacement_whose_update_has_failed() {
 fn a_release_that_lets_its_services_go_back_by_themselves_for_the_first_time_is_rolled_back() {
     let files = Files { services_roll_back: true, ..Files::of("v2", "v2 missing") };
     assert_eq!(shop().deploy_files(&files), "rolled-back");
+}
+
+#[test]
+fn the_check_of_a_deployment_gives_its_services_the_data_that_it_sends() {
+    let world = shop();
+    let mut check = DryRun::new(State::clone(&world.view()), Scope::Root, world.now());
+    let mut spec = world.service_named("web").spec;
+    spec.task.files[0].version = 0;
+    let requests = [
+        Request::UpdateSecret(wire::UpdateMaterialRequest {
+            target: "pw1".to_owned(),
+            data: b"second".to_vec(),
+            deferred_services: vec!["web".to_owned(), "worker".to_owned()],
+            ..Default::default()
+        }),
+        Request::UpdateService(wire::UpdateServiceRequest {
+            target: "web".to_owned(),
+            spec: Some((&spec).into()),
+            ..Default::default()
+        }),
+    ];
+    for (bits, request) in (1 << 100..).zip(requests) {
+        let request = wire::DeploymentRequest { request: Some(request), ..Default::default() };
+        check.apply(request, bits).unwrap();
+    }
+    let web = check.state().service(world.service_named("web").id).unwrap();
+    assert_eq!(web.spec.task.files[0].version, 2);
 }
 
 fn is_accepted(world: &World, changes: Vec<Change>) -> bool {

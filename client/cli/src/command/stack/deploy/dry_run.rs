@@ -176,7 +176,7 @@ fn plan_services<'a>(stack: &'a Stack, cluster: &Cluster, prune: bool) -> Vec<Pl
                 add("create", name, place, create());
             }
             ServiceChange::Update(old, mut update) => {
-                // The newest versions, which the requests before this one may create.
+                // Managers choose those in use, or those that the requests before this one create.
                 for file in update.spec.task.iter_mut().flat_map(|task| &mut task.files) {
                     file.version = 0;
                 }
