@@ -223,6 +223,7 @@ mod tests {
             receiver: None,
             issuer: None,
             grant: None,
+            rollouts: Default::default(),
         };
         let used_by = vec!["web".to_owned()];
         let in_use = vec![VersionInUse { version: 2, services: used_by.clone() }];

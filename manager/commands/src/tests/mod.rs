@@ -12,5 +12,6 @@ mod secret_variables;
 mod seeds;
 mod split_volumes;
 mod updates;
+mod versions;
 mod volume_jobs;
 mod world;
