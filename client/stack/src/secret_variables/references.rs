@@ -68,7 +68,7 @@ impl Resolver<'_> {
     fn declare(&mut self, file: &File) {
         let name = &file.spec.name;
         self.declared.insert(name.clone());
-        let stored = self.secrets.stored().iter().find(|(_, secret)| *secret == name);
+        let stored = self.secrets.stored().iter().find(|(_, it)| it.eq_ignore_ascii_case(name));
         if let Some((variable, _)) = stored.filter(|_| !file.is_external()) {
             let text = format!(
                 "secret {name} holds the secret variable {variable}: give this one another name"
@@ -173,9 +173,9 @@ impl Resolver<'_> {
             ObjectName { text, external: false }.fitted::<SecretOrConfigName>().text
         };
         let is_taken = |name: &str| {
+            let used = self.used.values().map(|file| &file.spec.name);
             self.secrets.is_taken(name)
-                || self.declared.contains(name)
-                || self.used.values().any(|file| file.spec.name == name)
+                || self.declared.iter().chain(used).any(|other| other.eq_ignore_ascii_case(name))
         };
         let mut wanted = usual.clone();
         while is_taken(&fitted(&wanted)) {

@@ -318,3 +318,16 @@ fn the_merged_file_shows_references_which_cannot_be_deployed_as_text() {
     assert!(project.to_yaml().contains(shown));
     assert!(crate::fixture::project(&[&project.to_yaml()]).is_err());
 }
+
+#[test]
+fn a_name_that_differs_only_in_case_is_taken_as_it_is_for_managers() {
+    let rest = "secrets: {pw: {environment: PW}}";
+    let declared = Caller { rest, ..Caller::giving("PW", "sesame") }.stack("secrets: [pw]");
+    assert_eq!(data(&declared, "shop_pw"), "${secret:shop_PW.variable}");
+    let existing = Caller::giving("PW", "sesame").with_secret("shop_pw", "shop", None);
+    assert_eq!(data(&existing.stack(URL), "shop_PW.variable"), "sesame");
+    let both = Caller::default().with_file("a.env", "PW=a\npw=b", None).stack("env_file: a.env");
+    assert_eq!([data(&both, "shop_PW"), data(&both, "shop_pw.variable")], ["a", "b"]);
+    let error = Caller { rest, ..Caller::colleague() }.error(URL);
+    assert!(error.contains("holds the secret variable PW"), "{error}");
+}

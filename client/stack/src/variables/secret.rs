@@ -163,8 +163,9 @@ impl SecretVariables {
         self.value(name).is_some() || self.stored.contains_key(name)
     }
 
+    /// Checks whether the cluster has a secret of this name, in which case makes no difference.
     pub(crate) fn is_taken(&self, secret: &str) -> bool {
-        self.taken.contains(secret)
+        self.taken.iter().any(|taken| taken.eq_ignore_ascii_case(secret))
     }
 
     /// Finds the secret env file that has this content.
