@@ -37,6 +37,8 @@ const OPENING: &str = "${secret:";
 pub(crate) struct Facts {
     /// The secret variables that have a plain value, each with where that is.
     plain: BTreeMap<String, String>,
+    /// Those of them to which an option has given a secret value too.
+    given: BTreeSet<String>,
     /// The names of the stack's stored variables, and of their secrets.
     stored: BTreeMap<String, String>,
     /// The variables that look like passwords, if the stack has no secret ones.
@@ -72,7 +74,8 @@ impl Facts {
         } else {
             BTreeSet::new()
         };
-        Facts { plain, stored, passwords }
+        let given = plain.keys().filter(|name| project.secrets.value(name).is_some());
+        Facts { given: given.cloned().collect(), plain, stored, passwords }
     }
 }
 
@@ -177,7 +180,10 @@ impl Stack {
                 old.is_empty() || old.values().any(|task| refers_to(task, secret))
             };
             let is_in_files = self.files.iter().any(|it| it.variable() == Some(name.as_str()));
-            if is_in_files || self.variables.stored.get(name).is_some_and(is_in_use) {
+            if is_in_files
+                || self.variables.given.contains(name)
+                || self.variables.stored.get(name).is_some_and(is_in_use)
+            {
                 review.mistakes.push(format!(
                     "stack {} keeps {name} secret, but here it has a plain value, {source}: remove \
                      that value to use the secret one, or pass it with --secret-env-file or \

@@ -331,3 +331,10 @@ fn a_name_that_differs_only_in_case_is_taken_as_it_is_for_managers() {
     let error = Caller { rest, ..Caller::colleague() }.error(URL);
     assert!(error.contains("holds the secret variable PW"), "{error}");
 }
+
+#[test]
+fn an_env_file_does_not_silently_keep_plain_what_an_option_makes_secret() {
+    let caller = Caller { files: vec![("a.env", "PW=sesame")], ..Caller::giving("PW", "sesame") };
+    let mistakes = caller.stack("env_file: a.env").review_variables(&[]).mistakes;
+    assert!(matches!(&mistakes[..], [text] if text.contains("in the env_file")), "{mistakes:?}");
+}
