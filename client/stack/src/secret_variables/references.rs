@@ -46,10 +46,11 @@ pub(crate) fn resolve(
     for name in project.mentioned.iter().filter(|name| secrets.value(name).is_some()) {
         resolver.secret_of(name, &project.tree.place);
     }
-    for variable in resolver.used.into_values() {
+    // They come first, so that managers know them when they check the secrets that refer to them.
+    for variable in resolver.used.into_values().rev() {
         // A stored variable can also be mounted, as an external secret.
         files.retain(|file| (file.kind, &file.spec.name) != (variable.kind, &variable.spec.name));
-        files.push(variable);
+        files.insert(0, variable);
     }
 }
 

@@ -173,6 +173,7 @@ fn the_content_of_a_secret_refers_to_the_variable_but_a_build_gets_its_value() {
     let keys = "secrets: [url], build: {secrets: [npm]}";
     let stack = Caller { rest, ..Caller::giving("PW", "sesame") }.stack(keys);
     assert_eq!(data(&stack, "shop_url"), "db://${secret:shop_PW}");
+    assert_eq!(stack.files[0].variable(), Some("PW"));
     assert!(matches!(&task(&stack).files[..], [url, pw] if url.has_variables && pw.variable));
     let recipe = |stack: &Stack| stack.services[0].build.clone().unwrap().recipe;
     assert_eq!(recipe(&stack).unwrap().secrets[0].1.bytes(), b"sesame");

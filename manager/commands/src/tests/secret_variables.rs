@@ -5,10 +5,11 @@ use crate::{secret_or_config, service};
 use weft_core::caller::Scope;
 use weft_core::fixture;
 use weft_core::store::State;
+use weft_proto::label::KnownLabel;
 use weft_proto::object::{Data, SecretOrConfig, Service};
 use weft_proto::spec::SecretOrConfigKind::Secret;
 use weft_proto::spec::secret_variable::MAX_VALUE_BYTES;
-use weft_proto::spec::{BIND_PATH_LABEL, Delivery, FileRef, ServiceSpec};
+use weft_proto::spec::{BIND_PATH_LABEL, Delivery, FileRef, STACK_LABEL, ServiceSpec};
 use weft_proto::wire;
 
 /// A service with the secret `pw1` in a URL.
@@ -91,4 +92,26 @@ fn an_update_is_refused_if_a_variable_cannot_hold_its_value() {
         let error = update(value).err().unwrap().to_string();
         assert!(error.contains(reason) && !error.contains("hunter2"), "{error}");
     }
+}
+
+#[test]
+fn no_task_gets_the_reference_to_a_variable_of_a_stack_as_the_text_of_a_secret() {
+    let (mut variable, mut url) = (fixture::secret(1, 1), fixture::secret(2, 1));
+    variable.spec.labels.insert(KnownLabel::Variable.key().to_owned(), "PW".to_owned());
+    url.versions.get_mut(&1).unwrap().data = Data::new(b"db://${secret:pw1}".to_vec());
+    let (used, file) = (fixture::variable(&variable, 1), fixture::file(&url, 1));
+    let expanded = FileRef { delivery: Delivery::FileWithVariables, ..file.clone() };
+    let is_accepted = |stack: &str, files: &[&FileRef]| {
+        let (mut variable, mut url) = (variable.clone(), url.clone());
+        variable.spec.labels.insert(STACK_LABEL.to_owned(), "shop".to_owned());
+        url.spec.labels.insert(STACK_LABEL.to_owned(), stack.to_owned());
+        let state = fixture::state(vec![fixture::cluster().into(), variable.into(), url.into()]);
+        let mut spec = web().spec;
+        spec.task.files = files.iter().copied().cloned().collect();
+        read(&state, &spec).is_ok()
+    };
+    assert!(is_accepted("shop", &[&expanded, &used]));
+    assert!(!is_accepted("shop", &[&file, &used]));
+    assert!(!is_accepted("shop", &[&expanded]));
+    assert!(is_accepted("blog", &[&file]));
 }

@@ -1,11 +1,15 @@
 //! Validates the secret variables of a spec, so that no node gets a value that it cannot pass on.
 
 use crate::error_kind::{Classify, ErrorKind};
-use std::collections::BTreeMap;
-use weft_core::store::State;
-use weft_proto::object::SecretOrConfig;
+use std::collections::{BTreeMap, BTreeSet};
+use weft_core::store::{Claim, State};
+use weft_proto::label::KnownLabel;
+use weft_proto::object::{Data, ObjectKey, SecretOrConfig};
 use weft_proto::spec::secret_variable::{ExpandError, SecretVariables, ValueError, reference};
-use weft_proto::spec::{BIND_PATH_LABEL, FileRef, SecretOrConfigName, ServiceSpec, TaskSpec};
+use weft_proto::spec::{
+    BIND_PATH_LABEL, FileRef, SecretOrConfigKind, SecretOrConfigName, ServiceSpec, TaskSpec,
+    stack_of,
+};
 
 /// Explains why a service cannot have its secret variables. It quotes no value, and names no service,
 /// which the caller may not be allowed to see.
@@ -24,6 +28,12 @@ pub(super) enum VariableError {
          --template, or mount it as a file"
     )]
     Template(SecretOrConfigName),
+    #[error(
+        "secret {name} contains the secret variable in {variable}, and a service that is not \
+         deployed with both would get the reference as text: deploy all services that mount it from \
+         the stack's files, or give the others a secret of their own"
+    )]
+    Unexpanded { name: SecretOrConfigName, variable: SecretOrConfigName },
     #[error(transparent)]
     Expand(#[from] ExpandError),
 }
@@ -74,8 +84,18 @@ pub(super) fn check(
             .insert(file.name.as_str(), data.bytes())
             .map_err(|source| VariableError::Value { name, source })?;
     }
-    for (_, data) in task.files.iter().filter(|file| file.has_variables()).filter_map(find) {
-        variables.expand_file(data)?;
+    for file in task.files.iter().filter(|file| !file.is_variable() && !file.is_tree()) {
+        let Some((secret, data)) = find(file) else { continue };
+        let is_expanded = |name: &SecretOrConfigName| {
+            file.has_variables() && variables.is_used_in(&reference(name.as_str()))
+        };
+        let mut contained = contained_variables(state, secret, data).into_iter();
+        if let Some(variable) = contained.find(|name| !is_expanded(name)) {
+            return Err(VariableError::Unexpanded { name: file.name.clone(), variable });
+        }
+        if file.has_variables() {
+            variables.expand_file(data)?;
+        }
     }
     if variables.is_empty() {
         return Ok(());
@@ -89,6 +109,31 @@ pub(super) fn check(
         variables.expand_command(&health.command)?;
     }
     Ok(())
+}
+
+/// Finds the references in a stack's secret to the secret variables of that stack. Any others are text.
+fn contained_variables(
+    state: &State,
+    secret: &SecretOrConfig,
+    data: &Data,
+) -> Vec<SecretOrConfigName> {
+    let is_variable = |it: &SecretOrConfig| it.spec.labels.contains_key(KnownLabel::Variable.key());
+    let stack = stack_of(&secret.spec.labels);
+    if secret.kind != SecretOrConfigKind::Secret || stack.is_none() || is_variable(secret) {
+        return Vec::new();
+    }
+    let text = std::str::from_utf8(data.bytes()).unwrap_or_default();
+    let empty = reference("");
+    let rests = text.split(empty.trim_end_matches('}')).skip(1);
+    let names: BTreeSet<&str> = rests.filter_map(|rest| Some(rest.split_once('}')?.0)).collect();
+    let variable = |name: &str| {
+        let claim = Claim::SecretOrConfigName(SecretOrConfigKind::Secret, name.parse().ok()?);
+        let ObjectKey::SecretOrConfig(_, id) = state.holder(&claim)? else { return None };
+        let found = state.secret_or_config(id)?;
+        let is_own = is_variable(found) && stack_of(&found.spec.labels) == stack;
+        is_own.then(|| found.spec.name.clone())
+    };
+    names.into_iter().filter_map(variable).collect()
 }
 
 fn refers_to(task: &TaskSpec, secret: &SecretOrConfigName) -> bool {
