@@ -25,8 +25,8 @@ impl FromStr for EnvSecret {
 }
 
 impl EnvSecret {
-    /// Sets the variable, with the latest version of its secret. Managers drop the reference to a secret
-    /// that it had before.
+    /// Sets the variable, and leaves the version of its secret to managers. They drop the reference to a
+    /// secret that it had before.
     pub(crate) fn put(&self, task: &mut wire::TaskSpec) {
         let secret = self.secret.as_str();
         env::put(&mut task.env, format!("{}={}", self.name, reference(secret)));

@@ -257,10 +257,16 @@ impl ListChanges {
         for added in self.secret_add.iter().chain(&self.config_add) {
             added.clone().add(files).map_err(anyhow::Error::msg)?;
         }
-        keep_order(files, &old, |old, new| {
+        let is_same = |old: &wire::FileReference, new: &wire::FileReference| {
             let named = [&old.name, &old.material_id].contains(&&new.material_id);
-            old.kind == new.kind && named
-        });
+            old.kind == new.kind && old.variable == new.variable && named
+        };
+        // A secret that moves to another target still contains its variables.
+        for file in files.iter_mut() {
+            let had_variables = old.iter().any(|old| old.has_variables && is_same(old, file));
+            file.has_variables |= had_variables;
+        }
+        keep_order(files, &old, is_same);
         Ok(())
     }
 

@@ -287,5 +287,16 @@ fn a_secret_variable_is_added_once_and_is_not_removed_as_a_file() {
         files.iter().map(|file| file.version).collect::<Vec<_>>()
     };
     assert_eq!(versions("--secret-rm pw1"), [4]);
-    assert_eq!(versions("--env-secret A=pw1"), [0], "the latest version");
+    assert_eq!(versions("--env-secret A=pw1"), [0], "managers choose the version");
+}
+
+#[test]
+fn a_secret_with_variables_keeps_them_at_another_target() {
+    let mut file = weft_proto::fixture::file(&weft_proto::fixture::secret(1, 1), 1);
+    file.delivery = weft_proto::spec::Delivery::FileWithVariables;
+    let mut old = test_objects::service(3);
+    old.spec.task.files = vec![file];
+    let moved = changed_from(&old, "--secret-rm pw1 --secret-add source=pw1,target=/url");
+    let files = moved.unwrap().task.unwrap().files;
+    assert!(matches!(&files[..], [it] if it.has_variables && it.target == "/url"), "{files:?}");
 }
