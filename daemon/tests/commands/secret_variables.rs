@@ -3,7 +3,14 @@
 use crate::fake::Fake;
 use crate::{Run, weft_with};
 use std::path::Path;
+use weft_proto::protocol::ProtocolVersion;
 use weft_proto::{fixture, wire};
+
+fn upgraded() -> Fake {
+    let fake = Fake::start();
+    fake.state.lock().unwrap().protocol = ProtocolVersion::CURRENT.number().into();
+    fake
+}
 
 /// Deploys a service that uses `PW`, which the stack has stored.
 fn deploy(fake: &Fake, options: &[&str], variables: &[(&str, &Path)]) -> Run {
@@ -37,7 +44,7 @@ fn changes(fake: &Fake) -> usize {
 
 #[test]
 fn a_deployment_without_the_value_refers_to_the_stored_one() {
-    let fake = Fake::start();
+    let fake = upgraded();
     let run = deploy(&fake, &[], &[]);
     assert_eq!(run.code, 0, "{run:?}");
     let task = fake.state.lock().unwrap().services[0].spec.clone().unwrap().task.unwrap();
@@ -48,7 +55,7 @@ fn a_deployment_without_the_value_refers_to_the_stored_one() {
 
 #[test]
 fn a_plain_value_for_a_stored_variable_needs_force() {
-    let fake = Fake::start();
+    let fake = upgraded();
     let plain = [("PW", Path::new("sesame"))];
     let run = deploy(&fake, &[], &plain);
     assert!(run.err.contains("keeps PW secret") && !run.err.contains("sesame"), "{run:?}");
@@ -58,7 +65,7 @@ fn a_plain_value_for_a_stored_variable_needs_force() {
 
 #[test]
 fn an_encrypted_file_without_sops_changes_nothing() {
-    let fake = Fake::start();
+    let fake = upgraded();
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("a.env");
     let value = "ENC[AES256_GCM,data:WA==,iv:qX,tag:vM,type:str]";
@@ -67,4 +74,14 @@ fn an_encrypted_file_without_sops_changes_nothing() {
     let run = deploy(&fake, &options, &[("PATH", dir.path())]);
     assert!(run.err.contains("sops cannot be run"), "{run:?}");
     assert_eq!((run.code, changes(&fake)), (1, 0));
+}
+
+#[test]
+fn a_manager_of_the_previous_release_is_sent_no_reference() {
+    let fake = Fake::start();
+    let create = ["service", "create", "--env-secret", "A=pw", "--", "serve"];
+    for run in [deploy(&fake, &[], &[]), weft_with(&fake.socket(), &create, &[])] {
+        assert!(run.code == 1 && run.err.contains("upgrade is finalized"), "{run:?}");
+    }
+    assert_eq!(changes(&fake) + fake.cluster.calls("CreateService"), 0);
 }

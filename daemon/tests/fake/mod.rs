@@ -29,6 +29,8 @@ pub(crate) struct State {
     pub(crate) limited: bool,
     /// Autolock is on, and the manager has not been unlocked.
     pub(crate) locked: bool,
+    /// The cluster's protocol, as the listing of services has it.
+    pub(crate) protocol: u32,
     pub(crate) init: Option<wire::InitRequest>,
     pub(crate) services: Vec<wire::Service>,
     pub(crate) networks: Vec<wire::Network>,

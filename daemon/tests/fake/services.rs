@@ -176,7 +176,8 @@ fn list_services(
     if services.is_empty() && !target.is_empty() {
         return Err(no_service(&target));
     }
-    Ok(wire::ListServicesResponse { services, ..wire::ListServicesResponse::default() })
+    let protocol = state.protocol;
+    Ok(wire::ListServicesResponse { services, protocol, ..wire::ListServicesResponse::default() })
 }
 
 fn list_tasks(

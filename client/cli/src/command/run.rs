@@ -125,6 +125,7 @@ async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<AccessE
     let client = context.connect().await?;
     let (like, _) = fetch::service(&client, &args.like).await?;
     let spec = spec(&like, args, streams, &environment::variable, rand::random::<u32>())?;
+    fetch::check_variables_work(&client, &[&spec]).await?;
     let created = create(context, &client, spec).await?;
     let name = &created.spec.name;
     let Some(streams) = streams else {

@@ -74,6 +74,25 @@ pub(crate) async fn deployed_with_values(client: &Client) -> anyhow::Result<Depl
     read_deployed(listed)
 }
 
+/// Refuses secret variables before the upgrade is finalized. A manager of the previous release does not
+/// know them, and would start the program with the text of a reference as its password.
+pub(crate) async fn check_variables_work(
+    client: &Client,
+    specs: &[&wire::ServiceSpec],
+) -> anyhow::Result<()> {
+    let has_variables = specs
+        .iter()
+        .any(|spec| spec.task.iter().flat_map(|task| &task.files).any(|file| file.variable));
+    if has_variables {
+        anyhow::ensure!(
+            Migration::of_listing(&list(client, "").await?).is_none(),
+            "secret variables cannot be used until the cluster's upgrade is finalized, since nodes of \
+             the previous release do not know them: upgrade all nodes, with \"weft node upgrade\""
+        );
+    }
+    Ok(())
+}
+
 fn read_deployed(listed: wire::ListServicesResponse) -> anyhow::Result<Deployed> {
     Ok(Deployed {
         migration: Migration::of_listing(&listed),

@@ -15,7 +15,7 @@ use crate::value::generic_resource::GenericResource;
 use crate::value::label::Label;
 use crate::value::port::PublishedPort;
 use crate::value::{env, file, network, port};
-use crate::{environment, output};
+use crate::{environment, fetch, output};
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
@@ -219,6 +219,7 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
         eprintln!("weft: {warning}");
     }
     let client = context.connect().await?;
+    fetch::check_variables_work(&client, &[&spec]).await?;
     image::attach_login(&mut spec, with_login)?;
     let request =
         wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id(), force };

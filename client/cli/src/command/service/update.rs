@@ -151,6 +151,7 @@ async fn send(
     let (old, _) = fetch::service(client, &args.target).await?;
     let names = network_names(client).await?;
     let (mut spec, warnings) = spec(&old, args.clone(), &names, &environment::variable)?;
+    fetch::check_variables_work(client, &[&spec]).await?;
     image::attach_login(&mut spec, args.with_registry_auth)?;
     let request = wire::UpdateServiceRequest {
         target: old.id.to_string(),

@@ -60,6 +60,8 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         };
         stack.select(&args.service, exists).map_err(anyhow::Error::msg)?;
     }
+    let specs: Vec<_> = stack.services.iter().map(|service| &service.spec).collect();
+    crate::fetch::check_variables_work(&client, &specs).await?;
     obstacles.mistakes.extend(mistakes::find(&deployed, &stack, &args));
     files::print_hints(&differences::hints(&deployed, &stack));
     let requests = Requests { context, client: &client };
