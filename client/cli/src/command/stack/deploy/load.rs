@@ -34,20 +34,15 @@ async fn add_stored(
     stack: &str,
     secrets: &mut SecretVariables,
 ) -> anyhow::Result<()> {
-    match fetch::secrets_or_configs(client, SecretOrConfigKind::Secret, "").await {
-        Ok(found) => found.iter().for_each(|(secret, _)| secrets.add_existing(stack, &secret.spec)),
-        // Viewers may not list secrets, but may make dry runs of stacks that have none.
-        Err(error) if is_denied(&error) && !has_variables(client, stack).await? => {}
-        Err(error) => return Err(error),
+    let listed = fetch::secrets_or_configs(client, SecretOrConfigKind::Secret, "").await;
+    if listed.as_ref().is_err_and(is_denied) {
+        // It tells a viewer that the deployment is refused, and not just this listing.
+        fetch::deployed_with_values(client).await?;
+    }
+    for (secret, _) in listed? {
+        secrets.add_existing(stack, &secret.spec);
     }
     Ok(())
-}
-
-async fn has_variables(client: &Client, stack: &str) -> anyhow::Result<bool> {
-    let services = fetch::deployed(client).await?.services;
-    let specs = services.iter().map(|(service, _)| &service.spec);
-    let own = specs.filter(|spec| weft_proto::spec::stack_of(&spec.labels) == Some(stack));
-    Ok(own.flat_map(|spec| &spec.task.files).any(|file| file.is_variable()))
 }
 
 fn read(args: &DeployArgs, secrets: &SecretVariables) -> anyhow::Result<Stack> {
@@ -71,16 +66,14 @@ mod tests {
     use weft_client::fake::FakeCluster;
     use weft_proto::wire;
 
-    async fn add_with(listing_error: Status) -> anyhow::Result<()> {
-        let cluster = FakeCluster::default()
-            .fails("ListSecrets", listing_error)
-            .returns("ListServices", &wire::ListServicesResponse::default());
-        add_stored(&Client::new(cluster.channel()), "shop", &mut SecretVariables::default()).await
-    }
-
     #[tokio::test]
-    async fn only_a_viewer_goes_on_without_the_names_of_the_stored_variables() {
-        assert!(add_with(Status::permission_denied("no")).await.is_ok());
-        assert!(add_with(Status::internal("broken")).await.is_err());
+    async fn a_viewer_is_told_that_the_deployment_is_refused() {
+        let role = wire::UserRole::Viewer.into();
+        let cluster = FakeCluster::default()
+            .fails("ListSecrets", Status::permission_denied("no"))
+            .returns("ListServices", &wire::ListServicesResponse { role, ..Default::default() });
+        let client = Client::new(cluster.channel());
+        let error = add_stored(&client, "shop", &mut SecretVariables::default()).await.unwrap_err();
+        assert!(error.to_string().contains("deploying stacks is not permitted"), "{error}");
     }
 }
