@@ -9,9 +9,14 @@ use weft_proto::command::{
     AppliedCommand, Change, Command, CommandResult, Conflict, ConflictKind, Precondition,
 };
 use weft_proto::object::{Meta, Network, Object, ObjectKey, SecretOrConfig, Task};
+use weft_proto::protocol::ProtocolVersion;
 use weft_proto::spec::TaskSpec;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
+
+/// The first protocol with [`check_dropped_versions`]. It is a fixed number, and not the current one:
+/// later releases must apply an entry as the release did that wrote it.
+const KEEPS_RELEASED_VERSIONS: ProtocolVersion = ProtocolVersion::new(7);
 
 /// Holds the result of applying a command.
 #[derive(Clone, Debug)]
@@ -359,8 +364,8 @@ fn check_secret_or_config(
         return refuse(ConflictKind::Invalid, message);
     }
     let old = state.secret_or_config(secret_or_config.id);
-    // The previous release lacks this rule, and replicas must agree.
-    if let Some(old) = old.filter(|_| state.is_finalized()) {
+    let has_rule = state.cluster().is_some_and(|it| it.protocol >= KEEPS_RELEASED_VERSIONS);
+    if let Some(old) = old.filter(|_| has_rule) {
         check_dropped_versions(state, old, secret_or_config)?;
     }
     if old.is_none_or(|old| old.current() == secret_or_config.current())
