@@ -45,7 +45,8 @@ pub(crate) fn advance(state: &State) -> Vec<Vec<Change>> {
     };
     let rollout = Rollout { state, secret_or_config, version: *version, deferred };
     // One that has changed since the request, so that it cannot have the version, keeps its own.
-    let mut transactions = rollout.transactions(rollout.services().flatten().collect(), BYTES);
+    let services = rollout.services().flatten().filter(|service| !rollout.has_had(service.id));
+    let mut transactions = rollout.transactions(services.collect(), BYTES);
     if transactions.is_empty() {
         let mut done = SecretOrConfig::clone(secret_or_config).without_data();
         done.rollouts.remove(version);
@@ -60,8 +61,19 @@ impl Rollout<'_> {
     }
 
     fn is_behind(&self, spec: &ServiceSpec) -> bool {
-        let has = version_of(&spec.task, self.secret_or_config.id);
-        has.is_some_and(|has| has < self.version) && !self.defers(spec)
+        let id = self.secret_or_config.id;
+        let mut files = spec.task.files.iter().filter(|file| file.secret_or_config == id);
+        files.any(|file| file.version < self.version) && !self.defers(spec)
+    }
+
+    /// Checks whether a service has got tasks with the version since the request. If it is behind all
+    /// the same, it was rolled back. To give it a wrong value again and again would never end.
+    fn has_had(&self, service: ServiceId) -> bool {
+        let SecretOrConfig { id, meta, .. } = self.secret_or_config;
+        self.state.tasks_of_service(service).any(|task| {
+            task.meta.created_at >= meta.updated_at
+                && version_of(&task.spec, *id) == Some(self.version)
+        })
     }
 
     pub(super) fn with_version(&self, spec: &ServiceSpec) -> ServiceSpec {
@@ -154,5 +166,50 @@ impl Rollout<'_> {
             // If the step cannot have it, it is refused when its turn comes.
             *spec = self.given_to(spec).unwrap_or_else(|_| self.with_version(spec));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_core::fixture::{TaskFixture, after, file, secret, service, state, task};
+    use weft_proto::task_state::TaskState;
+    use weft_proto::time::Timestamp;
+
+    /// Lets the leader roll out version 2, which was requested at the time 10. The service has these
+    /// versions, and a task with version 2 that was created at `tried`. Returns its versions afterwards.
+    fn rolled_out(versions: &[u64], tried: i64) -> Vec<u64> {
+        let mut password = secret(1, 2);
+        let with = |versions: &[u64]| {
+            let mut web = service(1, 1);
+            for version in versions {
+                let mut mounted = file(&password, *version);
+                mounted.target = format!("/run/secrets/{version}");
+                web.spec.task.files.push(mounted);
+            }
+            web
+        };
+        let (web, failed) = (with(versions), task(1, &with(&[2])).state(TaskState::Failed));
+        let id = web.id;
+        password.rollouts.insert(2, BTreeSet::new());
+        let mut now = state(vec![web.into()]);
+        now = after(&now, Timestamp::from_millis(10), vec![Change::create(password)]);
+        now = after(&now, Timestamp::from_millis(tried), vec![Change::create(failed)]);
+        for _ in 0..2 {
+            now = after(&now, Timestamp::from_millis(30), advance(&now).concat());
+        }
+        assert!(!is_under_way(&now));
+        now.service(id).unwrap().spec.task.files.iter().map(|file| file.version).collect()
+    }
+
+    #[test]
+    fn a_service_that_goes_back_during_a_rollout_gets_the_version_only_by_a_later_request() {
+        assert_eq!(rolled_out(&[1], 20), [1]);
+        assert_eq!(rolled_out(&[1], 5), [2]);
+    }
+
+    #[test]
+    fn every_mount_of_a_secret_gets_the_version() {
+        assert_eq!(rolled_out(&[1, 2], 5), [2, 2]);
     }
 }
