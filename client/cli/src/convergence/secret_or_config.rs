@@ -5,15 +5,20 @@ use crate::convergence::wait::WaitArgs;
 use crate::error::StillRunning;
 use crate::fetch;
 use anyhow::bail;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use weft_client::{Client, RequestError};
 use weft_proto::SecretOrConfigId;
 use weft_proto::object::{SecretOrConfig, Service, UpdateState};
 
-/// Each poll lists all services.
+/// Shortest pause between two polls.
 const POLL: Duration = Duration::from_millis(500);
+/// Each poll lists all services, so in a large cluster the pause is this many times as long as that took.
+const PAUSE_FACTOR: u32 = 4;
+/// A poll that takes longer has waited for a manager, and says nothing about the size.
+const SLOWEST_POLL: Duration = Duration::from_secs(2);
 /// Maximum number of services that a message names.
 const MAX_LISTED: usize = 5;
 
@@ -27,14 +32,22 @@ enum Standing {
     Behind,
 }
 
-/// Returns `None` if the service does not use it.
-fn standing(service: &Service, id: SecretOrConfigId, version: u64) -> Option<Standing> {
+/// Returns `None` if the service does not use it. `runs_older`: a running task has an older version.
+fn standing(
+    service: &Service,
+    id: SecretOrConfigId,
+    version: u64,
+    runs_older: bool,
+) -> Option<Standing> {
     let file = service.spec.task.files.iter().find(|file| file.secret_or_config == id)?;
     // The next tasks of a job or a stopped service get it.
     let is_idle = service.stopped || service.spec.mode.is_job();
     Some(match service.update.as_ref().filter(|_| !is_idle).map(|update| update.state) {
         _ if file.version < version => Standing::Behind,
-        None | Some(UpdateState::Completed | UpdateState::RollbackCompleted) => Standing::Done,
+        // An update completes without the tasks whose failure it tolerates, or whose node is away.
+        None | Some(UpdateState::Completed | UpdateState::RollbackCompleted) => {
+            if runs_older && !is_idle { Standing::Updating } else { Standing::Done }
+        }
         Some(UpdateState::Updating | UpdateState::RollingBack) => Standing::Updating,
         Some(UpdateState::Paused | UpdateState::RollbackPaused) => Standing::Paused,
     })
@@ -47,23 +60,41 @@ struct Remaining {
     is_rolling_out: bool,
     waiting: Vec<String>,
     failed: Vec<String>,
+    /// The running tasks with an older version of the first waiting service, whose update may be long.
+    older_tasks: usize,
+}
+
+impl Remaining {
+    fn is_less_than(&self, earlier: &Remaining) -> bool {
+        (self.waiting.len(), self.older_tasks) < (earlier.waiting.len(), earlier.older_tasks)
+    }
 }
 
 async fn remaining(client: &Client, updated: &SecretOrConfig) -> anyhow::Result<Remaining> {
     let (id, version) = (updated.id, updated.current());
     // First, so that the services are at least as new as the end of the rollout.
-    let stored = fetch::secrets_or_configs(client, updated.kind, id.as_str()).await?;
-    let is_rolling_out = stored.iter().any(|(stored, _)| stored.rollouts.contains_key(&version));
+    let stored = fetch::secrets_or_configs_in_use(client, updated.kind, id.as_str()).await?;
+    let is_rolling_out = stored.iter().any(|it| it.stored.rollouts.contains_key(&version));
+    let in_use = stored.iter().flat_map(|it| &it.versions.in_use);
+    let older: BTreeSet<&String> =
+        in_use.filter(|used| used.version < version).flat_map(|used| &used.services).collect();
     let mut remaining = Remaining { is_rolling_out, ..Remaining::default() };
     for (service, _) in fetch::services(client, "").await? {
         let name = service.spec.name.to_string();
-        match standing(&service, id, version) {
+        match standing(&service, id, version, older.contains(&name)) {
             None | Some(Standing::Done) => {}
             Some(Standing::Updating) => remaining.waiting.push(name),
             Some(Standing::Behind) if is_rolling_out => remaining.waiting.push(name),
             Some(Standing::Behind) => remaining.failed.push(format!("{name} (rolled back)")),
             Some(Standing::Paused) => remaining.failed.push(format!("{name} (update paused)")),
         }
+    }
+    if let Some(first) = remaining.waiting.first() {
+        // This only measures progress, and the service may just have been removed.
+        let tasks = fetch::tasks_on_live_nodes(client, first).await.unwrap_or_default();
+        let files = tasks.iter().filter(|task| task.is_running()).flat_map(|task| &task.spec.files);
+        remaining.older_tasks =
+            files.filter(|file| file.secret_or_config == id && file.version < version).count();
     }
     Ok(remaining)
 }
@@ -95,9 +126,10 @@ pub(crate) async fn rolled_out(
     let mut last = Remaining::default();
     let watch = async {
         loop {
+            let began = Instant::now();
             match remaining(client, updated).await {
                 Ok(now) => {
-                    progressed.fetch_or(now.waiting.len() < last.waiting.len(), Ordering::Relaxed);
+                    progressed.fetch_or(now.is_less_than(&last), Ordering::Relaxed);
                     last = now;
                     if !last.is_rolling_out && last.waiting.is_empty() {
                         return Ok(());
@@ -110,7 +142,7 @@ pub(crate) async fn rolled_out(
                     _ => return Err(error),
                 },
             }
-            sleep(POLL).await;
+            sleep(POLL.max(began.elapsed().min(SLOWEST_POLL) * PAUSE_FACTOR)).await;
         }
     };
     let note = format!("the cluster keeps updating the services that use {what}");
@@ -120,7 +152,8 @@ pub(crate) async fn rolled_out(
     if !last.failed.is_empty() {
         bail!(
             "{what} has the new data, but tasks may still have the old data in {}: \"weft service \
-             ps\" shows why; fix that, and run this command again",
+             ps\" shows why; fix that, resume a paused update with \"weft service update --force\", \
+             and run this command again",
             listed(&last.failed)
         );
     }
@@ -161,13 +194,35 @@ mod tests {
                 shortage: 0,
                 superseded: false,
             });
-            standing(&web, password.id, 2)
+            standing(&web, password.id, 2, false)
         };
         assert_eq!(of(2, None), Some(Standing::Done));
         assert_eq!(of(2, Some(UpdateState::Completed)), Some(Standing::Done));
         assert_eq!(of(2, Some(UpdateState::Updating)), Some(Standing::Updating));
         assert_eq!(of(2, Some(UpdateState::Paused)), Some(Standing::Paused));
         assert_eq!(of(1, Some(UpdateState::RollbackCompleted)), Some(Standing::Behind));
-        assert_eq!(standing(&service(2, 1), password.id, 2), None);
+        assert_eq!(standing(&service(2, 1), password.id, 2, false), None);
+    }
+
+    #[test]
+    fn a_task_with_an_older_version_is_waited_for_unless_its_service_is_stopped() {
+        let password = secret(1, 2);
+        let mut web = service(1, 1);
+        web.spec.task.files = vec![file(&password, 2)];
+        assert_eq!(standing(&web, password.id, 2, true), Some(Standing::Updating));
+        web.stopped = true;
+        assert_eq!(standing(&web, password.id, 2, true), Some(Standing::Done));
+    }
+
+    #[test]
+    fn each_replaced_task_of_a_long_update_is_progress() {
+        let with = |services, older_tasks| Remaining {
+            waiting: vec!["web".to_owned(); services],
+            older_tasks,
+            ..Remaining::default()
+        };
+        assert!(with(2, 99).is_less_than(&with(2, 100)));
+        assert!(with(1, 100).is_less_than(&with(2, 1)));
+        assert!(!with(2, 100).is_less_than(&with(2, 100)));
     }
 }
