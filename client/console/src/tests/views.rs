@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use futures::StreamExt;
 use serde_json::json;
 use weft_client::fake::FakeCluster;
+use weft_proto::spec::ServiceSpec;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
@@ -60,6 +61,20 @@ async fn a_spec_links_to_its_objects_and_a_rollback_keeps_the_replicas() {
     ]);
     assert_eq!(spec["rollback"], json!({"replaces_tasks": true, "changes": changes}));
     assert_eq!(spec["other_images"], json!({"t1": "nginx:1", "t2": "nginx:1"}));
+}
+
+#[tokio::test]
+async fn a_rollback_does_not_bring_back_the_constraint_of_a_take_over() {
+    let (fake, browser) = open().await;
+    fixture::change_service(&fake, |service| {
+        let added = "node.hostname==old";
+        let mut moved_in = ServiceSpec::try_from(service.spec.clone().unwrap()).unwrap();
+        moved_in.task.constraints.push(added.parse().unwrap());
+        moved_in.labels.insert("weft.take-over.constraint".to_owned(), added.to_owned());
+        service.previous = Some((&moved_in).into());
+    });
+    let spec = browser.json("/api/services/s1/spec").await;
+    assert_eq!(spec["rollback"], json!({"replaces_tasks": false, "changes": []}));
 }
 
 #[tokio::test]
