@@ -41,28 +41,43 @@ pub fn destination(
         releases.map(|it| Arc::new(versions::for_rollback(state, history, it, is_named)));
     let reachable = History { stack: history.stack.clone(), releases: releases.collect() };
     let target = StackRelease::clone(target(&reachable, number)?);
-    Ok(match history.current().filter(|it| is_blamed(history, it, &target, is_named)) {
+    let current = history.current().filter(|it| is_blamed(history, it, &target, is_named));
+    // Changes that follow a wrong secret do not make it right.
+    let failed = || {
+        let mut unrepaired = history.releases.iter().rev().take_while(|it| !is_good(it));
+        unrepaired.find(|it| is_blamed(history, it, &target, false) && never_completed(state, it))
+    };
+    Ok(match current.or_else(failed) {
         Some(replacement) => versions::before_change(target, replacement),
         None => target,
     })
 }
 
-/// Checks whether a rollback can only be meant to undo the secrets that the `current` release has
-/// replaced: nothing else would change, and that has failed, or the user names the release before it.
+/// Checks whether a service that has failed in a replacement has completed no update since. It then
+/// still falls back to the versions from before.
+fn never_completed(state: &State, replacement: &StackRelease) -> bool {
+    replacement.services.iter().filter(|step| step.state == StepState::Failed).any(|step| {
+        let fallback = state.service(step.id).and_then(|service| service.fallback_spec());
+        fallback.zip(step.before.as_ref()).is_some_and(|(it, old)| it.task.files == old.task.files)
+    })
+}
+
+/// Checks whether a rollback is meant to undo the secrets that a `change` has replaced: that differs
+/// from the target in nothing else, and has failed, or the user names the release before it.
 fn is_blamed(
     history: &History,
-    current: &StackRelease,
+    change: &StackRelease,
     target: &StackRelease,
     is_named: bool,
 ) -> bool {
     let mut later = history.releases.iter().filter(|it| it.number > target.number);
     let is_next = later
-        .find(|it| it.number == current.number || it.state == ReleaseState::Succeeded)
-        .is_some_and(|it| it.number == current.number);
-    current.kind == ReleaseKind::Manual
+        .find(|it| it.number == change.number || it.state == ReleaseState::Succeeded)
+        .is_some_and(|it| it.number == change.number);
+    change.kind == ReleaseKind::Manual
         && is_next
-        && (is_named || current.state == ReleaseState::Paused)
-        && !differs(target, current)
+        && (is_named || change.state == ReleaseState::Paused)
+        && !differs(target, change)
 }
 
 /// Returns a waiting release with the content of `target`.

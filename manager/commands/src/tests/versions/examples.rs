@@ -200,6 +200,23 @@ fn a_rollback_without_a_number_undoes_a_replacement_whose_update_has_failed() {
 }
 
 #[test]
+fn a_rollback_undoes_a_replacement_that_has_failed_although_another_change_has_followed() {
+    for to in [0, 1] {
+        let mut world = shop();
+        world.replace("wrong");
+        world.pass(1);
+        let view = world.view();
+        let new = view.tasks().filter(|task| task.spec.files[0].version == 2);
+        world.write(new.map(|task| report(task, TaskState::Failed, world.now())).collect());
+        world.pass(15);
+        world.update_service("web", |spec| spec.task.command.push("missing".to_owned()));
+        world.pass(15);
+        assert_eq!(world.roll_back_to(to).unwrap().to, 1);
+        assert_eq!(world.reported(), FIRST, "{to}");
+    }
+}
+
+#[test]
 fn a_release_that_lets_its_services_go_back_by_themselves_for_the_first_time_is_rolled_back() {
     let files = Files { services_roll_back: true, ..Files::of("v2", "v2 missing") };
     assert_eq!(shop().deploy_files(&files), "rolled-back");
