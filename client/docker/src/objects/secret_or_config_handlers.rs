@@ -167,9 +167,11 @@ async fn update(
     object_version::check(query.version.as_deref(), found.meta.unwrap_or_default().version)?;
     let old = SecretOrConfig::show(found);
     sent.check_change(&old.spec)?;
-    let data = sent.data()?.bytes().to_vec();
     let labels = (sent.labels != old.spec.labels)
         .then(|| wire::MaterialLabels { labels: wire_labels(&sent.labels) });
+    // With new labels, clients send back the data that they were shown, which may have been rolled back.
+    let is_echo = labels.is_some() && sent.data()? == old.spec.data()?;
+    let data = if is_echo { Vec::new() } else { sent.data()?.bytes().to_vec() };
     if data.is_empty() && labels.is_none() {
         return Ok(());
     }

@@ -45,6 +45,24 @@ async fn labels_and_data_change_and_the_same_labels_do_not() {
 }
 
 #[tokio::test]
+async fn new_labels_of_a_config_do_not_ask_for_its_newest_data() {
+    let mut listed = found("site");
+    listed.materials[0].material.as_mut().unwrap().versions[0].data = b"new".to_vec();
+    let fake = FakeCluster::default()
+        .returns("ListConfigs", &listed)
+        .returns("UpdateConfig", &wire::UpdateMaterialResponse::default());
+    let cluster = fake.connect();
+    let config = call(&cluster, "GET", "/configs/site", "").await.json();
+    let path = format!("/configs/pwid/update?version={}", config["Version"]["Index"]);
+    for label in ["2", "1"] {
+        let spec = format!(r#"{{"Name":"site","Labels":{{"a":"{label}"}},"Data":"bmV3"}}"#);
+        assert_eq!(call(&cluster, "POST", &path, &spec).await.status, StatusCode::OK);
+    }
+    let requests: Vec<wire::UpdateMaterialRequest> = fake.requests("UpdateConfig");
+    assert_eq!([requests[0].data.as_slice(), &requests[1].data], [&b""[..], b"new"]);
+}
+
+#[tokio::test]
 async fn secrets_are_found_by_all_names_of_a_stack_at_once() {
     let cluster = FakeCluster::default().returns("ListConfigs", &found("site")).connect();
     for (filter, count) in [
