@@ -5,6 +5,7 @@ use crate::error::ApiError;
 use crate::error_kind::{ErrorKind, Rejection};
 use crate::http_routes::{open_ports, proxy_labels};
 use crate::image::registry_login;
+use crate::release::replaced_secrets;
 use crate::service::{data_check, foreign_writers, replica_volumes, update_order};
 use crate::volume::earlier_data;
 use crate::{lookup, network, secret_or_config, service};
@@ -94,6 +95,7 @@ impl DryRun {
         // First, since another refusal would hide it, and the `--force` of the next attempt accept it unseen.
         if keeps_data {
             self.check_data(written_spec(&request))?;
+            self.check_value(&request)?;
         }
         let (changes, written) = self.decide(request, bits)?;
         self.commit(changes, written, bits)
@@ -114,6 +116,15 @@ impl DryRun {
         let id = self.state.service(old.id).map_or(ServiceId::FIRST, |kept| kept.id);
         let new = Service { id, spec, update: None, ..Service::clone(&old) };
         data_check::check_kept(&self.before, &old, &new)
+    }
+
+    /// Refuses a value that would undo the replacement of a secret.
+    fn check_value(&self, request: &Request) -> Result<(), ApiError> {
+        let Request::UpdateSecret(update) = request else { return Ok(()) };
+        let kind = SecretOrConfigKind::Secret;
+        let secret = lookup::secret_or_config(&self.state, &self.scope, kind, &update.target)?;
+        let data = Data::new(update.data.clone());
+        Ok(replaced_secrets::check_deployment(&self.before, &secret, &data, self.now)?)
     }
 
     pub(crate) fn state(&self) -> &State {

@@ -2,6 +2,7 @@
 
 use crate::error_kind::{Classify, ErrorKind, Rejection};
 use weft_proto::Name;
+use weft_proto::spec::SecretOrConfigName;
 
 /// Explains why a request about releases is refused.
 #[derive(Debug, thiserror::Error)]
@@ -17,6 +18,22 @@ pub enum ReleaseError {
     Unknown { stack: Name, number: u64 },
     #[error("stack {0} has no earlier good release: see \"weft stack history {0}\"")]
     NoEarlier(Name),
+    #[error(
+        "the earlier good releases of stack {stack} differ only in secrets, which a rollback keeps: to \
+         get those of release {number}, run \"weft stack rollback {stack} {number} --with-secrets\""
+    )]
+    OnlySecretsDiffer { stack: Name, number: u64 },
+    #[error(
+        "this is a former value of secret {0}, which \"weft secret update\" has replaced, perhaps \
+         after a leak: deploy the new value, or bring this one back with --force"
+    )]
+    ReplacedValue(SecretOrConfigName),
+    #[error(
+        "release {number} gives {service} plain text in place of secret {secret}, whose value was \
+         replaced since: deploy the earlier files instead, or bring the old value back with \
+         --with-secrets"
+    )]
+    ReplacedPlainValue { number: u64, service: Name, secret: SecretOrConfigName },
     #[error(
         "cannot roll back to release {number}, because {why}: choose another from \"weft stack \
          history {stack}\""
@@ -55,6 +72,9 @@ impl Classify for ReleaseError {
             ReleaseError::Refused { refusal, .. } => refusal.kind,
             ReleaseError::ForeignService { .. }
             | ReleaseError::NoEarlier(_)
+            | ReleaseError::OnlySecretsDiffer { .. }
+            | ReleaseError::ReplacedValue(_)
+            | ReleaseError::ReplacedPlainValue { .. }
             | ReleaseError::CannotReturn { .. }
             | ReleaseError::Overtaken { .. }
             | ReleaseError::TooManyWaiting(_)

@@ -16,6 +16,7 @@ mod new_volumes;
 mod pacing;
 pub mod probes;
 mod pruning;
+pub(crate) mod replaced_secrets;
 pub mod requests;
 pub mod rollback;
 pub mod samples;

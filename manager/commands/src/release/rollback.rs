@@ -2,7 +2,7 @@
 
 use crate::release::error::ReleaseError;
 use crate::release::history::History;
-use crate::release::{members, pruning, start, step_tasks, versions};
+use crate::release::{members, pruning, replaced_secrets, start, step_tasks, versions};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_core::orchestrator;
@@ -35,30 +35,27 @@ pub fn destination(
         return target(history, number).map(|it| StackRelease::clone(it));
     }
     let is_named = number != 0;
+    let with_other_secrets = target(history, number)?.number;
     // Releases that differ only in what a rollback keeps then count as the same.
     let releases = history.releases.iter().filter(|it| !is_named || it.number == number);
     let releases =
         releases.map(|it| Arc::new(versions::for_rollback(state, history, it, is_named)));
     let reachable = History { stack: history.stack.clone(), releases: releases.collect() };
-    let target = StackRelease::clone(target(&reachable, number)?);
+    let Ok(target) = target(&reachable, number).map(|it| StackRelease::clone(it)) else {
+        let stack = history.stack.clone();
+        return Err(ReleaseError::OnlySecretsDiffer { stack, number: with_other_secrets });
+    };
+    replaced_secrets::check_rollback(state, history, &target)?;
     let current = history.current().filter(|it| is_blamed(history, it, &target, is_named));
     // Changes that follow a wrong secret do not make it right.
     let failed = || {
         let mut unrepaired = history.releases.iter().rev().take_while(|it| !is_good(it));
-        unrepaired.find(|it| is_blamed(history, it, &target, false) && never_completed(state, it))
+        let never_completed = |it: &StackRelease| !versions::before_failure(state, it).is_empty();
+        unrepaired.find(|it| is_blamed(history, it, &target, false) && never_completed(it))
     };
     Ok(match current.or_else(failed) {
-        Some(replacement) => versions::before_change(target, replacement),
+        Some(replacement) => versions::before_change(state, target, replacement),
         None => target,
-    })
-}
-
-/// Checks whether a service that has failed in a replacement has completed no update since. It then
-/// still falls back to the versions from before.
-fn never_completed(state: &State, replacement: &StackRelease) -> bool {
-    replacement.services.iter().filter(|step| step.state == StepState::Failed).any(|step| {
-        let fallback = state.service(step.id).and_then(|service| service.fallback_spec());
-        fallback.zip(step.before.as_ref()).is_some_and(|(it, old)| it.task.files == old.task.files)
     })
 }
 

@@ -9,7 +9,7 @@ use crate::release::members;
 use std::collections::BTreeMap;
 use weft_core::secret_or_config::{set_versions, version_in_stack, version_in_use, version_of};
 use weft_core::store::State;
-use weft_proto::object::{ReleaseKind, ReleaseStep, StackRelease, StepGoal};
+use weft_proto::object::{ReleaseKind, ReleaseStep, StackRelease, StepGoal, StepState};
 use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec};
 use weft_proto::{Name, SecretOrConfigId};
 
@@ -61,10 +61,53 @@ pub(super) fn for_rollback(
     release
 }
 
-/// Returns `target` with the versions that its services had before a manual change.
-pub(super) fn before_change(mut target: StackRelease, manual: &StackRelease) -> StackRelease {
+/// Checks whether one of the `chosen` secrets of a release was replaced by hand since.
+pub(super) fn has_replaced(
+    state: &State,
+    history: &History,
+    release: &StackRelease,
+    chosen: &dyn Fn(&FileRef) -> bool,
+) -> bool {
+    release.services.iter().any(|step| {
+        let service = &step.spec.name;
+        let way = WayBack { state, history, target: release.number, service, is_named: true };
+        let mut files = step.spec.task.files.iter().filter(|file| chosen(file));
+        files.any(|file| way.version(file).is_some_and(|kept| kept > file.version))
+    })
+}
+
+/// Returns the versions that the services which have failed in a manual change still fall back to, for
+/// the secrets and configs that it has replaced. One entry of the history may also have replacements that
+/// had completed before.
+pub(super) fn before_failure(
+    state: &State,
+    manual: &StackRelease,
+) -> BTreeMap<SecretOrConfigId, u64> {
+    let mut versions = BTreeMap::new();
+    for step in manual.services.iter().filter(|step| step.state == StepState::Failed) {
+        let fallback = state.service(step.id).and_then(|service| service.fallback_spec());
+        let files = fallback.into_iter().flat_map(|spec| &spec.task.files);
+        let replaced = files.filter(|file| {
+            version_of(&step.spec.task, file.secret_or_config).is_some_and(|it| it > file.version)
+        });
+        versions.extend(replaced.map(|file| (file.secret_or_config, file.version)));
+    }
+    versions
+}
+
+/// Returns `target` with the versions that its services had before a manual change, or before the part of
+/// it that has failed.
+pub(super) fn before_change(
+    state: &State,
+    mut target: StackRelease,
+    manual: &StackRelease,
+) -> StackRelease {
+    let working = before_failure(state, manual);
     for step in &mut target.services {
-        if let Some(before) = manual.step(&step.spec.name).and_then(|it| it.before.as_ref()) {
+        if !working.is_empty() {
+            set_versions(&mut step.spec, |file| working.get(&file.secret_or_config).copied());
+        } else if let Some(before) = manual.step(&step.spec.name).and_then(|it| it.before.as_ref())
+        {
             set_versions(&mut step.spec, |file| version_of(&before.task, file.secret_or_config));
         }
     }
@@ -117,6 +160,12 @@ impl WayBack<'_> {
                 },
                 (Cause::Rollback | Cause::Other, Some(known)) => *known,
                 (Cause::Other, None) if !self.is_named => version,
+                // A replacement that has shared its entry of the history with the next one.
+                (Cause::Rollback, None)
+                    if version > file.version && file.kind == SecretOrConfigKind::Secret =>
+                {
+                    version
+                }
                 (Cause::Rollback | Cause::Other, None) => file.version,
             };
             results.insert(version, result);

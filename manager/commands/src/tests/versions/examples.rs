@@ -5,7 +5,7 @@ use crate::dry_run::DryRun;
 use crate::error_kind::ErrorKind;
 use crate::release::requests::NewRelease;
 use crate::release::verdict::Observed;
-use crate::tests::releases::stack::{migrating, request};
+use crate::tests::releases::stack::{migrating, plain, request};
 use crate::tests::world::World;
 use crate::tests::world::tasks::report;
 use weft_core::caller::Scope;
@@ -13,6 +13,7 @@ use weft_core::fixture;
 use weft_core::secret_or_config::tidy;
 use weft_core::store::State;
 use weft_proto::command::{Change, Command};
+use weft_proto::object::{Service, UpdateState};
 use weft_proto::spec::SecretOrConfigKind::{Config, Secret};
 use weft_proto::task_state::TaskState;
 use weft_proto::wire::deployment_request::Request;
@@ -213,6 +214,85 @@ fn a_rollback_undoes_a_replacement_that_has_failed_although_another_change_has_f
         world.pass(15);
         assert_eq!(world.roll_back_to(to).unwrap().to, 1);
         assert_eq!(world.reported(), FIRST, "{to}");
+    }
+}
+
+#[test]
+fn the_rollback_of_a_failed_replacement_keeps_the_one_that_had_just_completed() {
+    let mut world = shop();
+    world.replace("second");
+    while !world.view().services().all(|service| is_completed(service)) {
+        world.pass(1);
+    }
+    world.replace("wrong");
+    world.pass(1);
+    let view = world.view();
+    let new = view.tasks().filter(|task| task.spec.files[0].version == 3);
+    world.write(new.map(|task| report(task, TaskState::Failed, world.now())).collect());
+    world.pass(15);
+    world.roll_back_to(0).unwrap();
+    assert_eq!(world.reported(), SECOND);
+
+    world.deploy_files(&Files::of("v2", "v2"));
+    world.roll_back_to(1).unwrap();
+    assert_eq!(world.reported(), SECOND, "nor does a later one bring the first value back");
+}
+
+fn is_completed(service: &Service) -> bool {
+    service.update.as_ref().is_some_and(|update| update.state == UpdateState::Completed)
+}
+
+/// Returns the refusal of a deployment that sends this value without `--force`.
+fn refusal_of(world: &World, value: &str) -> Option<String> {
+    let mut check = DryRun::new(State::clone(&world.view()), Scope::Root, world.now());
+    let request = Request::UpdateSecret(wire::UpdateMaterialRequest {
+        target: "pw1".to_owned(),
+        data: value.into(),
+        ..Default::default()
+    });
+    let request =
+        wire::DeploymentRequest { request: Some(request), keeps_data: true, in_release: false };
+    check.apply(request, 1 << 100).err().map(|error| error.to_string())
+}
+
+#[test]
+fn an_outdated_file_does_not_bring_back_a_value_that_was_replaced_by_hand() {
+    let mut world = shop();
+    world.deploy_files(&Files::of("v2", "v2").with("second"));
+    assert_eq!(refusal_of(&world, "first"), None, "a deployment may undo a deployment");
+    world.replace("third");
+    for seconds in [0, 100] {
+        world.pass(seconds);
+        assert!(refusal_of(&world, "second").unwrap().contains("--force"));
+        assert_eq!(["third", "fourth"].map(|value| refusal_of(&world, value)), [None, None]);
+    }
+}
+
+#[test]
+fn a_rollback_that_could_only_undo_a_secret_names_the_command_for_that() {
+    let mut world = shop();
+    world.replace("second");
+    world.pass(15);
+    let error = world.roll_back_to(0).unwrap_err().to_string();
+    assert!(error.contains("weft stack rollback shop 1 --with-secrets"), "{error}");
+}
+
+#[test]
+fn a_rollback_does_not_put_a_plain_password_in_place_of_one_that_was_replaced() {
+    for (before, is_refused) in [("PW=first", true), ("OTHER=1", false)] {
+        let secret = stored(Secret, false);
+        let mut world = World::with_node(vec![secret.clone().into()]);
+        for (env, files) in [(before, None), ("PW=${secret:pw1}", Some(&secret))] {
+            let mut web = plain("web", "v1");
+            let task = web.spec.as_mut().unwrap().task.as_mut().unwrap();
+            task.env = vec![env.to_owned()];
+            task.files.extend(files.map(|it| (&fixture::variable(it, 1)).into()));
+            let number = world.submit(request(vec![web])).unwrap();
+            assert_eq!(world.outcome(number), "succeeded");
+        }
+        world.replace("second");
+        world.pass(15);
+        assert_eq!(world.roll_back_to(0).is_err(), is_refused, "{before}");
     }
 }
 
