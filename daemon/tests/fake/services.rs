@@ -60,7 +60,8 @@ fn create_service(
     for network in &mut spec.task.as_mut().unwrap().networks {
         let named = state.networks.iter().find(|other| {
             let spec = other.spec.as_ref();
-            spec.is_some_and(|spec| spec.name == network.network_id)
+            other.id == network.network_id
+                || spec.is_some_and(|spec| spec.name == network.network_id)
         });
         let Some(named) = named else {
             let name = &network.network_id;
