@@ -85,8 +85,8 @@ async fn remaining(client: &Client, updated: &SecretOrConfig) -> anyhow::Result<
             None | Some(Standing::Done) => {}
             Some(Standing::Updating) => remaining.waiting.push(name),
             Some(Standing::Behind) if is_rolling_out => remaining.waiting.push(name),
-            Some(Standing::Behind) => remaining.failed.push(format!("{name} (rolled back)")),
-            Some(Standing::Paused) => remaining.failed.push(format!("{name} (update paused)")),
+            Some(Standing::Behind) => remaining.failed.push(failure(&service, "rolled back")),
+            Some(Standing::Paused) => remaining.failed.push(failure(&service, "update paused")),
         }
     }
     if let Some(first) = remaining.waiting.first() {
@@ -97,6 +97,15 @@ async fn remaining(client: &Client, updated: &SecretOrConfig) -> anyhow::Result<
             files.filter(|file| file.secret_or_config == id && file.version < version).count();
     }
     Ok(remaining)
+}
+
+/// Names a service whose update has failed, with the reason that managers have recorded.
+fn failure(service: &Service, outcome: &str) -> String {
+    let name = &service.spec.name;
+    match service.update.as_ref().map(|update| update.message.as_str()) {
+        None | Some("") => format!("{name} ({outcome})"),
+        Some(reason) => format!("{name} ({outcome}: {reason})"),
+    }
 }
 
 fn listed(names: &[String]) -> String {
@@ -151,9 +160,11 @@ pub(crate) async fn rolled_out(
     let is_over = ended.transpose()?.is_some();
     if !last.failed.is_empty() {
         bail!(
-            "{what} has the new data, but tasks may still have the old data in {}: \"weft service \
-             ps\" shows why; fix that, resume a paused update with \"weft service update --force\", \
-             and run this command again",
+            "{what} has the new data, but tasks may still have the old data in {}: if the new data \
+             is wrong, run this command with other data, or go back with \"weft service rollback \
+             SERVICE\" or \"weft stack rollback STACK\"; if \"weft service ps\" shows another cause, \
+             fix that, resume a paused update with \"weft service update --force\", and run this \
+             command again",
             listed(&last.failed)
         );
     }
@@ -212,6 +223,24 @@ mod tests {
         assert_eq!(standing(&web, password.id, 2, true), Some(Standing::Updating));
         web.stopped = true;
         assert_eq!(standing(&web, password.id, 2, true), Some(Standing::Done));
+    }
+
+    #[test]
+    fn a_failed_service_is_named_with_the_reason() {
+        let mut web = service(1, 1);
+        assert!(failure(&web, "rolled back").ends_with(" (rolled back)"));
+        web.update = Some(UpdateStatus {
+            state: UpdateState::Paused,
+            started: Timestamp::default(),
+            ended: None,
+            message: "exit code 1".to_owned(),
+            restart_from: None,
+            automatic: false,
+            forced: false,
+            shortage: 0,
+            superseded: false,
+        });
+        assert!(failure(&web, "update paused").ends_with(" (update paused: exit code 1)"));
     }
 
     #[test]
