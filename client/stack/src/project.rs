@@ -89,9 +89,15 @@ impl Project {
         if !unset.is_empty() {
             report.note(format!(
                 "these variables are not set, and default to an empty string: {}; set them in the \
-                 environment, or in the .env file next to the stack file",
+                 environment, or in the .env file next to the stack file; for a secret variable, use \
+                 --secret-env instead",
                 unset.join(", ")
             ));
+        }
+        for (name, bytes) in report.encrypted.take() {
+            if variables.secrets().and_then(|secrets| secrets.file(&bytes)).is_none() {
+                report.not_decrypted(&name);
+            }
         }
         tree.iter().for_each(|tree| places::check(tree, &report));
         let unset = report.unset.take();

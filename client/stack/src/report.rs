@@ -67,6 +67,8 @@ pub(crate) struct Report {
     pub(crate) unset: RefCell<Unset>,
     /// The secret variables to which the `env_file` at a place gives a plain value.
     pub(crate) plain_secrets: RefCell<BTreeMap<String, Place>>,
+    /// The contents of the encrypted files that were read for interpolation, by their names.
+    pub(crate) encrypted: RefCell<BTreeMap<Arc<str>, Vec<u8>>>,
     /// What the files have expanded to so far.
     pub(crate) budget: Budget,
     /// Whether it has been reported that the budget is spent.
@@ -137,6 +139,14 @@ impl Report {
             _ => "have no values here, so they are not set in the services",
         };
         self.hint(place, format!("{names} {rest}"));
+    }
+
+    /// Records that an encrypted env file was read without its values.
+    pub(crate) fn not_decrypted(&self, file: &str) {
+        self.note(format!(
+            "{file} was not decrypted, so changes to its encrypted values are not deployed, and the \
+             stored values are kept: to deploy those of the file, add --secret-env-file {file}"
+        ));
     }
 
     /// Records a hint without a location.

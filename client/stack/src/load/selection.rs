@@ -2,7 +2,7 @@
 
 use crate::load::{DOT_ENV, dot_env};
 use crate::report::{Problems, Report};
-use crate::variables::{EnvFile, Variables};
+use crate::variables::{Encryption, EnvFile, Variables};
 use crate::yaml::{Content, Node};
 use crate::{Project, SecretVariables, SourceFile, Sources, encoding, yaml};
 use std::path::{Path, PathBuf};
@@ -83,6 +83,9 @@ pub enum LoadError {
     /// The files have problems.
     #[error(transparent)]
     Invalid(#[from] Problems),
+    /// The file of an `--env-file` is encrypted.
+    #[error("{0} is encrypted, and --env-file does not decrypt it: pass it with --secret-env-file")]
+    Encrypted(String),
 }
 
 impl Project {
@@ -215,7 +218,14 @@ impl Finder<'_> {
                 let what = format!("env file {name}{origin}");
                 let bytes =
                     self.read(path).map_err(|source| LoadError::Unreadable { what, source })?;
-                Ok(EnvFile { name: name.into(), bytes, report: self.report })
+                let file = EnvFile { name: name.into(), bytes, report: self.report };
+                if !self.selection.env_files.is_empty()
+                    && Encryption::of(&file.bytes).is_some()
+                    && self.selection.secrets.file(&file.bytes).is_none()
+                {
+                    return Err(LoadError::Encrypted(file.name.to_string()));
+                }
+                Ok(file)
             };
             variables.add_files(&paths.iter().map(open).collect::<Result<Vec<_>, LoadError>>()?);
             return Ok(false);

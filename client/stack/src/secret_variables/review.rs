@@ -29,13 +29,17 @@ const SWITCHES: [&str; 7] = ["", "true", "false", "yes", "no", "1", "0"];
 /// Maximum number of names in the hint about passwords.
 const MAX_NAMES: usize = 5;
 
+/// The advice for a plain value that no option for secret variables has given.
+const REMOVE: &str =
+    "remove that value to use the secret one, or pass it with --secret-env-file or --secret-env";
+
 /// How every reference begins.
 const OPENING: &str = "${secret:";
 
 /// What the translation has found out about the variables of a stack.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Facts {
-    /// The secret variables that have a plain value, each with where that is.
+    /// The secret variables that have a plain value, each with where that is and what to do.
     plain: BTreeMap<String, String>,
     /// Those of them to which an option has given a secret value too.
     given: BTreeSet<String>,
@@ -64,10 +68,10 @@ impl Facts {
         let stored = project.secrets.stored().clone();
         let in_env_files = report.plain_secrets.take().into_iter();
         let mut plain: BTreeMap<String, String> = in_env_files
-            .map(|(name, place)| (name, format!("in the env_file at {place}")))
+            .map(|(name, place)| (name, format!("in the env_file at {place}: {REMOVE}")))
             .collect();
         for name in stored.keys() {
-            plain.extend(plain_source(values, name).map(|it| (name.clone(), it.to_owned())));
+            plain.extend(plain_source(values, name).map(|it| (name.clone(), it)));
         }
         let passwords = if project.secrets.is_empty() {
             passwords(project, values, services)
@@ -79,16 +83,24 @@ impl Facts {
     }
 }
 
-/// Tells where a variable has a plain value.
-fn plain_source(values: Values<'_>, name: &str) -> Option<&'static str> {
+/// Tells where a variable has a plain value, and what to do.
+fn plain_source(values: Values<'_>, name: &str) -> Option<String> {
     if let Some(given) = values.secrets.given(name) {
-        return (!marker::is_in(&given)).then_some("since it is empty or not encrypted");
+        let why = if given.is_empty() {
+            "since it is empty: give it a value"
+        } else {
+            "since it is not encrypted: have SOPS encrypt it"
+        };
+        let text = format!("{why}, or leave it out to keep the stored one");
+        return (!marker::is_in(&given)).then_some(text);
     }
     if (values.sources.environment)(name).is_some() {
-        return Some("in the environment");
+        return Some(format!("in the environment: {REMOVE}"));
     }
     let mut defaults = values.defaults.values().filter_map(|it| it.get(name));
-    defaults.any(|value| !marker::is_in(value)).then_some("in .env or an --env-file")
+    defaults
+        .any(|value| !marker::is_in(value))
+        .then(|| format!("in .env or an --env-file: {REMOVE}"))
 }
 
 /// Finds the passwords that services get as plain text. It prefers the names that the options take.
@@ -185,9 +197,7 @@ impl Stack {
                 || self.variables.stored.get(name).is_some_and(is_in_use)
             {
                 review.mistakes.push(format!(
-                    "stack {} keeps {name} secret, but here it has a plain value, {source}: remove \
-                     that value to use the secret one, or pass it with --secret-env-file or \
-                     --secret-env",
+                    "stack {} keeps {name} secret, but here it has a plain value, {source}",
                     self.name
                 ));
             }

@@ -22,6 +22,7 @@ struct Caller {
     secrets: SecretVariables,
     environment: Vec<(&'static str, &'static str)>,
     files: Vec<(&'static str, &'static str)>,
+    env_files: Vec<PathBuf>,
     /// The top-level keys besides `services`.
     rest: &'static str,
 }
@@ -68,7 +69,7 @@ impl Caller {
         let selection = Selection {
             here: Path::new("/srv"),
             files: &[PathBuf::from("f.yml")],
-            env_files: &[],
+            env_files: &self.env_files,
             secrets: &self.secrets,
             stack: Some("shop"),
             verbatim: false,
@@ -338,4 +339,59 @@ fn an_env_file_does_not_silently_keep_plain_what_an_option_makes_secret() {
     let caller = Caller { files: vec![("a.env", "PW=sesame")], ..Caller::giving("PW", "sesame") };
     let mistakes = caller.stack("env_file: a.env").review_variables(&[]).mistakes;
     assert!(matches!(&mistakes[..], [text] if text.contains("in the env_file")), "{mistakes:?}");
+}
+
+#[test]
+fn an_encrypted_file_that_is_not_decrypted_is_named() {
+    let is_named = |caller: Caller, keys: &str| {
+        let (project, stack) = caller.read(keys).unwrap();
+        project.hints.iter().chain(&stack.hints).any(|it| it.contains(".env was not decrypted"))
+    };
+    for (name, keys) in [("a.env", "env_file: a.env"), (".env", URL)] {
+        assert!(is_named(Caller { files: vec![(name, ENCRYPTED)], ..Caller::colleague() }, keys));
+        assert!(!is_named(Caller::colleague().with_file(name, ENCRYPTED, Some("PW=a")), keys));
+    }
+}
+
+#[test]
+fn the_option_for_plain_env_files_refuses_an_encrypted_one() {
+    let (files, env_files) = (vec![("a.env", ENCRYPTED)], vec![PathBuf::from("a.env")]);
+    let error = Caller { files, env_files, ..Caller::colleague() }.error(URL);
+    assert!(error.contains("pass it with --secret-env-file"), "{error}");
+}
+
+#[test]
+fn a_value_that_loses_a_part_for_lack_of_quotes_gets_a_hint_that_does_not_show_it() {
+    for (line, is_encrypted, count) in [
+        ("PW=open$$sesame", false, 1),
+        ("PW=open #sesame", true, 1),
+        ("PW=open$$ #sesame", true, 2),
+        ("PW=open # $$", false, 0),
+        ("PW='open$$ #sesame' # comment", true, 0),
+    ] {
+        let bytes = if is_encrypted { ENCRYPTED } else { line }.as_bytes();
+        let decrypted = is_encrypted.then_some(line.as_bytes());
+        let file = SecretFile { name: "a.env", bytes, decrypted };
+        let hints = SecretVariables::default().add_file(file, &|_| None).unwrap();
+        assert_eq!(hints.len(), count, "{line}");
+        for hint in hints {
+            assert!(hint.starts_with("a.env:1:1: the value of PW"), "{hint}");
+            assert!(!hint.contains("open") && !hint.contains("sesame"), "{hint}");
+        }
+    }
+}
+
+#[test]
+fn files_can_be_checked_with_only_the_name_of_a_secret_variable() {
+    let mut caller = Caller::default();
+    assert!(caller.error(URL).contains("--secret-env PW"));
+    caller.secrets.add_unknown("PW");
+    assert_eq!(task(&caller.stack(URL)).env, ["URL=db://app:${secret:shop_PW}@db"]);
+}
+
+#[test]
+fn an_empty_value_in_a_secret_file_gets_the_advice_to_fill_it_or_leave_it_out() {
+    let stack = Caller::colleague().with_file("a.env", "PW=", None).stack("env_file: a.env");
+    let mistakes = review(&stack, &Caller::colleague().stack(URL)).mistakes;
+    assert!(mistakes[0].contains("empty: give it a value, or leave it out"), "{mistakes:?}");
 }

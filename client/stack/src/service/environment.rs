@@ -90,6 +90,9 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
                 }
                 None => file.read(format, lookups),
             };
+            if given.is_none() && file.has_encrypted_values() {
+                scope.report.not_decrypted(&file.name);
+            }
             if given.is_some() && format == Format::Raw {
                 item.hint(
                     "a --secret-env-file is read by the rules of Compose, so format: raw has no \

@@ -111,7 +111,7 @@ impl EnvFile<'_> {
         let Some(text) = self.text() else {
             return Vec::new();
         };
-        let is_encrypted = Encryption::of(&self.bytes) == Some(Encryption::Values);
+        let is_encrypted = self.has_encrypted_values();
         let mut read: Vec<(String, String)> = Vec::new();
         let mut latest: BTreeMap<&str, usize> = BTreeMap::new();
         let mut remarks: BTreeMap<Remark, (usize, BTreeSet<&str>)> = BTreeMap::new();
@@ -164,6 +164,10 @@ impl EnvFile<'_> {
             }
         }
         read
+    }
+
+    pub(crate) fn has_encrypted_values(&self) -> bool {
+        Encryption::of(&self.bytes) == Some(Encryption::Values)
     }
 
     fn place(&self, line: usize) -> Place {

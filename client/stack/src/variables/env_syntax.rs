@@ -11,6 +11,8 @@ pub(super) struct Statement<'t> {
     pub(super) value: Value,
     /// Whether text after the closing quote is ignored.
     pub(super) has_leftover: bool,
+    /// The value as it is written, with its comment; empty if it has quotes.
+    pub(super) unquoted: &'t str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +62,7 @@ impl<'t> Statements<'t> {
             name: "",
             value: Value::Inherited,
             has_leftover: false,
+            unquoted: "",
         };
         if self.raw {
             (statement.name, statement.value) = match written.split_once('=') {
@@ -81,6 +84,7 @@ impl<'t> Statements<'t> {
         let value = value.trim_start_matches(is_blank);
         let Some(quote) = value.chars().next().filter(|c| matches!(c, '"' | '\'')) else {
             let (value, rest) = split_line(value);
+            statement.unquoted = value;
             let value = value.split_once(" #").map_or(value, |(value, _)| value).trim_end();
             statement.value = Value::Template(value.to_owned());
             self.advance(rest);

@@ -83,6 +83,9 @@ impl<'a> Variables<'a> {
                 service: &|_| None,
                 earlier: &|name| added.get(name).cloned().or_else(|| self.stored(name)),
             };
+            if file.has_encrypted_values() {
+                file.report.encrypted.borrow_mut().insert(file.name.clone(), file.bytes.clone());
+            }
             let read = file.read(Format::Variables, lookups);
             added.extend(read);
         }

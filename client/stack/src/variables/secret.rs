@@ -73,8 +73,15 @@ impl SecretVariables {
         self.named.insert(name.to_owned());
     }
 
+    /// Adds a variable without its value, for files that are only checked and never deployed.
+    pub fn add_unknown(&mut self, name: &str) {
+        if !is_setting(name) {
+            self.add(name, "unknown".to_owned());
+        }
+    }
+
     /// Adds the variables of a file; later files win. Its values may refer to the variables so far, and
-    /// to those of `environment`.
+    /// to those of `environment`. Returns its hints.
     ///
     /// # Errors
     /// The problems of the file, which quote nothing but the names of its variables.
@@ -82,7 +89,7 @@ impl SecretVariables {
         &mut self,
         file: SecretFile<'_>,
         environment: Lookup<'_>,
-    ) -> Result<(), Problems> {
+    ) -> Result<Vec<String>, Problems> {
         let report = Report::default();
         let mut names = Vec::new();
         for assignment in file.assignments(&report) {
@@ -105,7 +112,7 @@ impl SecretVariables {
         }
         let bytes = Data::new(file.bytes.to_vec());
         self.files.push(GivenFile { bytes, names, overridden: BTreeSet::new() });
-        report.finish(()).map(drop)
+        report.finish(()).map(|((), hints)| hints)
     }
 
     /// Adds a secret of the cluster, which may be a variable that `stack` has stored.

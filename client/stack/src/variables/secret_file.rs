@@ -4,7 +4,7 @@
 use crate::encoding;
 use crate::limits::Size;
 use crate::report::{Place, Report};
-use crate::variables::env_syntax::{Statements, Value};
+use crate::variables::env_syntax::{Statement, Statements, Value};
 use crate::variables::sops::{self, Encryption};
 use crate::variables::{Lookup, env_file, template};
 use std::collections::BTreeSet;
@@ -57,12 +57,15 @@ impl SecretFile<'_> {
                         statement.name
                     ),
                 ),
-                Ok(statement) => assignments.push(Assignment {
-                    name: statement.name.to_owned(),
-                    is_secret: !unencrypted.contains(statement.name),
-                    place: place(statement.line),
-                    value: statement.value,
-                }),
+                Ok(statement) => {
+                    let is_secret = !unencrypted.contains(statement.name);
+                    let place = place(statement.line);
+                    if is_secret {
+                        self.hint_at_losses(&statement, &place, report);
+                    }
+                    let name = statement.name.to_owned();
+                    assignments.push(Assignment { name, is_secret, place, value: statement.value });
+                }
                 Err(error) => report.reject(
                     &place(error.line),
                     "expected NAME=VALUE, with a closing quote for each opening one",
@@ -72,12 +75,32 @@ impl SecretFile<'_> {
         assignments
     }
 
+    /// Finds what Compose's rules take out of a value without quotes, which may be intended.
+    fn hint_at_losses(&self, statement: &Statement<'_>, place: &Place, report: &Report) {
+        let hint = |loss: &str| {
+            let name = statement.name;
+            let text = format!(
+                "the value of {name} has no quotes, so {loss}, as in Compose: put it in single \
+                 quotes to keep all of it"
+            );
+            report.hint(place, text);
+        };
+        let commented = statement.unquoted.split_once(" #").map(|(value, _)| value);
+        if commented.unwrap_or(statement.unquoted).contains("$$") {
+            hint("a doubled dollar sign counts as one");
+        }
+        // SOPS encrypts a comment with the value, so nobody sees that it is one.
+        if commented.is_some() && self.decrypted.is_some() {
+            hint("a number sign after a space starts a comment");
+        }
+    }
+
     /// Returns the variables whose values anybody can read in the encrypted file.
     fn unencrypted(&self) -> BTreeSet<String> {
         if Encryption::of(self.bytes) != Some(Encryption::Values) {
             return BTreeSet::new();
         }
-        let text = String::from_utf8_lossy(self.bytes);
+        let text = Encryption::normalized(self.bytes);
         let (encrypted, mut others): (Vec<_>, Vec<_>) =
             Statements::new(&text, false).flatten().partition(|it| sops::is_ciphertext(&it.value));
         others.retain(|other| encrypted.iter().all(|it| it.name != other.name));

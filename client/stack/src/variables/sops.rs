@@ -1,5 +1,6 @@
 //! Recognizes the files that SOPS has encrypted.
 
+use crate::encoding;
 use crate::variables::env_syntax::Value;
 
 /// How every encrypted value begins.
@@ -22,7 +23,7 @@ pub enum Encryption {
 impl Encryption {
     /// Returns `None` for a plain file.
     pub fn of(bytes: &[u8]) -> Option<Encryption> {
-        let text = String::from_utf8_lossy(bytes);
+        let text = Encryption::normalized(bytes);
         if !text.contains(CIPHERTEXT) {
             return None;
         }
@@ -32,6 +33,11 @@ impl Encryption {
         let json = serde_json::from_str::<serde_json::Value>(&text).unwrap_or_default();
         let is_whole = json["data"].is_string() && json["sops"].is_object();
         Some(if is_whole { Encryption::Whole } else { Encryption::Other })
+    }
+
+    /// Returns the text of a file without what Git or an editor may have added on Windows.
+    pub fn normalized(bytes: &[u8]) -> String {
+        encoding::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned())
     }
 }
 
@@ -54,6 +60,8 @@ mod tests {
             (format!("A={value}"), Some(Encryption::Other)),
         ] {
             assert_eq!(Encryption::of(text.as_bytes()), encryption, "{text}");
+            let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+            assert_eq!(Encryption::of(windows.as_bytes()), encryption, "{text}");
         }
     }
 }

@@ -208,7 +208,7 @@ impl Expander<'_> {
         let colon = if reason.is_empty() { "" } else { ": " };
         let text = format!(
             "variable {name} has no value{colon}{reason}; set it in the environment, or in the \
-             .env file next to the stack file"
+             .env file next to the stack file; for a secret variable, use --secret-env {name} instead"
         );
         self.out.errors.push(TemplateError { offset, text });
     }

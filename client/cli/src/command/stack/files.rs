@@ -59,9 +59,9 @@ impl FileArgs {
         if names.is_empty() { ".".to_owned() } else { names.join(", ") }
     }
 
-    /// Reads and merges the files. `verbatim` disables interpolation.
+    /// Reads and merges the files, to show or check them. `verbatim` disables interpolation.
     pub(crate) fn read(&self, verbatim: bool) -> anyhow::Result<Project> {
-        self.find(None, &self.secret_env.read()?, verbatim)
+        self.find(None, &self.secret_env.read_for_checking()?, verbatim)
     }
 
     /// Reads and merges the files, to deploy them as `stack`.

@@ -1,6 +1,6 @@
 //! The options that make variables secret.
 
-use crate::command::stack::sops;
+use crate::command::stack::{files, sops};
 use crate::environment;
 use anyhow::Context as _;
 use clap::Args;
@@ -23,6 +23,13 @@ pub(crate) struct SecretEnvArgs {
     secret_env: Vec<String>,
 }
 
+/// What the variables are read for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    Deploying,
+    Checking,
+}
+
 impl SecretEnvArgs {
     pub(super) fn is_empty(&self) -> bool {
         self.secret_env_file.is_empty() && self.secret_env.is_empty()
@@ -30,13 +37,27 @@ impl SecretEnvArgs {
 
     /// Reads the variables, and decrypts the files that need it.
     pub(super) fn read(&self) -> anyhow::Result<SecretVariables> {
-        self.read_from(&environment::variable)
+        self.read_from(&environment::variable, Purpose::Deploying)
     }
 
-    fn read_from(&self, environment: Lookup<'_>) -> anyhow::Result<SecretVariables> {
+    /// Like [`SecretEnvArgs::read`], but the variables of `--secret-env` need not be set.
+    pub(super) fn read_for_checking(&self) -> anyhow::Result<SecretVariables> {
+        self.read_from(&environment::variable, Purpose::Checking)
+    }
+
+    fn read_from(
+        &self,
+        environment: Lookup<'_>,
+        purpose: Purpose,
+    ) -> anyhow::Result<SecretVariables> {
         let mut secrets = SecretVariables::default();
         for name in &self.secret_env {
-            secrets.add(name, value_of(name, environment)?);
+            check_name(name)?;
+            if purpose == Purpose::Checking && environment(name).is_none() {
+                secrets.add_unknown(name);
+            } else {
+                secrets.add(name, value_of(name, environment)?);
+            }
         }
         for path in &self.secret_env_file {
             add_file(&mut secrets, path, environment)?;
@@ -46,13 +67,17 @@ impl SecretEnvArgs {
 }
 
 /// An argument that is no name may be a password, so it is not quoted. That is why clap does not check it.
-fn value_of(name: &str, environment: Lookup<'_>) -> anyhow::Result<String> {
+fn check_name(name: &str) -> anyhow::Result<()> {
     let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     anyhow::ensure!(
         is_name && !name.is_empty(),
         "--secret-env takes only the name of a variable, since others can see command lines: set \
          the variable in the environment"
     );
+    Ok(())
+}
+
+fn value_of(name: &str, environment: Lookup<'_>) -> anyhow::Result<String> {
     let value = environment(name).with_context(|| {
         format!(
             "--secret-env {name}: that variable is not set, or is not UTF-8: export it, or leave \
@@ -81,7 +106,9 @@ fn add_file(
         .transpose()
         .with_context(|| format!("cannot decrypt {name}"))?;
     let decrypted = decrypted.as_ref().map(|text| text.as_slice());
-    Ok(secrets.add_file(SecretFile { name: &name, bytes: &bytes, decrypted }, environment)?)
+    let file = SecretFile { name: &name, bytes: &bytes, decrypted };
+    files::print_hints(&secrets.add_file(file, environment)?);
+    Ok(())
 }
 
 #[cfg(test)]
@@ -89,7 +116,7 @@ mod tests {
     use super::*;
 
     fn error(args: &SecretEnvArgs) -> String {
-        format!("{:#}", args.read_from(&|_| None).unwrap_err())
+        format!("{:#}", args.read_from(&|_| None, Purpose::Deploying).unwrap_err())
     }
 
     fn named(name: &str) -> SecretEnvArgs {
@@ -99,6 +126,12 @@ mod tests {
     #[test]
     fn a_variable_that_is_not_set_is_refused() {
         assert!(error(&named("PW")).contains("PW: that variable is not set"));
+    }
+
+    #[test]
+    fn a_check_needs_only_the_name_of_a_variable() {
+        assert!(named("PW").read_from(&|_| None, Purpose::Checking).is_ok());
+        assert!(named("PW=sesame").read_from(&|_| None, Purpose::Checking).is_err());
     }
 
     #[test]

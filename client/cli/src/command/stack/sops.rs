@@ -12,6 +12,22 @@ const NO_KEY: i32 = 128;
 
 /// Returns the lines that a file had before it was encrypted.
 pub(super) fn decrypt(bytes: &[u8], encryption: Encryption) -> anyhow::Result<Zeroizing<Vec<u8>>> {
+    as_it_is_or_normalized(bytes, |bytes| run(bytes, encryption))
+}
+
+/// SOPS fails on a CRLF or a byte order mark that was added after the encryption. Those that the file
+/// had before are covered by its checksum, so it is tried as it is first.
+fn as_it_is_or_normalized<T>(
+    bytes: &[u8],
+    attempt: impl Fn(&[u8]) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    attempt(bytes).or_else(|error| {
+        let text = Encryption::normalized(bytes);
+        if text.as_bytes() == bytes { Err(error) } else { attempt(text.as_bytes()) }
+    })
+}
+
+fn run(bytes: &[u8], encryption: Encryption) -> anyhow::Result<Zeroizing<Vec<u8>>> {
     // Only its own format restores the lines: in any other, quotes become part of the values.
     let format = match encryption {
         Encryption::Values => "dotenv",
@@ -60,6 +76,17 @@ fn failure(code: Option<i32>, said: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_that_was_saved_on_windows_before_or_after_its_encryption_is_decrypted() {
+        let windows = "\u{feff}A=b\r\n";
+        for (encrypted, works) in [("A=b\n", true), (windows, true), ("A=c\n", false)] {
+            let result = as_it_is_or_normalized(windows.as_bytes(), |bytes| {
+                (bytes == encrypted.as_bytes()).then_some(()).context("altered")
+            });
+            assert_eq!(result.is_ok(), works, "{encrypted:?}");
+        }
+    }
 
     #[test]
     fn what_sops_quotes_of_a_file_is_not_passed_on() {
