@@ -6,7 +6,7 @@ set -eu
 
 cache=$(containers shop_cache)
 sh -eu "$KNOWN/procedure.sh"
-sops decrypt production.env | sed -n 's/^DB_PASSWORD=//p' | tr -d '\n' >"$KNOWN/NEW_DB_PASSWORD"
+sops decrypt production.env | sed -n 's/^DB_PASSWORD=//p' | tr -d "'\n" >"$KNOWN/NEW_DB_PASSWORD"
 
 eventually answers 'first first'
 accepts NEW_DB_PASSWORD
