@@ -6,11 +6,11 @@
 mod new_cluster;
 mod placeholders;
 
-use crate::dry_run::take_steps;
 use crate::error::ApiError;
 use crate::http_routes::proxy_labels;
 use crate::lookup;
 use crate::offline::new_cluster::NewCluster;
+use crate::release::step_order::take_steps;
 use crate::service::warnings::release_warnings;
 use std::collections::BTreeMap;
 use weft_core::caller::Scope;

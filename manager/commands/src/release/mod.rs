@@ -22,6 +22,7 @@ pub mod rollback;
 pub mod samples;
 mod start;
 mod step;
+pub mod step_order;
 mod step_tasks;
 mod submit;
 mod traffic;

@@ -1,6 +1,5 @@
 //! Admits a release as a whole, and puts it into the queue of its stack.
 
-use crate::dry_run::take_steps;
 use crate::error::ApiError;
 use crate::error_kind::ErrorKind;
 use crate::http_routes::{open_ports, proxy_labels};
@@ -8,6 +7,7 @@ use crate::image::registry_login;
 use crate::release::error::ReleaseError;
 use crate::release::history::History;
 use crate::release::step::Writer;
+use crate::release::step_order::take_steps;
 use crate::release::verdict::{Observed, Verdict};
 use crate::release::{advance, members, start, verdict};
 use crate::secret_or_config::SecretOrConfigError;

@@ -1,6 +1,6 @@
 //! The options that make variables secret.
 
-use crate::command::stack::{files, sops};
+use crate::command::stack::sops;
 use crate::environment;
 use anyhow::Context as _;
 use clap::Args;
@@ -107,7 +107,9 @@ fn add_file(
         .with_context(|| format!("cannot decrypt {name}"))?;
     let decrypted = decrypted.as_ref().map(|text| text.as_slice());
     let file = SecretFile { name: &name, bytes: &bytes, decrypted };
-    files::print_hints(&secrets.add_file(file, environment)?);
+    for hint in secrets.add_file(file, environment)? {
+        eprintln!("weft: {hint}");
+    }
     Ok(())
 }
 

@@ -78,16 +78,12 @@ fn an_update_says_that_it_has_stopped_first_for_a_file_that_has_just_arrived() {
     let mut world = site_with(volume("up"), Some(StoredFiles::Uploads));
     world.update(force);
     assert_eq!(update_order::warning(&world.view(), &world.service()), None);
-    while world.plan() {}
-    // The node prepares the replacement, finds the file, and holds the task.
-    world.run_agents(|_| true);
     world.change_node(node_id(1), |node| {
         for files in node.description.data.stored_files.values_mut() {
             *files = StoredFiles::Other("users.csv".to_owned());
         }
     });
     while world.plan() {}
-    world.run_agents(|task| !task.is_wanted());
     completes(&mut world, 1);
     let note = world.service().update.unwrap().message;
     assert!(note.contains("stopping first") && note.contains("volume up"), "{note}");
