@@ -198,7 +198,7 @@ data.bucket-restore = weed=$$(tests/scripts/fetch-conda.sh weed) && WEED=$$weed 
 data.life = $(EXAMPLES)/data life $(RANDOM_STEPS) $(ARGS)
 data.model = $(EXAMPLES)/data model $(RANDOM_STEPS) $(call option,services,SERVICES) $(ARGS)
 data.planners = $(CARGO) test --locked --no-default-features --lib -p weft-features -p weft-commands \
-	tests::seeds -- --ignored --nocapture
+	-- tests::seeds tests::versions --ignored --nocapture
 data.compose-volumes = compose=$$(tests/scripts/fetch-conda.sh docker-compose) && \
 	COMPOSE=$$compose SEED=$(SEED) STEPS=$(STEPS) $(BINARY) $(IGNORED) volume_jobs::compose_judge
 data.postgres = $(EXAMPLES)/data postgres $(ARGS)

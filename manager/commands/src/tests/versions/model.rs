@@ -307,7 +307,7 @@ fn tasks_have_the_value_that_was_last_asked_for() {
 }
 
 #[test]
-#[ignore = "about 1,000 steps"]
+#[ignore = "about 1,000 steps: make data TRIAL=planners"]
 fn tasks_have_the_value_that_was_last_asked_for_with_many_seeds() {
     run(10..130);
 }
