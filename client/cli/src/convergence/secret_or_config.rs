@@ -40,13 +40,21 @@ fn standing(
     runs_older: bool,
 ) -> Option<Standing> {
     let file = service.spec.task.files.iter().find(|file| file.secret_or_config == id)?;
+    if file.version < version {
+        return Some(Standing::Behind);
+    }
     // The next tasks of a job or a stopped service get it.
-    let is_idle = service.stopped || service.spec.mode.is_job();
-    Some(match service.update.as_ref().filter(|_| !is_idle).map(|update| update.state) {
-        _ if file.version < version => Standing::Behind,
+    if service.stopped || service.spec.mode.is_job() {
+        return Some(Standing::Done);
+    }
+    Some(match service.update.as_ref().map(|update| update.state) {
         // An update completes without the tasks whose failure it tolerates, or whose node is away.
         None | Some(UpdateState::Completed | UpdateState::RollbackCompleted) => {
-            if runs_older && !is_idle { Standing::Updating } else { Standing::Done }
+            if runs_older {
+                Standing::Updating
+            } else {
+                Standing::Done
+            }
         }
         Some(UpdateState::Updating | UpdateState::RollingBack) => Standing::Updating,
         Some(UpdateState::Paused | UpdateState::RollbackPaused) => Standing::Paused,
@@ -71,7 +79,8 @@ impl Remaining {
 }
 
 async fn remaining(client: &Client, updated: &SecretOrConfig) -> anyhow::Result<Remaining> {
-    let (id, version) = (updated.id, updated.current());
+    let id = updated.id;
+    let version = updated.current();
     // First, so that the services are at least as new as the end of the rollout.
     let stored = fetch::secrets_or_configs_in_use(client, updated.kind, id.as_str()).await?;
     let is_rolling_out = stored.iter().any(|it| it.stored.rollouts.contains_key(&version));

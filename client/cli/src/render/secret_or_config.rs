@@ -69,9 +69,11 @@ impl Content {
             SecretOrConfigKind::Secret => None,
             SecretOrConfigKind::Config => stored.versions.get(&version).map(|it| it.data.bytes()),
         };
-        let text = bytes.and_then(|bytes| std::str::from_utf8(bytes).ok());
-        let hex = bytes.filter(|_| text.is_none());
-        Content { data: text.map(str::to_owned), data_hex: hex.map(|bytes| Hex(bytes).to_string()) }
+        let Some(bytes) = bytes else { return Content { data: None, data_hex: None } };
+        match std::str::from_utf8(bytes) {
+            Ok(text) => Content { data: Some(text.to_owned()), data_hex: None },
+            Err(_) => Content { data: None, data_hex: Some(Hex(bytes).to_string()) },
+        }
     }
 
     fn text(&self) -> Option<String> {

@@ -21,7 +21,8 @@ pub(crate) async fn without_secret_values(
     request: Request,
     next: Next,
 ) -> Result<Response> {
-    let (uri, is_get) = (request.uri().clone(), request.method() == Method::GET);
+    let uri = request.uri().clone();
+    let is_get = request.method() == Method::GET;
     let response = next.run(request).await;
     if !is_get || !response.status().is_success() {
         return Ok(response);

@@ -70,7 +70,9 @@ pub(super) async fn run(context: &CliContext, args: RefreshArgs) -> anyhow::Resu
     let Plan { pairs, skipped } = plan(sides, &volumes, &owned, args.with_deployed_files);
     output::warnings(&skipped);
     ensure!(!pairs.is_empty(), "no volume of stack {stack} can get data from stack {from}");
-    if let Some((doubt, pair)) = doubt(&pairs, &volumes).filter(|_| !args.force) {
+    if !args.force
+        && let Some((doubt, pair)) = doubt(&pairs, &volumes)
+    {
         let doubt = doubt.describe(pair, stack, from);
         ensure!(args.dry_run, "{doubt}");
         output::warnings(&[doubt]);
