@@ -303,11 +303,11 @@ fn run(seeds: Range<u64>) {
 
 #[test]
 fn tasks_have_the_value_that_was_last_asked_for() {
-    run(0..10);
+    run(0..4);
 }
 
 #[test]
 #[ignore = "about 1,000 steps: make data TRIAL=planners"]
 fn tasks_have_the_value_that_was_last_asked_for_with_many_seeds() {
-    run(10..130);
+    run(4..130);
 }
