@@ -361,7 +361,7 @@ fn the_option_for_plain_env_files_refuses_an_encrypted_one() {
 }
 
 #[test]
-fn a_value_that_loses_a_part_for_lack_of_quotes_gets_a_hint_that_does_not_show_it() {
+fn a_value_that_would_lose_a_part_for_lack_of_quotes_is_refused_without_showing_it() {
     for (line, is_encrypted, count) in [
         ("PW=open$$sesame", false, 1),
         ("PW=open #sesame", true, 1),
@@ -372,12 +372,10 @@ fn a_value_that_loses_a_part_for_lack_of_quotes_gets_a_hint_that_does_not_show_i
         let bytes = if is_encrypted { ENCRYPTED } else { line }.as_bytes();
         let decrypted = is_encrypted.then_some(line.as_bytes());
         let file = SecretFile { name: "a.env", bytes, decrypted };
-        let hints = SecretVariables::default().add_file(file, &|_| None).unwrap();
-        assert_eq!(hints.len(), count, "{line}");
-        for hint in hints {
-            assert!(hint.starts_with("a.env:1:1: the value of PW"), "{hint}");
-            assert!(!hint.contains("open") && !hint.contains("sesame"), "{hint}");
-        }
+        let added = SecretVariables::default().add_file(file, &|_| None);
+        let error = added.err().map(|it| it.to_string()).unwrap_or_default();
+        assert_eq!(error.matches("a.env:1:1: the value of PW").count(), count, "{line}");
+        assert!(!error.contains("open") && !error.contains("sesame"), "{error}");
     }
 }
 

@@ -81,7 +81,7 @@ impl SecretVariables {
     }
 
     /// Adds the variables of a file; later files win. Its values may refer to the variables so far, and
-    /// to those of `environment`. Returns its hints.
+    /// to those of `environment`.
     ///
     /// # Errors
     /// The problems of the file, which quote nothing but the names of its variables.
@@ -89,7 +89,7 @@ impl SecretVariables {
         &mut self,
         file: SecretFile<'_>,
         environment: Lookup<'_>,
-    ) -> Result<Vec<String>, Problems> {
+    ) -> Result<(), Problems> {
         let report = Report::default();
         let mut names = Vec::new();
         for assignment in file.assignments(&report) {
@@ -112,7 +112,7 @@ impl SecretVariables {
         }
         let bytes = Data::new(file.bytes.to_vec());
         self.files.push(GivenFile { bytes, names, overridden: BTreeSet::new() });
-        report.finish(()).map(|((), hints)| hints)
+        report.finish(()).map(drop)
     }
 
     /// Adds a secret of the cluster, which may be a variable that `stack` has stored.

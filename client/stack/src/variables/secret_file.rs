@@ -61,7 +61,7 @@ impl SecretFile<'_> {
                     let is_secret = !unencrypted.contains(statement.name);
                     let place = place(statement.line);
                     if is_secret {
-                        self.hint_at_losses(&statement, &place, report);
+                        self.reject_losses(&statement, &place, report);
                     }
                     let name = statement.name.to_owned();
                     assignments.push(Assignment { name, is_secret, place, value: statement.value });
@@ -75,23 +75,23 @@ impl SecretFile<'_> {
         assignments
     }
 
-    /// Finds what Compose's rules take out of a value without quotes, which may be intended.
-    fn hint_at_losses(&self, statement: &Statement<'_>, place: &Place, report: &Report) {
-        let hint = |loss: &str| {
+    /// Finds what Compose's rules take out of a value without quotes, which may be part of a password.
+    fn reject_losses(&self, statement: &Statement<'_>, place: &Place, report: &Report) {
+        let reject = |loss: &str| {
             let name = statement.name;
             let text = format!(
-                "the value of {name} has no quotes, so {loss}, as in Compose: put it in single \
-                 quotes to keep all of it"
+                "the value of {name} has no quotes, so {loss}, as in Compose: put the value that \
+                 you mean in single quotes"
             );
-            report.hint(place, text);
+            report.reject(place, text);
         };
         let commented = statement.unquoted.split_once(" #").map(|(value, _)| value);
         if commented.unwrap_or(statement.unquoted).contains("$$") {
-            hint("a doubled dollar sign counts as one");
+            reject("a doubled dollar sign counts as one");
         }
         // SOPS encrypts a comment with the value, so nobody sees that it is one.
         if commented.is_some() && self.decrypted.is_some() {
-            hint("a number sign after a space starts a comment");
+            reject("a number sign after a space starts a comment");
         }
     }
 

@@ -107,10 +107,7 @@ fn add_file(
         .with_context(|| format!("cannot decrypt {name}"))?;
     let decrypted = decrypted.as_ref().map(|text| text.as_slice());
     let file = SecretFile { name: &name, bytes: &bytes, decrypted };
-    for hint in secrets.add_file(file, environment)? {
-        eprintln!("weft: {hint}");
-    }
-    Ok(())
+    Ok(secrets.add_file(file, environment)?)
 }
 
 #[cfg(test)]
